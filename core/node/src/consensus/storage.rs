@@ -107,7 +107,10 @@ impl<W: World> LogStore<W> {
     }
 
     /// As [`LogStore::open`], with a note of the first failure that all files of the node share.
-    pub(super) async fn open_with<C: Checks>(
+    ///
+    /// # Errors
+    /// The same as for [`LogStore::open`].
+    pub async fn open_with<C: Checks>(
         world: &W,
         checks: &C,
         owner: RaftId,
@@ -195,8 +198,11 @@ impl<W: World> LogStore<W> {
                     };
                     let mut entries = Vec::new();
                     let mut left = bytes;
-                    for row in log.range(start..end)? {
+                    for (wanted, row) in (start..end).zip(log.range(start..end)?) {
                         let (index, value) = row?;
+                        if index.value() != wanted {
+                            return Err(redb::Error::Corrupted(format!("entry {wanted} is missing")));
+                        }
                         let entry = codec::decode_entry(value.value())
                             .map_err(|reason| corrupted(format_args!("entry {}", index.value()), reason))?;
                         let size = size(&entry);
@@ -213,8 +219,10 @@ impl<W: World> LogStore<W> {
             if bytes == usize::MAX {
                 entries.append(&mut found);
             }
-            return Ok(entries);
+            found = entries;
         }
+        let follow = found.is_sorted_by(|one, next| one.log_id.index + 1 == next.log_id.index);
+        assert!(follow, "what is at hand does not follow what is on disk");
         Ok(found)
     }
 }

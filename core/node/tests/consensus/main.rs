@@ -1,6 +1,7 @@
 //! Consensus on tokio: openraft's storage suite, disks that crash, and groups in one process.
 
 mod hostile;
+mod storage;
 mod world;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,151 @@
+//! The log on disk, compared with a list.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use openraft::entry::RaftEntry;
+use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
+use zipnet_core::checks::Strict;
+use zipnet_node::consensus::types::{Entry, LogId, Payload};
+use zipnet_node::consensus::{Command, LogStore};
+use zipnet_node::tuning::Tuning;
+
+use crate::hostile::Random;
+use crate::world::Memory;
+use crate::{block_on, deaf, id};
+
+/// What a log must be, whatever it was asked for.
+#[derive(Default)]
+struct Model {
+    /// Also entries that were purged: a crash may take that back.
+    entries: BTreeMap<u64, Entry>,
+    /// The positions that were asked for last, and those that must survive a crash.
+    purged: Option<LogId>,
+    committed: Option<LogId>,
+    synced: Option<LogId>,
+}
+
+impl Model {
+    fn last(&self) -> Option<LogId> {
+        self.entries.values().next_back().map(|entry| entry.log_id)
+    }
+
+    /// An entry from this one on, or none.
+    fn any(&self, random: &mut Random, from: Option<LogId>) -> Option<LogId> {
+        let from = from.map_or(0, |from| from.index);
+        let behind = self.last()?.index.checked_sub(from)?;
+        self.entries.get(&(from + random.below(behind + 1))).map(|entry| entry.log_id)
+    }
+}
+
+async fn open(world: &Memory, tuning: &Tuning) -> LogStore<Memory> {
+    LogStore::open_with(world, &Strict, id(1), tuning, Arc::default(), deaf())
+        .await
+        .expect("the disk is sound")
+}
+
+/// One thing that openraft may ask for.
+async fn step(log: &mut LogStore<Memory>, model: &mut Model, random: &mut Random, term: &mut u64) {
+    match random.below(8) {
+        0..=3 => {
+            *term += u64::from(random.below(8) == 0);
+            let first = model.last().map_or(0, |last| last.index + 1);
+            let some: Vec<Entry> = (first..=first + random.below(4))
+                .map(|index| {
+                    let bytes = vec![7; usize::try_from(random.below(3_000)).expect("a few")];
+                    Entry::new(LogId::new_term_index(*term, index), Payload::Normal(Command(bytes.into())))
+                })
+                .collect();
+            model.entries.extend(some.iter().map(|entry| (entry.log_id.index, entry.clone())));
+            log.blocking_append(some).await.expect("it is appended");
+        }
+        4 => {
+            // What is committed stays.
+            if let Some(last) =
+                model.any(random, model.committed).filter(|last| Some(*last) >= model.committed)
+            {
+                *term += 1;
+                model.entries.split_off(&(last.index + 1));
+                log.truncate_after(Some(last)).await.expect("the end is removed");
+            }
+        }
+        5 => {
+            model.committed = model.any(random, model.committed).max(model.committed);
+            log.save_committed(model.committed).await.expect("it is noted");
+        }
+        6 => {
+            log.sync_committed().await.expect("it is written");
+            model.synced = model.committed;
+        }
+        _ => {
+            let upto = model.any(random, model.purged).filter(|upto| Some(*upto) <= model.committed);
+            if let Some(upto) = upto {
+                model.purged = model.purged.max(Some(upto));
+                log.purge(upto).await.expect("it is noted");
+            }
+        }
+    }
+}
+
+#[test]
+fn whatever_it_is_asked_for_the_log_is_what_a_list_would_be() {
+    block_on(async {
+        for seed in 1..40 {
+            let mut random = Random(seed);
+            let tuning = Tuning {
+                tail_bytes: random.below(3) * 4_000,
+                request_bytes: 1 + random.below(8_000),
+                ..Tuning::default()
+            };
+            let (world, mut model, mut term) = (Memory::default(), Model::default(), 1);
+            let mut log = open(&world, &tuning).await;
+            for _ in 0..60 {
+                let crashes = match random.below(12) {
+                    0 => Some(true),
+                    1 => Some(false),
+                    _ => None,
+                };
+                if let Some(crashes) = crashes {
+                    if crashes {
+                        world.disk.crash();
+                    } else {
+                        log.close().await;
+                        model.synced = model.committed;
+                    }
+                    log = open(&world, &tuning).await;
+                    let committed = log.read_committed().await.expect("it is known");
+                    assert!(model.synced <= committed && committed <= model.committed, "seed {seed}");
+                    let purged = log.get_log_state().await.expect("it is known").last_purged_log_id;
+                    assert!(purged <= model.purged && (crashes || purged == model.purged), "seed {seed}");
+                    (model.committed, model.purged) = (committed, purged);
+                }
+                step(&mut log, &mut model, &mut random, &mut term).await;
+
+                let state = log.get_log_state().await.expect("it is known");
+                assert_eq!(
+                    (state.last_purged_log_id, state.last_log_id),
+                    (model.purged, model.last()),
+                    "seed {seed}"
+                );
+                let first = model.purged.map_or(0, |purged| purged.index + 1);
+                let wanted: Vec<Entry> =
+                    model.entries.range(first..).map(|(_, entry)| entry.clone()).collect();
+                assert_eq!(
+                    log.try_get_log_entries(first..).await.expect("they are there"),
+                    wanted,
+                    "seed {seed}"
+                );
+                if !wanted.is_empty() {
+                    let skip = random.below(wanted.len() as u64);
+                    let end = first + wanted.len() as u64;
+                    let some = log.limited_get_log_entries(first + skip, end).await.expect("they are there");
+                    let rest = &wanted[usize::try_from(skip).expect("a few")..];
+                    assert!(
+                        !some.is_empty() && rest.starts_with(&some),
+                        "seed {seed}: from {skip} of {first}..{end}"
+                    );
+                }
+            }
+        }
+    });
+}
