@@ -6,7 +6,7 @@
 //!
 //! A file of baselines has a line of JSON for each scenario.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +22,9 @@ const SHARE: f64 = 0.15;
 /// and than so many times in a minute: what happens once in a while is rarer or more frequent by chance.
 const TIMES: f64 = 0.5;
 
+/// A count of what there is in the end, however long that took.
+const LEVEL: &str = "bytes kept";
+
 /// What happened in a minute of simulated time of a scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -33,7 +36,7 @@ pub struct Baseline {
     rates: BTreeMap<String, Rate>,
 }
 
-/// How often something happened in a minute.
+/// How often something happened in a minute; of [`LEVEL`], how much there was.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Rate {
@@ -46,32 +49,43 @@ impl Baseline {
     /// What these runs come to. `None` if there is none, or if no time passed in them.
     #[must_use]
     pub fn of(scenario: &str, results: &[&RunResult]) -> Option<Self> {
-        let mut samples: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
-        let mut runs = 0;
+        let mut runs: Vec<BTreeMap<String, f64>> = Vec::new();
         for result in results {
-            let minutes = number(result.simulated_s.millis()) / 60_000.0;
+            let millis = result.simulated_s.millis().saturating_sub(result.lingered_s.millis());
+            let minutes = number(millis) / 60_000.0;
             if minutes > 0.0 {
-                runs += 1;
-                for (name, count) in result.counts.caused_by_nodes() {
-                    samples.entry(name).or_default().push(number(count) / minutes);
-                }
+                let counts = result.counts.caused_by_nodes().map(|(name, count)| (name.to_owned(), count));
+                let sent = result.sent.iter().map(|(kind, count)| (format!("sent {kind}"), *count));
+                let rate = |(name, count): (String, u64)| {
+                    let time = if name == LEVEL { 1.0 } else { minutes };
+                    (name, number(count) / time)
+                };
+                runs.push(counts.chain(sent).map(rate).collect());
             }
         }
-        let rates = samples.into_iter().map(|(name, samples)| (name.to_owned(), Rate::of(&samples)));
-        (runs > 0).then(|| Self { scenario: scenario.to_owned(), runs, rates: rates.collect() })
+        let names: BTreeSet<&String> = runs.iter().flat_map(BTreeMap::keys).collect();
+        // A kind that was not sent in a run is not named there.
+        let samples =
+            |name| runs.iter().map(|run| run.get(name).copied().unwrap_or_default()).collect::<Vec<_>>();
+        let rates = names.into_iter().map(|name| (name.clone(), Rate::of(&samples(name)))).collect();
+        let runs = u32::try_from(runs.len()).unwrap_or(u32::MAX);
+        (runs > 0).then(|| Self { scenario: scenario.to_owned(), runs, rates })
     }
 
     /// What happens more or less often than it did, a clause each.
     #[must_use]
     pub fn changes(&self, now: &Self) -> Vec<String> {
-        let changes = now.rates.iter().filter_map(|(name, rate)| {
-            let before = self.rates.get(name)?;
+        let names: BTreeSet<&String> = self.rates.keys().chain(now.rates.keys()).collect();
+        let changes = names.into_iter().filter_map(|name| {
+            let rate = |of: &Self| of.rates.get(name).copied().unwrap_or_default();
+            let (before, rate) = (rate(self), rate(now));
             let distance = (rate.mean - before.mean).abs();
             // What was always the same may have a first exception.
             let deviation = before.deviation.max(rate.deviation);
             let error = deviation * (f64::from(self.runs).recip() + f64::from(now.runs).recip()).sqrt();
             let has_changed = distance > ERRORS * error && distance > SHARE * before.mean && distance > TIMES;
-            has_changed.then(|| format!("{name}: {:.1} a minute, before {:.1}", rate.mean, before.mean))
+            let per = if name == LEVEL { "" } else { " a minute" };
+            has_changed.then(|| format!("{name}: {:.1}{per}, before {:.1}", rate.mean, before.mean))
         });
         changes.collect()
     }
@@ -126,11 +140,18 @@ mod tests {
             let minutes = 1 + seed % 2;
             let counts = Counts {
                 messages: minutes * (messages + seed % 5),
+                kept_bytes: 5_000,
                 // Once in a while.
                 elections: u64::from(seed % 10 == 3),
                 ..Counts::default()
             };
-            RunResult { counts, simulated_s: Seconds::from_millis(minutes * 60_000), ..crate::run::sample() }
+            // In one run out of five, something is sent that is not sent in the others.
+            let sent =
+                [("append", 60), ("vote", 5)].into_iter().take(if seed.is_multiple_of(5) { 2 } else { 1 });
+            let sent = sent.map(|(kind, count)| (kind.to_owned(), minutes * count)).collect();
+            let lingered_s = Seconds::from_millis(seed % 3 * 10_000);
+            let simulated_s = Seconds::from_millis(minutes * 60_000) + lingered_s;
+            RunResult { counts, sent, simulated_s, lingered_s, ..crate::run::sample() }
         };
         let runs: Vec<RunResult> = (0..20).map(run).collect();
         Baseline::of("faults/a", &runs.iter().collect::<Vec<_>>()).expect("twenty runs")
@@ -143,6 +164,13 @@ mod tests {
         assert_eq!(before.changes(&sweep(1_100)), [""; 0], "that is within what is allowed");
         assert_eq!(before.changes(&sweep(1_300)), ["messages: 1302.0 a minute, before 1002.0"]);
         assert_eq!(before.changes(&sweep(700)), ["messages: 702.0 a minute, before 1002.0"]);
+        let sent = |rates: &Baseline, kind: &str| rates.rates[&format!("sent {kind}")].mean;
+        assert_eq!((sent(&before, "append"), sent(&before, "vote")), (60.0, 1.0));
+        assert_eq!(before.rates[LEVEL], Rate { mean: 5_000.0, deviation: 0.0 }, "whatever the run took");
+        let mut silent = sweep(1_000);
+        silent.rates.remove("sent append");
+        assert_eq!(before.changes(&silent), ["sent append: 0.0 a minute, before 60.0"]);
+        assert_eq!(silent.changes(&before), ["sent append: 60.0 a minute, before 0.0"]);
     }
 
     #[test]

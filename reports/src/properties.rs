@@ -34,6 +34,7 @@
 //! | `admitted-images` | [`admitted_images`] | facts, and which images nodes run and admit |
 //! | `blame` | [`blame`] | facts, and all that happens to nodes |
 //! | `participation` | [`participation`] | facts, and all that happens to nodes |
+//! | `calm` | [`calm`] | facts, and all that happens to nodes |
 //! | `no-mixed-groups` | [`no_mixed_groups`] | facts, and who was started in which group |
 //! | `never-unblinded` | [`never_unblinded`] | facts |
 //!
@@ -43,6 +44,7 @@ pub mod admitted_images;
 pub mod agreement;
 pub mod anonymity;
 pub mod blame;
+pub mod calm;
 pub mod chain_of_records;
 pub mod complete_roster;
 pub mod disclaimers;
@@ -130,6 +132,8 @@ pub enum Seen<'a> {
     Started(Start),
     /// From here on, the node deviates on purpose.
     Deviates,
+    /// From here on, the node also says again what was said before. In everything else it is honest.
+    Repeats,
     /// The process ended by itself.
     Exited {
         /// Its exit code.
@@ -176,6 +180,7 @@ impl<'a> Seen<'a> {
             | Self::Admits { .. }
             | Self::Started(_)
             | Self::Deviates
+            | Self::Repeats
             | Self::Exited { .. }
             | Self::Killed
             | Self::DiskLost
@@ -266,6 +271,7 @@ pub fn all() -> Vec<Box<dyn Property>> {
         Box::new(admitted_images::AdmittedImages::default()),
         Box::new(blame::Blame::default()),
         Box::new(participation::Participation::default()),
+        Box::new(calm::Calm::default()),
     ]
 }
 

@@ -49,8 +49,14 @@ pub struct RunResult {
     /// outside.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub unlinked: bool,
-    /// How often the things happened that every run counts.
+    /// How long the run went on after the procedure, so that it shows what was forgotten on the way.
+    #[serde(default, skip_serializing_if = "Seconds::is_zero")]
+    pub lingered_s: Seconds,
+    /// How often the things happened that every run counts, by the end of the procedure.
     pub counts: Counts,
+    /// How many messages of each kind nodes have sent over simulated links.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sent: BTreeMap<String, u64>,
     /// How often each fault of the scenario fired, by its id. A fault that never fired is here with zero.
     #[serde(default)]
     pub faults: BTreeMap<String, u64>,
@@ -119,6 +125,8 @@ pub struct Counts {
     pub sent_bytes: u64,
     /// Bytes that nodes wrote to simulated disks.
     pub written_bytes: u64,
+    /// Bytes that the files on simulated disks occupy in the end.
+    pub kept_bytes: u64,
     /// Connections that nodes tried to open over simulated links.
     pub dials: u64,
     /// Messages of which a client was told that they landed.
@@ -268,7 +276,7 @@ impl RunResult {
 impl Counts {
     /// The counts with their names, in the order in which they are shown.
     #[must_use]
-    pub const fn named(&self) -> [(&'static str, u64); 15] {
+    pub const fn named(&self) -> [(&'static str, u64); 16] {
         let Self {
             elections,
             syncs,
@@ -282,6 +290,7 @@ impl Counts {
             rounds_abandoned,
             sent_bytes,
             written_bytes,
+            kept_bytes,
             dials,
             messages_landed,
             messages_lost,
@@ -299,6 +308,7 @@ impl Counts {
             ("starts", starts),
             ("bytes sent", sent_bytes),
             ("bytes written", written_bytes),
+            ("bytes kept", kept_bytes),
             ("dials", dials),
             ("landed", messages_landed),
             ("lost", messages_lost),
@@ -326,6 +336,7 @@ impl Counts {
             rounds_abandoned,
             sent_bytes,
             written_bytes,
+            kept_bytes,
             dials,
             messages_landed,
             messages_lost,
@@ -342,6 +353,7 @@ impl Counts {
         self.rounds_abandoned = self.rounds_abandoned.saturating_add(*rounds_abandoned);
         self.sent_bytes = self.sent_bytes.saturating_add(*sent_bytes);
         self.written_bytes = self.written_bytes.saturating_add(*written_bytes);
+        self.kept_bytes = self.kept_bytes.saturating_add(*kept_bytes);
         self.dials = self.dials.saturating_add(*dials);
         self.messages_landed = self.messages_landed.saturating_add(*messages_landed);
         self.messages_lost = self.messages_lost.saturating_add(*messages_lost);
@@ -382,6 +394,8 @@ pub(crate) fn sample() -> RunResult {
         wall_s: Seconds::from_millis(1_300),
         repeated: true,
         unlinked: false,
+        lingered_s: Seconds::ZERO,
+        sent: [("append".into(), 5)].into(),
         counts: Counts { elections: 1, syncs: 2, messages: 3, drops: 4, ..Counts::default() },
         faults: [("lossy".into(), 0)].into(),
         sometimes: [("abandoned".into(), true)].into(),
@@ -491,6 +505,7 @@ mod tests {
             rounds_abandoned: 10,
             sent_bytes: 11,
             written_bytes: 12,
+            kept_bytes: 16,
             dials: 13,
             messages_landed: 14,
             messages_lost: 15,

@@ -23,6 +23,12 @@ impl Seconds {
     /// No time at all.
     pub const ZERO: Self = Self { millis: 0 };
 
+    /// Whether no time has passed.
+    #[must_use]
+    pub const fn is_zero(&self) -> bool {
+        self.millis == 0
+    }
+
     /// From whole milliseconds.
     #[must_use]
     pub const fn from_millis(millis: u64) -> Self {

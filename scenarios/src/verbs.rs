@@ -602,6 +602,8 @@ verbs! {
         Blame = "blame" {}
         /// Whoever has taken part in rounds, and is well, does so again.
         Participation = "participation" {}
+        /// While nothing happens to anybody, rounds are finished and the leader stays.
+        Calm = "calm" {}
         /// Each record names the digest of the one before it.
         Chain = "chain" {}
         /// No record is made of contributions of nodes with different group ids or logs.
@@ -702,6 +704,15 @@ verbs! {
             lasts: Spread<Span>,
             /// How long a piece of work with the disk takes at most.
             takes: Span,
+        }
+        /// Makes a node also say again, now and then, what others have said to it, or it to them, or what stands in the log.
+        Repeat = "repeat" {
+            /// Who; drawn anew each time.
+            target: NodeRef,
+            /// How long it takes on average from one end to the next firing.
+            mean_gap: Span,
+            /// How long it lasts.
+            lasts: Spread<Span>,
         }
         /// Sets a node's wall clock.
         Clock = "clock" {

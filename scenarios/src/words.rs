@@ -199,6 +199,10 @@ words! {
         ReplayEvidence = "replay-evidence",
         /// It shows each peer the evidence that this peer has shown.
         ReflectEvidence = "reflect-evidence",
+        /// An aggregator loses every envelope of the first client that sends one.
+        ExcludeClient = "exclude-client",
+        /// A server keeps its word in consensus, and says nothing else to anybody.
+        SayNothing = "say-nothing",
     }
 }
 
@@ -431,7 +435,9 @@ impl Deviation {
             | Self::Flood
             | Self::Babble
             | Self::ReplayEvidence
-            | Self::ReflectEvidence => &[],
+            | Self::ReflectEvidence
+            | Self::ExcludeClient
+            | Self::SayNothing => &[],
         }
     }
 }
@@ -522,6 +528,8 @@ words! {
         Blame = "blame",
         /// Whoever has taken part in rounds, and is well, does so again.
         Participation = "participation",
+        /// While nothing happens to anybody, rounds are finished and the leader stays.
+        Calm = "calm",
     }
 }
 
@@ -620,8 +628,10 @@ words! {
         EditionRises = "edition-rises",
         /// A round that lacks clients is said to lack clients, and not to wait for the aggregator.
         TurnoutTold = "turnout-told",
-        /// A server that was too late for a round is asked again once another round is finished.
+        /// A server that was too late for a round is asked again after some finished rounds.
         LateForgiven = "late-forgiven",
+        /// A server whose round key has ended registers another one.
+        KeysRenewed = "keys-renewed",
     }
 }
 

@@ -6,6 +6,7 @@
 //!
 //! - `overheard`: what servers tell each other about the log
 //! - `coup`: what a lying server makes of that
+//! - `parrot`: what was said long ago, said again
 //! - `replay`: what nodes have shown of what they run on, shown again
 //! - `stranger`: those that belong to nobody, and a server that sends anything
 
@@ -32,6 +33,7 @@ use crate::runtime::now;
 
 mod coup;
 mod overheard;
+mod parrot;
 mod replay;
 mod stranger;
 
@@ -40,6 +42,7 @@ pub(crate) use self::replay::Shown;
 pub(crate) use self::stranger::Hearsay;
 
 use self::coup::{Coup, Plot, Way};
+use self::parrot::Parrot;
 use self::stranger::Stranger;
 
 /// How many headers are remembered.
@@ -77,23 +80,28 @@ struct Shared {
     identity: Option<Identity>,
     /// By header: the one client whose envelope is let in.
     chosen: BTreeMap<Digest, PeerId>,
+    /// The one client whose envelopes are lost.
+    excluded: Option<PeerId>,
     /// A server's partials of the last two headers, the older one first.
     partials: Vec<Partial>,
     coup: Coup,
     stranger: Stranger,
+    parrot: Parrot,
 }
 
 impl Liar {
     /// One that is honest so far, with what its kind shares: what servers tell each other, what strangers do, and what nodes
-    /// have shown of their platforms.
-    pub(crate) fn new(overheard: Overheard, hearsay: Hearsay, shown: Shown) -> Self {
+    /// have shown of their platforms. If it `remembers` what is said, it can be made to repeat it.
+    pub(crate) fn new(overheard: Overheard, hearsay: Hearsay, shown: Shown, remembers: bool) -> Self {
         let shared = Shared {
             deviation: Deviation::Honest,
             identity: None,
             chosen: BTreeMap::new(),
+            excluded: None,
             partials: Vec::new(),
             coup: Coup::default(),
             stranger: Stranger::new(hearsay),
+            parrot: Parrot::new(remembers),
         };
         let (left_out, announced) = (Arc::default(), Announced::default());
         Self { shared: Arc::new(Mutex::new(shared)), left_out, announced, overheard, shown }
@@ -118,6 +126,11 @@ impl Liar {
         self.with(|shared| shared.deviation != Deviation::Honest)
     }
 
+    /// From now on it also says again what was said before, or does no longer.
+    pub(crate) fn repeat(&self, on: bool) {
+        self.with(|shared| shared.parrot.speaks = on);
+    }
+
     /// Signs with this secret: 64 hexadecimal digits.
     pub(crate) fn is_called(&self, secret: &str) {
         let secret = UniqueId::from_text(secret).0;
@@ -126,6 +139,7 @@ impl Liar {
             shared.identity = Some(identity());
             shared.coup = Coup::default();
             shared.stranger.is_called(identity(), &secret);
+            shared.parrot.is_called(&secret);
         });
     }
 
@@ -162,6 +176,7 @@ impl fmt::Debug for Liar {
 
 impl Tap for Liar {
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {
+        self.with(|shared| shared.parrot.hears(channel, message));
         self.with(|shared| match (shared.deviation, channel) {
             // It learns nothing, and so is never given a vote.
             (Deviation::LeadUninvited, Channel::Consensus | Channel::Bulk) => false,
@@ -175,6 +190,7 @@ impl Tap for Liar {
             (Deviation::SingleParticipant | Deviation::ForgeParticipants, Channel::Protocol) => {
                 shared.lets_in(from, message)
             }
+            (Deviation::ExcludeClient, Channel::Protocol) => !shared.excludes(from, message),
             (deviation, _) if stranger::is_one(deviation) => {
                 shared.stranger.hears(deviation, from, channel, message)
             }
@@ -186,6 +202,16 @@ impl Tap for Liar {
     }
 
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
+        self.with(|shared| shared.parrot.hears(channel, &message));
+        let mut said = self.says(to, channel, message);
+        said.extend(self.with(|shared| shared.parrot.says(channel)));
+        said
+    }
+}
+
+impl Liar {
+    /// What it says itself instead of a message.
+    fn says(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
         let log = matches!(channel, Channel::Consensus | Channel::Bulk);
         if log {
             self.overheard.hear(&message);
@@ -199,6 +225,9 @@ impl Tap for Liar {
             }
             if stranger::is_one(shared.deviation) {
                 return shared.stranger.says(shared.deviation, to, channel, &message);
+            }
+            if shared.deviation == Deviation::SayNothing && channel == Channel::Protocol {
+                return Vec::new();
             }
             let mut said = match shared.said(to, channel, &message, &self.overheard) {
                 Said::AsItIs => vec![(channel, message)],
@@ -233,6 +262,12 @@ impl Shared {
             self.chosen.pop_first();
         }
         *self.chosen.entry(envelope.header).or_insert(from) == from
+    }
+
+    /// Envelopes of one client are lost on the way.
+    fn excludes(&mut self, from: PeerId, message: &[u8]) -> bool {
+        matches!(wire::decode(message), Ok(Message::Envelope(_)))
+            && *self.excluded.get_or_insert(from) == from
     }
 
     /// Whether a proposal is lost because its sender is captured, or is to be.

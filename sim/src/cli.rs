@@ -128,7 +128,8 @@ struct RunFlags {
     /// Start no further run once one did not hold.
     #[arg(long)]
     fail_fast: bool,
-    /// The share of all runs, from 0 to 1, that is made a second time and must do exactly the same.
+    /// The share of all runs, from 0 to 1, that is made a second time and must do exactly the same. These runs are
+    /// also checked as with --unlink.
     #[arg(long, value_name = "F", value_parser = permille, default_value = "0.05")]
     check_determinism: Permille,
     /// Also run every scenario that has a `[control]` with its guard removed; it must fail then.

@@ -67,6 +67,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::EditionRises, "zipnet-canary:edition-rises"),
     (Check::TurnoutTold, "zipnet-canary:turnout-told"),
     (Check::LateForgiven, "zipnet-canary:late-forgiven"),
+    (Check::KeysRenewed, "zipnet-canary:keys-renewed"),
 ];
 
 /// The engine reads the clock of the machine that it runs on.

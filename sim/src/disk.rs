@@ -205,10 +205,10 @@ impl Platter {
         self.state().files.keys().cloned().collect()
     }
 
-    /// Bytes that the files occupy in the memory of the simulator.
+    /// Bytes that the files occupy.
     #[must_use]
-    pub fn footprint(&self) -> usize {
-        self.state().files.values().map(File::footprint).sum()
+    pub fn kept_bytes(&self) -> u64 {
+        self.state().files.values().map(File::kept_bytes).sum()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -156,6 +156,10 @@ struct Run<'a, S> {
     sampled_at: Time,
     steps: Vec<Step>,
     not_judged: Vec<NotJudged>,
+    /// It goes on after the procedure.
+    lingers: bool,
+    /// What had happened by the end of the procedure, and when that was.
+    counted: Option<(Counts, BTreeMap<String, u64>, Time)>,
 }
 
 /// An `eventually` whose time runs.
@@ -192,6 +196,8 @@ impl<'a, S: Site> Run<'a, S> {
             sampled_at: Time::default(),
             steps: Vec::new(),
             not_judged: Vec::new(),
+            lingers: S::LINGERS > Duration::ZERO && random.fork("lingers").below(4) == 0,
+            counted: None,
         }
     }
 
@@ -225,11 +231,42 @@ impl<'a, S: Site> Run<'a, S> {
         while !self.pending.is_empty() {
             self.pass(self.now().after(S::LOOK)).await?;
         }
+        if self.lingers {
+            self.counted = Some(self.count());
+            self.linger().await?;
+        }
         let end = self.now().after(HEARING);
         while self.site.is_awaited() && self.now() < end {
             self.pass(self.now().after(S::LOOK)).await?;
         }
         self.site.conclude().map_err(|stop| self.stopped(stop))
+    }
+
+    /// Goes on, and does nothing to anybody. A run that comes near its limits ends early.
+    async fn linger(&mut self) -> Going {
+        let limits = self.scenario.limits;
+        let limit = Time::default().after(limits.time_limit.duration());
+        let end = self.now().after(S::LINGERS).min(limit);
+        while self.now() < end && self.site.events() < limits.max_events / 10 * 9 {
+            self.pass(self.now().after(S::LOOK).min(end)).await?;
+        }
+        Ok(())
+    }
+
+    /// How often things have happened so far, and what time it is.
+    fn count(&self) -> (Counts, BTreeMap<String, u64>, Time) {
+        let (counts, sent) = self.site.counted();
+        let totals = self.witness.totals();
+        let counts = Counts {
+            elections: totals.elections,
+            rounds_opened: totals.opened,
+            rounds_finalized: totals.finalized,
+            rounds_abandoned: totals.abandoned,
+            messages_landed: totals.landed,
+            messages_lost: totals.lost,
+            ..counts
+        };
+        (counts, sent, self.now())
     }
 
     /// Disks that a check wants to search remember everything.
@@ -485,9 +522,8 @@ impl<'a, S: Site> Run<'a, S> {
         let now = self.now();
         let verdict = found.as_ref().map_or(Verdict::Held, |found| found.verdict);
         let failure = found.map(|found| self.failure(found));
-        let Outcome { counts, live, chain, events, checkpoints, crowds, held_back, statuses } =
-            self.site.outcome();
-        let totals = self.witness.totals();
+        let (counts, sent, counted_at) = self.counted.take().unwrap_or_else(|| self.count());
+        let Outcome { live, chain, events, checkpoints, crowds, held_back, statuses } = self.site.outcome();
         let thresholds = self.scenario.thresholds.iter().map(|threshold| {
             let samples = if threshold.metric == Metric::Anonymity {
                 let times = |rounds: u64| usize::try_from(rounds).unwrap_or(usize::MAX);
@@ -513,15 +549,9 @@ impl<'a, S: Site> Run<'a, S> {
             wall_s: Seconds::ZERO,
             repeated: false,
             unlinked: held_back > 0,
-            counts: Counts {
-                elections: totals.elections,
-                rounds_opened: totals.opened,
-                rounds_finalized: totals.finalized,
-                rounds_abandoned: totals.abandoned,
-                messages_landed: totals.landed,
-                messages_lost: totals.lost,
-                ..counts
-            },
+            counts,
+            sent,
+            lingered_s: Seconds::from_nanos(now.since(counted_at).as_nanos().try_into().unwrap_or(u64::MAX)),
             faults: self.faults.counts(),
             sometimes: self.sometimes.clone(),
             thresholds: thresholds.collect(),

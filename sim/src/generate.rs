@@ -66,11 +66,17 @@ enum Action {
     ReplaceDisk,
     /// Take another aggregator.
     ReplaceAggregator,
+    /// Refuse a client on a server.
+    Refuse,
+    /// Let a client in again.
+    Pardon,
+    /// Cut the link between a server and the aggregator.
+    Sever,
 }
 
 impl Action {
     /// All of them. What is listed twice is done twice as often.
-    const ALL: [Self; 19] = [
+    const ALL: [Self; 23] = [
         Self::Wait,
         Self::Restart,
         Self::Restart,
@@ -90,6 +96,10 @@ impl Action {
         Self::Lose,
         Self::ReplaceDisk,
         Self::ReplaceAggregator,
+        Self::Refuse,
+        Self::Pardon,
+        Self::Pardon,
+        Self::Sever,
     ];
 }
 
@@ -100,6 +110,8 @@ struct Committee {
     up: BTreeMap<(Role, u32), bool>,
     /// Those that could be added.
     spare: BTreeSet<(Role, u32)>,
+    /// The client that is refused, and by which server.
+    refused: Option<((Role, u32), (Role, u32))>,
     /// Somebody is cut off.
     is_cut: bool,
     /// Nothing has happened since everybody was up and rounds went on.
@@ -121,6 +133,7 @@ impl Committee {
             random,
             up: members.into_iter().map(|node| (node, true)).collect(),
             spare: spare.into_iter().collect(),
+            refused: None,
             is_cut: false,
             is_settled: false,
             text: String::new(),
@@ -159,6 +172,9 @@ impl Committee {
             Action::Lose => self.lose(),
             Action::ReplaceDisk => self.replace_disk(),
             Action::ReplaceAggregator => self.replace_aggregator(),
+            Action::Refuse => self.refuse(),
+            Action::Pardon => self.pardon(),
+            Action::Sever => self.sever(),
         }
     }
 
@@ -303,6 +319,7 @@ impl Committee {
         let servers = self.servers();
         let Some(node) = self.random.pick(&servers).copied() else { return false };
         self.settle();
+        self.forgive(node);
         let name = name(node);
         self.step(
             "lose-disk",
@@ -346,6 +363,71 @@ impl Committee {
         true
     }
 
+    fn refuse(&mut self) -> bool {
+        let (servers, clients) = (self.servers(), self.clients());
+        let (Some(server), Some(client)) =
+            (self.random.pick(&servers).copied(), self.random.pick(&clients).copied())
+        else {
+            return false;
+        };
+        if self.refused.is_some() {
+            return false;
+        }
+        self.settle();
+        self.refused = Some((client, server));
+        let (client, server, left) = (name(client), name(server), clients.len() - 1);
+        self.step(
+            "refuse",
+            &format!("{server} refuses {client}, which is out of the registry."),
+            &format!(
+                "do.refuse = {{ node = \"{server}\", client = \"{client}\" }}\n\
+                 until.registered = {{ clients = {left}, within = \"120s\" }}"
+            ),
+        );
+        true
+    }
+
+    fn pardon(&mut self) -> bool {
+        let Some((client, server)) = self.refused else { return false };
+        self.settle();
+        self.refused = None;
+        let (client, server, clients) = (name(client), name(server), self.clients().len());
+        self.step(
+            "pardon",
+            &format!("{server} refuses {client} no more, so it comes back some rounds later."),
+            &format!(
+                "do.refuse = {{ node = \"{server}\", client = \"{client}\", withdraw = true }}\n\
+                 until.registered = {{ clients = {clients}, within = \"300s\" }}"
+            ),
+        );
+        true
+    }
+
+    fn sever(&mut self) -> bool {
+        let servers = self.servers();
+        let aggregator = self.up.keys().copied().find(|(role, _)| *role == Role::Aggregator);
+        let (Some(server), Some(aggregator)) = (self.random.pick(&servers).copied(), aggregator) else {
+            return false;
+        };
+        self.settle();
+        let (server, aggregator) = (name(server), name(aggregator));
+        self.step(
+            "sever",
+            &format!("{server} and {aggregator} cannot reach each other: rounds go on."),
+            &format!(
+                "do.partition = {{ node = \"{server}\", from = \"{aggregator}\" }}\n\
+                 until.rounds-finalized = {{ count = 3, within = \"180s\" }}"
+            ),
+        );
+        self.is_cut = true;
+        true
+    }
+
+    /// What a server refused is forgotten with it, or with its disk.
+    fn forgive(&mut self, server: (Role, u32)) {
+        self.refused.take_if(|(_, by)| *by == server);
+    }
+
     /// Starts everybody, and waits until the committee is whole and rounds go on.
     fn settle(&mut self) {
         if self.is_settled {
@@ -362,8 +444,7 @@ impl Committee {
             if acts.is_empty() { String::new() } else { format!("do = [\n  {},\n]\n", acts.join(",\n  ")) };
         let rounds = "until.rounds-finalized = { count = 2, within = \"240s\" }";
         self.step("all-up", "Start whatever is down: rounds go on.", &format!("{acts}{rounds}"));
-        let (servers, clients) =
-            (self.servers().len(), self.up.keys().filter(|(role, _)| *role == Role::Client).count());
+        let (servers, clients) = (self.servers().len(), self.clients().len());
         self.step(
             "whole",
             "Every server has a vote, and everybody is registered.",
@@ -408,6 +489,13 @@ impl Committee {
     fn leave(&mut self, node: (Role, u32)) {
         self.up.remove(&node);
         self.spare.insert(node);
+        self.forgive(node);
+    }
+
+    /// Those that nobody refuses.
+    fn clients(&self) -> Vec<(Role, u32)> {
+        let is_refused = |node: &(Role, u32)| self.refused.is_some_and(|(client, _)| client == *node);
+        self.up.keys().copied().filter(|node| node.0 == Role::Client && !is_refused(node)).collect()
     }
 
     /// The committee.
@@ -505,7 +593,7 @@ mod tests {
             .collect();
         let kinds = [
             "wait", "restart", "stop", "crash", "blackout", "start", "cut", "heal", "add", "remove", "bury",
-            "new-disk", "replace",
+            "new-disk", "replace", "refuse", "pardon", "sever",
         ];
         for kind in kinds {
             assert!(ids.contains(kind), "{kind} is in none: {ids:?}");

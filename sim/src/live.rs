@@ -225,7 +225,8 @@ impl<'a> Machines<'a> {
             },
             loot: None,
         };
-        let clocks = scenario.faults.iter().filter(|fault| matches!(fault.act, FaultDo::Clock { .. }));
+        let is_uncontrolled = |act: &FaultDo| matches!(act, FaultDo::Clock { .. } | FaultDo::Repeat { .. });
+        let uncontrolled = scenario.faults.iter().filter(|fault| is_uncontrolled(&fault.act));
         Ok(Self {
             interrupt,
             watch: Stopwatch::start(),
@@ -241,7 +242,7 @@ impl<'a> Machines<'a> {
             discretion: Discretion::default(),
             heard: Vec::new(),
             lines: 0,
-            left_out: clocks
+            left_out: uncontrolled
                 .map(|fault| format!("the fault {} ({})", fault.id, fault.act.verb()))
                 .chain(scenario.tuning.as_ref().map(|_| "the tuning of nodes".to_owned()))
                 .collect(),
@@ -401,6 +402,7 @@ impl<'a> Machines<'a> {
 
 impl Site for Machines<'_> {
     const LOOK: Duration = Duration::from_millis(50);
+    const LINGERS: Duration = Duration::ZERO;
 
     fn cast(&self) -> &Cast {
         &self.cast
@@ -645,6 +647,10 @@ impl Site for Machines<'_> {
         Err(self.uncontrolled("a node that lies".to_owned()))
     }
 
+    fn repeat(&mut self, _: NodeId, _: bool) -> bool {
+        false
+    }
+
     fn waive(&mut self, property: &str) {
         self.properties.waive(property);
     }
@@ -800,21 +806,21 @@ impl Site for Machines<'_> {
         Some(format!("logs of all nodes: {}", self.logs.display()))
     }
 
-    fn outcome(&self) -> Outcome {
+    fn counted(&self) -> (Counts, BTreeMap<String, u64>) {
         let carried = self.relay.carried();
-        Outcome {
-            counts: Counts {
-                messages: carried.passed,
-                drops: carried.dropped,
-                duplicates: carried.repeated,
-                crashes: self.crashes,
-                starts: self.starts,
-                ..Counts::default()
-            },
-            live: true,
-            events: self.lines,
-            ..Outcome::default()
-        }
+        let counts = Counts {
+            messages: carried.passed,
+            drops: carried.dropped,
+            duplicates: carried.repeated,
+            crashes: self.crashes,
+            starts: self.starts,
+            ..Counts::default()
+        };
+        (counts, BTreeMap::new())
+    }
+
+    fn outcome(&self) -> Outcome {
+        Outcome { live: true, events: self.lines, ..Outcome::default() }
     }
 }
 

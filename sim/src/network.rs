@@ -10,6 +10,7 @@
 //!
 //! - [`model`]: how a link behaves, what is counted.
 //! - [`link`]: the traits of the node on top.
+//! - `kinds`: what nodes say to each other, by kind.
 //! - `state`: what is where.
 
 use core::fmt;
@@ -29,6 +30,7 @@ use crate::chain::{NodeIndex, Recorder};
 use crate::random::Random;
 use crate::runtime::{SimRuntime, Sleep, is_running, now};
 
+mod kinds;
 pub mod link;
 pub mod model;
 mod state;
@@ -220,6 +222,12 @@ impl Network {
     #[must_use]
     pub fn counts(&self) -> NetworkCounts {
         self.lock().counts
+    }
+
+    /// How many messages of each kind nodes have sent, by the name of the kind.
+    #[must_use]
+    pub fn sent(&self) -> BTreeMap<String, u64> {
+        self.lock().kinds.sent()
     }
 
     /// Changes the state, and carries out what follows from it once nothing is locked.

@@ -36,20 +36,21 @@ use zipnet_node::plan::{Plan, Step};
 use zipnet_node::status::{self, Status};
 use zipnet_node::tuning::{ROUND_DEADLINE, Tuning};
 use zipnet_node::world::Address;
+use zipnet_reports::properties::Seen;
 use zipnet_reports::properties::Subject;
 use zipnet_reports::{Checkpoint, Counts, RunResult};
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::node::{Role, Which};
 use zipnet_scenarios::scenario::{Deployment, Resolved};
 use zipnet_scenarios::value::Span;
-use zipnet_scenarios::verbs::{Always, Do};
+use zipnet_scenarios::verbs::{Always, Do, FaultDo};
 use zipnet_scenarios::words::{self, Apply, Deviation, DiskFate, Metric, Word as _};
 
 use crate::adversary::{self, Hearsay, Liar, Overheard, Shown};
 use crate::cast::{Cast, Hint, NodeId};
 use crate::chain::{Log, NodeIndex, Recorder, View};
 use crate::defect::{Defect, Defects, Onlooker, Planted};
-use crate::disk::{Crash, DISK_DELAY_MAX, Trouble};
+use crate::disk::{Crash, DISK_DELAY_MAX, Platter, Trouble};
 use crate::engine;
 use crate::memory::{Remembering, Verdicts};
 use crate::network::NetworkConfig;
@@ -269,6 +270,7 @@ impl Machines {
             .iter()
             .map(|_| if listens { Overheard::listening() } else { Overheard::default() })
             .collect();
+        let remembers = scenario.faults.iter().any(|fault| matches!(fault.act, FaultDo::Repeat { .. }));
         // What strangers tell each other.
         let hearsay = Hearsay::default();
         let borrows = |one: &Deviation| matches!(one, Deviation::ReplayEvidence | Deviation::ReflectEvidence);
@@ -300,7 +302,7 @@ impl Machines {
                 exit: None,
                 refused: BTreeSet::new(),
                 told_to_stop: false,
-                liar: Liar::new(heard, hearsay.clone(), shown.clone()),
+                liar: Liar::new(heard, hearsay.clone(), shown.clone(), remembers),
             });
         }
         Self {
@@ -408,6 +410,7 @@ impl Machines {
 
 impl Site for Machines {
     const LOOK: Duration = Duration::from_millis(100);
+    const LINGERS: Duration = Duration::from_secs(120);
 
     fn cast(&self) -> &Cast {
         &self.cast
@@ -439,7 +442,6 @@ impl Site for Machines {
         let told = self.ear.take().map_err(Stop::Breach)?.into_iter();
         let mut heard: Vec<_> =
             told.map(|(node, at, fact)| Heard::Told { node, at, told: Told::Fact(fact) }).collect();
-        let now = self.simulation.now();
         for (node, machine) in self.machines.iter_mut().enumerate() {
             let Some(Exit { code, reason }) = machine.process.as_ref().and_then(Process::take) else {
                 continue;
@@ -448,7 +450,6 @@ impl Site for Machines {
             machine.process = None;
             machine.handle = None;
             machine.exit = Some(Ended { code: Some(code), how: format!("code {code}: {reason}") });
-            self.ear.exited(node, now, code);
             heard.push(Heard::Ended { node, asked: machine.told_to_stop });
         }
         Ok(heard)
@@ -672,6 +673,14 @@ impl Site for Machines {
         Ok(lies)
     }
 
+    fn repeat(&mut self, node: NodeId, on: bool) -> bool {
+        self.get(node).liar.repeat(on);
+        if on {
+            self.ear.look(node, self.simulation.now(), Seen::Repeats);
+        }
+        true
+    }
+
     fn waive(&mut self, property: &str) {
         self.ear.waive(property);
     }
@@ -828,25 +837,30 @@ impl Site for Machines {
         None
     }
 
+    fn counted(&self) -> (Counts, BTreeMap<String, u64>) {
+        let network = self.simulation.network().counts();
+        let disks = || self.machines.iter().map(|machine| machine.host.platter());
+        let counts = Counts {
+            syncs: disks().map(|disk| disk.counts().syncs).sum(),
+            written_bytes: disks().map(|disk| disk.counts().bytes).sum(),
+            kept_bytes: disks().map(Platter::kept_bytes).sum(),
+            sent_bytes: network.sent_bytes,
+            dials: network.connected + network.unreachable,
+            messages: network.delivered,
+            drops: network.dropped,
+            duplicates: network.duplicated,
+            crashes: self.crashes,
+            starts: self.starts,
+            ..Counts::default()
+        };
+        (counts, self.simulation.network().sent())
+    }
+
     fn outcome(&self) -> Outcome {
         let recorder = self.simulation.recorder();
         recorder.seal();
-        let network = self.simulation.network().counts();
-        let disks = || self.machines.iter().map(|machine| machine.host.platter().counts());
         let hex = |chain: [u8; 32]| blake3::Hash::from_bytes(chain).to_hex().to_string();
         Outcome {
-            counts: Counts {
-                syncs: disks().map(|disk| disk.syncs).sum(),
-                written_bytes: disks().map(|disk| disk.bytes).sum(),
-                sent_bytes: network.sent_bytes,
-                dials: network.connected + network.unreachable,
-                messages: network.delivered,
-                drops: network.dropped,
-                duplicates: network.duplicated,
-                crashes: self.crashes,
-                starts: self.starts,
-                ..Counts::default()
-            },
             live: false,
             chain: hex(recorder.chain()),
             events: recorder.events(),

@@ -30,6 +30,8 @@ use crate::wires::Paths;
 pub(crate) trait Site {
     /// The longest time between two looks.
     const LOOK: Duration;
+    /// How long some runs go on after the procedure.
+    const LINGERS: Duration;
 
     /// All nodes.
     fn cast(&self) -> &Cast;
@@ -150,6 +152,9 @@ pub(crate) trait Site {
     /// Why that is not possible here.
     fn deviate(&mut self, node: NodeId, deviation: Deviation) -> Result<bool, Refusal>;
 
+    /// From now on the node also says again what was said before, or does no longer. False if nobody here can make it do so.
+    fn repeat(&mut self, node: NodeId, on: bool) -> bool;
+
     /// From this moment on this property is not judged.
     fn waive(&mut self, property: &str);
 
@@ -227,7 +232,10 @@ pub(crate) trait Site {
     /// Where whoever looks for a cause finds more, beside the node's last lines.
     fn more(&self) -> Option<String>;
 
-    /// What was counted, beside rounds and elections.
+    /// How often things happened so far, beside rounds and elections, and how many messages of each kind nodes have sent.
+    fn counted(&self) -> (Counts, BTreeMap<String, u64>);
+
+    /// What the run came to, beside what was counted.
     fn outcome(&self) -> Outcome;
 }
 
@@ -463,10 +471,9 @@ impl Breach {
     }
 }
 
-/// What was counted, beside rounds and elections.
+/// What a run came to, beside what was counted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome {
-    pub(crate) counts: Counts,
     pub(crate) live: bool,
     /// In hexadecimal; empty where events are not chained.
     pub(crate) chain: String,

@@ -104,8 +104,10 @@ pub enum Check {
     EditionRises,
     /// A round that lacks clients is said to lack clients, and not to wait for the aggregator.
     TurnoutTold,
-    /// A server that was too late for a round is asked again once another round is finished.
+    /// A server that was too late for a round is asked again after some finished rounds.
     LateForgiven,
+    /// A server whose round key has ended registers another one.
+    KeysRenewed,
 }
 
 /// A vector that a keyring has made, and what it made it of: for whoever judges from outside what a run gives away.

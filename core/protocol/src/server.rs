@@ -197,6 +197,17 @@ impl Asked {
     }
 }
 
+/// How long a server that kept a round waiting is left out.
+#[derive(Clone, Copy, Debug, Default)]
+struct Silence {
+    /// For so many finished rounds. Twice as many if the round in which it is asked again waits for it as well.
+    rounds: u64,
+    /// So many of them are still to come.
+    left: u64,
+    /// The open round asks it again.
+    asked: bool,
+}
+
 /// A round that was given up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Abandoned {
@@ -276,8 +287,8 @@ pub struct Server<C> {
     last_opened: Option<Time>,
     /// A server outside the open round's roster has registered.
     newcomer: bool,
-    /// Servers that the last abandoned round waited for in vain.
-    silent: BTreeSet<PeerId>,
+    /// Servers that abandoned rounds have waited for in vain.
+    silent: BTreeMap<PeerId, Silence>,
     /// The last round that this process saw given up after it had waited, until the next one gets what it lacked.
     abandoned: Option<Abandoned>,
     /// When this server saw the newest record made.
@@ -316,6 +327,8 @@ const SIGNATURES: &str = "the signatures of a record";
 
 /// After how many failed probes a server testifies that another is gone for good.
 pub const PROBES_MIN: u32 = 3;
+/// The most rounds that are finished without a server that keeps others waiting, before it is asked again.
+pub const SILENCE_MAX: u64 = 8;
 /// After so long something that takes a moment in every round is missed. A round that was given up sooner, for another
 /// roster, has missed nobody.
 pub const LATE: Duration = Duration::from_secs(3);
@@ -383,7 +396,7 @@ impl<C: Checks> Server<C> {
             advanced_at: Time::default(),
             last_opened: None,
             newcomer: false,
-            silent: BTreeSet::new(),
+            silent: BTreeMap::new(),
             abandoned: None,
             finalized_at: Time::default(),
             published: None,
@@ -1004,7 +1017,9 @@ impl<C: Checks> Server<C> {
             wanted.extend(self.want_refusal());
         }
         if self.committee.voters().contains(&me) {
-            if self.stopping.is_none() && self.caught_up && !self.is_registered() && !self.is_leaving() {
+            let may = !self.present || self.checks.enforce(Check::KeysRenewed);
+            let stays = self.stopping.is_none() && !self.is_leaving();
+            if may && stays && self.caught_up && !self.is_registered() {
                 wanted.push(Want::Register);
             }
             if let Some(offer) = self.offer.as_ref().filter(|offer| !self.committee.approves(&me, offer)) {

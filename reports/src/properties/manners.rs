@@ -23,7 +23,7 @@ const EXPLAINED: [(&str, &str, &str); 8] = [
 /// A node that refuses what others need in order to go on is rarely noticed: they send it again, or ask somebody else.
 #[derive(Debug, Default)]
 pub struct Manners {
-    /// Who each peer is, and whether it deviates on purpose.
+    /// Who each peer is, and whether it deviates on purpose or repeats what is old.
     peers: BTreeMap<PeerId, (String, bool)>,
 }
 
@@ -39,7 +39,7 @@ impl Property for Manners {
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         let known = self.peers.entry(subject.peer).or_insert_with(|| (subject.name.clone(), false));
         // What it sent before it is honest again may still be under way.
-        known.1 |= subject.liar;
+        known.1 |= subject.liar || matches!(seen, Seen::Repeats);
         let Seen::Fact(Fact::Rejected { kind, reason, from }) = seen else { return Ok(()) };
         let explained = EXPLAINED.iter().any(|(of, why, _)| of == kind && why == reason);
         match self.peers.get(from) {
@@ -81,5 +81,7 @@ mod tests {
         judge.lie("server-2", log_started(1)).expect("a liar");
         judge.fact("server-1", refused("malformed", "server-2")).expect("its lies");
         judge.lie("server-2", refused("malformed", "server-1")).expect("another lie");
+        judge.see("server-3", Seen::Repeats).expect("a parrot");
+        judge.fact("server-1", refused("malformed", "server-3")).expect("what is old");
     }
 }

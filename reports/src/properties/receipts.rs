@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zipnet_core::checks::{Mixed, Mixture};
+use zipnet_core::client::ATTEMPTS_MAX;
 use zipnet_core::id::{Digest, PeerId, Role, Round};
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_core::message::{Header, Record};
@@ -40,8 +41,8 @@ struct Client {
     outcomes: BTreeSet<RequestId>,
     /// Of which rounds it has a record that the whole roster has signed, as it says.
     confirmed: BTreeMap<Round, Digest>,
-    /// Under which header each message was sealed last.
-    sealed: BTreeMap<RequestId, Digest>,
+    /// Under which header each message was sealed last, and how often it was sealed.
+    sealed: BTreeMap<RequestId, (Digest, u32)>,
 }
 
 /// The newest things of a kind, by their digests.
@@ -109,13 +110,17 @@ impl Receipts {
         let client = self.clients.entry(subject.node).or_default();
         let owed = sealed(&header).map(|now| now.header.round).and_then(|now| {
             let mut earlier = client.sealed.range(..request);
-            earlier.find_map(|(request, header)| {
+            earlier.find_map(|(request, (header, _))| {
                 // It takes longer to learn that a round was abandoned.
                 let round = sealed(header).filter(|sealed| sealed.broadcast.is_some())?.header.round;
                 (round.0.saturating_add(TOLD_AFTER) <= now.0).then_some((*request, round, now))
             })
         });
-        client.sealed.insert(request, header);
+        let (last, attempts) = client.sealed.entry(request).or_default();
+        (*last, *attempts) = (header, *attempts + 1);
+        if *attempts > ATTEMPTS_MAX && !subject.liar {
+            return Err(format!("{} seals message {} for the {attempts}th time", subject.name, request.0));
+        }
         match owed {
             Some((owed, round, now)) if !subject.liar => Err(format!(
                 "{} seals a message in {now}, and has never told what became of message {}, which it sealed in {round}",
@@ -188,7 +193,7 @@ impl Receipts {
             ));
         }
         match client.sealed.remove(&request) {
-            Some(header) if !self.liars => self.judge(subject, &header, outcome, confirmed.as_ref()),
+            Some((header, _)) if !self.liars => self.judge(subject, &header, outcome, confirmed.as_ref()),
             Some(_) | None => Ok(()),
         }
     }
@@ -318,6 +323,8 @@ mod tests {
         seals(&mut tells, 3, TOLD_AFTER + 1).expect("nothing is owed");
         let mut again = judge();
         seals(&mut again, 1, TOLD_AFTER + 1).expect("it was dropped, and had to wait");
+        seals(&mut again, 1, TOLD_AFTER + 2).expect("once more");
+        seals(&mut again, 1, TOLD_AFTER + 3).expect_err("it would never end");
     }
 
     #[test]

@@ -68,8 +68,9 @@ impl File {
         self.len
     }
 
-    pub(super) fn footprint(&self) -> usize {
-        (self.durable.pages.iter().flatten().count() + self.overlay.len()) * PAGE
+    /// Bytes of the pages that somebody has written to.
+    pub(super) fn kept_bytes(&self) -> u64 {
+        size(self.durable.pages.iter().flatten().count() + self.overlay.len()) * PAGE_U64
     }
 
     pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {

@@ -49,6 +49,8 @@ pub(super) enum Trouble {
     Paused,
     /// Its disk is slow.
     SlowDisk,
+    /// It repeats what is old.
+    Repeats,
 }
 
 impl Trouble {
@@ -56,7 +58,7 @@ impl Trouble {
     const fn stops(self) -> bool {
         match self {
             Self::Dying { .. } | Self::Down | Self::Paused => true,
-            Self::Hindered(_) | Self::SlowDisk => false,
+            Self::Hindered(_) | Self::SlowDisk | Self::Repeats => false,
         }
     }
 }
@@ -75,7 +77,9 @@ impl Faults {
     pub(super) fn due(&self) -> Time {
         let end = |hold: &Hold| match hold.trouble {
             Trouble::Dying { by, .. } => by.min(hold.ends),
-            Trouble::Down | Trouble::Hindered(_) | Trouble::Paused | Trouble::SlowDisk => hold.ends,
+            Trouble::Down | Trouble::Hindered(_) | Trouble::Paused | Trouble::SlowDisk | Trouble::Repeats => {
+                hold.ends
+            }
         };
         let ends = |active: &Firing<Trouble>| active.holds.iter().map(end).min().unwrap_or(Time::NEVER);
         self.active.iter().map(|active| active.due().min(ends(active))).min().unwrap_or(Time::NEVER)
@@ -85,7 +89,11 @@ impl Faults {
     pub(super) fn hindered(&self) -> impl Iterator<Item = (NodeId, Hindrance)> {
         self.active.iter().flat_map(|active| &active.holds).filter_map(|hold| match hold.trouble {
             Trouble::Hindered(hindrance) => Some((hold.node, hindrance)),
-            Trouble::Dying { .. } | Trouble::Down | Trouble::Paused | Trouble::SlowDisk => None,
+            Trouble::Dying { .. }
+            | Trouble::Down
+            | Trouble::Paused
+            | Trouble::SlowDisk
+            | Trouble::Repeats => None,
         })
     }
 
@@ -161,6 +169,7 @@ impl<S: Site> Run<'_, S> {
             | FaultDo::Lossy { target, .. }
             | FaultDo::Pause { target, .. }
             | FaultDo::SlowDisk { target, .. }
+            | FaultDo::Repeat { target, .. }
             | FaultDo::Clock { target, .. } => target,
         };
         let held = self.faults.held_against(place);
@@ -196,6 +205,13 @@ impl<S: Site> Run<'_, S> {
                 let ends = lasting(lasts);
                 self.site.slow_disk(node, Some(takes.duration()));
                 (ends, Trouble::SlowDisk)
+            }
+            FaultDo::Repeat { lasts, .. } => {
+                let ends = lasting(lasts);
+                if !self.site.repeat(node, true) {
+                    return Ok(());
+                }
+                (ends, Trouble::Repeats)
             }
             FaultDo::Clock { jump, back, .. } => {
                 let seconds = jump.draw(&mut |bound| random.below(bound)).millis() / 1_000;
@@ -278,7 +294,7 @@ impl<S: Site> Run<'_, S> {
                 Trouble::Dying { disk, .. } if self.site.is_frozen(node) => self.crash(node, disk)?,
                 Trouble::Dying { .. } => self.site.disarm(node),
                 Trouble::Paused => self.site.resume(node),
-                Trouble::Down | Trouble::Hindered(_) | Trouble::SlowDisk => {}
+                Trouble::Down | Trouble::Hindered(_) | Trouble::SlowDisk | Trouble::Repeats => {}
             }
         }
         Ok(())
@@ -291,6 +307,9 @@ impl<S: Site> Run<'_, S> {
             Trouble::Paused => self.site.resume(hold.node),
             Trouble::Dying { .. } => self.site.disarm(hold.node),
             Trouble::SlowDisk => self.site.slow_disk(hold.node, None),
+            Trouble::Repeats => {
+                self.site.repeat(hold.node, false);
+            }
             Trouble::Hindered(_) => {}
         }
         Ok(())

@@ -104,6 +104,7 @@ const fn mean_gap(act: &FaultDo) -> Duration {
         | FaultDo::Lossy { mean_gap, .. }
         | FaultDo::Pause { mean_gap, .. }
         | FaultDo::SlowDisk { mean_gap, .. }
+        | FaultDo::Repeat { mean_gap, .. }
         | FaultDo::Clock { mean_gap, .. } => mean_gap.duration(),
     }
 }

@@ -44,7 +44,10 @@ impl<S: Site> Run<'_, S> {
         let step = self.step_id();
         for workload in &self.scenario.workloads {
             let during = &workload.during;
-            let on = step.is_some_and(|step| during.is_empty() || during.iter().any(|id| id.0 == step));
+            let on = match step {
+                Some(step) => during.is_empty() || during.iter().any(|id| id.0 == step),
+                None => during.is_empty() && self.counted.is_some(),
+            };
             if !on {
                 continue;
             }

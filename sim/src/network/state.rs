@@ -8,12 +8,10 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use bytes::Bytes;
 use zipnet_core::id::PeerId;
 use zipnet_core::time::Time;
-use zipnet_core::wire;
-use zipnet_node::consensus::codec;
-use zipnet_node::frame::Frame;
 use zipnet_node::world::{Address, Channel, LinkError};
 
 use super::Delivery;
+use super::kinds::{Kinds, name};
 use super::model::{Model, NetworkConfig, NetworkCounts};
 use crate::chain::{Kind, NodeIndex, Recorder, Tamper};
 use crate::random::Random;
@@ -68,6 +66,7 @@ pub(super) struct Effects {
 pub(super) struct State {
     pub(super) config: NetworkConfig,
     pub(super) counts: NetworkCounts,
+    pub(super) kinds: Kinds,
     /// Nodes of different groups do not reach each other.
     pub(super) groups: BTreeMap<NodeIndex, u32>,
     /// (from, to) of links that are cut.
@@ -232,6 +231,7 @@ impl State {
         Self {
             config,
             counts: NetworkCounts::default(),
+            kinds: Kinds::default(),
             groups: BTreeMap::new(),
             cut: BTreeSet::new(),
             isolated: BTreeSet::new(),
@@ -512,6 +512,7 @@ impl State {
         end.outstanding += message.len();
         self.counts.sent += 1;
         self.counts.sent_bytes += len(&message);
+        self.kinds.count(channel, &message);
         self.message(Kind::Sent, from, to, id, channel, &message);
         match stream {
             Some(channel) => {
@@ -951,17 +952,6 @@ impl End {
             outstanding: 0,
         }
     }
-}
-
-/// What a message is, in one word.
-fn name(channel: Channel, message: &[u8]) -> &'static str {
-    let name = match channel {
-        Channel::Control => Frame::decode(message).ok().map(|frame| frame.name()),
-        Channel::Consensus | Channel::Bulk => codec::decode_frame(message).ok().map(|frame| frame.name()),
-        Channel::Protocol => wire::decode(message).ok().map(|message| wire::name(&message)),
-        Channel::Datagram => Some("gossip"),
-    };
-    name.unwrap_or("unreadable")
 }
 
 fn len(message: &Bytes) -> u64 {

@@ -92,11 +92,6 @@ impl Ear {
         state.judge(node, now, Seen::Started(start));
     }
 
-    /// A process ended by itself.
-    pub(super) fn exited(&self, node: NodeId, now: Time, code: u8) {
-        self.state().judge(node, now, Seen::Exited { code });
-    }
-
     /// A process was ended from outside.
     pub(super) fn killed(&self, node: NodeId, now: Time) {
         self.state().judge(node, now, Seen::Killed);
@@ -248,6 +243,7 @@ fn beyond_facts(event: &Event) -> Option<Seen<'_>> {
         Event::Core(Report::Sealed { header, request: Some(request), .. }) => {
             Some(Seen::Sealed { request: *request, header: *header })
         }
+        Event::Exiting { code, .. } => Some(Seen::Exited { code: code.number() }),
         _ => None,
     }
 }

@@ -213,7 +213,7 @@ impl<'o> Reporter<'o> {
             writeln!(summary, "stopped early: {reason}").expect("text grows without limit");
         }
         let (how, passed) = match &self.options.live {
-            None if self.options.unlink => {
+            None if tally.unlinked > 0 || self.options.unlink => {
                 let (repeated, unlinked) = (tally.repeated, tally.unlinked);
                 (
                     format!(

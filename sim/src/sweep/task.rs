@@ -187,7 +187,7 @@ impl Task {
         let trace = traces.map(|traces| trace_path(traces, &self.scenario.name, seed));
         let (scenario, live) = (PathBuf::from(&self.scenario.path), self.live.clone());
         let text = Arc::clone(&self.scenario.text);
-        let (strike, unlink) = (self.strike, self.unlink && self.scenario.only_chats);
+        let (strike, unlink) = (self.strike, (self.unlink || repeat) && self.scenario.only_chats);
         let trace_all = self.trace_all;
         let alone = Job::alone(scenario, text, seed, defect);
         Job { task, part, live, strike, repeat, unlink, out, trace, trace_all, ..alone }

@@ -71,6 +71,8 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         wall_s: Seconds::from_millis(110),
         repeated: false,
         unlinked: false,
+        lingered_s: Seconds::ZERO,
+        sent: BTreeMap::new(),
         counts: Counts::default(),
         faults: [].into(),
         sometimes: [].into(),

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Abandoned, LATE, Promise, Server, Want, kind, send};
+use super::{Abandoned, LATE, Promise, SILENCE_MAX, Server, Want, kind, send};
 use crate::checks::{Check, Checks};
 use crate::committee::Transition;
 use crate::machine::{Abandonment, Outbox, Report};
@@ -105,6 +105,9 @@ impl<C: Checks> Server<C> {
                 self.last_opened = Some(self.now);
                 self.newcomer = false;
                 self.held = None;
+                for (peer, silence) in &mut self.silent {
+                    silence.asked = header.servers.iter().any(|server| server.peer == *peer);
+                }
                 let verdict = judged.unwrap_or(Err(Refused::NotInRoster));
                 if let Err(reason) = verdict
                     && reason != Refused::NotInRoster
@@ -150,7 +153,11 @@ impl<C: Checks> Server<C> {
                 self.promise = None;
                 self.forget_clients();
                 if self.checks.enforce(Check::LateForgiven) {
-                    self.silent.clear();
+                    // Whoever was asked again has done its part.
+                    self.silent.retain(|_, silence| !silence.asked);
+                    for silence in self.silent.values_mut() {
+                        silence.left = silence.left.saturating_sub(1);
+                    }
                 }
                 self.abandoned = None;
                 self.turnout = None;
@@ -178,7 +185,15 @@ impl<C: Checks> Server<C> {
                 if let Some(promise) = self.promise.take() {
                     self.disclaim(&promise, out);
                 }
-                self.silent = missing.iter().copied().filter(|peer| *peer != me).collect();
+                // A round that was given up at once has missed nobody.
+                if is_long {
+                    self.silent.retain(|peer, silence| !silence.asked || missing.contains(peer));
+                    for peer in missing.iter().filter(|peer| **peer != me) {
+                        let silence = self.silent.entry(*peer).or_default();
+                        silence.rounds = silence.rounds.saturating_mul(2).clamp(1, SILENCE_MAX);
+                        silence.left = silence.rounds;
+                    }
+                }
             }
             Transition::ServerRegistered { server, .. } => {
                 if *server == me && self.is_registered() {
@@ -186,11 +201,17 @@ impl<C: Checks> Server<C> {
                     // Whatever an earlier store of this server did before its first registration, this one has only heard of.
                     self.followed.get_or_insert(self.committee.opened());
                 }
-                self.silent.remove(server);
+                // It has a new key, or is back: it is asked at once. What it did before is not forgotten.
+                if let Some(silence) = self.silent.get_mut(server) {
+                    silence.left = 0;
+                }
                 self.forget_death(server);
                 self.newcomer |= self.committee.open().is_some_and(|open| !open.lists(server));
             }
-            Transition::ServerRetired { server, .. } => self.forget_death(server),
+            Transition::ServerRetired { server, .. } => {
+                self.silent.remove(server);
+                self.forget_death(server);
+            }
             Transition::ServerLeaving { .. } => self.send_farewells(out),
             Transition::AggregatorRegistered { aggregator } => {
                 // Whoever is not configured has come too late.

@@ -317,17 +317,23 @@ impl<C: Checks> Server<C> {
         (left < floor && self.checks.enforce(Check::ParticipantFloor)).then_some("clients")
     }
 
-    /// Every server that takes part, less those that are out of reach or kept the last header waiting, as far as floors
-    /// allow.
+    /// Every server that takes part, less those that are out of reach or have kept rounds waiting, as far as floors allow.
     pub(super) fn next_roster(&self) -> Vec<RosterServer> {
         let all = self.committee.roster();
         let floor = self.committee.roster_floor();
-        let reachable = |server: &&RosterServer| {
-            let linked = server.peer == self.config.me || self.links.contains_key(&server.peer);
-            linked && !self.silent.contains(&server.peer)
-        };
-        let some: Vec<_> = all.iter().filter(reachable).copied().collect();
-        if some.len() >= floor { some } else { all }
+        let is_linked =
+            |server: &&RosterServer| server.peer == self.config.me || self.links.contains_key(&server.peer);
+        let left = |server: &RosterServer| self.silent.get(&server.peer).map_or(0, |silence| silence.left);
+        let mut linked: Vec<_> = all.iter().filter(is_linked).copied().collect();
+        if linked.len() < floor {
+            return all;
+        }
+        // Below the floor, those are asked first that were asked most recently.
+        let mut waits: Vec<u64> = linked.iter().map(left).collect();
+        waits.sort_unstable();
+        let most = floor.checked_sub(1).and_then(|last| waits.get(last)).copied().unwrap_or_default();
+        linked.retain(|server| left(server) <= most);
+        linked
     }
 
     pub(super) fn attempt_open(&mut self, log: LogId, out: &mut Outbox) {

@@ -152,3 +152,46 @@ fn servers_that_kept_the_last_round_waiting_are_left_out_of_the_next() {
     play.go(Step::Finalized);
     assert_eq!(play.server.next_roster().len(), 3, "after a finalized round everybody gets a chance");
 }
+
+#[test]
+fn whoever_keeps_rounds_waiting_is_asked_less_and_less_often() {
+    let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
+    play.go(Step::Enrolled);
+    play.lead(0);
+    let (mut finished, mut between) = (0, Vec::new());
+    while between.len() < 7 {
+        play.settle();
+        let open = play.server.committee().open().expect("a round is open").clone();
+        if open.header.servers.len() == 3 {
+            between.push(core::mem::take(&mut finished));
+            let signature = play.cast.servers[1].sign_header(&open.header, &[]);
+            play.commit(&Command::SignHeader(signature));
+            play.wait(DEADLINE);
+        } else {
+            play.go(Step::Finalized);
+            finished += 1;
+            play.wait(DEADLINE);
+        }
+    }
+    assert_eq!(between, [0, 1, 2, 4, 8, 8, 8], "rounds that are finished without the third server");
+}
+
+#[test]
+fn whoever_was_late_once_is_asked_again_if_there_are_too_few_others() {
+    let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
+    play.go(Step::Enrolled);
+    play.lead(0);
+    play.settle();
+    let (me, late, lost) = (play.cast.server(0), play.cast.server(1), play.cast.server(2));
+    let open = play.server.committee().open().expect("a round is open").clone();
+    let signature = play.cast.servers[2].sign_header(&open.header, &[]);
+    play.commit(&Command::SignHeader(signature));
+    play.wait(DEADLINE);
+    let roster = |play: &Play<Strict>| -> Vec<_> {
+        play.server.next_roster().iter().map(|server| server.peer).collect()
+    };
+    play.settle();
+    assert_eq!(roster(&play), [me, lost]);
+    play.feed(machine::Input::Unlinked { peer: lost });
+    assert_eq!(roster(&play), [me, late], "a round with whoever is lost would wait for nothing");
+}

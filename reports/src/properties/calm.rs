@@ -1,0 +1,207 @@
+//! While nothing happens to anybody, rounds are finished and the leader stays.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use zipnet_core::id::{Role, Round};
+use zipnet_core::machine::{Abandonment, Outcome};
+use zipnet_core::time::Time;
+use zipnet_facts::Fact;
+
+use super::{Property, Seen, Subject};
+
+/// How long after a trouble or a change its effects may last.
+const SETTLED: Duration = Duration::from_secs(45);
+
+/// A round that is given up sooner than this costs little: somebody has come, or has a new key.
+const AT_ONCE: Duration = Duration::from_secs(3);
+
+/// Most rules say what may not happen, whatever goes wrong. This one says what has to happen if nothing goes wrong, so it
+/// notices what only costs time and messages.
+///
+/// Only simulations know all that happens to a node.
+#[derive(Debug, Default)]
+pub struct Calm {
+    /// When something last happened to a node, or somebody came or went.
+    since: Time,
+    /// Those to whom something still happens, and those who know why rounds stall.
+    hindered: BTreeSet<usize>,
+    stalled: BTreeSet<usize>,
+    /// The newest round that somebody has seen opened, and when.
+    opened: Option<(Round, Time)>,
+    simulated: bool,
+    liars: bool,
+    judged: bool,
+}
+
+impl Property for Calm {
+    fn name(&self) -> &'static str {
+        "calm"
+    }
+
+    fn sentence(&self) -> &'static str {
+        "While nothing happens to anybody, rounds are finished and the leader stays."
+    }
+
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        self.simulated |= matches!(seen, Seen::Drawn(_));
+        self.liars |= subject.liar;
+        let is_calm = self.hindered.is_empty() && self.stalled.is_empty() && now >= self.since.after(SETTLED);
+        match seen {
+            Seen::Hindered { over } => {
+                self.since = now;
+                if over {
+                    self.hindered.remove(&subject.node);
+                } else {
+                    self.hindered.insert(subject.node);
+                }
+            }
+            Seen::Started(_) | Seen::Exited { .. } | Seen::Killed => {
+                self.stalled.remove(&subject.node);
+                self.since = now;
+            }
+            Seen::DiskLost | Seen::Deviates | Seen::Admits { .. } => self.since = now,
+            Seen::Fact(fact) => match fact {
+                Fact::ServerDeparted { .. }
+                | Fact::ServerLeaving { .. }
+                | Fact::ServerTestified { .. }
+                | Fact::ServerRetired { .. }
+                | Fact::AggregatorRegistered { .. }
+                | Fact::MembersChanged { .. }
+                | Fact::ClientRefused { .. }
+                | Fact::RefusalWithdrawn { .. }
+                | Fact::ClientBarred { .. }
+                | Fact::EvidenceRejected { .. }
+                | Fact::PeerRefused { .. }
+                // Whoever gets one gives up its key, and the open round with it.
+                | Fact::SnapshotInstalled { .. }
+                | Fact::Departing => self.since = now,
+                Fact::Stalled { .. } => {
+                    self.stalled.insert(subject.node);
+                }
+                Fact::GoesOn => {
+                    self.stalled.remove(&subject.node);
+                    self.since = now;
+                }
+                Fact::RoundOpened { round, .. } if self.opened.is_none_or(|(newest, _)| newest < *round) => {
+                    self.opened = Some((*round, now));
+                }
+                _ if !is_calm || !self.simulated || self.liars => {}
+                Fact::RoundFinalized { .. } => self.judged = true,
+                Fact::RoundAbandoned { round, reason, .. }
+                    if *reason != Abandonment::TooFewEnvelopes
+                        && self
+                            .opened
+                            .is_some_and(|(last, at)| last == *round && now >= at.after(AT_ONCE)) =>
+                {
+                    return Err(format!(
+                        "{round} was given up ({reason:?}), and nothing had happened to anybody"
+                    ));
+                }
+                Fact::Leader { term, local: true, .. } => {
+                    return Err(format!(
+                        "{} leads in term {term}, and nothing had happened to the one before",
+                        subject.name
+                    ));
+                }
+                Fact::Published { outcome: Outcome::Unknown | Outcome::Dropped, round, .. }
+                    if subject.role == Role::Client =>
+                {
+                    return Err(format!(
+                        "{} lost a message in {round}, and nothing had happened to anybody",
+                        subject.name
+                    ));
+                }
+                _ => {}
+            },
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn cannot_tell(&self) -> Option<&'static str> {
+        (!self.judged).then_some("there was always something the matter with somebody")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::id::Digest;
+    use zipnet_core::key::PublicKey;
+    use zipnet_core::machine::RequestId;
+
+    use super::super::sample::{Judge, header_digest, opened, record, started};
+    use super::*;
+
+    /// Nothing has happened for so long since two nodes were started.
+    fn judge(time: Duration) -> Judge<Calm> {
+        let mut judge = Judge::new(Calm::default());
+        judge.see("server-1", started()).expect("it starts");
+        judge.see("client-1", started()).expect("it starts");
+        judge.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).expect("a key");
+        judge.fact("server-1", opened(2, 1)).expect("a round");
+        judge.pass(time);
+        judge
+    }
+
+    fn abandoned(reason: Abandonment) -> Fact {
+        Fact::RoundAbandoned {
+            round: Round(2),
+            index: 7,
+            header: header_digest(2, 1),
+            reason,
+            missing: Vec::new(),
+        }
+    }
+
+    const fn told(outcome: Outcome) -> Fact {
+        Fact::Published { request: RequestId(1), outcome, round: Round(1) }
+    }
+
+    fn leads() -> Fact {
+        Fact::Leader { leader: None, store: None, term: 2, local: true }
+    }
+
+    #[test]
+    fn nothing_is_lost_for_no_reason() {
+        for (node, fact) in [
+            ("server-1", abandoned(Abandonment::MissingPartial)),
+            ("server-1", leads()),
+            ("client-1", told(Outcome::Unknown)),
+        ] {
+            judge(SETTLED / 2).fact(node, fact.clone()).expect("somebody has just come");
+            judge(SETTLED).fact(node, fact).expect_err("nothing happened to anybody");
+        }
+        let mut at_once = judge(SETTLED);
+        at_once.fact("server-1", opened(3, 1)).expect("the next round");
+        at_once.fact("server-1", abandoned(Abandonment::Unsigned)).expect("the one before is over");
+        judge(SETTLED)
+            .fact("server-1", abandoned(Abandonment::TooFewEnvelopes))
+            .expect("clients may stay away");
+        judge(SETTLED).fact("client-1", told(Outcome::Collided)).expect("that is chance");
+    }
+
+    #[test]
+    fn whoever_is_hindered_or_knows_of_a_stall_has_a_reason() {
+        let is_judged = |seen: &[Seen<'_>]| {
+            let mut judge = judge(SETTLED);
+            seen.iter().for_each(|seen| judge.see("server-1", *seen).expect("it happens"));
+            judge.pass(SETTLED);
+            judge.fact("server-1", leads()).is_err()
+        };
+        let stalled = Fact::Stalled { causes: Vec::new() };
+        assert!(!is_judged(&[Seen::Hindered { over: false }]));
+        assert!(is_judged(&[Seen::Hindered { over: false }, Seen::Hindered { over: true }]));
+        assert!(!is_judged(&[Seen::Fact(&stalled)]));
+        assert!(is_judged(&[Seen::Fact(&stalled), Seen::Fact(&Fact::GoesOn)]));
+        assert!(is_judged(&[Seen::Fact(&stalled), Seen::Killed, started()]));
+    }
+
+    #[test]
+    fn it_says_if_nobody_was_ever_at_peace() {
+        let mut judge = judge(SETTLED);
+        assert!(judge.cannot_tell().is_some());
+        judge.fact("server-1", record(1, Digest::default()).finalized()).expect("a round");
+        assert_eq!(judge.cannot_tell(), None);
+    }
+}
