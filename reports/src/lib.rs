@@ -14,6 +14,7 @@ pub mod audit_log;
 pub mod baseline;
 /// The container of traces and audit logs.
 mod blocks;
+pub mod coverage;
 pub mod events;
 /// Exit codes, and how several outcomes add up to one.
 mod exit;

@@ -1,5 +1,6 @@
 use core::fmt;
-use std::{collections::BTreeMap, io};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +61,9 @@ pub struct RunResult {
     /// How often each fault of the scenario fired, by its id. A fault that never fired is here with zero.
     #[serde(default)]
     pub faults: BTreeMap<String, u64>,
+    /// What faults and steps did to which kind of node, and what it had reported last: `crash leader after round-opened`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub situations: BTreeSet<String>,
     /// Whether each `sometimes` expectation happened in this run, by its id.
     #[serde(default)]
     pub sometimes: BTreeMap<String, bool>,
@@ -91,6 +95,9 @@ pub struct RunResult {
     /// The events in the window that was asked for, one line of text each, beginning with its number.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub window: Vec<String>,
+    /// What chance decided, in order and as a scenario lists it. Only in traces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub choices: Vec<String>,
     /// What `zipnet status` would have printed for each node at the event that was asked for.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub statuses: BTreeMap<String, String>,
@@ -263,7 +270,7 @@ impl RunResult {
     /// The result without what only a comparison of two runs needs.
     #[must_use]
     pub fn without_checkpoints(&self) -> Self {
-        Self { checkpoints: Vec::new(), window: Vec::new(), ..self.clone() }
+        Self { checkpoints: Vec::new(), window: Vec::new(), choices: Vec::new(), ..self.clone() }
     }
 
     /// The exit code of a process that has only this run to report.
@@ -398,6 +405,7 @@ pub(crate) fn sample() -> RunResult {
         sent: [("append".into(), 5)].into(),
         counts: Counts { elections: 1, syncs: 2, messages: 3, drops: 4, ..Counts::default() },
         faults: [("lossy".into(), 0)].into(),
+        situations: ["crash leader after round-opened".into()].into(),
         sometimes: [("abandoned".into(), true)].into(),
         thresholds: [("duration".into(), vec![1, 2])].into(),
         steps: vec![Step {
@@ -424,6 +432,7 @@ pub(crate) fn sample() -> RunResult {
         }),
         checkpoints: vec![Checkpoint { events: 1_024, at_ns: 5, chain: "aa".into() }],
         window: vec!["7 timer".into()],
+        choices: vec!["fault cut #0 at_ms=7".into()],
         statuses: [("server-1".into(), "ready yes".into())].into(),
     }
 }

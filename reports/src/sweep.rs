@@ -4,6 +4,7 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
+use crate::coverage::Coverage;
 use crate::run::{Counts, LineError};
 use crate::{Exit, RunResult, Seconds, Verdict};
 
@@ -70,6 +71,9 @@ pub struct ScenarioResult {
     pub wall_s: Seconds,
     /// What happened in all runs together.
     pub counts: Counts,
+    /// In how many situations nodes were struck.
+    #[serde(default)]
+    pub coverage: Coverage,
     /// What must happen in at least one seed.
     #[serde(default)]
     pub sometimes: Vec<Seen>,

@@ -1,4 +1,4 @@
-//! One run in one file that travels: the scenario, the seed, the build, every event in words, and what the run came to.
+//! One run in one file that travels: the scenario, the seed, the build, its events in words, its choices, and what the run came to.
 //!
 //! The file is text in blocks (`reports/src/blocks.rs`) behind the line `zipnet trace 1`. The first line is a [`Header`], the last one
 //! a result line of the kind `run`, and the lines between are events as in an event log.
@@ -32,6 +32,9 @@ pub struct Header {
     /// Whether one fault more was drawn, as `run --strike` does.
     #[serde(default)]
     pub strike: bool,
+    /// From which event on all are there. Of those before it, only what the simulator did and who started.
+    #[serde(default)]
+    pub whole_from: u64,
 }
 
 /// A trace that was read.
@@ -160,6 +163,7 @@ mod tests {
             seed: u64::MAX,
             defect: None,
             strike: false,
+            whole_from: 0,
         }
     }
 

@@ -13,10 +13,12 @@
 //! - [`value`]: durations, bounded integers, and values that are drawn from the seed.
 //! - [`env`](mod@env): what may be set of the variables of nodes.
 //! - [`tuning`]: what may be set of the values that no operator sets.
+//! - [`choice`]: what chance decided in a run, for scenarios that repeat one.
 //! - [`diagnostic`]: what is wrong with a file, where, and what was probably meant.
 //! - [`folder`]: which files a path on the command line stands for.
 //! - [`schema`]: the JSON Schema for editors.
 
+pub mod choice;
 pub mod diagnostic;
 pub mod env;
 pub mod folder;

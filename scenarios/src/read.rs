@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use toml::de::DeTable;
 
 use crate::body::{Argument as _, Body};
+use crate::choice::Choice;
 use crate::diagnostic::{Diagnostic, Kind};
 use crate::reader::{Place, Reader};
 use crate::runbook::RUNBOOKS;
@@ -49,6 +50,8 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let prose = sentence(&mut body, "prose");
     let tags = body.take::<Option<Vec<String>>>("tags", None);
     let judged_by = body.take::<Option<Vec<Property>>>("judged_by", None);
+    let seeds = body.take::<Option<Vec<Int<0, { u64::MAX }>>>>("seeds", None);
+    let choices = Choice::read_all(&mut body);
     let limits = limits(&mut body);
     let deployments = topology::deployments(&mut body);
     let runbook = runbook(&mut body, deployments.as_ref().and_then(|all| all.first()));
@@ -112,6 +115,8 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         tags: tags?.unwrap_or_default(),
         runbook: runbook?,
         judged_by: judged_by?,
+        seeds: seeds?.into_iter().flatten().map(Int::get).collect(),
+        choices: choices?,
         limits: limits?,
         deployments,
         network: network?,

@@ -3,6 +3,7 @@
 use zipnet_facts::Variable;
 
 use crate::body::Argument as _;
+use crate::choice::Choice;
 use crate::env::Env;
 use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::tuning::Tuning;
@@ -35,6 +36,10 @@ pub struct Scenario {
     pub runbook: Option<String>,
     /// The properties by which a run is judged; none are all. One alone is looked at where another would end the run first.
     pub judged_by: Option<Vec<Property>>,
+    /// Seeds that every sweep has besides its own: they once showed something.
+    pub seeds: Vec<u64>,
+    /// What chance decides during a run; whatever is not among them is plain. None: the seed decides.
+    pub choices: Option<Vec<Choice>>,
     /// Where a run ends if nothing else ends it.
     pub limits: Limits,
     /// The deployments; the first one is that of `[topology]`, and its name is empty.

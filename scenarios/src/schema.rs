@@ -61,6 +61,8 @@ fn schema() -> Json {
             "tags": { "type": "array", "items": { "type": "string" } },
             "runbook": { "enum": RUNBOOKS.iter().map(|(name, _)| *name).collect::<Vec<_>>() },
             "judged_by": { "type": "array", "items": names::<Property>(), "minItems": 1 },
+            "seeds": { "type": "array", "items": integer(0, u64::MAX), "minItems": 1 },
+            "choices": { "type": "array", "items": { "type": "string", "pattern": "^[a-z]+ .+ #[0-9]+( [a-z_]+=[0-9]+)*$" } },
             "limits": object(&[
                 ("time_limit", duration(), false),
                 ("max_events", integer(1, 1_000_000_000), false),

@@ -651,6 +651,8 @@ verbs! {
             down: Spread<Span>,
             /// What becomes of the writes that were not synced.
             disk: DiskFate = "'torn'",
+            /// The power fails at exactly this write or sync of the node's disk, counted from the start of the run.
+            at_operation: Option<Int<1, 1_000_000_000>>,
         }
         /// Cuts a node off from all others.
         Partition = "partition" {

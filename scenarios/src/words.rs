@@ -40,6 +40,54 @@ macro_rules! words {
 }
 
 words! {
+    /// What a choice is about, and what its subject is then.
+    Concern {
+        /// The whole run. The subject is `end`.
+        Run = "run",
+        /// A step that picks a node or cuts the power, by its id.
+        Step = "step",
+        /// A strike of a fault, by its id.
+        Fault = "fault",
+        /// A round in which a client may write, by the id of the workload and the client.
+        Workload = "workload",
+        /// A power failure, by the node.
+        Power = "power",
+        /// A message, by its sender, its receiver and its kind.
+        Link = "link",
+        /// A piece of blocking work, by the node.
+        Disk = "disk",
+    }
+}
+
+words! {
+    /// What a choice decides, and what happens if it is plain.
+    Aspect {
+        /// 1: the run goes on after the procedure. Plain: it does not.
+        Lingers = "lingers",
+        /// When a fault strikes, in milliseconds of the run, or as soon as it may after that. Plain: never.
+        At = "at_ms",
+        /// The number of the node. Plain: the first one that is possible.
+        Node = "node",
+        /// How long a fault lasts, or how far a clock jumps. Plain: the least that the fault allows.
+        For = "for_ms",
+        /// How many operations a disk still makes before its power fails. Plain: it fails at once.
+        Operations = "operations",
+        /// The length of the message. Plain: cover traffic.
+        Bytes = "bytes",
+        /// The seed of the pattern in which writes are kept, lost and torn. Plain: 0.
+        Remains = "remains",
+        /// The quantile of the time that it takes, in permille. Plain: the median.
+        Takes = "takes",
+        /// How often it is lost. Plain: never.
+        Lost = "lost",
+        /// The quantile of the time after which a datagram arrives again, in permille. Plain: it arrives once.
+        Again = "again",
+        /// 1: a datagram takes four times as long. Plain: it does not.
+        Overtaken = "overtaken",
+    }
+}
+
+words! {
     /// How a node is told to stop.
     Signal {
         /// The node says goodbye and leaves.

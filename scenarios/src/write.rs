@@ -86,6 +86,12 @@ fn written(scenario: &Scenario) -> String {
     }
     page.key("runbook", scenario.runbook.write());
     page.key("judged_by", scenario.judged_by.write());
+    page.key("seeds", (!scenario.seeds.is_empty()).then(|| format!("{:?}", scenario.seeds)));
+    if let Some(choices) = &scenario.choices {
+        let lines: String =
+            choices.iter().map(|choice| format!("\n  {},", quoted(&choice.to_string()))).collect();
+        page.line(&format!("choices = [{lines}{}]", if choices.is_empty() { "" } else { "\n" }));
+    }
 
     page.table("[limits]");
     page.key("time_limit", scenario.limits.time_limit.write());

@@ -29,7 +29,7 @@ fn load(path: &Path) -> Scenario {
 }
 
 fn all() -> Vec<PathBuf> {
-    ["runbooks", "misuse", "faults", "canaries"].into_iter().flat_map(folder).collect()
+    zipnet_scenarios::folder::FOLDERS.into_iter().flat_map(folder).collect()
 }
 
 /// Numbers that are the same every time.

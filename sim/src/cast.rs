@@ -35,7 +35,7 @@ pub(crate) struct Member {
     /// What it is.
     pub(crate) role: Role,
     /// Counted from one, within its role and deployment.
-    number: u32,
+    pub(crate) number: u32,
     /// Who its process is, or the next one will be.
     pub(crate) peer: PeerId,
     /// The variables as the scenario writes them.

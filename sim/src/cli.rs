@@ -16,7 +16,7 @@ use crate::stopwatch::budget;
 use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
 use crate::sweep::merge;
 use crate::sweep::selection::{self, Unreadable};
-use crate::{conform, doctor, explain, one, shrink, sweep, trace};
+use crate::{conform, crash, doctor, explain, one, shrink, sweep, trace};
 
 const EXIT_CODES: &str = "\
 Exit codes, gravest first where several apply: 1 an expectation was violated, 70 a bug in the simulator, 65 a scenario
@@ -42,6 +42,11 @@ enum Command {
     /// simulation controls (disk, clock, other builds, liars) is left out and said as "not controlled"; a
     /// scenario that needs it, or asks for what is not seen from outside, is inconclusive.
     Run(RunFlags),
+    /// Let the power of each server and aggregator fail at every moment at which it makes something durable.
+    ///
+    /// Each such moment takes three runs: the writes are lost, torn and reordered, or kept. For example: zipnet-sim crash
+    /// scenarios/runbooks/03-add-server.toml --wall-budget 10m
+    Crash(crash::Flags),
     /// Say what a trace is of, and which events led to the end.
     ///
     /// For example, after `run --traces out/traces` of something that failed: zipnet-sim show out/traces/….trace
@@ -116,6 +121,10 @@ struct RunFlags {
     /// One single seed. What must happen in some seed of a sweep is not judged then.
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
+    /// Run each scenario, 50 seeds at a time, until all that must happen in some seed has happened and further seeds hardly strike a
+    /// node in a new situation. --seeds then says how many at most [default: 10000].
+    #[arg(long, conflicts_with_all = ["seed", "shard", "live"])]
+    until_saturated: bool,
     /// How many runs at a time [default: one per core; with --live: one].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
@@ -159,7 +168,7 @@ struct RunFlags {
     /// Keep each run that does not hold as a file in this folder, for `show` and `replay`.
     #[arg(long, value_name = "DIR", conflicts_with = "live")]
     traces: Option<PathBuf>,
-    /// Keep the runs that hold as well, for `diff`. Each run is made twice for that.
+    /// Keep the runs that hold as well, and every event of long runs, for `diff` and `query`. Each run is made twice for that.
     #[arg(long, requires = "traces")]
     trace_all: bool,
     /// Compare how much nodes send, write, sync and dial in a minute of each scenario, and how many rounds they finish, with an
@@ -201,6 +210,7 @@ pub fn main() -> Exit {
     };
     finish(match cli.command {
         Command::Run(flags) => run(flags),
+        Command::Crash(flags) => crash::run(&flags),
         Command::Show(flags) => trace::show(&flags),
         Command::Replay(flags) => trace::replay(&flags),
         Command::Diff(flags) => trace::diff(&flags),
@@ -252,6 +262,7 @@ fn run(flags: RunFlags) -> Exit {
         scenarios,
         &sweep::Options {
             seeds,
+            until_saturated: flags.until_saturated,
             jobs: flags.jobs.map_or_else(jobs, usize::from),
             live: binaries.map(|binaries| binaries.folder().to_owned()),
             shard: flags.shard.unwrap_or(Shard { index: 0, count: 1 }),

@@ -10,8 +10,10 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use zipnet_node::world::Disk;
+use zipnet_scenarios::words::{Aspect, Concern};
 
 use crate::chain::{Kind, NodeIndex, Recorder, Tamper};
+use crate::chance::{Chance, Occasion, Stream};
 use crate::random::Random;
 
 mod file;
@@ -79,13 +81,14 @@ pub struct DiskCounts {
 pub struct Platter(Arc<Mutex<State>>);
 
 impl Platter {
-    /// An empty disk. `random` decides what survives power failures.
+    /// An empty disk of the machine with this name.
     #[must_use]
-    pub fn new(node: NodeIndex, recorder: Recorder, random: Random) -> Self {
+    pub fn new(node: NodeIndex, name: &str, recorder: Recorder, chance: &Chance) -> Self {
         Self(Arc::new(Mutex::new(State {
             node,
             recorder,
-            random,
+            delays: chance.stream(Concern::Disk, name),
+            failures: chance.stream(Concern::Power, name),
             files: BTreeMap::new(),
             generation: 0,
             off: false,
@@ -188,9 +191,9 @@ impl Platter {
 
     /// Draws how long a piece of blocking work takes.
     #[must_use]
-    pub fn delay(&self, random: &mut Random) -> Duration {
-        let delay_max = self.state().delay_max;
-        random.duration(Duration::ZERO, delay_max)
+    pub fn delay(&self) -> Duration {
+        let state = self.state();
+        state.delay_max * u32::try_from(state.delays.decide(Occasion::takes)).unwrap_or(1_000) / 1_000
     }
 
     /// What the disk did so far.
@@ -398,7 +401,8 @@ impl Drop for SimBackend {
 struct State {
     node: NodeIndex,
     recorder: Recorder,
-    random: Random,
+    delays: Stream,
+    failures: Stream,
     files: BTreeMap<String, File>,
     /// Rises with every mount; handles of other generations are dead.
     generation: u64,
@@ -454,8 +458,10 @@ impl State {
     }
 
     fn crash(&mut self, crash: Crash) {
+        let draw = |random: &mut Random| random.range(0, Aspect::Remains.max_value());
+        let mut remains = Random::new(self.failures.decide(|failure| failure.count(Aspect::Remains, draw)));
         for file in self.files.values_mut() {
-            self.counts.lost += file.crash(crash, &mut self.random);
+            self.counts.lost += file.crash(crash, &mut remains);
         }
         self.off = false;
         self.fails_at = None;

@@ -24,9 +24,10 @@ use zipnet_scenarios::Scenario;
 use zipnet_scenarios::node::Role;
 use zipnet_scenarios::scenario::{Expectation, Resolved, StepId};
 use zipnet_scenarios::verbs::{Check as Examined, Sometimes};
-use zipnet_scenarios::words::{Metric, Property, Word as _};
+use zipnet_scenarios::words::{Aspect, Concern, Metric, Property, Word as _};
 
 use crate::cast::{Hint, NodeId};
+use crate::chance::{Chance, Stream};
 use crate::generate;
 use crate::random::Random;
 use crate::site::{Breach, Heard, Outcome, Site, Stop};
@@ -45,7 +46,6 @@ mod workload;
 use condition::Wait;
 use fault::Faults;
 use witness::{Mark, Witness};
-use workload::Workloads;
 
 /// How often metrics are compared with thresholds.
 const SAMPLE: Duration = Duration::from_millis(1_000);
@@ -103,9 +103,9 @@ struct NotJudged {
 pub(crate) async fn carry_out<S: Site>(
     scenario: &Scenario,
     site: S,
-    random: &Random,
+    chance: &Chance,
 ) -> Result<Option<RunResult>, String> {
-    let mut run = Run::new(scenario, site, random);
+    let mut run = Run::new(scenario, site, chance);
     let found = match run.carry_out().await {
         Err(End::Broken(reason)) => return Err(reason),
         Err(End::Interrupted) => return Ok(None),
@@ -126,11 +126,11 @@ struct Run<'a, S> {
     scenario: &'a Scenario,
     site: S,
     witness: Witness,
-    /// What steps draw from.
-    random: Random,
+    chance: Chance,
     faults: Faults,
     wires: Wires,
-    workloads: Workloads,
+    /// For how many rounds the workloads have done their part.
+    answered: usize,
     /// The step that is carried out.
     step: Option<usize>,
     /// When it began.
@@ -152,6 +152,7 @@ struct Run<'a, S> {
     /// What is waited for without holding up the procedure.
     pending: Vec<Pending>,
     sometimes: BTreeMap<String, bool>,
+    situations: BTreeSet<String>,
     samples: BTreeMap<Metric, u64>,
     sampled_at: Time,
     steps: Vec<Step>,
@@ -172,13 +173,13 @@ struct Pending {
 }
 
 impl<'a, S: Site> Run<'a, S> {
-    fn new(scenario: &'a Scenario, site: S, random: &Random) -> Self {
+    fn new(scenario: &'a Scenario, site: S, chance: &Chance) -> Self {
         Self {
             scenario,
-            faults: Faults::new(scenario, random),
+            faults: Faults::new(scenario, chance),
             wires: Wires::new(scenario, site.cast().len()),
-            workloads: Workloads::new(random),
-            random: random.fork("steps"),
+            answered: 0,
+            chance: chance.clone(),
             witness: Witness::new(site.cast()),
             site,
             step: None,
@@ -192,11 +193,13 @@ impl<'a, S: Site> Run<'a, S> {
             requests: BTreeMap::new(),
             pending: Vec::new(),
             sometimes: BTreeMap::new(),
+            situations: BTreeSet::new(),
             samples: BTreeMap::new(),
             sampled_at: Time::default(),
             steps: Vec::new(),
             not_judged: Vec::new(),
-            lingers: S::LINGERS > Duration::ZERO && random.fork("lingers").below(4) == 0,
+            lingers: S::LINGERS > Duration::ZERO
+                && chance.stream(Concern::Run, "end").decide(|end| end.happens(Aspect::Lingers, 250)),
             counted: None,
         }
     }
@@ -224,6 +227,7 @@ impl<'a, S: Site> Run<'a, S> {
             self.start(node, &Hint::Default)?;
         }
         self.procedure().await?;
+        self.site.note("procedure done");
         self.turn_faults(None)?;
         for expect in 0..self.scenario.expects.len() {
             self.begin_eventually(expect, None).await?;
@@ -438,6 +442,11 @@ impl<'a, S: Site> Run<'a, S> {
         self.step.and_then(|step| scenario.steps.get(step)).map(|step| step.id.as_str())
     }
 
+    /// The occasions of the step that is carried out, or of the time after the last one.
+    fn step_stream(&self) -> Stream {
+        self.chance.stream(Concern::Step, self.step_id().unwrap_or("end"))
+    }
+
     /// The line of the step that is carried out.
     fn line(&self) -> u32 {
         self.step.and_then(|step| self.scenario.steps.get(step)).map_or(1, |step| step.place.line)
@@ -455,6 +464,13 @@ impl<'a, S: Site> Run<'a, S> {
             known.leader.filter(|_| known.leads())
         };
         self.servers_up(home).into_iter().filter(|node| term(node).is_some()).max_by_key(term)
+    }
+
+    /// Takes note of the situation in which something is done to a node.
+    fn cover(&mut self, what: &str, node: NodeId) {
+        if self.site.is_up(node) {
+            self.situations.insert(format!("{what} {}", self.witness.of(node).situation()));
+        }
     }
 
     /// Makes the network as steps and faults want it.
@@ -553,16 +569,18 @@ impl<'a, S: Site> Run<'a, S> {
             sent,
             lingered_s: Seconds::from_nanos(now.since(counted_at).as_nanos().try_into().unwrap_or(u64::MAX)),
             faults: self.faults.counts(),
+            situations: self.situations.clone(),
             sometimes: self.sometimes.clone(),
             thresholds: thresholds.collect(),
             steps: self.steps.clone(),
             draws: self.draws(),
             tuning: self.tuning(live),
             strike: None,
-            not_controlled: self.site.left_out(),
+            not_controlled: self.site.left_out().into_iter().chain(self.unfollowed()).collect(),
             failure,
             checkpoints,
             window: Vec::new(),
+            choices: self.chance.recorded().iter().map(ToString::to_string).collect(),
             statuses,
         }
     }
@@ -575,12 +593,16 @@ impl<'a, S: Site> Run<'a, S> {
 
     /// Where each stream stands.
     fn draws(&self) -> BTreeMap<String, String> {
-        let streams = [
-            ("steps", &self.random),
-            ("faults", self.faults.stream()),
-            ("workloads", self.workloads.stream()),
-        ];
-        streams.map(|(name, random)| (name.to_owned(), format!("{:016x}", random.standing()))).into()
+        let standing = |concern| (format!("{concern}s"), format!("{:016x}", self.chance.standing(concern)));
+        [Concern::Step, Concern::Fault, Concern::Workload].map(standing).into()
+    }
+
+    /// The scenario lists choices about something that never came up.
+    fn unfollowed(&self) -> Option<String> {
+        let unknown = self.chance.unknown();
+        let (first, others) = unknown.split_first()?;
+        let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        Some(format!("the choices about `{first}`{others}, which never came up"))
     }
 
     fn failure(&self, found: Found) -> Failure {

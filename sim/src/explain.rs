@@ -5,9 +5,9 @@
 //! As long as the failure is a matter of chance, it rarely does; once it cannot be averted, it always does. The event between the
 //! two is what decided the run, or its first effect.
 
-use core::sync::atomic::{AtomicU64, Ordering};
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use clap::Args;
 use zipnet_reports::events::Events;
@@ -16,6 +16,7 @@ use zipnet_reports::{Exit, Seconds};
 use crate::failing::{self, Failure};
 use crate::random::Branch;
 use crate::say::{say, warn};
+use crate::shrink::Shrinker;
 use crate::stopwatch::{Stopwatch, budget};
 use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
@@ -36,6 +37,9 @@ const AROUND: u64 = 4;
 pub(crate) struct Flags {
     #[command(flatten)]
     failing: failing::Flags,
+    /// Write the shortest scenario that fails in the same way into this file, and its trace beside it.
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
     /// How many runs continue from each moment.
     #[arg(long, value_name = "N", default_value_t = 12, value_parser = clap::value_parser!(u16).range(2..))]
     futures: u16,
@@ -49,6 +53,7 @@ pub(crate) struct Flags {
 
 /// Says what failed, what led to it, and what decided it.
 pub(crate) fn run(flags: &Flags) -> Exit {
+    let (watch, jobs) = (Stopwatch::start(), flags.jobs.map_or_else(doctor::cores, usize::from));
     let job = match flags.failing.job() {
         Ok(job) => job,
         Err(exit) => return exit,
@@ -72,18 +77,34 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     };
     let events = Events::read(&lines);
     trace::led_to("what led to it, each by what stands above it:", &events, end, usize::MAX);
+    if let Err(exit) = shortest(&job, jobs, flags) {
+        return exit;
+    }
     let at = result.failure.as_ref().map_or(0, |failure| failure.at_s.millis());
     let futures = Futures {
         job,
         failure,
         ends: at.saturating_add(at / 10).saturating_add(LATER),
         count: flags.futures.into(),
-        jobs: flags.jobs.map_or_else(doctor::cores, usize::from),
-        watch: Stopwatch::start(),
+        jobs,
+        watch,
         budget: flags.wall_budget,
     };
     futures.explain(&events, end);
     Exit::Held
+}
+
+/// Says how little the failure needs, and without what of that the run holds. It takes up to a third of the time.
+fn shortest(job: &Job, jobs: usize, flags: &Flags) -> Result<(), Exit> {
+    let mut shrinker = Shrinker::new(job, jobs)?;
+    flags.out.as_deref().map(|out| shrinker.write(out)).transpose()?;
+    say("\nthe shortest scenario that fails in the same way:");
+    shrinker.shrink(flags.wall_budget / 3);
+    say(&match shrinker.nearest_that_holds() {
+        Some(lacks) => format!("The nearest run that holds is this one without {lacks}."),
+        None => "No run was found that lacks only one of these and holds.".to_owned(),
+    });
+    flags.out.as_deref().map_or(Ok(()), |out| shrinker.keep(out))
 }
 
 /// Runs that share the past of one, and go on in other ways.
@@ -150,29 +171,14 @@ impl Futures {
 
     /// How many runs fail in the same way if everything is drawn anew behind this event. `None` if the time is up.
     fn failed(&self, event: u64) -> Option<u64> {
-        let fails = |number: u64| {
+        let fails = |&number: &u64| {
             let branch = Some(Branch { event, number, ends: self.ends });
             let made = failing::made(&Job { branch, ..self.job.clone() });
             made.is_some_and(|(failure, _)| failure == self.failure)
         };
-        let next = AtomicU64::new(0);
-        let work = || {
-            let mut failed = 0;
-            loop {
-                let number = next.fetch_add(1, Ordering::Relaxed) + 1;
-                if number > self.count {
-                    return Some(failed);
-                }
-                if self.watch.elapsed() >= self.budget {
-                    return None;
-                }
-                failed += u64::from(fails(number));
-            }
-        };
-        std::thread::scope(|scope| {
-            let threads: Vec<_> = (0..self.jobs).map(|_| scope.spawn(work)).collect();
-            threads.into_iter().map(|thread| thread.join().expect("a run does not panic here")).sum()
-        })
+        let numbers: Vec<u64> = (1..=self.count).collect();
+        let failed = process::in_parallel(&numbers, self.jobs, || self.watch.elapsed() < self.budget, fails);
+        (failed.len() == numbers.len()).then(|| failed.into_iter().map(u64::from).sum())
     }
 
     fn bar(&self, events: &Events<'_>, moment: u64, times: u64) -> String {

@@ -1,6 +1,6 @@
 //! Runs that fail: which one is meant, and whether another one fails in the same way.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
@@ -12,6 +12,9 @@ use crate::say::warn;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::selection;
 use crate::trace;
+
+/// How many words tell the ways apart in which a property breaks.
+const CLASS_WORDS: usize = 3;
 
 /// Which run is meant.
 #[derive(Debug, Args)]
@@ -34,15 +37,17 @@ impl Flags {
     /// The run, to be made again. What is wrong with the flags was said if there is none.
     pub(crate) fn job(&self) -> Result<Job, Exit> {
         let Some(seed) = self.seed else {
-            let header = trace::read(&self.file).ok_or(Exit::Configuration)?.header;
-            let text = Arc::from(header.text.as_str());
-            let job = Job::alone(PathBuf::from(header.scenario), text, header.seed, header.defect);
-            return Ok(Job { strike: header.strike, ..job });
+            return Ok(Job::of_trace(&trace::read(&self.file).ok_or(Exit::Configuration)?.header));
         };
         let text = selection::read_text(&self.file).map_err(refuse)?;
         let job = Job::alone(self.file.clone(), Arc::from(text.as_str()), seed, self.defect.clone());
         Ok(Job { strike: self.strike, ..job })
     }
+}
+
+/// A scenario in this folder that is made from another one.
+pub(crate) fn named_after(scenario: &Path, how: &str) -> PathBuf {
+    PathBuf::from(format!("{}-{how}.toml", scenario.file_stem().unwrap_or_default().display()))
 }
 
 /// Says why a scenario cannot be read.
@@ -54,8 +59,8 @@ pub(crate) fn refuse(refusal: selection::Unreadable) -> Exit {
 /// How a run failed, as far as another one has to fail in the same way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
-    /// A property or a step.
-    Found { verdict: Verdict, property: String, role: Option<String> },
+    /// A property or a step, the role of the node, and how the description begins.
+    Found { verdict: Verdict, property: String, role: Option<String>, class: String },
     /// The run broke off: where, as its words say.
     Broken(String),
 }
@@ -75,10 +80,17 @@ pub(crate) fn made(job: &Job) -> Option<(Failure, Option<RunResult>)> {
                 verdict: result.verdict,
                 property: failure.property.clone(),
                 role: role.map(|(role, _)| role.to_owned()),
+                class: class(&failure.detail),
             };
             Some((found, Some(*result)))
         }
     }
+}
+
+/// The first words of a description, without those that name nodes, rounds and digests: a property can break in several ways.
+fn class(detail: &str) -> String {
+    let words = detail.split_whitespace().filter(|word| word.bytes().all(|byte| byte.is_ascii_alphabetic()));
+    words.take(CLASS_WORDS).collect::<Vec<_>>().join(" ")
 }
 
 /// Says that there is no failure to look into.

@@ -7,8 +7,9 @@
 //! Start at [`world`], or at [`cli`] for what a person sees. From the bottom up:
 //!
 //! - [`random`]: the only source of chance, forked by name.
+//! - [`chance`]: the decisions of a run, which can be recorded, listed and left out.
 //! - [`chain`]: the hash chain over everything that happens; how two runs are compared.
-//! - [`watch`], [`runtime`]: openraft's runtime on madsim's tasks and virtual time.
+//! - [`watch`], [`runtime`]: openraft's runtime on madsim's tasks and virtual time; `panics`: tasks that panic.
 //! - [`disk`]: files that lose, tear and reorder what was not synced.
 //! - [`network`]: connections over links that delay, lose, repeat and are cut.
 //! - [`world`]: the three of them as the world of one node, and the host that starts and kills it.
@@ -18,6 +19,7 @@
 //! - `platforms`: the TDX machines of both, none of which exists.
 //! - [`generate`]: procedures that the seed makes up.
 //! - [`strike`]: a procedure in which one more thing goes wrong.
+//! - `crash`: a power failure at every moment at which something becomes durable.
 //! - `shrink`: the shortest procedure that fails in the same way.
 //! - `tuning`: which values nodes have that no operator sets.
 //! - `defect`, `adversary`: what is broken on purpose, and who lies.
@@ -46,9 +48,13 @@ mod cast;
 #[cfg(madsim)]
 pub mod chain;
 #[cfg(madsim)]
+pub mod chance;
+#[cfg(madsim)]
 pub mod cli;
 #[cfg(madsim)]
 mod conform;
+#[cfg(madsim)]
+mod crash;
 #[cfg(madsim)]
 pub mod defect;
 #[cfg(madsim)]
@@ -73,6 +79,8 @@ pub mod memory;
 pub mod network;
 #[cfg(madsim)]
 mod one;
+#[cfg(madsim)]
+mod panics;
 #[cfg(madsim)]
 mod platforms;
 #[cfg(madsim)]

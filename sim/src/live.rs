@@ -35,6 +35,7 @@ use zipnet_scenarios::verbs::{Always, FaultDo};
 use zipnet_scenarios::words::{self, Apply, Deviation, DiskFate, Word as _};
 
 use crate::cast::{self, Cast, Hint, NodeId, instance_of};
+use crate::chance::Chance;
 use crate::engine;
 use crate::random::Random;
 use crate::site::{
@@ -117,7 +118,8 @@ pub(crate) fn run(
     let origin = Random::new(seed);
     let machines = Machines::new(resolved.scenario(), &origin, binaries, &state, kept, interrupt)
         .map_err(|reason| format!("make a network on loopback: {reason}"))?;
-    let result = at_once(engine::carry_out(resolved.scenario(), machines, &origin.fork("engine")));
+    let chance = Chance::new(seed, scenario.choices.as_deref());
+    let result = at_once(engine::carry_out(resolved.scenario(), machines, &chance));
     let held = matches!(&result, Ok(Some(result)) if result.verdict == Verdict::Held);
     let over = matches!(&result, Ok(None));
     // What is left behind is in nobody's way.
@@ -225,7 +227,12 @@ impl<'a> Machines<'a> {
             },
             loot: None,
         };
-        let is_uncontrolled = |act: &FaultDo| matches!(act, FaultDo::Clock { .. } | FaultDo::Repeat { .. });
+        let is_uncontrolled = |act: &FaultDo| {
+            matches!(
+                act,
+                FaultDo::Clock { .. } | FaultDo::Repeat { .. } | FaultDo::Crash { at_operation: Some(_), .. }
+            )
+        };
         let uncontrolled = scenario.faults.iter().filter(|fault| is_uncontrolled(&fault.act));
         Ok(Self {
             interrupt,
@@ -568,6 +575,10 @@ impl Site for Machines<'_> {
 
     fn arm(&mut self, _: NodeId, _: u64) -> bool {
         false
+    }
+
+    fn operations(&self, _: NodeId) -> Option<u64> {
+        None
     }
 
     fn disarm(&mut self, _: NodeId) {}

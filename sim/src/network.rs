@@ -27,7 +27,7 @@ use zipnet_core::time::Time;
 use zipnet_node::world::{Address, Channel};
 
 use crate::chain::{NodeIndex, Recorder};
-use crate::random::Random;
+use crate::chance::Chance;
 use crate::runtime::{SimRuntime, Sleep, is_running, now};
 
 mod kinds;
@@ -70,11 +70,16 @@ struct Shared {
 impl Network {
     /// A network without nodes. Starts the task that delivers; call it within a simulation, outside of any node.
     #[must_use]
-    pub fn start(config: NetworkConfig, recorder: Recorder, random: &Random) -> Self {
-        let state = State::new(config, recorder, random.clone());
+    pub fn start(config: NetworkConfig, recorder: Recorder, chance: &Chance) -> Self {
+        let state = State::new(config, recorder, chance.clone());
         let network = Self(Arc::new(Shared { state: Mutex::new(state), observer: Mutex::default() }));
         drop(SimRuntime::spawn(deliver(Arc::downgrade(&network.0))));
         network
+    }
+
+    /// What a machine is called in the choices about its links.
+    pub(crate) fn name(&self, node: NodeIndex, name: &str) {
+        self.lock().names.insert(node, name.to_owned());
     }
 
     /// Lets a function see every delivered message. It must not call the network.

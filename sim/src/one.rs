@@ -5,7 +5,7 @@
 
 use core::ops::Range;
 use std::fs::{self, File};
-use std::io::{self, BufWriter};
+use std::io::{self, BufRead as _, BufReader, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -21,6 +21,9 @@ use crate::simulated::Speech;
 use crate::stopwatch::{Stopwatch, processor_time, processor_time_of_children};
 use crate::sweep::selection::{self, Unreadable};
 use crate::{about, engine, generate, live, simulated, strike};
+
+/// How many of the last events a trace has: about a megabyte. The others follow from scenario and choices.
+const EVENTS_KEPT: u64 = 65_536;
 
 /// What a run is made of.
 #[derive(Debug, Args)]
@@ -43,6 +46,9 @@ pub(crate) struct Flags {
     /// A file for the whole run.
     #[arg(long, value_name = "FILE", conflicts_with = "live")]
     pub(crate) trace: Option<PathBuf>,
+    /// Keep every event in it, however long the run is.
+    #[arg(long, requires = "trace")]
+    pub(crate) whole: bool,
     /// The defect to plant.
     #[arg(long, value_name = "NAME", conflicts_with = "strict")]
     pub(crate) defect: Option<String>,
@@ -61,6 +67,9 @@ pub(crate) struct Flags {
     /// Ask every node for its status after this event.
     #[arg(long, value_name = "EVENT", conflicts_with = "live")]
     pub(crate) until: Option<u64>,
+    /// List the choices of the run in its result.
+    #[arg(long, conflicts_with = "live")]
+    pub(crate) choices: bool,
     /// Draw everything anew behind this event, in a way that the number says, and end after so many milliseconds.
     #[arg(long, value_name = "EVENT:N:ENDS", value_parser = branch, conflicts_with = "live")]
     pub(crate) branch: Option<Branch>,
@@ -158,6 +167,7 @@ fn simulate(scenario: &Scenario, flags: &Flags) -> Result<Ran, String> {
         event_log: flags.event_log().filter(|_| unwritten.is_none()),
         branch: flags.branch,
         until: flags.until,
+        choices: flags.choices || flags.trace.is_some(),
     };
     let mut ran = simulated::run(scenario, flags.seed, &options);
     if let (Err(reason), true) = (&ran, options.event_log.is_some()) {
@@ -215,6 +225,7 @@ fn conclude(ran: Ran, text: &str, flags: &Flags) -> Result<Exit, String> {
             seed: result.seed,
             defect: result.defect.clone(),
             strike: flags.strike,
+            whole_from: if flags.whole { 0 } else { result.events.saturating_sub(EVENTS_KEPT) },
         };
         let kept = pack(path, &header, &events, &result)
             .and_then(|()| if flags.out.is_none() { fs::remove_file(&events) } else { Ok(()) })
@@ -236,8 +247,19 @@ fn conclude(ran: Ran, text: &str, flags: &Flags) -> Result<Exit, String> {
 /// Packs a run into one file. Its events are taken from `events`.
 fn pack(path: &Path, header: &Header, events: &Path, result: &RunResult) -> io::Result<()> {
     let mut writer = Writer::new(BufWriter::new(File::create(path)?), header)?;
-    io::copy(&mut File::open(events)?, &mut writer)?;
+    for (number, line) in (0..).zip(BufReader::new(File::open(events)?).lines()) {
+        let line = line?;
+        if number >= header.whole_from || is_landmark(&line) {
+            writeln!(writer, "{line}")?;
+        }
+    }
     writer.finish(&RunResult { window: Vec::new(), ..result.clone() })
+}
+
+/// Whether later events cannot be understood without this one: it says who is who, or what was done to whom.
+fn is_landmark(event: &str) -> bool {
+    let mut words = event.split(' ').skip(3);
+    matches!((words.next(), words.next()), (Some("note" | "fault" | "disk-crash"), _) | (_, Some("Spawning")))
 }
 
 /// The command that shows a run again.

@@ -31,6 +31,11 @@ pub(crate) fn enter_branch(number: u64) {
     BRANCH.set(number);
 }
 
+/// The branch that the simulation of this thread is in.
+pub(crate) fn branch() -> u64 {
+    BRANCH.get()
+}
+
 /// A stream of pseudorandom numbers, and the root of further streams.
 ///
 /// [`Random::fork`] depends on where this stream began and on the name, not on what was drawn: drawing more in one
@@ -254,6 +259,12 @@ impl Quantiles {
     /// Draws a duration. Takes exactly one number from the stream, whatever the distribution is.
     pub fn draw(&self, random: &mut Random) -> Duration {
         Duration::from_nanos(self.at(random.below(1_000_000)))
+    }
+
+    /// The duration at a quantile in permille.
+    #[must_use]
+    pub fn quantile(&self, permille: u64) -> Duration {
+        Duration::from_nanos(self.at(permille.saturating_mul(1_000)))
     }
 
     /// The duration in nanoseconds at a quantile in parts per million.

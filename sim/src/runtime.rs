@@ -17,6 +17,7 @@ use zipnet_core::time::Time;
 
 use crate::chain::{Kind, NodeIndex, Recorder};
 use crate::disk::Platter;
+use crate::panics;
 use crate::random::Random;
 use crate::watch::SimWatch;
 
@@ -52,7 +53,7 @@ pub struct Local {
     pub node: NodeIndex,
     /// Where its timers are recorded.
     pub recorder: Recorder,
-    /// What openraft draws from, and how long blocking work takes.
+    /// What openraft draws from.
     pub random: Random,
     /// Where its blocking work happens.
     pub platter: Platter,
@@ -72,6 +73,11 @@ pub fn enrol(id: madsim::task::NodeId, local: Local) {
 fn with_local<T>(act: impl FnOnce(&mut Local) -> T) -> Option<T> {
     let id = madsim::plugin::node();
     LOCALS.with_borrow_mut(|locals| locals.get_mut(&id).map(act))
+}
+
+/// The node whose task is running.
+pub(crate) fn current_node() -> Option<NodeIndex> {
+    with_local(|local| local.node)
 }
 
 /// Virtual time since the simulation began.
@@ -106,7 +112,11 @@ impl AsyncRuntime for SimRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        madsim::task::spawn(future)
+        if current_node().is_some() {
+            madsim::task::spawn(panics::contained(future))
+        } else {
+            madsim::task::spawn(future)
+        }
     }
 
     fn sleep(duration: Duration) -> Sleep {
@@ -149,7 +159,7 @@ impl AsyncRuntime for SimRuntime {
         F: FnOnce() -> T + Send + 'static,
         T: Send + 'static,
     {
-        let delay = with_local(|local| local.platter.delay(&mut local.random));
+        let delay = with_local(|local| local.platter.delay());
         Self::sleep(delay.unwrap_or_default()).await;
         let disk = with_local(|local| local.platter.clone());
         if disk.as_ref().is_some_and(Platter::is_off) {

@@ -1,40 +1,49 @@
 //! From a run that fails to the shortest scenario that fails in the same way.
 //!
-//! What the seed decided is written out first. Then parts are left out, large ones before small ones, as long as the same
-//! property breaks for a node of the same role (delta debugging, Zeller and Hildebrandt, 2002). Whatever is left out moves
-//! what is drawn afterwards, so each attempt gets a few more seeds.
+//! What the seed decided is written out first, the choices of the run included. Then choices and parts of the scenario are left out
+//! in turns, many before few, as long as the same property breaks in the same way for a node of the same role (delta debugging,
+//! Zeller and Hildebrandt, 2002).
+//!
+//! - `choices`: what can be left out of the choices
+//! - `parts`: what can be left out of the rest
 
-use core::ops::Range;
+use core::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use core::time::Duration;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use clap::Args;
-use zipnet_reports::{Exit, RunResult};
+use zipnet_reports::report::counted;
+use zipnet_reports::{Exit, RunResult, Verdict};
 use zipnet_scenarios::Scenario;
-use zipnet_scenarios::node::{NodeRef, Role, Which};
-use zipnet_scenarios::scenario::StepId;
-use zipnet_scenarios::tuning::Tuning;
-use zipnet_scenarios::value::{Draw, Drawn, Int, Share, Span};
-use zipnet_scenarios::verbs::Do;
+use zipnet_scenarios::choice::Choice;
+use zipnet_scenarios::value::Span;
 
 use crate::failing::{self, Failure};
 use crate::say::{say, warn};
 use crate::stopwatch::{Stopwatch, budget};
-use crate::sweep::process::Job;
+use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
-use crate::{doctor, one, simulated};
+use crate::{chance, doctor, one, simulated};
 
-/// Seeds that an attempt gets besides the one that it began with.
-const MORE_SEEDS: u64 = 3;
+mod choices;
+mod parts;
+
+/// Seeds whose faults are tried if a failure seems to need the exact timing of its own.
+const OTHER_SEEDS: u64 = 40;
+
+/// More choices than people read on a screen.
+const SHOWN_MAX: usize = 20;
+
+/// How much later, in milliseconds and beside half of its time, the failure may show in a smaller case.
+const LATER: u64 = 10_000;
 
 /// What to shrink.
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
     #[command(flatten)]
     failing: failing::Flags,
-    /// Where the scenario is written that is left [default: FILE-shrunk.toml, in this folder].
+    /// Where the scenario is written that is left; its trace is written beside it [default: FILE-shrunk.toml, in this folder].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// How many runs at a time [default: one per core].
@@ -45,313 +54,265 @@ pub(crate) struct Flags {
     wall_budget: Duration,
 }
 
+/// Shrinks, says what is left, and writes it.
+pub(crate) fn run(flags: &Flags) -> Exit {
+    let shrink = || {
+        let job = flags.failing.job()?;
+        let mut shrinker = Shrinker::new(&job, flags.jobs.map_or_else(doctor::cores, usize::from))?;
+        let out = flags.out.clone().unwrap_or_else(|| failing::named_after(&job.scenario, "shrunk"));
+        // The whole of it first: that a file cannot be written is known before hours of work.
+        shrinker.write(&out)?;
+        shrinker.shrink(flags.wall_budget);
+        shrinker.keep(&out)
+    };
+    shrink().err().unwrap_or(Exit::Held)
+}
+
 /// What a run is made of.
+#[derive(Clone)]
 struct Case {
     scenario: Scenario,
     seed: u64,
+    /// When a run of something smaller is given up if it has not failed yet.
+    ends: Span,
 }
 
-/// Shrinks, says what is left, and writes it.
-pub(crate) fn run(flags: &Flags) -> Exit {
-    let (job, scenario) = match read(flags) {
-        Ok(read) => read,
-        Err(exit) => return exit,
-    };
-    let (file, seed) = (job.scenario.display().to_string(), job.seed);
-    let mut shrinker = Shrinker {
-        file: job.scenario.clone(),
-        defect: job.defect.clone(),
-        jobs: flags.jobs.map_or_else(doctor::cores, usize::from),
-        watch: Stopwatch::start(),
-        budget: flags.wall_budget,
-        runs: 0,
-    };
-    let mut case = Case { scenario, seed };
-    let Some((failure, _)) = shrinker.attempt(&case.scenario, seed) else {
-        return failing::holds(&job);
-    };
-    let out = flags.out.clone().unwrap_or_else(|| {
-        let stem = Path::new(&file).file_stem().unwrap_or_default().display().to_string();
-        PathBuf::from(format!("{stem}-shrunk.toml"))
-    });
-    // The whole of it first: that a file cannot be written is known before hours of work.
-    if let Err(exit) = write(&out, &case.scenario) {
-        return exit;
+impl Case {
+    fn choices(&self) -> &[Choice] {
+        self.scenario.choices.as_deref().unwrap_or_default()
     }
-    let parts = size(&case.scenario);
-    while shrinker.pass(&mut case, &failure) {}
-    case.scenario.title = format!("Shrunk from {file}, seed {seed}");
-    case.scenario.runbook = None;
-    if let Err(exit) = write(&out, &case.scenario) {
-        return exit;
+
+    fn with(&self, choices: Vec<Choice>) -> Self {
+        Self { scenario: Scenario { choices: Some(choices), ..self.scenario.clone() }, ..*self }
     }
-    let left = size(&case.scenario);
-    let (steps, runs) = (case.scenario.steps.len(), shrinker.runs);
-    say(&format!("{left} of {parts} parts are left, {steps} steps among them, after {runs} runs"));
-    if shrinker.is_spent() {
-        say("The time was up, so more could be left out.");
+
+    /// The same with the choices that its run made, and so without those that it did not get to. One that broke off tells none.
+    fn as_made(&self, result: Option<&RunResult>) -> Self {
+        let Some(result) = result else { return self.clone() };
+        let ends = Span::from_millis(result.simulated_s.millis() / 2 * 3 + LATER);
+        // One that hit a limit would hit a lower one as well.
+        let ends = ends.filter(|_| result.verdict != Verdict::Inconclusive).unwrap_or(Span::MAX);
+        Self { ends, ..self.with(chance::read(&result.choices)) }
     }
-    if let Some((_, Some(result))) = shrinker.attempt(&case.scenario, case.seed) {
-        say(&describe(&result));
-    }
-    say(&one::reproduce(&out, case.seed, false, shrinker.defect.as_deref()));
-    Exit::Held
 }
 
-fn write(out: &Path, scenario: &Scenario) -> Result<(), Exit> {
-    std::fs::write(out, scenario.to_toml()).map_err(|reason| {
-        warn(&format!("error: failed to write {}: {reason}", out.display()));
-        Exit::Configuration
-    })
-}
-
-/// The run, and its scenario with everything that the seed decides.
-fn read(flags: &Flags) -> Result<(Job, Scenario), Exit> {
-    let job = flags.failing.job()?;
-    let scenario = selection::parse(&job.scenario, &job.text).map_err(failing::refuse)?;
-    let (decided, _) = one::decided(&scenario, job.seed, job.strike);
-    let scenario = simulated::resolve(&decided, job.seed).scenario().clone();
-    Ok((job, scenario))
-}
-
-/// Makes the runs.
-struct Shrinker {
-    file: PathBuf,
-    defect: Option<String>,
+/// The smallest case so far, and the runs that look for a smaller one.
+pub(crate) struct Shrinker {
+    /// The run that it began with.
+    first: Job,
+    failure: Failure,
+    case: Case,
     jobs: usize,
     watch: Stopwatch,
     budget: Duration,
-    runs: usize,
+    runs: AtomicU64,
+    /// Attempts that were not taken because they failed in another way.
+    otherwise: AtomicU64,
 }
 
 impl Shrinker {
+    /// Begins with a run. What is wrong was said if it cannot be made, or holds.
+    pub(crate) fn new(job: &Job, jobs: usize) -> Result<Self, Exit> {
+        let scenario = selection::parse(&job.scenario, &job.text).map_err(failing::refuse)?;
+        let (decided, _) = one::decided(&scenario, job.seed, job.strike);
+        let scenario = simulated::resolve(&decided, job.seed).scenario().clone();
+        let (failure, result) =
+            failing::made(&Job { choices: true, ..job.clone() }).ok_or_else(|| failing::holds(job))?;
+        Ok(Self {
+            first: job.clone(),
+            failure,
+            case: Case { scenario, seed: job.seed, ends: Span::MAX }.as_made(result.as_ref()),
+            jobs,
+            watch: Stopwatch::start(),
+            budget: Duration::MAX,
+            runs: AtomicU64::new(1),
+            otherwise: AtomicU64::new(0),
+        })
+    }
+
+    /// Leaves out what it can within the time, and says what is left.
+    pub(crate) fn shrink(&mut self, budget: Duration) {
+        self.budget = budget;
+        let before = (self.case.choices().len(), parts::size(&self.case.scenario));
+        self.calm();
+        while self.fewer_choices() | self.fewer_parts() | self.simpler_choices() {}
+        let Case { scenario, .. } = &self.case;
+        let (choices, parts) = (self.case.choices(), parts::size(scenario));
+        say(&format!(
+            "{} of {} choices and {parts} of {} parts are left after {}; {} failed in another way and did not count",
+            choices.len(),
+            before.0,
+            before.1,
+            counted(self.runs.load(Relaxed), "run"),
+            self.otherwise.load(Relaxed),
+        ));
+        if self.is_spent() {
+            say("The time was up, so more could be left out.");
+        }
+        for step in scenario.steps.iter().take(SHOWN_MAX) {
+            let verbs = step.acts.iter().map(|act| act.verb.verb());
+            let verbs = verbs.chain(step.untils.iter().map(|until| until.condition.verb()));
+            let verbs: Vec<_> = verbs.chain(step.checks.iter().map(|check| check.verb.verb())).collect();
+            say(&format!("    step {}: {}", step.id, verbs.join(", ")));
+        }
+        choices.iter().take(SHOWN_MAX).for_each(|choice| say(&format!("    {choice}")));
+        if choices.len().max(scenario.steps.len()) > SHOWN_MAX {
+            say("    …");
+        }
+    }
+
+    /// What a run lacks that holds and is otherwise the smallest case: the latest choice that will do, or else the latest act.
+    pub(crate) fn nearest_that_holds(&self) -> Option<String> {
+        let all = self.case.choices();
+        let choices = all.iter().enumerate().rev().take(SHOWN_MAX).map(|(place, choice)| {
+            (
+                format!("the choice `{choice}`"),
+                self.case.with(choices::Cut::Span(place..place + 1).apply(all)),
+            )
+        });
+        let acts = parts::without_an_act(&self.case.scenario).take(SHOWN_MAX);
+        let acts = acts.map(|(what, scenario)| (what, Case { scenario, ..self.case }));
+        let jobs = choices.chain(acts).map(|(what, case)| (what, self.job(&case)));
+        let sound = |defect| (format!("the defect {defect}"), Job { defect: None, ..self.job(&self.case) });
+        let mut jobs = jobs.chain(self.first.defect.as_ref().map(sound));
+        jobs.find(|(_, job)| failing::made(job).is_none()).map(|(what, _)| what)
+    }
+
+    /// Writes the smallest case as a scenario with its trace beside it, and says how it fails.
+    pub(crate) fn keep(&self, out: &Path) -> Result<(), Exit> {
+        let mut trace = out.with_extension("trace");
+        if trace == out {
+            trace.add_extension("trace");
+        }
+        let alone =
+            Job::alone(out.to_owned(), self.write(out)?.into(), self.case.seed, self.first.defect.clone());
+        let fence = Fence::default();
+        if let Outcome::Finished(result) = process::run(&Job { trace: Some(trace.clone()), ..alone }, &fence)
+        {
+            say(&describe(&result));
+            if let Some(said) = fence.unwritten() {
+                warn(said.trim_end());
+                return Err(Exit::Configuration);
+            }
+            say(&format!("written: {} and {}", out.display(), trace.display()));
+        }
+        say(&one::reproduce(out, self.case.seed, false, self.first.defect.as_deref()));
+        Ok(())
+    }
+
+    /// Writes the smallest case as a scenario, and returns its text.
+    pub(crate) fn write(&self, out: &Path) -> Result<String, Exit> {
+        let title = format!("Shrunk from {}, seed {}", self.first.scenario.display(), self.first.seed);
+        let seeds = vec![self.case.seed];
+        let text = Scenario { title, runbook: None, seeds, ..self.case.scenario.clone() }.to_toml();
+        std::fs::write(out, &text).map(|()| text).map_err(|reason| {
+            warn(&format!("error: failed to write {}: {reason}", out.display()));
+            Exit::Configuration
+        })
+    }
+
     fn is_spent(&self) -> bool {
         self.watch.elapsed() >= self.budget
     }
 
-    /// Tries to leave out every part once. Returns whether any could be.
-    fn pass(&mut self, case: &mut Case, failure: &Failure) -> bool {
+    /// Tries to do without the timing of messages and disks, which nearly all choices are about. That moves every event, so a
+    /// fault may miss its moment; those of another seed may hit one.
+    fn calm(&mut self) {
+        let seeds = core::iter::once(None).chain((0..OTHER_SEEDS).map(Some)).collect::<Vec<_>>();
+        self.take_first(&seeds, |this, seed| {
+            let Some(seed) = *seed else { return Some(this.case.with(choices::calm(this.case.choices()))) };
+            let drawn = Case {
+                scenario: Scenario { choices: None, ..this.case.scenario.clone() },
+                seed,
+                ..this.case
+            };
+            let result = process::again(&this.attempt(&drawn), None, &Fence::default()).ok()?;
+            Some(drawn.with(choices::calm(&chance::read(&result.choices))))
+        });
+    }
+
+    fn fewer_choices(&mut self) -> bool {
+        self.pass(
+            |case| choices::cuts(case.choices()),
+            |case, cut| Some(case.with(cut.apply(case.choices()))),
+        )
+    }
+
+    fn simpler_choices(&mut self) -> bool {
+        self.pass(|case| choices::simpler(case.choices()), |case, simpler| Some(case.with(simpler.clone())))
+    }
+
+    fn fewer_parts(&mut self) -> bool {
+        let without =
+            |case: &Case, part: &_| Some(Case { scenario: parts::without(&case.scenario, part)?, ..*case });
+        self.pass(|case| parts::parts(&case.scenario), without)
+    }
+
+    /// Tries every change once. Returns whether any was taken.
+    fn pass<T: Sync>(
+        &mut self,
+        changes: impl Fn(&Case) -> Vec<T>,
+        apply: impl Fn(&Case, &T) -> Option<Case> + Sync,
+    ) -> bool {
         let (mut at, mut is_smaller) = (0, false);
         loop {
-            let attempts: Vec<_> = parts(&case.scenario)
-                .into_iter()
-                .enumerate()
-                .skip(at)
-                .filter_map(|(place, part)| Some((place, without(&case.scenario, &part)?)))
-                .take(self.jobs)
-                .collect();
-            let Some((last, _)) = attempts.last() else { return is_smaller };
-            let last = *last;
-            if self.is_spent() {
-                return false;
-            }
-            let seeds: Vec<u64> = core::iter::once(case.seed).chain(0..MORE_SEEDS).collect();
-            let found = self.first_that_fails(&attempts, &seeds, failure);
-            match found {
-                Some((place, scenario, seed)) => {
-                    // What stood behind the part stands in its place now.
-                    (at, is_smaller) = (place, true);
-                    *case = Case { scenario, seed };
-                }
-                None => at = last + 1,
-            }
+            let changes = changes(&self.case);
+            let rest = changes.get(at..).unwrap_or_default();
+            let Some(place) = self.take_first(rest, |this, change| apply(&this.case, change)) else {
+                return is_smaller;
+            };
+            // What stood behind it stands in its place now.
+            (at, is_smaller) = (at + place, true);
         }
     }
 
-    /// The first of these scenarios that fails in the same way with one of the seeds. Each has a thread.
-    fn first_that_fails(
+    /// Goes on with the first of these changes after which the run fails in the same way, and returns its place.
+    fn take_first<T: Sync>(
         &mut self,
-        attempts: &[(usize, Scenario)],
-        seeds: &[u64],
-        failure: &Failure,
-    ) -> Option<(usize, Scenario, u64)> {
-        let this = &*self;
-        let tried: Vec<(usize, Option<u64>)> = std::thread::scope(|scope| {
-            let tries: Vec<_> = attempts
-                .iter()
-                .map(|(_, scenario)| {
-                    scope.spawn(move || {
-                        let fails = |seed: &u64| {
-                            this.made(scenario, *seed).is_some_and(|(other, _)| other == *failure)
-                        };
-                        let place = seeds.iter().position(fails);
-                        (place.map_or(seeds.len(), |place| place + 1), place.map(|place| seeds[place]))
-                    })
-                })
-                .collect();
-            tries.into_iter().map(|tried| tried.join().expect("an attempt does not panic")).collect()
+        changes: &[T],
+        apply: impl Fn(&Self, &T) -> Option<Case> + Sync,
+    ) -> Option<usize> {
+        let is_found = AtomicBool::new(false);
+        let goes_on = || !is_found.load(Relaxed) && !self.is_spent();
+        let tried = process::in_parallel(changes, self.jobs, goes_on, |change| {
+            self.fails_alike(&apply(self, change)?).inspect(|_| is_found.store(true, Relaxed))
         });
-        self.runs += tried.iter().map(|(runs, _)| runs).sum::<usize>();
-        let found = attempts.iter().zip(tried).find_map(|(attempt, (_, seed))| Some((attempt, seed?)));
-        found.map(|((place, scenario), seed)| (*place, scenario.clone(), seed))
+        let (place, case) = tried.into_iter().enumerate().find_map(|(place, case)| Some((place, case?)))?;
+        self.case = case;
+        Some(place)
     }
 
-    fn attempt(&mut self, scenario: &Scenario, seed: u64) -> Option<(Failure, Option<RunResult>)> {
-        self.runs += 1;
-        self.made(scenario, seed)
-    }
-
-    /// How a scenario fails with a seed, if it does.
-    fn made(&self, scenario: &Scenario, seed: u64) -> Option<(Failure, Option<RunResult>)> {
-        let text = Arc::from(scenario.to_toml());
-        failing::made(&Job::alone(self.file.clone(), text, seed, self.defect.clone()))
-    }
-}
-
-/// Something that can be left out, or be simpler.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Part {
-    /// Tables of a kind, one behind the other.
-    Tables(Table, Range<usize>),
-    /// Some of the verbs of a step.
-    Calls(usize, Call, Range<usize>),
-    /// A pause that is longer than a second.
-    Pause(usize, usize),
-    /// All nodes of a role above this number.
-    NodesAbove(Role, u32),
-    /// What the network does to messages, besides taking its time.
-    Losses,
-    /// What nodes are told that is not as in production.
-    Tuning,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Table {
-    Thresholds,
-    Expects,
-    Workloads,
-    Faults,
-    Steps,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Call {
-    Checks,
-    Untils,
-    Acts,
-}
-
-/// Everything that is tried, in order.
-fn parts(scenario: &Scenario) -> Vec<Part> {
-    let tables = [
-        (Table::Thresholds, scenario.thresholds.len()),
-        (Table::Expects, scenario.expects.len()),
-        (Table::Workloads, scenario.workloads.len()),
-        (Table::Faults, scenario.faults.len()),
-        (Table::Steps, scenario.steps.len()),
-    ];
-    let mut parts = vec![Part::Losses, Part::Tuning];
-    for (table, count) in tables {
-        parts.extend(ranges(count).into_iter().map(|range| Part::Tables(table, range)));
-    }
-    for role in [Role::Client, Role::Server, Role::Aggregator] {
-        let count = scenario.main().count(role);
-        let mut fewer = vec![1, 2, count / 2, count.saturating_sub(1)];
-        fewer.retain(|fewer| (1..count).contains(fewer));
-        fewer.dedup();
-        parts.extend(fewer.into_iter().map(|fewer| Part::NodesAbove(role, fewer)));
-    }
-    for (number, step) in scenario.steps.iter().enumerate() {
-        let calls = [
-            (Call::Checks, step.checks.len()),
-            (Call::Untils, step.untils.len()),
-            (Call::Acts, step.acts.len()),
-        ];
-        for (call, count) in calls {
-            parts.extend(ranges(count).into_iter().map(|range| Part::Calls(number, call, range)));
+    fn fails_alike(&self, case: &Case) -> Option<Case> {
+        let job = self.attempt(case);
+        let (failure, result) = failing::made(&job)?;
+        // A step that waits for a node fails as well if the step that starts the node is left out. That is no fault of a defect.
+        let fails_anyway = || {
+            let sound = || failing::made(&Job { defect: None, ..self.attempt(case) });
+            job.defect.is_some() && sound().is_some_and(|(other, _)| other == failure)
+        };
+        if failure != self.failure || fails_anyway() {
+            let is_given_up = result.is_some_and(|result| result.verdict == Verdict::Inconclusive);
+            self.otherwise.fetch_add((!is_given_up).into(), Relaxed);
+            return None;
         }
-        parts.extend((0..step.acts.len()).map(|act| Part::Pause(number, act)));
+        Some(case.as_made(result.as_ref()))
     }
-    parts
-}
 
-/// All, both halves, all quarters and so on, down to one alone.
-fn ranges(count: usize) -> Vec<Range<usize>> {
-    let mut ranges = Vec::new();
-    let mut width = count;
-    while width > 0 {
-        ranges.extend((0..count).step_by(width).map(|from| from..(from + width).min(count)));
-        width = if width == 1 { 0 } else { width.div_ceil(2) };
+    /// The run of a case, to be given up if it does not fail in time.
+    fn attempt(&self, case: &Case) -> Job {
+        self.runs.fetch_add(1, Relaxed);
+        let mut case = case.clone();
+        let limit = &mut case.scenario.limits.time_limit;
+        *limit = case.ends.min(*limit);
+        Job { choices: true, ..self.job(&case) }
     }
-    ranges
-}
 
-/// The scenario without a part; none if that is no scenario, or the same one.
-fn without(scenario: &Scenario, part: &Part) -> Option<Scenario> {
-    let mut smaller = scenario.clone();
-    match part {
-        Part::Losses => {
-            let network = &mut smaller.network;
-            (network.loss, network.duplicate, network.reorder) = (Share::NONE, Share::NONE, Share::NONE);
-            network.bandwidth_kib = Draw(Drawn::Fixed(Int::new(0)?));
-        }
-        Part::Tuning => smaller.tuning = Some(Tuning::default()),
-        Part::Tables(Table::Thresholds, range) => drop(smaller.thresholds.drain(range.clone())),
-        Part::Tables(Table::Expects, range) => drop(smaller.expects.drain(range.clone())),
-        Part::Tables(Table::Workloads, range) => drop(smaller.workloads.drain(range.clone())),
-        Part::Tables(Table::Faults, range) => drop(smaller.faults.drain(range.clone())),
-        Part::Tables(Table::Steps, range) => leave_out_steps(&mut smaller, range),
-        Part::Calls(step, call, range) => {
-            let step = smaller.steps.get_mut(*step)?;
-            match call {
-                Call::Checks => drop(step.checks.drain(range.clone())),
-                Call::Untils => drop(step.untils.drain(range.clone())),
-                Call::Acts => drop(step.acts.drain(range.clone())),
-            }
-        }
-        Part::Pause(step, act) => {
-            let Do::Wait { r#for } = &mut smaller.steps.get_mut(*step)?.acts.get_mut(*act)?.verb else {
-                return None;
-            };
-            *r#for = Draw(Drawn::Fixed(Span::from_millis(r#for.get().millis().min(1_000))?));
-        }
-        Part::NodesAbove(role, number) => {
-            let main = smaller.deployments.first_mut()?;
-            match role {
-                Role::Server => main.servers = *number,
-                Role::Aggregator => main.aggregators = *number,
-                Role::Client => main.clients = *number,
-            }
-            let is_there = |node: &NodeRef| {
-                node.role != *role || !matches!(node.which, Which::Number(other) if other > *number)
-            };
-            main.down.retain(is_there);
-            main.readers.retain(is_there);
-        }
-    }
-    let is_scenario = || zipnet_scenarios::read("shrunk", &smaller.to_toml()).is_ok();
-    (smaller != *scenario && is_scenario()).then_some(smaller)
-}
-
-/// Leaves out steps, and with them what happens only during them.
-fn leave_out_steps(scenario: &mut Scenario, range: &Range<usize>) {
-    let gone: Vec<String> = scenario.steps.drain(range.clone()).map(|step| step.id).collect();
-    let remains = |during: &mut Vec<StepId>| {
-        let was_bound = !during.is_empty();
-        during.retain(|step| !gone.contains(&step.0));
-        !was_bound || !during.is_empty()
-    };
-    scenario.faults.retain_mut(|fault| remains(&mut fault.during));
-    scenario.workloads.retain_mut(|workload| remains(&mut workload.during));
-}
-
-/// How many parts a scenario has: tables, and the verbs of steps.
-fn size(scenario: &Scenario) -> usize {
-    let Scenario { thresholds, expects, workloads, faults, steps, .. } = scenario;
-    let verbs = steps.iter().map(|step| step.acts.len() + step.untils.len() + step.checks.len());
-    thresholds.len() + expects.len() + workloads.len() + faults.len() + verbs.sum::<usize>()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_list_is_left_out_whole_and_then_in_smaller_pieces() {
-        assert_eq!(ranges(0), []);
-        assert_eq!(ranges(2), [0..2, 0..1, 1..2]);
-        assert_eq!(ranges(3), [0..3, 0..2, 2..3, 0..1, 1..2, 2..3]);
-        let singles = ranges(100).into_iter().filter(|range| range.len() == 1).count();
-        assert!(singles >= 100, "{singles}");
+    fn job(&self, case: &Case) -> Job {
+        Job::alone(
+            self.first.scenario.clone(),
+            case.scenario.to_toml().into(),
+            case.seed,
+            self.first.defect.clone(),
+        )
     }
 }

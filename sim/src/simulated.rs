@@ -49,11 +49,13 @@ use zipnet_scenarios::words::{self, Apply, Deviation, DiskFate, Metric, Word as 
 use crate::adversary::{self, Hearsay, Liar, Overheard, Shown};
 use crate::cast::{Cast, Hint, NodeId};
 use crate::chain::{Log, NodeIndex, Recorder, View};
+use crate::chance::Chance;
 use crate::defect::{Defect, Defects, Onlooker, Planted};
 use crate::disk::{Crash, DISK_DELAY_MAX, Platter, Trouble};
 use crate::engine;
 use crate::memory::{Remembering, Verdicts};
 use crate::network::NetworkConfig;
+use crate::panics;
 use crate::platforms::Platforms;
 use crate::random::{Branch, Random, enter_branch};
 use crate::runtime::{SimRuntime, now};
@@ -96,6 +98,8 @@ pub struct Options {
     pub branch: Option<Branch>,
     /// The event after which every node is asked for its status.
     pub until: Option<u64>,
+    /// Whether the result lists the choices of the run.
+    pub choices: bool,
 }
 
 /// Whether all clients write what a scenario has them write.
@@ -154,24 +158,31 @@ pub fn run(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResul
     let ear = Ear::new(recorder.clone(), named(scenario));
     let sink = ear.clone();
     let config = NetworkConfig { model: wires::model(scenario), ..NetworkConfig::default() };
-    let ended = simulate(
-        seed,
-        config,
-        recorder.clone(),
-        Arc::new(move |node, now, event| sink.observe(node, now, event)),
-        async |simulation| {
-            disturbance.iter().for_each(|word| simulation.note(word));
-            let random = simulation.random("engine");
-            let mut machines = Machines::new(simulation, ear, scenario);
-            if let Some((defect, marker)) = defect {
-                machines.plant(scenario, defect, marker);
-            }
-            if options.outside == Some(Speech::AllButOne) {
-                machines.silence(seed);
-            }
-            engine::carry_out(scenario, machines, &random).await
-        },
-    );
+    let chance = Chance::new(seed, scenario.choices.as_deref());
+    if options.choices {
+        chance.record();
+    }
+    let witness = ear.clone();
+    let run = || {
+        simulate(
+            chance.clone(),
+            config,
+            recorder.clone(),
+            Arc::new(move |node, now, event| sink.observe(node, now, event)),
+            async |simulation| {
+                disturbance.iter().for_each(|word| simulation.note(word));
+                let mut machines = Machines::new(simulation, ear, scenario);
+                if let Some((defect, marker)) = defect {
+                    machines.plant(scenario, defect, marker);
+                }
+                if options.outside == Some(Speech::AllButOne) {
+                    machines.silence(seed);
+                }
+                engine::carry_out(scenario, machines, &chance).await
+            },
+        )
+    };
+    let ended = panics::witnessed(move |said| witness.panicked(&said), run);
     recorder.finish().map_err(|reason| format!("write the event log: {reason}"))?;
     let mut result = ended?.expect("nobody interrupts a simulation");
     result.seed = seed;
@@ -575,6 +586,11 @@ impl Site for Machines {
     fn arm(&mut self, node: NodeId, operations: u64) -> bool {
         self.get(node).host.platter().arm(operations);
         true
+    }
+
+    fn operations(&self, node: NodeId) -> Option<u64> {
+        let counts = self.get(node).host.platter().counts();
+        Some(counts.writes + counts.syncs)
     }
 
     fn disarm(&mut self, node: NodeId) {

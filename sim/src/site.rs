@@ -98,6 +98,9 @@ pub(crate) trait Site {
     /// Lets the disk fail at one of its next operations. Says whether it can.
     fn arm(&mut self, node: NodeId, operations: u64) -> bool;
 
+    /// How many operations the disk of a node has made, if that is known.
+    fn operations(&self, node: NodeId) -> Option<u64>;
+
     /// Takes that back.
     fn disarm(&mut self, node: NodeId);
 

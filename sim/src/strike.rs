@@ -7,7 +7,7 @@
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::node::{NodeRef, Nodes, Role, Which};
 use zipnet_scenarios::scenario::{Expectation, Fault, Placed, Step, StepId};
-use zipnet_scenarios::value::{Draw, Drawn, Span, Spread};
+use zipnet_scenarios::value::{Draw, Drawn, Int, Span, Spread};
 use zipnet_scenarios::verbs::{Check, Condition, Do, FaultDo};
 use zipnet_scenarios::words::{DiskFate, LogEvent};
 
@@ -70,8 +70,12 @@ impl Trouble {
     fn act(self, target: NodeRef, mean_gap: Span, stays_down: bool) -> FaultDo {
         let down = if stays_down { fixed(3_600_000) } else { range(1_000, 5_000) };
         match self {
-            Self::Killed => FaultDo::Crash { target, mean_gap, down, disk: DiskFate::KeepAll },
-            Self::PowerLost => FaultDo::Crash { target, mean_gap, down, disk: DiskFate::Torn },
+            Self::Killed => {
+                FaultDo::Crash { target, mean_gap, down, disk: DiskFate::KeepAll, at_operation: None }
+            }
+            Self::PowerLost => {
+                FaultDo::Crash { target, mean_gap, down, disk: DiskFate::Torn, at_operation: None }
+            }
             Self::CutOff => {
                 FaultDo::Partition { target, mean_gap, lasts: range(2_000, 8_000), one_way: false }
             }
@@ -128,21 +132,47 @@ pub fn drawn(scenario: &Scenario, seed: u64) -> Option<(String, Scenario)> {
 pub fn struck(whole: &Scenario, case: &Case, seed: u64) -> (Trouble, Scenario) {
     let Some(step) = whole.steps.get(case.step) else { return (Trouble::CutOff, whole.clone()) };
     let mut random = Random::new(seed).fork(&whole.title).fork(&step.id).fork(&case.victim.to_string());
+    let troubles: &[Trouble] = if may_end(whole, case) { &Trouble::ALL } else { &Trouble::BESIDE };
+    let trouble = *random.pick(troubles).expect("there are some");
+    let gap = *random.pick(&[50, 300, 2_000]).expect("there are some");
+    (trouble, troubled(whole, case, trouble, gap))
+}
+
+/// Every step with every server and aggregator that is up in it.
+pub(crate) fn machines(scenario: &Scenario) -> Vec<Case> {
+    let cases = |step| up_in(scenario, step).into_iter().map(move |victim| Case { step, victim });
+    (0..scenario.steps.len()).flat_map(cases).collect()
+}
+
+/// The scenario in which the power of this node fails at an operation of its disk, if it gets there in this step.
+pub(crate) fn crashed(whole: &Scenario, case: &Case, operation: u64, fate: DiskFate) -> Scenario {
+    let mut scenario = troubled(whole, case, Trouble::PowerLost, 1);
+    for fault in &mut scenario.faults {
+        if let FaultDo::Crash { disk, at_operation, .. } = &mut fault.act {
+            (*disk, *at_operation) = (fate, Int::new(operation));
+        }
+    }
+    scenario
+}
+
+/// Whether the procedure can go on if the process of this node ends in this step.
+pub(crate) fn may_end(whole: &Scenario, case: &Case) -> bool {
     // Who has announced its leave is not wanted back: it is refused if it is started again, or leaves as before.
-    let leaving = leaves(whole).into_iter().find(|(_, from, to)| (*from..=*to).contains(&case.step));
-    let leaves = leaving.as_ref().is_some_and(|(node, ..)| *node == case.victim);
-    let may_leave = leaving.is_some() && case.victim.which == Which::Leader;
+    let may_leave = leaving(whole, case.step).is_some() && case.victim.which == Which::Leader;
     // Whoever is down when all are stopped is not kept from coming back.
-    let stops_all = step.acts.iter().any(|act| match &act.verb {
+    let stops_all = whole.steps[case.step].acts.iter().any(|act| match &act.verb {
         Do::Stop { node, .. } => node.0.iter().any(|node| node.which == Which::All),
         _ => false,
     });
     // Whoever is down when all take their turns gets none.
     let turns_follow = whole.steps.get(case.step + 1).is_some_and(|next| next.for_each.is_some());
-    let keeps_up = may_leave || stops_all || turns_follow;
-    let troubles: &[Trouble] = if keeps_up { &Trouble::BESIDE } else { &Trouble::ALL };
-    let trouble = *random.pick(troubles).expect("there are some");
-    let gap = *random.pick(&[50, 300, 2_000]).expect("there are some");
+    !(may_leave || stops_all || turns_follow)
+}
+
+/// The scenario with this trouble instead of its own faults, so many milliseconds into the step on average.
+fn troubled(whole: &Scenario, case: &Case, trouble: Trouble, gap: u64) -> Scenario {
+    let (step, leaving) = (&whole.steps[case.step], leaving(whole, case.step));
+    let leaves = leaving.as_ref().is_some_and(|(node, ..)| *node == case.victim);
     // Before that it is needed: nobody else can say it for a server that is well.
     let has_announced = leaving.as_ref().is_some_and(|(_, announced, _)| *announced < case.step);
     let stays_down = leaves && has_announced && trouble.ends();
@@ -159,6 +189,8 @@ pub fn struck(whole: &Scenario, case: &Case, seed: u64) -> (Trouble, Scenario) {
     };
     let mut scenario = whole.clone();
     scenario.faults = vec![fault];
+    // Those of the file know nothing of this fault, which would never strike.
+    scenario.choices = None;
     scenario.thresholds.clear();
     scenario.expects.retain(|expect| !matches!(expect.what, Expectation::Sometimes { .. }));
     for expect in &mut scenario.expects {
@@ -173,7 +205,7 @@ pub fn struck(whole: &Scenario, case: &Case, seed: u64) -> (Trouble, Scenario) {
     if stays_down {
         part(&mut scenario.steps, end);
     }
-    (trouble, scenario)
+    scenario
 }
 
 /// Gives a step the time that a trouble takes, and asks of the struck one only what can still be so.
@@ -270,8 +302,8 @@ fn up_in(scenario: &Scenario, place: usize) -> Vec<NodeRef> {
     every.filter(is_up).map(|(role, number)| NodeRef::new(role, Which::Number(number))).collect()
 }
 
-/// The servers that announce their leave, each with the step in which it does, and the one in which it is stopped.
-fn leaves(scenario: &Scenario) -> Vec<(NodeRef, usize, usize)> {
+/// The server that is leaving in a step, with the step in which it announces that, and the one in which it is stopped.
+fn leaving(scenario: &Scenario, step: usize) -> Option<(NodeRef, usize, usize)> {
     let acts = |from: usize| {
         let steps = scenario.steps.iter().enumerate().skip(from);
         steps.flat_map(|(place, step)| step.acts.iter().map(move |act| (place, &act.verb)))
@@ -284,7 +316,7 @@ fn leaves(scenario: &Scenario) -> Vec<(NodeRef, usize, usize)> {
         })?;
         Some((node.clone(), announced, stopped))
     };
-    acts(0).filter_map(leave).collect()
+    acts(0).filter_map(leave).find(|(_, from, to)| (*from..=*to).contains(&step))
 }
 
 fn longer(span: Span, by: u64) -> Span {

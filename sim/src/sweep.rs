@@ -40,6 +40,8 @@ use task::Task;
 pub(crate) struct Options {
     /// Which seeds.
     pub(crate) seeds: Choice,
+    /// Whether a scenario needs no more of them once they show little that is new.
+    pub(crate) until_saturated: bool,
     /// The folder of the binaries to run instead of simulations.
     pub(crate) live: Option<PathBuf>,
     /// How many runs at a time.

@@ -1,18 +1,18 @@
 //! Runs that were kept as files: looking into one, and making its run again.
 
+use core::ops::Range;
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use clap::Args;
 use zipnet_reports::events::Events;
 use zipnet_reports::trace::{Header, Trace};
-use zipnet_reports::{Exit, RunResult};
+use zipnet_reports::{Exit, RunResult, Seconds};
 
 use crate::say::{say, warn};
 use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
-use crate::{about, determinism};
+use crate::{about, chance, determinism};
 
 /// Events that `show` prints from before a failure.
 const BEFORE: usize = 30;
@@ -29,6 +29,9 @@ pub(crate) struct ShowFlags {
     /// Print the scenario that was run, and nothing else.
     #[arg(long, conflicts_with = "events")]
     scenario: bool,
+    /// Print what chance decided, a line for each choice, and nothing else.
+    #[arg(long, conflicts_with_all = ["events", "scenario"])]
+    choices: bool,
 }
 
 /// A trace whose run is to be made again.
@@ -37,9 +40,31 @@ pub(crate) struct ReplayFlags {
     /// The trace.
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Print what each node says of itself after this event, as `zipnet status` does, and nothing about the end.
-    #[arg(long, value_name = "EVENT")]
-    until: Option<u64>,
+    /// Print what each node says of itself after an event or at a time such as 12.5s, as `zipnet status` does, and nothing about
+    /// the end.
+    #[arg(long, value_name = "EVENT|TIME", value_parser = moment)]
+    until: Option<Moment>,
+    /// Print that of this node only. Without --until: where the run failed.
+    #[arg(long, value_name = "NODE")]
+    inspect: Option<String>,
+    /// Keep the new run as a trace with every event.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["until", "inspect"])]
+    out: Option<PathBuf>,
+}
+
+/// A place in a run.
+#[derive(Clone, Copy, Debug)]
+enum Moment {
+    Event(u64),
+    Time(Seconds),
+}
+
+fn moment(text: &str) -> Result<Moment, String> {
+    let moment = match text.strip_suffix('s') {
+        Some(seconds) => seconds.parse().ok().map(Moment::Time),
+        None => text.parse().ok().map(Moment::Event),
+    };
+    moment.ok_or_else(|| format!("expected an event such as 3205 or a time such as 12.5s, found `{text}`"))
 }
 
 /// Two traces to compare.
@@ -60,6 +85,8 @@ pub(crate) fn show(flags: &ShowFlags) -> Exit {
         say(trace.events.trim_end());
     } else if flags.scenario {
         say(trace.header.text.trim_end());
+    } else if flags.choices {
+        trace.result.iter().flat_map(|result| &result.choices).for_each(|choice| say(choice));
     } else {
         introduce(&trace);
         let events = Events::read(&trace.events);
@@ -85,15 +112,25 @@ pub(crate) fn diff(flags: &DiffFlags) -> Exit {
     if first.header.text != second.header.text {
         say("\nThese are runs of two scenarios, or of two versions of one.");
     }
-    let lines = |trace: &Trace| trace.events.lines().map(str::to_owned).collect::<Vec<_>>();
+    let from = first.header.whole_from.max(second.header.whole_from);
+    let window = first
+        .result
+        .as_ref()
+        .zip(second.result.as_ref())
+        .and_then(|(one, other)| determinism::difference(one, other));
+    if let Some(window) = window.filter(|window| window.start < from) {
+        say(&format!("\n{}", somewhere(&window)));
+        return Exit::Diverged;
+    }
+    let lines = |trace: &Trace| lines(trace, &(from..u64::MAX));
     let names = runs.map(|(name, _)| name);
-    let Some((event, shown)) = determinism::first_line(names, &lines(&first), &lines(&second), 0) else {
+    let Some((event, shown)) = determinism::first_line(names, &lines(&first), &lines(&second), from) else {
         say("\nthe same events");
         let whole = first.damage.is_none() && second.damage.is_none();
         return if whole { Exit::Held } else { Exit::Inconclusive };
     };
     // A file that breaks off says nothing about what its run did next.
-    let kept = |trace: &Trace| u64::try_from(trace.events.lines().count()).unwrap_or(u64::MAX);
+    let kept = |trace: &Trace| from.saturating_add(u64::try_from(lines(trace).len()).unwrap_or(u64::MAX));
     let ends = |trace: &Trace| trace.damage.is_some() && kept(trace) <= event;
     if let Some((name, _)) = runs.into_iter().find(|(_, trace)| ends(trace)) {
         say(&format!("\nthe same events up to event {event}, where the {name} breaks off"));
@@ -120,20 +157,37 @@ pub(crate) fn led_to(title: &str, events: &Events<'_>, event: u64, most: usize) 
 pub(crate) fn replay(flags: &ReplayFlags) -> Exit {
     let Some(trace) = read(&flags.file) else { return Exit::Configuration };
     introduce(&trace);
-    let Header { build, scenario, text, seed, defect, strike } = &trace.header;
-    if *build != *about::build() {
+    if trace.header.build != *about::build() {
         say(&format!("\nThis is another build, which may do something else: {}", about::build()));
     }
     let Some(before) = &trace.result else {
         warn("error: the trace does not say what its run came to");
         return Exit::Inconclusive;
     };
-    let alone = Job::alone(PathBuf::from(scenario), Arc::from(text.as_str()), *seed, defect.clone());
-    let job = Job { strike: *strike, until: flags.until, ..alone };
-    if let Some(event) = flags.until {
-        return at_event(&job, event);
+    let job = Job::of_trace(&trace.header);
+    if flags.until.is_some() || flags.inspect.is_some() {
+        return match event_at(flags.until, &trace, before) {
+            Ok(event) => at_event(&job, event, flags.inspect.as_ref()),
+            Err(reason) => {
+                warn(&format!("error: {reason}"));
+                Exit::NothingSelected
+            }
+        };
     }
-    match process::again(&job, None, &Fence::default()) {
+    let fence = Fence::default();
+    let again = match &flags.out {
+        Some(out) if out.canonicalize().ok() == flags.file.canonicalize().ok() => {
+            warn("error: --out names the trace itself, which would be lost");
+            return Exit::Configuration;
+        }
+        Some(out) => process::again_into(&job, out, &fence),
+        None => process::again(&Job { choices: true, ..job.clone() }, None, &fence),
+    };
+    if let Some(said) = fence.unwritten() {
+        warn(said.trim_end());
+        return Exit::Configuration;
+    }
+    match again {
         Err(reason) => {
             warn(&format!("error: {reason}"));
             Exit::Internal
@@ -147,15 +201,47 @@ pub(crate) fn replay(flags: &ReplayFlags) -> Exit {
             if now.failure.is_some() {
                 say(&describe(&now));
             }
+            let applied = chance::applied(&chance::read(&before.choices), &chance::read(&now.choices));
+            if let Some(percent) = (100 * applied).checked_div(before.choices.len()) {
+                say(&format!(
+                    "{applied} of the trace's {} choices applied ({percent} %)",
+                    before.choices.len()
+                ));
+            }
             parted(&trace, before, &now, &job);
             Exit::Diverged
         }
     }
 }
 
+/// The last event by a moment; without one, the event at which the run failed.
+fn event_at(moment: Option<Moment>, trace: &Trace, result: &RunResult) -> Result<u64, String> {
+    match moment {
+        Some(Moment::Event(event)) => Ok(event),
+        Some(Moment::Time(time)) if time > result.simulated_s => {
+            Err(format!("the run ends after {} s, before {time} s", result.simulated_s))
+        }
+        Some(Moment::Time(time)) => {
+            let events = Events::read(&trace.events);
+            let mut all = events.last(usize::MAX, u64::MAX).iter();
+            let event =
+                all.rfind(|event| Seconds::from_nanos(event.nanos) <= time).map_or(0, |event| event.number);
+            if event < trace.header.whole_from {
+                return Err(format!("the trace lacks the events around {time} s"));
+            }
+            Ok(event)
+        }
+        None => {
+            let failure =
+                result.failure.as_ref().ok_or("the run did not fail; say with --until when to look")?;
+            Ok(failure.event)
+        }
+    }
+}
+
 /// Says what the nodes of a run say of themselves after an event.
-fn at_event(job: &Job, event: u64) -> Exit {
-    match process::again(job, None, &Fence::default()) {
+fn at_event(job: &Job, event: u64, only: Option<&String>) -> Exit {
+    match process::again(&Job { until: Some(event), ..job.clone() }, None, &Fence::default()) {
         Err(reason) => {
             warn(&format!("error: {reason}"));
             Exit::Internal
@@ -165,8 +251,15 @@ fn at_event(job: &Job, event: u64) -> Exit {
             Exit::NothingSelected
         }
         Ok(result) => {
+            if let Some(node) = only.filter(|node| !result.statuses.contains_key(*node)) {
+                let known: Vec<_> = result.statuses.into_keys().collect();
+                warn(&format!("error: there is no node `{node}`: expected one of {}", known.join(", ")));
+                return Exit::Configuration;
+            }
             say(&format!("\nafter event {event}:"));
-            for (node, status) in &result.statuses {
+            for (node, status) in
+                result.statuses.iter().filter(|(node, _)| only.is_none_or(|only| only == *node))
+            {
                 say(&format!("\n{node}\n{}", status.trim_end()));
             }
             Exit::Held
@@ -177,21 +270,43 @@ fn at_event(job: &Job, event: u64) -> Exit {
 /// Says where a run left its trace.
 fn parted(trace: &Trace, before: &RunResult, now: &RunResult, job: &Job) {
     let Some(window) = determinism::difference(before, now) else { return };
+    if window.start < trace.header.whole_from {
+        return say(&somewhere(&window));
+    }
     let Ok(now) = process::again(job, Some(&window), &Fence::default()) else { return };
-    let (from, count) = (usize::try_from(window.start), usize::try_from(window.end - window.start));
-    let (Ok(from), Ok(count)) = (from, count) else { return };
-    let kept: Vec<String> = trace.events.lines().skip(from).take(count).map(str::to_owned).collect();
+    let kept = lines(trace, &window);
     if let Some((event, shown)) = determinism::first_line(["trace", "now"], &kept, &now.window, window.start)
     {
         say(&format!("the two part at event {event} of {}:\n{}", before.events, shown.trim_end()));
     }
 }
 
+/// Where two runs part, if only their checkpoints are known there.
+fn somewhere(window: &Range<u64>) -> String {
+    format!("the two part between event {} and event {}", window.start, window.end)
+}
+
+/// The lines of these events.
+fn lines(trace: &Trace, events: &Range<u64>) -> Vec<String> {
+    let number = |line: &str| line.split(' ').next()?.parse().ok();
+    let meant =
+        trace.events.lines().filter(|line| number(line).is_some_and(|number| events.contains(&number)));
+    meant.map(str::to_owned).collect()
+}
+
 /// A trace; if it cannot be read, that is said.
 pub(crate) fn read(path: &Path) -> Option<Trace> {
     let trace = File::open(path).map_err(|reason| reason.to_string());
     match trace.and_then(|file| Trace::read(file).map_err(|reason| reason.to_string())) {
-        Ok(trace) => Some(trace),
+        Ok(trace) => {
+            if trace.header.whole_from > 0 {
+                let (path, first) = (path.display(), trace.header.whole_from);
+                warn(&format!(
+                    "note: {path} lacks most events before event {first}; `replay --out FILE` writes all of them"
+                ));
+            }
+            Some(trace)
+        }
         Err(reason) => {
             warn(&format!("error: failed to read {}: {reason}", path.display()));
             None

@@ -17,8 +17,10 @@ use zipnet_node::event::{Event, Observer};
 use zipnet_node::world::{Address, World};
 
 use crate::chain::{Kind, NodeIndex, Recorder, View};
+use crate::chance::Chance;
 use crate::disk::{Crash, Platter, SimDisk};
 use crate::network::{Network, NetworkConfig, SimLink, Tap};
+use crate::panics;
 use crate::random::Random;
 use crate::runtime::{Local, SimRuntime, enrol, now};
 
@@ -30,18 +32,19 @@ pub const WALL_CLOCK_START: u64 = 1_767_225_600;
 
 /// Runs a simulation to its end on this thread and returns what it returns.
 ///
-/// A panic in any node ends the run as a panic of this function.
+/// `chance` is a seed, or more than that. A panic in a node is one of this function, unless a scenario is being carried out.
 pub fn simulate<T, F: Future<Output = T>>(
-    seed: u64,
+    chance: impl Into<Chance>,
     config: NetworkConfig,
     recorder: Recorder,
     sink: Sink,
     run: impl FnOnce(Simulation) -> F,
 ) -> T {
-    SimRuntime::for_seed(seed).block_on(async move {
-        let random = Random::new(seed);
-        let network = Network::start(config, recorder.clone(), &random.fork("network"));
-        run(Simulation { network, recorder, random, sink, hosts: Arc::default() }).await
+    let chance = chance.into();
+    SimRuntime::for_seed(chance.seed()).block_on(async move {
+        let random = Random::new(chance.seed());
+        let network = Network::start(config, recorder.clone(), &chance);
+        run(Simulation { network, recorder, random, chance, sink, hosts: Arc::default() }).await
     })
 }
 
@@ -51,6 +54,7 @@ pub struct Simulation {
     network: Network,
     recorder: Recorder,
     random: Random,
+    chance: Chance,
     sink: Sink,
     /// How many machines were made.
     hosts: Arc<Mutex<u32>>,
@@ -66,8 +70,9 @@ impl Simulation {
             *hosts += 1;
             index
         };
-        let random = self.random.fork(&format!("host {}", index.0));
-        let platter = Platter::new(index, self.recorder.clone(), random.fork("disk"));
+        let random = self.random.fork(&format!("host {name}"));
+        self.network.name(index, name);
+        let platter = Platter::new(index, name, self.recorder.clone(), &self.chance);
         let id = madsim::runtime::Handle::current().create_node().name(name).build().id();
         let local = Local {
             node: index,
@@ -106,7 +111,7 @@ impl Simulation {
         &self.recorder
     }
 
-    /// The stream of this name. Use one name for one concern; `network` and `host …` are taken.
+    /// The stream of this name. Use one name for one concern; `exporter …` and `host …` are taken.
     #[must_use]
     pub fn random(&self, name: &str) -> Random {
         self.random.fork(name)
@@ -194,7 +199,7 @@ impl Host {
         }));
         let life = Arc::new(Mutex::new(Life::Running));
         let output = Arc::new(Mutex::new(Output { value: None, waker: None }));
-        let future = program(world);
+        let future = panics::contained(program(world));
         let process = Process { output: Arc::clone(&output) };
         let end = End {
             life: Arc::clone(&life),

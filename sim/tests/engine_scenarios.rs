@@ -354,3 +354,68 @@ fn nobody_sees_from_outside_whether_a_client_writes() {
         assert!(shown.contains("    writes  ") && shown.contains("    silent  "), "{shown}");
     }
 }
+
+/// What a command prints, and its exit code.
+fn said(arguments: &[&str]) -> (Option<i32>, String) {
+    let output = zipnet_sim(arguments);
+    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+#[test]
+fn a_scenario_that_lists_the_choices_of_a_run_has_the_same_run() {
+    let folder = folder("choices");
+    let soak = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/faults/soak.toml"))
+        .unwrap();
+    let soak = soak.replacen("time_limit = \"20m\"", "time_limit = \"90s\"", 1);
+    let (file, traces) = (folder.join("soak.toml").display().to_string(), folder.display().to_string());
+    let made = |choices: Option<&[&str]>, more: &[&str]| {
+        let listed = choices.map(|choices| format!("choices = {choices:?}\n")).unwrap_or_default();
+        std::fs::write(&file, listed + &soak).unwrap();
+        run(&[&[&file, "--seed", "3"], more].concat()).1.remove(0)
+    };
+    let drawn = made(None, &["--traces", &traces]);
+    let (_, choices) = said(&["show", &format!("{traces}/choices-soak-seed-3.trace"), "--choices"]);
+    for concern in ["fault", "workload", "power", "link", "disk"] {
+        assert!(choices.contains(&format!("\n{concern} ")), "{concern}");
+    }
+    assert_eq!(made(Some(&choices.lines().collect::<Vec<_>>()), &[])["chain"], drawn["chain"]);
+
+    let plain = made(Some(&["disk nobody #0 takes=1"]), &[]);
+    assert!(plain["faults"].as_object().unwrap().values().all(|times| times == 0), "{plain}");
+    assert_eq!(plain["not_controlled"][0], "the choices about `disk nobody`, which never came up");
+}
+
+#[test]
+fn a_write_that_is_not_synced_shows_at_a_crash_point() {
+    let more = "[[step]]\nid = \"more\"\nsay = \"One more.\"\nuntil.rounds-finalized = { count = 1, within = \"60s\" }\n";
+    let (file, out) = (scenario("crash", more), folder("crash").join("crashed.toml").display().to_string());
+    let (code, text) = said(&["crash", &file, "--step", "more", "--defect", "append-synced", "--out", &out]);
+    assert!(code == Some(1) && text.contains("It does not hold if server-"), "{text}");
+    let (_, again) = run(&[&out, "--seed", "0", "--defect", "append-synced"]);
+    assert_eq!(again[0]["failure"]["property"], "durability");
+    let (_, sound) = run(&[&out, "--seed", "0"]);
+    assert_eq!(verdict(&sound[0]), "held");
+
+    let (code, text) = said(&["crash", &file, "--step", "more"]);
+    assert!(code == Some(0) && text.contains("were visited (100 %)"), "{text}");
+    assert_eq!(said(&["crash", &file, "--step", "none"]).0, Some(78));
+}
+
+#[test]
+fn the_trace_of_a_long_run_has_its_end_and_a_replay_brings_back_the_rest() {
+    let file = scenario(
+        "long",
+        "[[step]]\nid = \"wait\"\nsay = \"Too long.\"\ndo.wait = { for = \"9m\" }\n[limits]\nmax_events = 70000\n",
+    );
+    let traces = folder("long").display().to_string();
+    run(&[&file, "--seed", "0", "--traces", &traces]);
+    let (short, whole) = (format!("{traces}/long-small-seed-0.trace"), format!("{traces}/whole.trace"));
+    let (_, shown) = said(&["show", &short]);
+    assert!(shown.contains("lacks most events before") && shown.contains(" server-1 "), "{shown}");
+    assert_eq!(said(&["replay", &short, "--until", "1s"]).0, Some(4));
+    assert_eq!(said(&["replay", &short, "--out", &short]).0, Some(78));
+    assert_eq!(said(&["replay", &short, "--out", &whole]).0, Some(0));
+    let events = |trace| said(&["show", trace, "--events"]).1.lines().count();
+    assert!(events(&short) < 66_000 && events(&whole) > 70_000);
+    assert_eq!(said(&["diff", &short, &whole]).0, Some(0));
+}

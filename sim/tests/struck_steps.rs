@@ -29,7 +29,7 @@ const PROCEDURES: [&str; 15] = [
     "runbooks/15-replace-the-aggregator.toml",
     "runbooks/16-server-dead-for-good.toml",
     "runbooks/17-replace-a-disk.toml",
-    "faults/announced-then-dead.toml",
+    "regressions/announced-then-dead.toml",
     "faults/first-server-gone.toml",
 ];
 

@@ -8,7 +8,7 @@ use zipnet_scenarios::node::{NodeRef, Nodes};
 use zipnet_scenarios::scenario::{Bootstrap, Identity};
 use zipnet_scenarios::value::Span;
 use zipnet_scenarios::verbs::Do;
-use zipnet_scenarios::words::{DiskFate, Reason, Signal, State, Word as _};
+use zipnet_scenarios::words::{Aspect, DiskFate, Reason, Signal, State, Word as _};
 
 use super::fault::ARMED_MAX;
 use super::select::Purpose;
@@ -108,6 +108,7 @@ impl<S: Site> Run<'_, S> {
             }
             Do::Partition { node, from, one_way } => {
                 let some = self.choose(node, Purpose::Install).await?;
+                some.iter().for_each(|node| self.cover("partition", *node));
                 let from = match from {
                     Some(from) => Some(self.choose(from, Purpose::Install).await?),
                     None => None,
@@ -246,6 +247,7 @@ impl<S: Site> Run<'_, S> {
 
     /// Cuts the power of a machine.
     pub(super) fn crash(&mut self, node: NodeId, disk: DiskFate) -> Going {
+        self.cover("crash", node);
         self.site.crash(node, disk).map_err(|stop| self.stopped(stop))?;
         self.is_over(node)
     }
@@ -259,7 +261,9 @@ impl<S: Site> Run<'_, S> {
 
     /// Waits for a moment at which power fails: with the same chance between two writes and in the middle of one.
     async fn fail_power(&mut self, nodes: &[NodeId]) -> Going {
-        let operations = self.random.range(0, 2 * ARMED_MAX).saturating_sub(ARMED_MAX);
+        let operations = self.step_stream().decide(|step| {
+            step.count(Aspect::Operations, |random| random.range(0, 2 * ARMED_MAX).saturating_sub(ARMED_MAX))
+        });
         if operations == 0 {
             return Ok(());
         }
@@ -294,6 +298,7 @@ impl<S: Site> Run<'_, S> {
         }
         for node in nodes {
             self.let_go(*node)?;
+            self.cover(if signal == Signal::Kill { "kill" } else { "stop" }, *node);
             match signal {
                 Signal::Term => self.site.terminate(*node),
                 Signal::Kill => self.kill(*node)?,

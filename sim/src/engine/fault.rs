@@ -6,14 +6,15 @@ use std::collections::BTreeMap;
 use zipnet_core::time::Time;
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::node::{NodeRef, Which};
+use zipnet_scenarios::scenario::Fault;
 use zipnet_scenarios::value::{Span, Spread};
 use zipnet_scenarios::verbs::FaultDo;
-use zipnet_scenarios::words::DiskFate;
+use zipnet_scenarios::words::{Aspect, DiskFate};
 
 use super::firing::{self, Firing};
 use super::{Going, Run};
 use crate::cast::{Hint, NodeId};
-use crate::random::Random;
+use crate::chance::{Chance, Occasion};
 use crate::site::Site;
 use crate::wires::Hindrance;
 
@@ -26,7 +27,6 @@ const ARMED: Duration = Duration::from_millis(600);
 #[derive(Debug)]
 pub(super) struct Faults {
     active: Vec<Firing<Trouble>>,
-    random: Random,
 }
 
 /// A node that a fault has in its hold.
@@ -64,13 +64,8 @@ impl Trouble {
 }
 
 impl Faults {
-    pub(super) fn new(scenario: &Scenario, random: &Random) -> Self {
-        Self { active: scenario.faults.iter().map(Firing::new).collect(), random: random.fork("faults") }
-    }
-
-    /// What is drawn from.
-    pub(super) const fn stream(&self) -> &Random {
-        &self.random
+    pub(super) fn new(scenario: &Scenario, chance: &Chance) -> Self {
+        Self { active: scenario.faults.iter().map(|fault| Firing::new(fault, chance)).collect() }
     }
 
     /// When something is due.
@@ -123,9 +118,10 @@ impl<S: Site> Run<'_, S> {
     pub(super) fn turn_faults(&mut self, step: Option<&str>) -> Going {
         let now = self.now();
         for place in 0..self.faults.active.len() {
-            let faults = &mut self.faults;
-            let Some(active) = faults.active.get_mut(place) else { continue };
-            let over = active.turn(now, step, &mut faults.random);
+            // Power that has failed since the last look does not come back by itself.
+            self.cut_power(place)?;
+            let Some(active) = self.faults.active.get_mut(place) else { continue };
+            let over = active.turn(now, step);
             for hold in over {
                 self.release(hold)?;
             }
@@ -140,16 +136,19 @@ impl<S: Site> Run<'_, S> {
         let mut changed = false;
         for place in 0..self.faults.active.len() {
             changed |= self.cut_power(place)?;
-            let faults = &mut self.faults;
-            let Some(active) = faults.active.get_mut(place) else { continue };
-            let over = active.over(now, &mut faults.random);
-            let fires = active.fires(now, &mut faults.random);
-            changed |= fires || !over.is_empty();
+            let Some(active) = self.faults.active.get_mut(place) else { continue };
+            let over = active.over(now);
+            let fires = active.fires(now).map(|at| (at, active.strikes.clone()));
+            changed |= fires.is_some() || !over.is_empty();
             for hold in over {
                 self.release(hold)?;
             }
-            if fires {
-                self.fire(place)?;
+            if let Some((at, strikes)) = fires {
+                strikes.decide(|strike| {
+                    strike.choose(Aspect::At, |_| Some(at));
+                    self.fire(place, strike)
+                })?;
+                self.faults.active[place].plan(now);
             }
         }
         if changed {
@@ -158,7 +157,7 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
-    fn fire(&mut self, place: usize) -> Going {
+    fn fire(&mut self, place: usize, strike: &mut Occasion) -> Going {
         let Some(fault) = self.faults.active.get(place).map(|active| active.fault.clone()) else {
             return Ok(());
         };
@@ -176,15 +175,28 @@ impl<S: Site> Run<'_, S> {
         let mut candidates = self.candidates(target);
         candidates.retain(|node| !held.contains(node));
         let now = self.now();
-        let random = &mut self.faults.random;
-        let Some(node) = random.pick(&candidates).copied() else { return Ok(()) };
+        let Some(node) = self.pick(strike, &candidates) else { return Ok(()) };
         let mut lasting =
-            |spread: &Spread<Span>| now.after(spread.draw(&mut |bound| random.below(bound)).duration());
+            |spread: &Spread<Span>| now.after(Duration::from_millis(strike.within(Aspect::For, spread)));
         let (ends, trouble) = match &fault.act {
+            FaultDo::Crash { down, disk, at_operation: Some(operation), .. } => {
+                let left = self.site.operations(node).map_or(0, |made| operation.get().saturating_sub(made));
+                if left > 0 && self.site.arm(node, left) {
+                    // It has not struck until the disk gets there.
+                    let never = Span::MAX.duration();
+                    let trouble = Trouble::Dying { disk: *disk, by: now.after(never) };
+                    self.faults.active[place].holds.push(Hold {
+                        node,
+                        ends: lasting(down).after(never),
+                        trouble,
+                    });
+                }
+                return Ok(());
+            }
             FaultDo::Crash { down, disk, .. } => {
                 let ends = lasting(down);
                 // Power fails in the middle of a write as well as between two.
-                let operations = random.range(0, ARMED_MAX);
+                let operations = strike.count(Aspect::Operations, |random| random.range(0, ARMED_MAX));
                 let dies = operations > 0 && self.site.arm(node, operations);
                 let by = if dies { now.after(ARMED) } else { now };
                 (ends.after(by.since(now)), Trouble::Dying { disk: *disk, by })
@@ -214,7 +226,7 @@ impl<S: Site> Run<'_, S> {
                 (ends, Trouble::Repeats)
             }
             FaultDo::Clock { jump, back, .. } => {
-                let seconds = jump.draw(&mut |bound| random.below(bound)).millis() / 1_000;
+                let seconds = strike.within(Aspect::For, jump) / 1_000;
                 let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
                 if self.site.set_clock(node, if *back { -seconds } else { seconds }) {
                     self.fired(place, node);
@@ -233,7 +245,11 @@ impl<S: Site> Run<'_, S> {
     fn fired(&mut self, place: usize, node: NodeId) {
         let Some(active) = self.faults.active.get_mut(place) else { return };
         active.count();
-        let id = active.fault.id.clone();
+        let Fault { id, act, .. } = active.fault.clone();
+        // A crash comes a little later.
+        if !matches!(act, FaultDo::Crash { .. }) {
+            self.cover(act.verb(), node);
+        }
         self.site.note(&format!("fault {id} on {}", self.name(node)));
     }
 
@@ -249,6 +265,9 @@ impl<S: Site> Run<'_, S> {
                 continue;
             }
             let early = u64::try_from(by.since(now).as_nanos()).unwrap_or(0);
+            if matches!(self.faults.active[place].fault.act, FaultDo::Crash { at_operation: Some(_), .. }) {
+                self.fired(place, node);
+            }
             self.crash(node, disk)?;
             let ends = Time(ends.0.saturating_sub(early));
             let holds = self.faults.active.get_mut(place).map(|active| &mut active.holds);

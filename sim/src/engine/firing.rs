@@ -5,14 +5,23 @@ use core::time::Duration;
 use zipnet_core::time::Time;
 use zipnet_scenarios::scenario::Fault;
 use zipnet_scenarios::verbs::FaultDo;
+use zipnet_scenarios::words::Concern;
 
 use crate::cast::NodeId;
-use crate::random::Random;
+use crate::chance::{Chance, Next, Stream};
+use crate::random::{self, Random};
+
+const NANOS_PER_MILLI: u64 = 1_000_000;
 
 /// A fault of a scenario at work. What it does to a node is the engine's.
 #[derive(Debug)]
 pub(crate) struct Firing<T> {
     pub(crate) fault: Fault,
+    /// Its strikes.
+    pub(crate) strikes: Stream,
+    /// What the time between them is drawn from, and in which branch that was done last.
+    gaps: Random,
+    branch: u64,
     /// How often it has fired.
     pub(crate) fired: u64,
     /// Its time runs.
@@ -34,40 +43,50 @@ pub(crate) struct Hold<T> {
 }
 
 impl<T> Firing<T> {
-    pub(crate) fn new(fault: &Fault) -> Self {
-        Self { fault: fault.clone(), fired: 0, on: false, next: Time::NEVER, left: None, holds: Vec::new() }
+    pub(crate) fn new(fault: &Fault, chance: &Chance) -> Self {
+        Self {
+            fault: fault.clone(),
+            strikes: chance.stream(Concern::Fault, &fault.id),
+            gaps: Random::new(chance.seed()).fork("gaps").fork(&fault.id),
+            branch: 0,
+            fired: 0,
+            on: false,
+            next: Time::NEVER,
+            left: None,
+            holds: Vec::new(),
+        }
     }
 
     /// A step begins, or the last one has ended. What this fault is to let go, if it is over with that.
-    pub(crate) fn turn(&mut self, now: Time, step: Option<&str>, random: &mut Random) -> Vec<Hold<T>> {
+    pub(crate) fn turn(&mut self, now: Time, step: Option<&str>) -> Vec<Hold<T>> {
         let during = &self.fault.during;
         let on = step.is_some_and(|step| during.is_empty() || during.iter().any(|id| id.0 == step));
         let (was_on, was_spent) = (self.on, self.is_spent());
         (self.on, self.left) = (on, self.fault.times);
         if on && (!was_on || was_spent) {
-            self.plan(now, random);
+            self.plan(now);
         }
         if was_on && !on { std::mem::take(&mut self.holds) } else { Vec::new() }
     }
 
     /// What is to be let go because its time is over.
-    pub(crate) fn over(&mut self, now: Time, random: &mut Random) -> Vec<Hold<T>> {
+    pub(crate) fn over(&mut self, now: Time) -> Vec<Hold<T>> {
         let was_full = self.is_full();
         let (over, kept): (Vec<_>, Vec<_>) = self.holds.drain(..).partition(|hold| hold.ends <= now);
         self.holds = kept;
         if was_full && !self.is_full() {
-            self.plan(now, random);
+            self.plan(now);
         }
         over
     }
 
-    /// Whether it fires now.
-    pub(crate) fn fires(&mut self, now: Time, random: &mut Random) -> bool {
-        let fires = self.due() <= now;
-        if fires {
-            self.plan(now, random);
+    /// If it fires now: for which millisecond of the run that was planned.
+    pub(crate) fn fires(&mut self, now: Time) -> Option<u64> {
+        // Gaps have no memory, so a strike that has not happened yet is no part of the past that branches share.
+        if self.branch != random::branch() {
+            self.plan(now);
         }
-        fires
+        (self.due() <= now).then_some(self.next.0 / NANOS_PER_MILLI)
     }
 
     /// When it fires next.
@@ -81,8 +100,17 @@ impl<T> Firing<T> {
         self.left = self.left.map(|left| left.saturating_sub(1));
     }
 
-    fn plan(&mut self, now: Time, random: &mut Random) {
-        self.next = now.after(exponential(random, mean_gap(&self.fault.act)));
+    /// Decides when it fires next.
+    pub(crate) fn plan(&mut self, now: Time) {
+        self.branch = random::branch();
+        let millis = match self.strikes.skip_to_next() {
+            Next::Drawn => {
+                now.after(exponential(&mut self.gaps, mean_gap(&self.fault.act))).0.div_ceil(NANOS_PER_MILLI)
+            }
+            Next::At(millis) => millis,
+            Next::Never => u64::MAX,
+        };
+        self.next = Time(millis.saturating_mul(NANOS_PER_MILLI));
     }
 
     fn is_full(&self) -> bool {

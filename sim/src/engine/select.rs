@@ -7,6 +7,7 @@ use zipnet_scenarios::node::{NodeRef, Nodes, Role, Which};
 
 use super::{End, Going, Run};
 use crate::cast::NodeId;
+use crate::chance::Occasion;
 use crate::site::Site;
 
 /// How long a run waits for the leader that a step speaks of.
@@ -82,14 +83,14 @@ impl<S: Site> Run<'_, S> {
             }
             Which::Any => {
                 let up = self.up(home, reference.role);
-                self.random.pick(&up).copied().into_iter().collect()
+                self.step_stream().decide(|step| self.pick(step, &up)).into_iter().collect()
             }
             Which::Leader => self.wait_for_leader(home).await?.into_iter().collect(),
             Which::Follower => {
                 let leader = self.wait_for_leader(home).await?;
                 let mut up = self.up(home, reference.role);
                 up.retain(|node| Some(*node) != leader);
-                self.random.pick(&up).copied().into_iter().collect()
+                self.step_stream().decide(|step| self.pick(step, &up)).into_iter().collect()
             }
         };
         if chosen.is_empty() {
@@ -103,6 +104,11 @@ impl<S: Site> Run<'_, S> {
             self.target = chosen.first().copied();
         }
         Ok(chosen)
+    }
+
+    /// One of these nodes, which have the same role and deployment.
+    pub(super) fn pick(&self, occasion: &mut Occasion, nodes: &[NodeId]) -> Option<NodeId> {
+        occasion.node(nodes, |node| self.site.cast().get(node).number.into())
     }
 
     /// The nodes of a role of a deployment that are up.

@@ -44,6 +44,8 @@ pub(super) struct Known {
     lines_at_start: BTreeMap<Cow<'static, str>, u64>,
     /// The first line of each kind since the latest start, by its place among all lines.
     first: BTreeMap<Cow<'static, str>, u64>,
+    /// The kind of the newest fact of the latest process.
+    last: &'static str,
     /// The newest lines.
     kept: VecDeque<(Time, Told)>,
     /// What became of messages, by process and number.
@@ -147,6 +149,7 @@ impl Witness {
             lines: BTreeMap::new(),
             lines_at_start: BTreeMap::new(),
             first: BTreeMap::new(),
+            last: "start",
             kept: VecDeque::new(),
             published: BTreeMap::new(),
             open: BTreeMap::new(),
@@ -187,6 +190,7 @@ impl Witness {
         known.leader = None;
         known.open.clear();
         known.first.clear();
+        known.last = "start";
         known.lines_at_start.clone_from(&known.lines);
     }
 
@@ -306,6 +310,7 @@ impl Witness {
             known.first.entry(name).or_insert(seq);
         }
         if let Some(fact) = told.fact() {
+            known.last = fact.name();
             self.fold(node, now, fact);
         }
         let Some(known) = self.nodes.get_mut(node) else { return };
@@ -421,6 +426,12 @@ impl Witness {
 }
 
 impl Known {
+    /// What it is, and how far it has got: `leader after round-opened`.
+    pub(super) fn situation(&self) -> String {
+        let role = if self.leads() { "leader".to_owned() } else { self.role.to_string() };
+        format!("{role} after {}", self.last)
+    }
+
     /// Lines with this `event` in the whole run.
     pub(super) fn lines_in_all(&self, name: &str) -> u64 {
         self.lines.get(name).copied().unwrap_or(0)

@@ -7,6 +7,9 @@ use zipnet_node::consensus::codec;
 use zipnet_node::frame::Frame;
 use zipnet_node::world::Channel;
 
+/// The kind of all datagrams.
+pub(super) const GOSSIP: &str = "gossip";
+
 const UNREADABLE: &str = "unreadable";
 
 /// How many messages of each kind were sent.
@@ -19,7 +22,8 @@ pub(super) struct Kinds {
 }
 
 impl Kinds {
-    pub(super) fn count(&mut self, channel: Channel, message: &[u8]) {
+    /// Counts a message, and says what it is.
+    pub(super) fn count(&mut self, channel: Channel, message: &[u8]) -> &'static str {
         let kind = (channel, distinction(channel, message));
         let name = self.names.get(&kind).copied().unwrap_or_else(|| name(channel, message));
         // The next one of this kind may be sound.
@@ -27,6 +31,7 @@ impl Kinds {
             self.names.insert(kind, name);
         }
         *self.sent.entry(name).or_default() += 1;
+        name
     }
 
     /// By name.
@@ -55,7 +60,7 @@ pub(super) fn name(channel: Channel, message: &[u8]) -> &'static str {
         Channel::Control => Frame::decode(message).ok().map(|frame| frame.name()),
         Channel::Consensus | Channel::Bulk => codec::decode_frame(message).ok().map(|frame| frame.name()),
         Channel::Protocol => wire::decode(message).ok().map(|message| wire::name(&message)),
-        Channel::Datagram => Some("gossip"),
+        Channel::Datagram => Some(GOSSIP),
     };
     name.unwrap_or(UNREADABLE)
 }
@@ -71,7 +76,9 @@ mod tests {
     fn messages_are_counted_by_what_they_are() {
         let mut kinds = Kinds::default();
         let mut count = |channel, message: &[u8], times: u64| {
-            (0..times).for_each(|_| kinds.count(channel, message));
+            for _ in 0..times {
+                kinds.count(channel, message);
+            }
         };
         for number in [0, 127, 128, 1 << 40] {
             let reply = |reply| codec::encode_frame(&codec::Frame::Reply(number, reply));

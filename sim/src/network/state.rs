@@ -9,11 +9,13 @@ use bytes::Bytes;
 use zipnet_core::id::PeerId;
 use zipnet_core::time::Time;
 use zipnet_node::world::{Address, Channel, LinkError};
+use zipnet_scenarios::words::{Aspect, Concern};
 
 use super::Delivery;
-use super::kinds::{Kinds, name};
+use super::kinds::{GOSSIP, Kinds, name};
 use super::model::{Model, NetworkConfig, NetworkCounts};
 use crate::chain::{Kind, NodeIndex, Recorder, Tamper};
+use crate::chance::{self, Chance, Occasion};
 use crate::random::Random;
 use crate::runtime::now;
 
@@ -78,8 +80,9 @@ pub(super) struct State {
     pub(super) waker: Option<Waker>,
     /// When that task will look at the queue at the latest.
     pub(super) armed: Option<Time>,
+    pub(super) names: BTreeMap<NodeIndex, String>,
     recorder: Recorder,
-    random: Random,
+    chance: Chance,
     links: BTreeMap<(NodeIndex, NodeIndex), LinkState>,
     /// By address; stays, closed, when the process ends.
     listeners: BTreeMap<Address, Listener>,
@@ -94,10 +97,12 @@ pub(super) struct State {
 }
 
 /// One direction between two nodes.
+#[derive(Default)]
 struct LinkState {
     /// None: the default.
     model: Option<Model>,
-    random: Random,
+    /// By the kind of message.
+    fates: BTreeMap<&'static str, chance::Stream>,
     /// When the last byte that was sent will have left.
     free_at: Time,
 }
@@ -227,7 +232,7 @@ const fn side(dialler: bool) -> Side {
 }
 
 impl State {
-    pub(super) fn new(config: NetworkConfig, recorder: Recorder, random: Random) -> Self {
+    pub(super) fn new(config: NetworkConfig, recorder: Recorder, chance: Chance) -> Self {
         Self {
             config,
             counts: NetworkCounts::default(),
@@ -239,7 +244,8 @@ impl State {
             waker: None,
             armed: None,
             recorder,
-            random,
+            names: BTreeMap::new(),
+            chance,
             links: BTreeMap::new(),
             listeners: BTreeMap::new(),
             dials: BTreeMap::new(),
@@ -344,7 +350,7 @@ impl State {
         let to = self.listeners.get(&address).map(|listener| listener.node);
         self.dials.insert(number, Dial { from, peer, address, repetitions: 0, outcome: None, waker: None });
         if let Some(to) = to {
-            let delay = self.reliable_delay(from, to, 0);
+            let delay = self.reliable_delay(from, to, "dial", 0);
             self.schedule(now().after(delay), Action::Hello { dial: number }, effects);
         }
         let deadline = now().after(self.config.dial_timeout);
@@ -398,7 +404,7 @@ impl State {
             return;
         }
         let refused = !listener.open || listener.backlog.len() >= self.config.backlog_max;
-        let delay = self.reliable_delay(to, from, 0);
+        let delay = self.reliable_delay(to, from, "accept", 0);
         self.schedule(now().after(delay), Action::Answer { dial: number, refused }, effects);
     }
 
@@ -427,8 +433,8 @@ impl State {
         let mut ends = [End::new(from, dial.peer), End::new(to, listener.peer)];
         let (address, incarnation) = (dial.address.clone(), listener.incarnation);
         let id = self.number();
-        let exporter = self.random.fork(&format!("exporter {id}")).bytes();
-        let arrives = now().after(self.reliable_delay(from, to, 0));
+        let exporter = Random::new(self.chance.seed()).fork(&format!("exporter {id}")).bytes();
+        let arrives = now().after(self.reliable_delay(from, to, "handshake", 0));
         // What the dialler sends does not overtake the end of the handshake.
         ends[Side::Dialler.index()].streams.iter_mut().for_each(|stream| stream.last = arrives);
         let connection = Connection { ends, exporter, address, incarnation, blocked: false, epoch: 0 };
@@ -512,11 +518,11 @@ impl State {
         end.outstanding += message.len();
         self.counts.sent += 1;
         self.counts.sent_bytes += len(&message);
-        self.kinds.count(channel, &message);
+        let kind = self.kinds.count(channel, &message);
         self.message(Kind::Sent, from, to, id, channel, &message);
         match stream {
             Some(channel) => {
-                let delay = self.reliable_delay(from, to, message.len());
+                let delay = self.reliable_delay(from, to, kind, message.len());
                 let connection = self.connections.get_mut(&id).expect("found above");
                 let stream = &mut connection.end_mut(side).streams[channel];
                 stream.last = stream.last.max(now().after(delay));
@@ -541,11 +547,16 @@ impl State {
     ) {
         let queued = self.queue_for_bandwidth(from, to, message.len());
         let model = self.model(from, to);
-        let random = &mut self.link(from, to).random;
-        let (latency, repeated) = (model.latency.draw(random), model.latency.draw(random));
-        let lost = random.permille(model.loss_permille);
-        let duplicated = random.permille(model.duplicate_permille);
-        let reordered = random.permille(model.reorder_permille);
+        let (latency, lost, repeated, reordered) = self.fates(from, to, GOSSIP).decide(|fate| {
+            let latency = model.latency.quantile(fate.takes());
+            let lost = fate.happens(Aspect::Lost, model.loss_permille);
+            let draw = |random: &mut Random| {
+                Some(random.below(1_000)).filter(|_| random.permille(model.duplicate_permille))
+            };
+            let again = fate.choose(Aspect::Again, draw).filter(|_| model.duplicate_permille > 0);
+            let repeated = again.map(|again| model.latency.quantile(again));
+            (latency, lost, repeated, fate.happens(Aspect::Overtaken, model.reorder_permille))
+        });
         let dialler = side == Side::Dialler;
         if lost {
             self.drop_message(id, side, Channel::Datagram, &message);
@@ -556,7 +567,7 @@ impl State {
             self.counts.reordered += 1;
             at = at.after(latency * 3);
         }
-        if duplicated {
+        if let Some(repeated) = repeated {
             self.counts.duplicated += 1;
             self.message(Kind::Duplicated, from, to, id, Channel::Datagram, &message);
             if let Some(connection) = self.connections.get_mut(&id) {
@@ -606,7 +617,7 @@ impl State {
         let last = end.streams.iter().map(|stream| stream.last).max().unwrap_or_default();
         connection.end_mut(side.other()).outstanding -= unread;
         self.note(from, Kind::Connection, &format!("close c{id} {code}"));
-        let at = last.max(now().after(self.reliable_delay(from, to, 0)));
+        let at = last.max(now().after(self.reliable_delay(from, to, "close", 0)));
         let dialler = side == Side::Dialler;
         self.schedule(at, Action::Close { connection: id, dialler, code }, effects);
         self.path_changed(id, effects);
@@ -831,9 +842,10 @@ impl State {
             }
             let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
             let model = self.model(from, to);
-            let random = &mut self.link(from, to).random;
+            let takes = self.fates(from, to, "resume").decide(Occasion::takes);
             // The sender tries again at some moment of its retransmission timer.
-            let delay = model.latency.draw(random) + random.duration(Duration::ZERO, model.retransmission(1));
+            let waits = model.retransmission(1) * u32::try_from(takes).unwrap_or(1_000) / 1_000;
+            let delay = waits + model.latency.quantile(takes);
             let dialler = side == Side::Dialler;
             self.schedule(now().after(delay), Action::Release { connection: id, dialler, channel }, effects);
         }
@@ -841,18 +853,24 @@ impl State {
 
     /// How long a message of a reliable channel takes from this moment: waiting for bandwidth, latency, and a
     /// retransmission for every time it is lost.
-    fn reliable_delay(&mut self, from: NodeIndex, to: NodeIndex, bytes: usize) -> Duration {
-        let mut delay = self.queue_for_bandwidth(from, to, bytes);
+    fn reliable_delay(
+        &mut self,
+        from: NodeIndex,
+        to: NodeIndex,
+        kind: &'static str,
+        bytes: usize,
+    ) -> Duration {
+        let queued = self.queue_for_bandwidth(from, to, bytes);
         let model = self.model(from, to);
-        let random = &mut self.link(from, to).random;
-        delay += model.latency.draw(random);
-        let mut repetitions = 0;
-        while repetitions < 16 && random.permille(model.loss_permille) {
-            delay += model.retransmission(repetitions);
-            repetitions += 1;
-        }
-        self.counts.retransmitted += u64::from(repetitions);
-        delay
+        let most = if model.loss_permille > 0 { Aspect::Lost.max_value() } else { 0 };
+        let losses =
+            |random: &mut Random| (0..most).find(|_| !random.permille(model.loss_permille)).unwrap_or(most);
+        let (takes, lost) = self
+            .fates(from, to, kind)
+            .decide(|fate| (fate.takes(), fate.count(Aspect::Lost, losses).min(most)));
+        self.counts.retransmitted += lost;
+        let waits = (0..).zip(0..lost).map(|(repetition, _)| model.retransmission(repetition));
+        queued + model.latency.quantile(takes) + waits.sum::<Duration>()
     }
 
     /// Takes up the link for these bytes; how long until the last of them has left.
@@ -878,14 +896,15 @@ impl State {
         self.links.get(&(from, to)).and_then(|link| link.model).unwrap_or(self.config.model)
     }
 
-    /// Each link draws from a stream of its own.
     fn link(&mut self, from: NodeIndex, to: NodeIndex) -> &mut LinkState {
-        let random = &self.random;
-        self.links.entry((from, to)).or_insert_with(|| LinkState {
-            model: None,
-            random: random.fork(&format!("link {} {}", from.0, to.0)),
-            free_at: Time::default(),
-        })
+        self.links.entry((from, to)).or_default()
+    }
+
+    /// What becomes of the messages of one kind on one link.
+    fn fates(&mut self, from: NodeIndex, to: NodeIndex, kind: &'static str) -> &chance::Stream {
+        let name = |node: NodeIndex| self.names.get(&node).cloned().unwrap_or_else(|| node.to_string());
+        let open = || self.chance.stream(Concern::Link, &format!("{} {} {kind}", name(from), name(to)));
+        self.links.entry((from, to)).or_default().fates.entry(kind).or_insert_with(open)
     }
 
     // The queue and the records.

@@ -20,7 +20,8 @@ use zipnet_node::metrics::{BuildInfo, Metrics};
 use zipnet_reports::properties::{self, Named, Seen, Subject, Watch};
 
 use crate::cast::NodeId;
-use crate::chain::{NodeIndex, Recorder};
+use crate::chain::{Kind, NodeIndex, Recorder};
+use crate::runtime::{current_node, now};
 use crate::site::Breach;
 
 /// Hears everything. Clones are the same ear.
@@ -95,6 +96,27 @@ impl Ear {
     /// A process was ended from outside.
     pub(super) fn killed(&self, node: NodeId, now: Time) {
         self.state().judge(node, now, Seen::Killed);
+    }
+
+    /// The node whose task is running has panicked.
+    pub(super) fn panicked(&self, said: &str) {
+        let mut state = self.state();
+        let node = current_node().expect("only tasks of nodes are contained");
+        let known = usize::try_from(node.0).ok().and_then(|node| state.nodes.get(node));
+        let name = known.expect("every node is enrolled").subject.name.clone();
+        let (place, detail) = ((state.recorder.events(), now()), format!("{name} panicked at {said}"));
+        state.recorder.note(now(), node, Kind::Effect, &detail);
+        let sentence = "No node panics, whatever it is sent and whatever happens to it.";
+        state.breach.get_or_insert(Breach {
+            property: "panic",
+            sentence,
+            node: name,
+            detail,
+            place: Some(place),
+        });
+        if let Some(waker) = state.waker.take() {
+            waker.wake();
+        }
     }
 
     /// A disk was emptied.

@@ -16,6 +16,9 @@ pub(crate) enum Choice {
 /// How many seeds a scenario is run with.
 pub(crate) const DEFAULT_SEEDS: u64 = 20;
 
+/// With how many seeds at most a scenario is run until it is saturated.
+pub(crate) const SEARCH_SEEDS: u64 = 10_000;
+
 /// Within how many seeds a planted defect must be found.
 pub(crate) const HUNT_SEEDS: u64 = 50;
 

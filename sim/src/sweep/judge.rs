@@ -1,6 +1,7 @@
 //! What the runs of a scenario add up to.
 
 use zipnet_reports::baseline::{Baseline, RUNS_MIN};
+use zipnet_reports::coverage::Coverage;
 use zipnet_reports::{Exit, Finding, Measured, RunResult, Seen, Verdict};
 use zipnet_scenarios::scenario::Threshold;
 use zipnet_scenarios::words::{Stat, Word as _};
@@ -56,6 +57,9 @@ pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
         findings.extend(thresholds.iter().filter_map(exceeded));
         findings.extend(changed(&task.before, &task.scenario.name, &results));
     }
+    if task.until_saturated && !unfinished {
+        findings.extend(unsaturated(&results));
+    }
     let hunt = task.hunt.as_ref().map(|hunt| hunted(task, hunt, unfinished, &mut findings));
 
     let mut exit = Exit::Held;
@@ -89,6 +93,19 @@ fn never(demands: &[Seen], detail: &str) -> impl Iterator<Item = Finding> {
         sentence: demand.say.clone(),
         line: demand.line,
         detail: detail.to_owned(),
+    })
+}
+
+/// A search that found nothing, and ended before it was saturated.
+fn unsaturated(results: &[&RunResult]) -> Option<Finding> {
+    let coverage = Coverage::of(results.iter().copied());
+    let what = if coverage.seen == 0 { "no node was struck" } else { "it is not saturated" };
+    (!coverage.saturated && results.iter().all(|result| result.verdict == Verdict::Held)).then(|| Finding {
+        verdict: Verdict::Inconclusive,
+        property: "saturation".to_owned(),
+        sentence: "Nodes are struck, and further seeds would hardly do so in a new situation.".to_owned(),
+        line: 1,
+        detail: format!("{what} in {} seeds", results.len()),
     })
 }
 

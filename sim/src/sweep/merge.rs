@@ -60,6 +60,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     };
     let options = Options {
         seeds: Choice::Sweep(Seeds::None),
+        until_saturated: false,
         live: found.sweeps.iter().find_map(|sweep| sweep.live.as_ref()).map(PathBuf::from),
         jobs: 0,
         shard: Shard { index: 0, count: 1 },

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use clap::ValueEnum as _;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use zipnet_reports::trace::Header;
 use zipnet_reports::{Exit, RunResult, Verdict};
 
 use crate::live::process::own_binary;
@@ -45,12 +46,14 @@ pub(crate) struct Job {
     pub(crate) out: Option<PathBuf>,
     /// Where the run is kept if it does not hold.
     pub(crate) trace: Option<PathBuf>,
-    /// Whether it is kept there also if it holds.
+    /// Whether it is kept there also if it holds, and with every event.
     pub(crate) trace_all: bool,
     /// From where on everything is drawn anew.
     pub(crate) branch: Option<Branch>,
     /// The event after which every node is asked for its status.
     pub(crate) until: Option<u64>,
+    /// Whether its result lists its choices.
+    pub(crate) choices: bool,
 }
 
 impl Job {
@@ -72,7 +75,14 @@ impl Job {
             trace_all: false,
             branch: None,
             until: None,
+            choices: false,
         }
+    }
+
+    /// The run that a trace is of.
+    pub(crate) fn of_trace(header: &Header) -> Self {
+        let Header { scenario, text, seed, defect, strike, .. } = header;
+        Self { strike: *strike, ..Self::alone(scenario.into(), text.as_str().into(), *seed, defect.clone()) }
     }
 }
 
@@ -196,9 +206,38 @@ pub(crate) fn run(job: &Job, fence: &Fence) -> Outcome {
     }
 }
 
+/// Works on the items in order, so many at a time, as long as it `goes_on`. Returns what came of those that it got to, in order.
+pub(crate) fn in_parallel<T: Sync, R: Send>(
+    items: &[T],
+    jobs: usize,
+    goes_on: impl Fn() -> bool + Sync,
+    work: impl Fn(&T) -> R + Sync,
+) -> Vec<R> {
+    let waiting = Mutex::new(items.iter().enumerate());
+    let next = || goes_on().then(|| lock(&waiting).next())?;
+    let worker = || core::iter::from_fn(next).map(|(place, item)| (place, work(item))).collect::<Vec<_>>();
+    let done: BTreeMap<_, _> = std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..jobs.min(items.len())).map(|_| scope.spawn(worker)).collect();
+        threads
+            .into_iter()
+            .flat_map(|thread| thread.join().expect("runs have processes of their own"))
+            .collect()
+    });
+    done.into_values().collect()
+}
+
 enum Trouble {
     Cut,
     Broken(String, String),
+}
+
+impl Trouble {
+    fn words(self) -> String {
+        match self {
+            Self::Cut => "the run was interrupted".to_owned(),
+            Self::Broken(what, said) => format!("{what}\n{said}"),
+        }
+    }
 }
 
 fn attempt(job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
@@ -252,10 +291,13 @@ struct Wanted<'a> {
 
 /// Makes a run that was made before, and puts some of its events into words.
 pub(crate) fn again(job: &Job, window: Option<&Range<u64>>, fence: &Fence) -> Result<RunResult, String> {
-    start(job, &Wanted { window, ..Wanted::default() }, fence).map_err(|trouble| match trouble {
-        Trouble::Cut => "the run was interrupted".to_owned(),
-        Trouble::Broken(what, said) => format!("{what}\n{said}"),
-    })
+    start(job, &Wanted { window, ..Wanted::default() }, fence).map_err(Trouble::words)
+}
+
+/// Makes a run that was made before, and keeps all of it as a trace.
+pub(crate) fn again_into(job: &Job, trace: &Path, fence: &Fence) -> Result<RunResult, String> {
+    let job = Job { trace_all: true, ..job.clone() };
+    start(&job, &Wanted { trace: Some(trace), ..Wanted::default() }, fence).map_err(Trouble::words)
 }
 
 /// Starts this binary again for one run, and waits for its answer.
@@ -331,6 +373,9 @@ fn arguments(job: &Job, wanted: &Wanted<'_>) -> Vec<OsString> {
         Some(name) => arguments.extend(["--defect".into(), name.into()]),
         None => arguments.push("--strict".into()),
     }
+    if job.choices {
+        arguments.push("--choices".into());
+    }
     if job.strike {
         arguments.push("--strike".into());
     }
@@ -343,6 +388,7 @@ fn arguments(job: &Job, wanted: &Wanted<'_>) -> Vec<OsString> {
     }
     if let Some(trace) = wanted.trace {
         arguments.extend(["--trace".into(), trace.into()]);
+        arguments.extend(job.trace_all.then(|| "--whole".into()));
     }
     if let Some(speech) = wanted.outside.and_then(|speech| speech.to_possible_value()) {
         arguments.extend(["--outside".into(), speech.get_name().into()]);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use zipnet_reports::coverage::Coverage;
 use zipnet_reports::report::{counted, time};
 use zipnet_reports::{
     Case, Counts, Exit, Finding, Hunt, Line, Outcome as CaseOutcome, Report, RunResult, ScenarioResult,
@@ -285,6 +286,10 @@ impl<'o> Reporter<'o> {
         );
         let mut more = |line: &str| write!(text, "\n{INDENT}{line}").expect("text grows without limit");
         more(&sums.to_string());
+        let coverage = Coverage::of(task.sweep.results());
+        if task.until_saturated {
+            more(&coverage.to_string());
+        }
         if !sums.not_controlled.is_empty() {
             more(&format!("not controlled: {}", sums.not_controlled.join(", ")));
         }
@@ -315,6 +320,7 @@ impl<'o> Reporter<'o> {
             cpu_s: sums.cpu,
             wall_s: elapsed,
             counts: sums.counts,
+            coverage,
             sometimes: judgement.sometimes,
             faults: judgement.faults,
             thresholds: judgement.thresholds,

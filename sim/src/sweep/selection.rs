@@ -25,6 +25,8 @@ pub(crate) struct Selected {
     pub(crate) title: String,
     /// What it can be selected by.
     pub(crate) tags: Vec<String>,
+    /// The seeds that every sweep has.
+    pub(crate) seeds: Vec<u64>,
     /// Whether clients write, and no step waits for what becomes of a message.
     pub(crate) only_chats: bool,
     /// The defect it must find, if it is a canary.
@@ -155,6 +157,7 @@ impl Selected {
             name: name(path, others),
             title: scenario.title.clone(),
             tags: scenario.tags.clone(),
+            seeds: scenario.seeds.clone(),
             only_chats: !scenario.workloads.is_empty() && !publishes,
             canary: scenario.canary.as_ref().map(|canary| Planted {
                 defect: canary.defect.name().to_owned(),

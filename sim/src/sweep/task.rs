@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use zipnet_reports::baseline::Baseline;
+use zipnet_reports::coverage::{self, Coverage};
 use zipnet_reports::{RunResult, Verdict};
 
 use super::Options;
-use super::choice::{Choice, DEFAULT_SEEDS, HUNT_SEEDS, Permille, Seeds, Shard};
+use super::choice::{Choice, DEFAULT_SEEDS, HUNT_SEEDS, Permille, SEARCH_SEEDS, Seeds, Shard};
 use super::process::{Broken, Job, Outcome, Part};
 use super::selection::{Planted, Selected};
 use crate::determinism;
@@ -25,6 +26,8 @@ pub(crate) struct Task {
     pub(crate) hunt: Option<Hunt>,
     /// Whether what must happen in some seed is judged.
     pub(crate) judged_over_seeds: bool,
+    /// Whether it has to be saturated in the end.
+    pub(crate) until_saturated: bool,
     check_determinism: Permille,
     live: Option<PathBuf>,
     defect: Option<String>,
@@ -81,6 +84,8 @@ struct Schedule {
     seeds: Option<RangeInclusive<u64>>,
     /// Every how many seeds one is ours; zero stands for one.
     stride: u64,
+    /// Further ones that the scenario names. They come first.
+    pinned: BTreeSet<u64>,
 }
 
 impl Task {
@@ -114,7 +119,15 @@ impl Task {
             .map(|planted| hunt_for(planted, true))
             .or_else(|| control.map(|planted| hunt_for(planted, false)));
         // The control of a canary is run once it is known over which seeds.
-        let waiting = if canary.is_some() { Schedule::default() } else { schedule(DEFAULT_SEEDS) };
+        let waiting = if canary.is_some() {
+            Schedule::default()
+        } else {
+            Schedule {
+                pinned: pinned(&scenario, options),
+                ..schedule(if options.until_saturated { SEARCH_SEEDS } else { DEFAULT_SEEDS })
+            }
+        };
+        let until_saturated = options.until_saturated && canary.is_none();
         let judged_over_seeds = canary.is_none() && hunts && !matches!(options.seeds, Choice::One(_));
         let before = options.baselines.as_ref().map_or(Before::Unasked, |baselines| {
             baselines.get(&scenario.name).cloned().map_or(Before::Missing, Before::Known)
@@ -125,6 +138,7 @@ impl Task {
             sweep: Sweep { waiting, ..Sweep::default() },
             hunt,
             judged_over_seeds,
+            until_saturated,
             check_determinism: options.check_determinism,
             live: options.live.clone(),
             defect: options.defect.clone(),
@@ -171,9 +185,30 @@ impl Task {
         {
             return Some(self.job(index, Part::Hunt, seed, Some(defect), false));
         }
+        // A batch is judged whole, so that a search ends at the same seed with any number of jobs.
+        if self.is_between_batches() && !self.sweep.running.is_empty() {
+            return None;
+        }
         let seed = self.sweep.next()?;
         let repeat = determinism::is_selected(&self.scenario.path, seed, self.check_determinism);
         Some(self.job(index, Part::Sweep, seed, self.defect.clone(), repeat))
+    }
+
+    fn is_between_batches(&self) -> bool {
+        self.until_saturated && self.sweep.begun().is_multiple_of(coverage::RUNS_MIN)
+    }
+
+    /// Whether further seeds are unlikely to change what the scenario comes to.
+    fn has_seen_enough(&self) -> bool {
+        let Selected { sometimes, faults, .. } = &self.scenario;
+        let happened = |id| self.sweep.results().any(|result| result.sometimes.get(id) == Some(&true));
+        let struck = |id| self.sweep.results().any(|result| result.faults.get(id) > Some(&0));
+        let is_whole = !self.judged_over_seeds
+            || sometimes.iter().all(|demand| happened(&demand.id))
+                && faults.iter().all(|fault| struck(&fault.id));
+        let held = self.sweep.results().filter(|result| result.verdict == Verdict::Held).count();
+        let coverage = Coverage::of(self.sweep.results());
+        held < self.sweep.done.len() || is_whole && (coverage.saturated || coverage.seen == 0)
     }
 
     fn job(&self, task: usize, part: Part, seed: u64, defect: Option<String>, repeat: bool) -> Job {
@@ -217,6 +252,9 @@ impl Task {
                 let went_wrong = result.as_ref().map_or(true, |result| result.verdict != Verdict::Held);
                 self.sweep.running.remove(&job.seed);
                 self.sweep.done.insert(job.seed, result);
+                if self.is_between_batches() && self.sweep.running.is_empty() && self.has_seen_enough() {
+                    self.sweep.waiting.seeds = None;
+                }
                 went_wrong
             }
             Part::Hunt => {
@@ -233,6 +271,17 @@ impl Task {
     }
 }
 
+/// The seeds of a scenario that a sweep would not have otherwise. They fall to its first share.
+fn pinned(scenario: &Selected, options: &Options) -> BTreeSet<u64> {
+    let swept = match options.seeds {
+        Choice::Default => Seeds::count(DEFAULT_SEEDS).range(),
+        Choice::Sweep(seeds) => seeds.range(),
+        Choice::One(_) => None,
+    };
+    let Some(swept) = swept.filter(|_| options.shard.index == 0) else { return BTreeSet::new() };
+    scenario.seeds.iter().copied().filter(|seed| options.until_saturated || !swept.contains(seed)).collect()
+}
+
 /// The trace of a run among others.
 pub(crate) fn trace_path(folder: &Path, scenario: &str, seed: u64) -> PathBuf {
     folder.join(format!("{}-seed-{seed}.trace", scenario.replace('/', "-")))
@@ -240,7 +289,9 @@ pub(crate) fn trace_path(folder: &Path, scenario: &str, seed: u64) -> PathBuf {
 
 impl Sweep {
     fn next(&mut self) -> Option<u64> {
-        let seed = self.waiting.next()?;
+        // A search may get to a seed that the scenario names.
+        let is_new = |seed: &u64| !self.done.contains_key(seed) && !self.running.contains(seed);
+        let seed = core::iter::from_fn(|| self.waiting.next()).find(is_new)?;
         self.running.insert(seed);
         Some(seed)
     }
@@ -251,8 +302,11 @@ impl Sweep {
 
     /// How many runs there will be in the end, those that were made included.
     pub(crate) fn len(&self) -> u64 {
-        let here = u64::try_from(self.done.len().saturating_add(self.running.len())).unwrap_or(u64::MAX);
-        here.saturating_add(self.waiting.len())
+        self.begun().saturating_add(self.waiting.len())
+    }
+
+    fn begun(&self) -> u64 {
+        u64::try_from(self.done.len().saturating_add(self.running.len())).unwrap_or(u64::MAX)
     }
 
     /// The results of the runs that have one, by seed.
@@ -321,7 +375,7 @@ impl Schedule {
             let first = range.start().checked_add(shard.index)?;
             (first <= *range.end()).then(|| first..=*range.end())
         });
-        Self { seeds, stride: shard.count }
+        Self { seeds, stride: shard.count, ..Self::default() }
     }
 
     /// Exactly these seeds, which are equally far from each other.
@@ -330,19 +384,23 @@ impl Schedule {
         let second = seeds.next();
         let stride = second.map_or(1, |second| second.saturating_sub(first));
         let last = seeds.last().or(second).unwrap_or(first);
-        Self { seeds: Some(first..=last), stride }
+        Self { seeds: Some(first..=last), stride, ..Self::default() }
     }
 
-    const fn is_empty(&self) -> bool {
-        self.seeds.is_none()
+    fn is_empty(&self) -> bool {
+        self.seeds.is_none() && self.pinned.is_empty()
     }
 
     fn len(&self) -> u64 {
         let span = self.seeds.as_ref().map(|seeds| seeds.end().saturating_sub(*seeds.start()));
-        span.map_or(0, |span| (span / self.stride.max(1)).saturating_add(1))
+        let pinned = u64::try_from(self.pinned.len()).unwrap_or(u64::MAX);
+        span.map_or(0, |span| (span / self.stride.max(1)).saturating_add(1)).saturating_add(pinned)
     }
 
     fn next(&mut self) -> Option<u64> {
+        if let Some(seed) = self.pinned.pop_first() {
+            return Some(seed);
+        }
         let seeds = self.seeds.take()?;
         let (seed, last) = (*seeds.start(), *seeds.end());
         self.seeds =
@@ -361,6 +419,36 @@ mod tests {
         let seeds: Vec<u64> = core::iter::from_fn(|| schedule.next()).collect();
         assert_eq!(u64::try_from(seeds.len()).unwrap(), len);
         seeds
+    }
+
+    #[test]
+    fn the_seeds_of_a_scenario_are_run_once_in_every_sweep() {
+        let seeds = |seeds, index| {
+            let options = Options { seeds, shard: Shard { index, count: 2 }, ..options() };
+            let mut task = Task::new(Selected { seeds: vec![1, 77], ..plain() }, &options);
+            let made = drive(&mut task, |job| result(job.seed, Verdict::Held));
+            made.into_iter().map(|(_, seed)| seed).collect::<Vec<_>>()
+        };
+        assert_eq!(seeds(Choice::Sweep(Seeds::count(4)), 0), [77, 0, 2]);
+        assert_eq!(seeds(Choice::Sweep(Seeds::count(4)), 1), [1, 3]);
+        assert_eq!(seeds(Choice::One(5), 0), [5]);
+    }
+
+    #[test]
+    fn a_search_ends_when_seeds_show_little_that_is_new() {
+        let search = |situation: fn(u64) -> Option<u64>| {
+            let options =
+                Options { until_saturated: true, seeds: Choice::Sweep(Seeds::count(400)), ..options() };
+            let mut task = Task::new(Selected { seeds: vec![7], ..plain() }, &options);
+            let situations = |seed| situation(seed).iter().map(u64::to_string).collect();
+            let run =
+                |job: &Job| RunResult { situations: situations(job.seed), ..result(job.seed, Verdict::Held) };
+            (drive(&mut task, run).len(), crate::sweep::judge::judge(&task, None).exit.code())
+        };
+        assert_eq!(search(|seed| Some(seed % 3)), (50, 0));
+        assert_eq!(search(|seed| Some(seed.min(3))), (150, 0));
+        assert_eq!(search(Some), (400, 3), "every seed shows something new");
+        assert_eq!(search(|_| None), (50, 3), "nothing is struck");
     }
 
     /// Runs a task one job after the other; returns which seeds were run for what.

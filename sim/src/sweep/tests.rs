@@ -12,6 +12,7 @@ use crate::say::Format;
 pub(crate) fn options() -> Options {
     Options {
         seeds: Choice::Default,
+        until_saturated: false,
         live: None,
         jobs: 1,
         shard: Shard { index: 0, count: 1 },
@@ -40,6 +41,7 @@ pub(crate) fn plain() -> Selected {
         name: "runbooks/sample".into(),
         title: "Sample".into(),
         tags: Vec::new(),
+        seeds: Vec::new(),
         only_chats: true,
         canary: None,
         control: None,
@@ -81,6 +83,8 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         not_controlled: Vec::new(),
         failure: None,
         checkpoints: Vec::new(),
+        choices: Vec::new(),
+        situations: [].into(),
         draws: [].into(),
         tuning: [].into(),
         strike: None,

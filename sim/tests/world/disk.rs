@@ -11,7 +11,7 @@ use crate::{host, run, sleep};
 const TABLE: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("entries");
 
 fn platter(seed: u64) -> Platter {
-    Platter::new(NodeIndex(0), Recorder::new(Log::Off), Random::new(seed))
+    Platter::new(NodeIndex(0), "node-0", Recorder::new(Log::Off), &seed.into())
 }
 
 fn open(backend: SimBackend) -> Result<Database, redb::DatabaseError> {

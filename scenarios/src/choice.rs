@@ -1,0 +1,162 @@
+//! What chance decided in a run, a line for each occasion: `fault cut #3 at_ms=4120 node=2`.
+
+use core::fmt;
+use core::str::FromStr;
+use std::collections::BTreeSet;
+
+use crate::argument::text;
+use crate::body::Body;
+use crate::diagnostic::Kind;
+use crate::words::{Aspect, Concern, Word};
+
+/// What was decided on one occasion. What it does not name is plain, as each [`Aspect`] says.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Choice {
+    /// What kind of occasion it is.
+    pub concern: Concern,
+    /// Whose occasion it is: names with a space between them, as [`Concern`] says.
+    pub subject: String,
+    /// How many occasions of this concern and subject came before.
+    pub index: u64,
+    /// Each aspect at most once.
+    pub values: Vec<(Aspect, u64)>,
+}
+
+impl Choice {
+    /// What it says about an aspect; none if that is plain.
+    #[must_use]
+    pub fn value(&self, aspect: Aspect) -> Option<u64> {
+        self.values.iter().find(|(other, _)| *other == aspect).map(|(_, value)| *value)
+    }
+
+    /// Reads `choices`, a list that may be missing or empty. `None` after an error.
+    pub(crate) fn read_all(body: &mut Body<'_, '_, '_>) -> Option<Option<Vec<Self>>> {
+        let Some(value) = body.value("choices") else { return Some(None) };
+        let Some(items) = value.get_ref().as_array() else {
+            body.reader.wrong_type(value, format!("a list, each {EXAMPLE}"));
+            return None;
+        };
+        let mut seen = BTreeSet::new();
+        let read = items.iter().map(|item| {
+            let line = text(body.reader, item, || EXAMPLE.to_owned())?;
+            let (kind, expected) = match line.parse::<Self>() {
+                Ok(one) if seen.insert((one.concern, one.subject.clone(), one.index)) => return Some(one),
+                Ok(_) => (Kind::DuplicateId, "one choice for each occasion".to_owned()),
+                Err(expected) => (Kind::UnknownWord, expected),
+            };
+            body.reader.error(kind, item.span(), expected, format!("\"{}\"", line.escape_debug()), None);
+            None
+        });
+        // Every item is read, so that every item's error is seen.
+        let read: Vec<_> = read.collect();
+        read.into_iter().collect::<Option<_>>().map(Some)
+    }
+}
+
+const EXAMPLE: &str = "a choice such as \"fault cut #0 at_ms=4120 node=2\"";
+
+impl Concern {
+    /// What is decided on such an occasion.
+    const fn aspects(self) -> &'static [Aspect] {
+        match self {
+            Self::Run => &[Aspect::Lingers],
+            Self::Step => &[Aspect::Node, Aspect::Operations],
+            Self::Fault => &[Aspect::At, Aspect::Node, Aspect::For, Aspect::Operations],
+            Self::Workload => &[Aspect::Bytes],
+            Self::Power => &[Aspect::Remains],
+            Self::Link => &[Aspect::Takes, Aspect::Lost, Aspect::Again, Aspect::Overtaken],
+            Self::Disk => &[Aspect::Takes],
+        }
+    }
+}
+
+impl FromStr for Choice {
+    /// What was expected instead.
+    type Err = String;
+
+    fn from_str(line: &str) -> Result<Self, String> {
+        let (head, tail) = line.split_once(" #").ok_or(EXAMPLE)?;
+        let (concern, subject) = head.split_once(' ').ok_or(EXAMPLE)?;
+        let concern = Concern::parse(concern).ok_or_else(|| {
+            format!("a choice that begins with {}", one_of(Concern::ALL.iter().map(|(word, ..)| *word)))
+        })?;
+        let is_name = |name: &str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
+        if !subject.split(' ').all(is_name) {
+            return Err(EXAMPLE.to_owned());
+        }
+        let mut words = tail.split_whitespace();
+        let index = words.next().and_then(|index| index.parse::<u32>().ok()).ok_or(EXAMPLE)?.into();
+        let mut choice = Self { concern, subject: subject.to_owned(), index, values: Vec::new() };
+        for word in words {
+            let (name, value) = word.split_once('=').ok_or(EXAMPLE)?;
+            let aspect = Aspect::parse(name)
+                .filter(|aspect| concern.aspects().contains(aspect) && choice.value(*aspect).is_none())
+                .ok_or_else(|| format!("{}, each at most once", one_of(concern.aspects().iter().copied())))?;
+            let value = value.parse().ok().filter(|value| *value <= aspect.max_value());
+            let expected = || format!("a whole number from 0 to {} for `{aspect}`", aspect.max_value());
+            choice.values.push((aspect, value.ok_or_else(expected)?));
+        }
+        if concern == Concern::Fault && choice.value(Aspect::At).is_none() {
+            return Err(format!("`{}`: when the fault strikes", Aspect::At));
+        }
+        Ok(choice)
+    }
+}
+
+impl Aspect {
+    /// The greatest value that a choice may have.
+    #[must_use]
+    pub const fn max_value(self) -> u64 {
+        match self {
+            Self::Lingers | Self::Overtaken => 1,
+            Self::Lost => 16,
+            Self::Takes | Self::Again => 999,
+            Self::At | Self::For | Self::Node | Self::Operations | Self::Bytes | Self::Remains => {
+                (1 << 32) - 1
+            }
+        }
+    }
+}
+
+fn one_of(words: impl Iterator<Item = impl Word>) -> String {
+    words.map(|word| format!("`{}`", word.name())).collect::<Vec<_>>().join(" or ")
+}
+
+impl fmt::Display for Choice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} #{}", self.concern, self.subject, self.index)?;
+        self.values.iter().try_for_each(|(aspect, value)| write!(f, " {aspect}={value}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_choice_reads_back() {
+        for line in
+            ["fault cut #3 at_ms=4120 node=2", "link client-2 aggregator-1 envelope #17 takes=999 lost=2"]
+        {
+            assert_eq!(line.parse::<Choice>().map(|choice| choice.to_string()).as_deref(), Ok(line));
+        }
+    }
+
+    #[test]
+    fn what_is_no_choice_is_told_what_it_lacks() {
+        for (line, expected) in [
+            ("", "such as"),
+            ("fault #0 at_ms=1", "such as"),
+            ("disk a\u{1b} #0", "such as"),
+            ("disk server-1 #-1", "such as"),
+            ("faults cut #0 at_ms=1", "`step` or `fault`"),
+            ("fault cut #0 node=1", "when the fault strikes"),
+            ("disk server-1 #0 lost=1", "`takes`, each at most once"),
+            ("disk server-1 #0 takes=1 takes=2", "at most once"),
+            ("disk server-1 #0 takes=1000", "from 0 to 999"),
+        ] {
+            let said = line.parse::<Choice>().expect_err(line);
+            assert!(said.contains(expected), "{line}: {said}");
+        }
+    }
+}
