@@ -185,8 +185,11 @@ impl<C: Checks> Server<C> {
                 if let Some(promise) = self.promise.take() {
                     self.disclaim(&promise, out);
                 }
-                // A round that was given up at once has missed nobody.
-                if is_long {
+                // A round that was given up at once has missed nobody. One that was dragged out has, however short its last
+                // wait was.
+                let was_dragged =
+                    self.now.since(self.opened_at).saturating_mul(2) >= self.config.round_deadline;
+                if (is_long || was_dragged) && !missing.is_empty() {
                     self.silent.retain(|peer, silence| !silence.asked || missing.contains(peer));
                     for peer in missing.iter().filter(|peer| **peer != me) {
                         let silence = self.silent.entry(*peer).or_default();

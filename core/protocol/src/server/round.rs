@@ -328,7 +328,7 @@ impl<C: Checks> Server<C> {
         if linked.len() < floor {
             return all;
         }
-        // Below the floor, those are asked first that were asked most recently.
+        // Below the floor, those are asked first whose turn is nearest.
         let mut waits: Vec<u64> = linked.iter().map(left).collect();
         waits.sort_unstable();
         let most = floor.checked_sub(1).and_then(|last| waits.get(last)).copied().unwrap_or_default();

@@ -177,6 +177,21 @@ fn whoever_keeps_rounds_waiting_is_asked_less_and_less_often() {
 }
 
 #[test]
+fn whoever_drags_a_round_out_and_then_withholds_its_partial_is_left_out() {
+    let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
+    play.go(Step::Enrolled);
+    play.lead(0);
+    play.settle();
+    play.wait(DEADLINE - LATE / 2);
+    play.go(Step::Aggregated);
+    let partial = play.cast.next(play.server.committee(), Step::Finalized).expect("two are missing");
+    play.commit(&partial);
+    play.wait(LATE / 2);
+    play.settle();
+    assert_eq!(play.server.next_roster().len(), 2);
+}
+
+#[test]
 fn whoever_was_late_once_is_asked_again_if_there_are_too_few_others() {
     let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
     play.go(Step::Enrolled);
