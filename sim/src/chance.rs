@@ -107,11 +107,12 @@ impl Chance {
         Stream { chance: self.clone(), place }
     }
 
-    /// The streams for which choices are listed, and which never came up.
-    pub(crate) fn unknown(&self) -> Vec<String> {
+    /// The listed choices whose occasions have not come.
+    pub(crate) fn unused(&self) -> Vec<Choice> {
         let state = self.state();
-        let names = state.listed.iter().flat_map(BTreeMap::keys);
-        names.map(|(concern, subject)| format!("{concern} {subject}")).collect()
+        let unopened = state.listed.iter().flat_map(BTreeMap::values);
+        let streams = unopened.chain(state.streams.iter().map(|stream| &stream.listed));
+        streams.flat_map(BTreeMap::values).cloned().collect()
     }
 
     /// Equal for two runs of a seed in which each stream of this concern had equally many occasions.
@@ -282,7 +283,7 @@ mod tests {
         let second = Chance::new(8, Some(&fewer));
         second.record();
         assert_eq!(takes(&second, "a", 4), [drawn[0], MEDIAN, drawn[2], MEDIAN]);
-        assert_eq!(second.unknown(), ["disk b"]);
+        assert_eq!(second.unused(), all[3..]);
         assert_eq!(applied(&all, &second.recorded()), 2);
     }
 }

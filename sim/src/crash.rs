@@ -24,7 +24,7 @@ use crate::strike::{self, Case};
 use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
-use crate::{doctor, failing, simulated};
+use crate::{doctor, failing, simulated, trace};
 
 /// Before, in and after the sync.
 const FATES: [DiskFate; 3] = [DiskFate::LoseAll, DiskFate::Torn, DiskFate::KeepAll];
@@ -91,6 +91,7 @@ impl<'a> Visit<'a> {
             return Err(Exit::Configuration);
         }
         let out = flags.out.clone().unwrap_or_else(|| failing::named_after(&flags.file, "crashed"));
+        trace::spare(&flags.file, &out)?;
         Ok(Self { flags, scenario, out, watch: Stopwatch::start(), has_failed: AtomicBool::new(false) })
     }
 
@@ -132,15 +133,16 @@ impl<'a> Visit<'a> {
             "{visited} of {all} were visited ({} %), and the procedure held after each",
             100 * visited / all
         ));
-        let (left, spared) = (points.len() - made.len(), all - points.len() + made.len() - visited);
-        if spared > 0 {
-            say(&format!(
-                "{spared} are at moments at which the procedure stops the node itself, or cannot do without it"
-            ));
-        }
-        if left > 0 {
-            say(&format!("The time was up before the other {left} were tried."));
-        }
+        let left = points.len() - made.len();
+        let others = [
+            (all - points.len(), "are in steps in which the procedure needs every node up"),
+            (
+                made.len() - visited,
+                "were tried without a crash, as when a node is being stopped or a step has only just begun",
+            ),
+            (left, "were not tried, because the time was up"),
+        ];
+        others.iter().filter(|(count, _)| *count > 0).for_each(|(count, why)| say(&format!("{count} {why}")));
         Ok(if left > 0 || visited == 0 { Exit::Inconclusive } else { Exit::Held })
     }
 

@@ -249,7 +249,7 @@ impl<'a, S: Site> Run<'a, S> {
     /// Goes on, and does nothing to anybody. A run that comes near its limits ends early.
     async fn linger(&mut self) -> Going {
         let limits = self.scenario.limits;
-        let limit = Time::default().after(limits.time_limit.duration());
+        let limit = Time::default().after(limits.time_limit.duration().saturating_sub(HEARING));
         let end = self.now().after(S::LINGERS).min(limit);
         while self.now() < end && self.site.events() < limits.max_events / 10 * 9 {
             self.pass(self.now().after(S::LOOK).min(end)).await?;
@@ -597,12 +597,12 @@ impl<'a, S: Site> Run<'a, S> {
         [Concern::Step, Concern::Fault, Concern::Workload].map(standing).into()
     }
 
-    /// The scenario lists choices about something that never came up.
+    /// The scenario lists choices whose occasions did not come.
     fn unfollowed(&self) -> Option<String> {
-        let unknown = self.chance.unknown();
-        let (first, others) = unknown.split_first()?;
+        let unused = self.chance.unused();
+        let (first, others) = unused.split_first()?;
         let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-        Some(format!("the choices about `{first}`{others}, which never came up"))
+        Some(format!("the choice `{first}`{others}, for lack of an occasion"))
     }
 
     fn failure(&self, found: Found) -> Failure {

@@ -13,6 +13,7 @@ use clap::Args;
 use zipnet_reports::events::Events;
 use zipnet_reports::{Exit, Seconds};
 
+use crate::defect::Defect;
 use crate::failing::{self, Failure};
 use crate::random::Branch;
 use crate::say::{say, warn};
@@ -77,6 +78,10 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     };
     let events = Events::read(&lines);
     trace::led_to("what led to it, each by what stands above it:", &events, end, usize::MAX);
+    if let Some(event) = first_effect(&job, &lines, end) {
+        say("\nthe first event that would be another one without the planted defect:");
+        events.last(1, event).iter().for_each(|event| say(&events.words(event)));
+    }
     if let Err(exit) = shortest(&job, jobs, flags) {
         return exit;
     }
@@ -94,10 +99,30 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     Exit::Held
 }
 
+/// Where a run with a planted defect parts from the one without it.
+fn first_effect(job: &Job, lines: &str, end: u64) -> Option<u64> {
+    let (_, marker) = job.defect.as_deref().and_then(Defect::named)?;
+    let sound = process::again(
+        &Job { defect: None, ..job.clone() },
+        Some(&(0..end.saturating_add(1))),
+        &Fence::default(),
+    )
+    .ok()?;
+    // That it was planted is an event as well, and moves the numbers of all others.
+    let planted = lines.lines().filter(|line| !line.contains(marker)).filter_map(|line| line.split_once(' '));
+    let sound = sound.window.iter().filter_map(|line| line.split_once(' '));
+    let ((number, _), _) = planted.zip(sound).find(|((_, one), (_, other))| one != other)?;
+    number.parse().ok()
+}
+
 /// Says how little the failure needs, and without what of that the run holds. It takes up to a third of the time.
 fn shortest(job: &Job, jobs: usize, flags: &Flags) -> Result<(), Exit> {
     let mut shrinker = Shrinker::new(job, jobs)?;
-    flags.out.as_deref().map(|out| shrinker.write(out)).transpose()?;
+    flags
+        .out
+        .as_deref()
+        .map(|out| flags.failing.spare(out).and_then(|()| shrinker.write(out)))
+        .transpose()?;
     say("\nthe shortest scenario that fails in the same way:");
     shrinker.shrink(flags.wall_budget / 3);
     say(&match shrinker.nearest_that_holds() {

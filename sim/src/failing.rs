@@ -34,6 +34,11 @@ pub(crate) struct Flags {
 }
 
 impl Flags {
+    /// Refuses a name for a scenario if it, or the trace beside it, is the file that is read.
+    pub(crate) fn spare(&self, out: &Path) -> Result<(), Exit> {
+        trace::spare(&self.file, out).and_then(|()| trace::spare(&self.file, &trace_beside(out)))
+    }
+
     /// The run, to be made again. What is wrong with the flags was said if there is none.
     pub(crate) fn job(&self) -> Result<Job, Exit> {
         let Some(seed) = self.seed else {
@@ -48,6 +53,12 @@ impl Flags {
 /// A scenario in this folder that is made from another one.
 pub(crate) fn named_after(scenario: &Path, how: &str) -> PathBuf {
     PathBuf::from(format!("{}-{how}.toml", scenario.file_stem().unwrap_or_default().display()))
+}
+
+/// The trace of a scenario that was made from a failing run.
+pub(crate) fn trace_beside(scenario: &Path) -> PathBuf {
+    let trace = scenario.with_extension("trace");
+    if trace == scenario { trace.with_added_extension("trace") } else { trace }
 }
 
 /// Says why a scenario cannot be read.

@@ -60,6 +60,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         let job = flags.failing.job()?;
         let mut shrinker = Shrinker::new(&job, flags.jobs.map_or_else(doctor::cores, usize::from))?;
         let out = flags.out.clone().unwrap_or_else(|| failing::named_after(&job.scenario, "shrunk"));
+        flags.failing.spare(&out)?;
         // The whole of it first: that a file cannot be written is known before hours of work.
         shrinker.write(&out)?;
         shrinker.shrink(flags.wall_budget);
@@ -180,10 +181,7 @@ impl Shrinker {
 
     /// Writes the smallest case as a scenario with its trace beside it, and says how it fails.
     pub(crate) fn keep(&self, out: &Path) -> Result<(), Exit> {
-        let mut trace = out.with_extension("trace");
-        if trace == out {
-            trace.add_extension("trace");
-        }
+        let trace = failing::trace_beside(out);
         let alone =
             Job::alone(out.to_owned(), self.write(out)?.into(), self.case.seed, self.first.defect.clone());
         let fence = Fence::default();

@@ -174,12 +174,11 @@ pub(crate) fn replay(flags: &ReplayFlags) -> Exit {
             }
         };
     }
+    if let Some(Err(exit)) = flags.out.as_ref().map(|out| spare(&flags.file, out)) {
+        return exit;
+    }
     let fence = Fence::default();
     let again = match &flags.out {
-        Some(out) if out.canonicalize().ok() == flags.file.canonicalize().ok() => {
-            warn("error: --out names the trace itself, which would be lost");
-            return Exit::Configuration;
-        }
         Some(out) => process::again_into(&job, out, &fence),
         None => process::again(&Job { choices: true, ..job.clone() }, None, &fence),
     };
@@ -292,6 +291,15 @@ fn lines(trace: &Trace, events: &Range<u64>) -> Vec<String> {
     let meant =
         trace.events.lines().filter(|line| number(line).is_some_and(|number| events.contains(&number)));
     meant.map(str::to_owned).collect()
+}
+
+/// Refuses to write into the file that a command reads.
+pub(crate) fn spare(input: &Path, out: &Path) -> Result<(), Exit> {
+    if out.canonicalize().is_ok_and(|out| input.canonicalize().is_ok_and(|input| input == out)) {
+        warn(&format!("error: {} would be written over; choose another name with --out", input.display()));
+        return Err(Exit::Configuration);
+    }
+    Ok(())
 }
 
 /// A trace; if it cannot be read, that is said.

@@ -380,9 +380,42 @@ fn a_scenario_that_lists_the_choices_of_a_run_has_the_same_run() {
     }
     assert_eq!(made(Some(&choices.lines().collect::<Vec<_>>()), &[])["chain"], drawn["chain"]);
 
-    let plain = made(Some(&["disk nobody #0 takes=1"]), &[]);
+    let plain = made(Some(&["disk nobody #0 takes=1", "power server-1 #0 remains=1"]), &[]);
     assert!(plain["faults"].as_object().unwrap().values().all(|times| times == 0), "{plain}");
-    assert_eq!(plain["not_controlled"][0], "the choices about `disk nobody`, which never came up");
+    assert_eq!(
+        plain["not_controlled"][0],
+        "the choice `disk nobody #0 takes=1` and 1 more, for lack of an occasion"
+    );
+}
+
+#[test]
+fn a_run_that_goes_on_after_its_procedure_ends_within_its_limit() {
+    let file = folder("lingers").join("short.toml").display().to_string();
+    std::fs::write(
+        &file,
+        format!("choices = [\"run end #0 lingers=1\"]{SMALL}[limits]\ntime_limit = \"40s\""),
+    )
+    .unwrap();
+    let (code, lines) = run(&[&file, "--seed", "0"]);
+    assert!(code == Some(0) && lines[0]["lingered_s"].as_f64() > Some(1.0), "{lines:?}");
+}
+
+#[test]
+fn what_is_read_is_not_written_over() {
+    let file = scenario("kept", "");
+    let traces = folder("kept").display().to_string();
+    run(&[&file, "--seed", "0", "--defect", "chain-records", "--traces", &traces]);
+    let (trace, beside) =
+        (format!("{traces}/kept-small-seed-0.trace"), format!("{traces}/kept-small-seed-0.toml"));
+    for (command, input, out) in [
+        ("shrink", &trace, &beside),
+        ("explain", &trace, &trace),
+        ("replay", &trace, &trace),
+        ("crash", &file, &file),
+    ] {
+        let (code, text) = said(&[command, input, "--out", out]);
+        assert!(code == Some(78) && text.contains("would be written over"), "{command}: {text}");
+    }
 }
 
 #[test]
@@ -413,7 +446,6 @@ fn the_trace_of_a_long_run_has_its_end_and_a_replay_brings_back_the_rest() {
     let (_, shown) = said(&["show", &short]);
     assert!(shown.contains("lacks most events before") && shown.contains(" server-1 "), "{shown}");
     assert_eq!(said(&["replay", &short, "--until", "1s"]).0, Some(4));
-    assert_eq!(said(&["replay", &short, "--out", &short]).0, Some(78));
     assert_eq!(said(&["replay", &short, "--out", &whole]).0, Some(0));
     let events = |trace| said(&["show", trace, "--events"]).1.lines().count();
     assert!(events(&short) < 66_000 && events(&whole) > 70_000);

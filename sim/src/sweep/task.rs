@@ -84,19 +84,20 @@ struct Schedule {
     seeds: Option<RangeInclusive<u64>>,
     /// Every how many seeds one is ours; zero stands for one.
     stride: u64,
-    /// Further ones that the scenario names. They come first.
+    /// Further ones.
     pinned: BTreeSet<u64>,
 }
 
 impl Task {
     /// The task that runs a scenario as the options say.
     pub(crate) fn new(scenario: Selected, options: &Options) -> Self {
-        let schedule = |default| match options.seeds {
-            Choice::Default => Schedule::new(Seeds::count(default), options.shard),
-            Choice::One(seed) => {
-                Schedule::new(Seeds::Through { first: seed, last: seed }, Shard { index: 0, count: 1 })
-            }
-            Choice::Sweep(seeds) => Schedule::new(seeds, options.shard),
+        let schedule = |default| {
+            let seeds = match options.seeds {
+                Choice::One(seed) => return Schedule::from_seeds([seed]),
+                Choice::Default => Seeds::count(default),
+                Choice::Sweep(seeds) => seeds,
+            };
+            Schedule { pinned: pinned(&scenario, seeds, options), ..Schedule::new(seeds, options.shard) }
         };
         let hunt_for = |planted: &Planted, then_without| {
             let waiting = schedule(HUNT_SEEDS);
@@ -119,14 +120,8 @@ impl Task {
             .map(|planted| hunt_for(planted, true))
             .or_else(|| control.map(|planted| hunt_for(planted, false)));
         // The control of a canary is run once it is known over which seeds.
-        let waiting = if canary.is_some() {
-            Schedule::default()
-        } else {
-            Schedule {
-                pinned: pinned(&scenario, options),
-                ..schedule(if options.until_saturated { SEARCH_SEEDS } else { DEFAULT_SEEDS })
-            }
-        };
+        let usual = if options.until_saturated { SEARCH_SEEDS } else { DEFAULT_SEEDS };
+        let waiting = if canary.is_some() { Schedule::default() } else { schedule(usual) };
         let until_saturated = options.until_saturated && canary.is_none();
         let judged_over_seeds = canary.is_none() && hunts && !matches!(options.seeds, Choice::One(_));
         let before = options.baselines.as_ref().map_or(Before::Unasked, |baselines| {
@@ -272,13 +267,8 @@ impl Task {
 }
 
 /// The seeds of a scenario that a sweep would not have otherwise. They fall to its first share.
-fn pinned(scenario: &Selected, options: &Options) -> BTreeSet<u64> {
-    let swept = match options.seeds {
-        Choice::Default => Seeds::count(DEFAULT_SEEDS).range(),
-        Choice::Sweep(seeds) => seeds.range(),
-        Choice::One(_) => None,
-    };
-    let Some(swept) = swept.filter(|_| options.shard.index == 0) else { return BTreeSet::new() };
+fn pinned(scenario: &Selected, swept: Seeds, options: &Options) -> BTreeSet<u64> {
+    let Some(swept) = swept.range().filter(|_| options.shard.index == 0) else { return BTreeSet::new() };
     scenario.seeds.iter().copied().filter(|seed| options.until_saturated || !swept.contains(seed)).collect()
 }
 
@@ -289,9 +279,10 @@ pub(crate) fn trace_path(folder: &Path, scenario: &str, seed: u64) -> PathBuf {
 
 impl Sweep {
     fn next(&mut self) -> Option<u64> {
-        // A search may get to a seed that the scenario names.
+        // Those that the scenario names come first, and a search may get to them again.
         let is_new = |seed: &u64| !self.done.contains_key(seed) && !self.running.contains(seed);
-        let seed = core::iter::from_fn(|| self.waiting.next()).find(is_new)?;
+        let seed = core::iter::from_fn(|| self.waiting.pinned.pop_first().or_else(|| self.waiting.next()))
+            .find(is_new)?;
         self.running.insert(seed);
         Some(seed)
     }
@@ -378,13 +369,9 @@ impl Schedule {
         Self { seeds, stride: shard.count, ..Self::default() }
     }
 
-    /// Exactly these seeds, which are equally far from each other.
-    fn from_seeds(mut seeds: impl Iterator<Item = u64>) -> Self {
-        let Some(first) = seeds.next() else { return Self::default() };
-        let second = seeds.next();
-        let stride = second.map_or(1, |second| second.saturating_sub(first));
-        let last = seeds.last().or(second).unwrap_or(first);
-        Self { seeds: Some(first..=last), stride, ..Self::default() }
+    /// Exactly these seeds.
+    fn from_seeds(seeds: impl IntoIterator<Item = u64>) -> Self {
+        Self { pinned: seeds.into_iter().collect(), ..Self::default() }
     }
 
     fn is_empty(&self) -> bool {
@@ -398,11 +385,16 @@ impl Schedule {
     }
 
     fn next(&mut self) -> Option<u64> {
-        if let Some(seed) = self.pinned.pop_first() {
-            return Some(seed);
+        if self
+            .pinned
+            .first()
+            .is_some_and(|first| self.seeds.as_ref().is_none_or(|seeds| first < seeds.start()))
+        {
+            return self.pinned.pop_first();
         }
         let seeds = self.seeds.take()?;
         let (seed, last) = (*seeds.start(), *seeds.end());
+        self.pinned.remove(&seed);
         self.seeds =
             seed.checked_add(self.stride.max(1)).filter(|next| *next <= last).map(|next| next..=last);
         Some(seed)
@@ -432,6 +424,12 @@ mod tests {
         assert_eq!(seeds(Choice::Sweep(Seeds::count(4)), 0), [77, 0, 2]);
         assert_eq!(seeds(Choice::Sweep(Seeds::count(4)), 1), [1, 3]);
         assert_eq!(seeds(Choice::One(5), 0), [5]);
+        let options = Options { seeds: Choice::Sweep(Seeds::count(1)), ..options() };
+        let mut hunt = Task::new(Selected { seeds: vec![77], ..canary() }, &options);
+        assert_eq!(
+            drive(&mut hunt, |job| result(job.seed, Verdict::Held))[..2],
+            [(Part::Hunt, 0), (Part::Hunt, 77)]
+        );
     }
 
     #[test]
