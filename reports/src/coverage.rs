@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::RunResult;
-use crate::report::counted;
+use crate::words::counted;
 
 /// With fewer runs, nothing is known about the next hundred.
 pub const RUNS_MIN: u64 = 50;

@@ -1,14 +1,18 @@
 //! The events of a trace: who is who in them, and what brought one about.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::Seconds;
+use crate::words::{printable, shortened};
 
 /// Work of a machine, on its disk for example, takes up to this long in a simulation and ends with a timer.
 const WORK_NANOS: u64 = 2_000_000;
 
 /// Letters of an event that are shown: records and headers are long.
 const LETTERS: usize = 160;
+
+/// No node has a longer name. A name is repeated wherever its node is mentioned.
+const NAME_LEN_MAX: usize = 64;
 
 /// One event, as its line says: `<number> <nanoseconds> <node> <kind> <detail> #<digits of a hash>`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +37,45 @@ pub struct Events<'a> {
     names: BTreeMap<&'a str, &'a str>,
     /// Which event sent what another one delivered, by their places.
     sent: BTreeMap<usize, usize>,
+    messages: Vec<Message<'a>>,
+}
+
+/// A message from one machine to another. A *place* is an index into [`Events::all`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Message<'a> {
+    /// The place of the event that sent it.
+    pub sent: usize,
+    /// The machine that did.
+    pub from: &'a str,
+    /// The machine that it is for.
+    pub to: &'a str,
+    /// What it is, in one word.
+    pub name: &'a str,
+    /// What became of it.
+    pub fate: Fate,
+    connection: &'a str,
+}
+
+/// What became of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// It arrived, with the event at this place.
+    Delivered(usize),
+    /// It was lost, with the event at this place.
+    Dropped(usize),
+    /// Its connection or the run ended first.
+    Untold,
+}
+
+impl Fate {
+    /// The place of the event that tells it.
+    #[must_use]
+    pub const fn place(self) -> Option<usize> {
+        match self {
+            Self::Delivered(place) | Self::Dropped(place) => Some(place),
+            Self::Untold => None,
+        }
+    }
 }
 
 impl<'a> Event<'a> {
@@ -42,6 +85,19 @@ impl<'a> Event<'a> {
         let (node, kind, rest) = (words.next()?, words.next()?, words.next()?);
         let (detail, _) = rest.rsplit_once('#')?;
         Some(Self { number, nanos, node, kind, detail: detail.trim_end() })
+    }
+
+    /// Whether it happened at a machine, and not in the simulator around them.
+    #[must_use]
+    pub fn is_at_machine(&self) -> bool {
+        self.node != "-"
+    }
+
+    /// Whether a node said something or something was done to one, as opposed to the work of links, timers and disks.
+    #[must_use]
+    pub fn is_notable(&self) -> bool {
+        matches!(self.kind, "effect" | "note" | "disk-crash")
+            || (self.kind == "fault" && self.is_at_machine())
     }
 
     /// Whether something reached the machine, and did not follow from what it did itself.
@@ -59,8 +115,76 @@ impl<'a> Events<'a> {
     #[must_use]
     pub fn read(lines: &'a str) -> Self {
         let all: Vec<_> = lines.lines().filter_map(Event::read).collect();
-        let (names, sent) = (names(&all), sent(&all));
-        Self { all, names, sent }
+        let (names, messages) = (names(&all), messages(&all));
+        let sent = messages.iter().filter_map(|message| match message.fate {
+            Fate::Delivered(place) => Some((place, message.sent)),
+            Fate::Dropped(_) | Fate::Untold => None,
+        });
+        Self { all, names, sent: sent.collect(), messages }
+    }
+
+    /// All of them, in order.
+    #[must_use]
+    pub fn all(&self) -> &[Event<'a>] {
+        &self.all
+    }
+
+    /// Where among them the event with this number is.
+    #[must_use]
+    pub fn place(&self, number: u64) -> Option<usize> {
+        self.all.binary_search_by_key(&number, |event| event.number).ok()
+    }
+
+    /// The machines at which something happened, in the order in which they were made.
+    #[must_use]
+    pub fn machines(&self) -> Vec<&'a str> {
+        let at_machines = self.all.iter().filter(|event| event.is_at_machine());
+        let sorted: BTreeSet<_> = at_machines.map(|event| (event.node.len(), event.node)).collect();
+        sorted.into_iter().map(|(_, node)| node).collect()
+    }
+
+    /// What the scenario calls a machine or a peer. Any other word stays as it is.
+    #[must_use]
+    pub fn name(&self, word: &'a str) -> &'a str {
+        self.names.get(word).copied().unwrap_or(word)
+    }
+
+    /// All messages, in the order in which they were sent.
+    #[must_use]
+    pub fn messages(&self) -> &[Message<'a>] {
+        &self.messages
+    }
+
+    /// The message that the event at this place sent or delivered.
+    #[must_use]
+    pub fn message(&self, place: usize) -> Option<&Message<'a>> {
+        let sent = self.sent.get(&place).unwrap_or(&place);
+        self.messages.get(self.messages.binary_search_by_key(sent, |message| message.sent).ok()?)
+    }
+
+    /// The messages that are under way after the event at this place. One of which no more is heard is under way until its
+    /// connection ends, or the process that it is for.
+    #[must_use]
+    pub fn in_flight(&self, place: usize) -> Vec<&Message<'a>> {
+        let mut ended = BTreeMap::new();
+        for (earlier, event) in self.all.iter().enumerate().take(place.saturating_add(1)) {
+            let mut words = event.detail.split(' ');
+            match (event.kind, words.next(), words.next()) {
+                ("connection", Some("broken" | "close" | "closed"), Some(connection)) => {
+                    ended.insert(connection, earlier)
+                }
+                ("note", Some("kill" | "exit" | "start"), _) => ended.insert(event.node, earlier),
+                _ => None,
+            };
+        }
+        let is_under_way = |message: &&Message<'_>| {
+            let lasts = |what| ended.get(what).is_none_or(|end| *end < message.sent);
+            message
+                .fate
+                .place()
+                .map_or_else(|| lasts(message.connection) && lasts(message.to), |end| end > place)
+        };
+        self.messages.iter().take_while(|message| message.sent <= place).filter(is_under_way).collect()
     }
 
     /// The last events up to this one, at most so many.
@@ -77,8 +201,14 @@ impl<'a> Events<'a> {
     /// It is the last thing that could be the reason, not always the one that was.
     #[must_use]
     pub fn led_to(&self, number: u64) -> Vec<&Event<'a>> {
-        let place = self.all.binary_search_by_key(&number, |event| event.number).ok();
-        let mut next = place.filter(|place| self.all.get(*place).is_some_and(|event| event.node != "-"));
+        let causes = self.place(number).map(|place| self.causes(place)).unwrap_or_default();
+        causes.into_iter().filter_map(|place| self.all.get(place)).collect()
+    }
+
+    /// The same as [`Events::led_to`], by places.
+    #[must_use]
+    pub fn causes(&self, place: usize) -> Vec<usize> {
+        let mut next = self.all.get(place).is_some_and(Event::is_at_machine).then_some(place);
         let mut chain = Vec::new();
         while let Some(place) = next {
             let reason = self.reason(place);
@@ -88,7 +218,7 @@ impl<'a> Events<'a> {
             let tells = |earlier: usize, event: &Event<'_>| {
                 earlier == place || Some(earlier) == reason || event.kind == "effect"
             };
-            chain.extend(said.filter(|(earlier, event)| tells(*earlier, event)).map(|(_, event)| event));
+            chain.extend(said.filter(|(earlier, event)| tells(*earlier, event)).map(|(earlier, _)| earlier));
             next = reason.and_then(|reason| self.sent.get(&reason).copied());
         }
         chain.reverse();
@@ -120,21 +250,28 @@ impl<'a> Events<'a> {
     /// An event for people, with the names of the scenario.
     #[must_use]
     pub fn words(&self, event: &Event<'a>) -> String {
-        let Event { number, nanos, node, kind, detail } = event;
-        let node = self.names.get(node).unwrap_or(node);
+        let Event { number, nanos, node, kind, .. } = event;
+        let (node, detail) = (self.name(node), self.detail(event));
         let seconds = Seconds::from_nanos(*nanos).to_string();
-        let mut line = format!("{number:>7} {seconds:>9} s  {node:<13} {kind} ");
-        for part in detail.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric()) {
+        shortened(format!("{number:>7} {seconds:>9} s  {node:<13} {kind} {detail}").trim_end(), LETTERS)
+    }
+
+    /// Node, kind and the whole detail of an event, with a space between them: what a search looks at.
+    #[must_use]
+    pub fn sentence(&self, event: &Event<'a>) -> String {
+        printable(format!("{} {} {}", self.name(event.node), event.kind, self.detail(event)).trim_end())
+    }
+
+    /// The detail of an event with the names of the scenario.
+    #[must_use]
+    pub fn detail(&self, event: &Event<'a>) -> String {
+        let mut detail = String::new();
+        for part in event.detail.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric()) {
             let word = part.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric());
-            let name = self.names.get(word).unwrap_or(&word);
-            line.push_str(name);
-            line.push_str(part.strip_prefix(word).unwrap_or_default());
+            detail.push_str(self.name(word));
+            detail.push_str(part.strip_prefix(word).unwrap_or_default());
         }
-        if let Some((end, _)) = line.char_indices().nth(LETTERS) {
-            line.truncate(end);
-            line.push('…');
-        }
-        line.trim_end().to_owned()
+        detail
     }
 }
 
@@ -150,14 +287,15 @@ fn names<'a>(all: &[Event<'a>]) -> BTreeMap<&'a str, &'a str> {
             names.insert(peer.split(')').next().unwrap_or(peer), name);
         }
     }
+    names.retain(|_, name| name.len() <= NAME_LEN_MAX);
     names
 }
 
 /// Messages arrive in the order in which they were sent on their channel; of datagrams, the oldest one that looks the same
 /// is taken.
-fn sent(all: &[Event<'_>]) -> BTreeMap<usize, usize> {
-    let mut under_way: BTreeMap<_, VecDeque<(usize, &str)>> = BTreeMap::new();
-    let mut sent = BTreeMap::new();
+fn messages<'a>(all: &[Event<'a>]) -> Vec<Message<'a>> {
+    let mut under_way: BTreeMap<_, VecDeque<usize>> = BTreeMap::new();
+    let mut messages = Vec::new();
     for (place, event) in all.iter().enumerate() {
         let mut words = event.detail.splitn(4, ' ');
         let (Some(connection), Some(other), Some(channel), Some(message)) =
@@ -166,29 +304,26 @@ fn sent(all: &[Event<'_>]) -> BTreeMap<usize, usize> {
             continue;
         };
         let from = if event.kind == "delivered" { other } else { event.node };
-        let messages = || (connection, from, channel);
+        let alike = (connection, from, channel, message);
         match event.kind {
             "sent" | "duplicated" => {
-                under_way.entry(messages()).or_default().push_back((place, message));
+                under_way.entry(alike).or_default().push_back(messages.len());
+                let name = message.split(' ').next().unwrap_or(message);
+                messages.push(Message { sent: place, from, to: other, name, fate: Fate::Untold, connection });
             }
             "delivered" | "dropped" => {
-                let Some(queue) = under_way.get_mut(&messages()) else { continue };
-                let Some(at) = queue.iter().position(|(_, other)| *other == message) else { continue };
-                if let Some((from, _)) = queue.remove(at).filter(|_| event.kind == "delivered") {
-                    sent.insert(place, from);
-                }
+                let Some(oldest) = under_way.get_mut(&alike).and_then(VecDeque::pop_front) else { continue };
+                messages[oldest].fate =
+                    if event.kind == "delivered" { Fate::Delivered(place) } else { Fate::Dropped(place) };
             }
             _ => {}
         }
     }
-    sent
+    messages
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const LINES: &str = "\
+pub(crate) const SAMPLE: &str = "\
 0 0 n0 note start server-1 1 #00
 1 0 n1 note start aggregator-1 1 #00
 2 0 n2 note start client-1 1 #00
@@ -209,9 +344,26 @@ mod tests {
 17 9000000 n2 timer  #00
 ";
 
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_in_flight_until_it_arrives_or_its_connection_ends() {
+        let more =
+            "18 9000001 n0 sent c7 n1 Protocol late 1 bytes #00\n19 9000002 n0 connection close c7 0 #00\n";
+        let lines = [SAMPLE, more].concat();
+        let events = Events::read(&lines);
+        for (place, names) in [(6, ""), (8, "live record"), (10, "record"), (13, ""), (18, "late"), (19, "")]
+        {
+            let found: Vec<_> = events.in_flight(place).iter().map(|message| message.name).collect();
+            assert_eq!(found.join(" "), names, "after {place}");
+        }
+    }
+
     #[test]
     fn an_event_is_followed_back_over_messages_to_what_came_first() {
-        let events = Events::read(LINES);
+        let events = Events::read(SAMPLE);
         let numbers = |number| events.led_to(number).iter().map(|event| event.number).collect::<Vec<_>>();
         assert_eq!(numbers(16), [5, 6, 7, 10, 11, 13, 16], "sealing took a millisecond");
         assert_eq!(numbers(12), [5, 6, 8, 12]);
@@ -221,7 +373,7 @@ mod tests {
 
     #[test]
     fn names_are_those_of_the_scenario() {
-        let events = Events::read(LINES);
+        let events = Events::read(SAMPLE);
         let [opened, sent] = events.last(2, 7) else { panic!("two were asked for") };
         assert_eq!(
             events.words(opened),

@@ -24,6 +24,8 @@ pub struct Case {
     pub wall: Seconds,
     /// Facts worth keeping, for example the chain.
     pub properties: Vec<(String, String)>,
+    /// The path of a file that belongs to it.
+    pub attachment: Option<String>,
 }
 
 /// What a case came to, in the terms of JUnit.
@@ -92,6 +94,10 @@ fn test_case(suite: &Suite, case: &Case) -> TestCase {
     for (name, value) in &case.properties {
         test_case.add_property((name.as_str(), value.as_str()));
     }
+    if let Some(path) = &case.attachment {
+        // As Jenkins and GitLab look for it.
+        test_case.set_system_out(format!("[[ATTACHMENT|{path}]]"));
+    }
     test_case
 }
 
@@ -105,6 +111,7 @@ mod tests {
             outcome,
             wall: Seconds::from_millis(1_500),
             properties: vec![("chain".into(), "00ff".into())],
+            attachment: None,
         }
     }
 

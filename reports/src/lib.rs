@@ -14,6 +14,7 @@ pub mod audit_log;
 pub mod baseline;
 /// The container of traces and audit logs.
 mod blocks;
+pub mod cluster;
 pub mod coverage;
 pub mod events;
 /// Exit codes, and how several outcomes add up to one.
@@ -29,9 +30,11 @@ mod run;
 mod seconds;
 /// What the runs of a scenario, and all scenarios, add up to.
 mod sweep;
+pub mod timeline;
 pub mod trace;
 /// The five things a run can come to.
 mod verdict;
+pub mod words;
 
 pub use exit::Exit;
 pub use junit::{Case, Outcome, Suite, junit};

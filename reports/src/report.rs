@@ -4,18 +4,65 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
+use crate::cluster::{Alike, Clusters, Example};
+use crate::events::Events;
 use crate::sweep::{Line, Measured, ScenarioResult, Seen, SweepResult};
+use crate::trace::Trace;
+use crate::words::{amount, counted_len, printable};
+pub use crate::words::{counted, time};
 use crate::{Failure, RunResult, Seconds, StepOutcome, Verdict};
+
+mod diagram;
+mod spread;
+mod statement;
+
+use diagram::End;
+use spread::Spreads;
+
+/// No further diagram is begun once they take so many bytes: half of what a page about 500 runs may take.
+const DIAGRAMS_LEN_MAX: usize = 1_000_000;
+
+/// The last section of `docs/simulation.md` in short, with its headings.
+const NOT_MODELED: [(&str, &str); 5] = [
+    ("Network", "single packets, congestion, corruption in transit, the handshake, NAT and DNS."),
+    (
+        "Time and load",
+        "the time that computing takes, clocks that drift, races within a millisecond, limits of memory, and more than about two dozen clients. The order of tasks is random, so a seed is a sample.",
+    ),
+    ("Disk", "bit rot, read errors, writes to the wrong place, and syncs that fail unnoticed."),
+    (
+        "Adversaries",
+        "lies other than those of the scenario, the load of a flood, and conclusions from timing or from who takes part when.",
+    ),
+    (
+        "Builds and environment",
+        "other versions of the code, real TDX machines, and everything around the node, such as secret files and the HTTP pages.",
+    ),
+];
 
 /// Everything that a page shows. Feed it the lines of one sweep, or of several that were shards of one.
 #[derive(Debug, Default)]
 pub struct Report {
     sweeps: Vec<SweepResult>,
     scenarios: Vec<ScenarioResult>,
-    /// By scenario file.
-    procedures: BTreeMap<String, Vec<Stage>>,
-    /// Runs that failed alike.
-    failures: BTreeMap<Alike, Cluster>,
+    /// By scenario file, and by the defect that was planted.
+    runs: BTreeMap<String, BTreeMap<Option<String>, Runs>>,
+    failures: Clusters,
+    /// The smallest run of each cluster, or why it is not drawn.
+    diagrams: BTreeMap<Alike, Result<Markup, String>>,
+    /// Of all runs.
+    chains: BTreeSet<String>,
+    diverged: u64,
+    unlinked: u64,
+}
+
+/// What is kept of the runs of one scenario.
+#[derive(Debug, Default)]
+struct Runs {
+    stages: Vec<Stage>,
+    spreads: Spreads,
+    /// The first seed in which each `sometimes` happened, by its id.
+    sometimes: BTreeMap<String, u64>,
 }
 
 /// A step over all runs. Times are in milliseconds since the beginning of the run.
@@ -26,26 +73,6 @@ struct Stage {
     started: Vec<u64>,
     ended: Vec<u64>,
     failed: u64,
-}
-
-/// What failures have in common that are shown as one.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Alike {
-    property: String,
-    /// `server` for `server-2`.
-    role: String,
-    /// What was planted.
-    defect: Option<String>,
-}
-
-/// Failures that are alike.
-#[derive(Debug)]
-struct Cluster {
-    runs: u64,
-    scenarios: BTreeSet<String>,
-    verdict: Verdict,
-    /// The one that came after the fewest events.
-    earliest: Failure,
 }
 
 impl Report {
@@ -60,55 +87,73 @@ impl Report {
 
     /// Takes in what one run came to.
     pub fn add_run(&mut self, run: &RunResult) {
-        if run.defect.is_none() {
-            let stages = self.procedures.entry(run.scenario.clone()).or_default();
-            for step in &run.steps {
-                let place = stages.iter().position(|stage| stage.id == step.id).unwrap_or_else(|| {
-                    stages.push(Stage {
-                        id: step.id.clone(),
-                        say: step.say.clone(),
-                        started: Vec::new(),
-                        ended: Vec::new(),
-                        failed: 0,
-                    });
-                    stages.len() - 1
+        let Runs { stages, spreads, sometimes } =
+            self.runs.entry(run.scenario.clone()).or_default().entry(run.defect.clone()).or_default();
+        for step in &run.steps {
+            let place = stages.iter().position(|stage| stage.id == step.id).unwrap_or_else(|| {
+                stages.push(Stage {
+                    id: step.id.clone(),
+                    say: step.say.clone(),
+                    started: Vec::new(),
+                    ended: Vec::new(),
+                    failed: 0,
                 });
-                let stage = &mut stages[place];
-                stage.started.push(step.started_s.millis());
-                stage.ended.extend(step.ended_s.map(Seconds::millis));
-                stage.failed += u64::from(step.outcome == StepOutcome::Failed);
-            }
-        }
-        if let Some(failure) = &run.failure {
-            let role =
-                failure.node.as_deref().unwrap_or_default().trim_end_matches(|c: char| !c.is_alphabetic());
-            let alike = Alike {
-                property: failure.property.clone(),
-                role: role.to_owned(),
-                defect: run.defect.clone(),
-            };
-            let cluster = self.failures.entry(alike).or_insert_with(|| Cluster {
-                runs: 0,
-                scenarios: BTreeSet::new(),
-                verdict: run.verdict,
-                earliest: failure.clone(),
+                stages.len() - 1
             });
-            cluster.runs += 1;
-            cluster.scenarios.insert(run.scenario.clone());
-            if failure.event < cluster.earliest.event {
-                cluster.earliest = failure.clone();
-            }
+            let stage = &mut stages[place];
+            stage.started.push(step.started_s.millis());
+            stage.ended.extend(step.ended_s.map(Seconds::millis));
+            stage.failed += u64::from(step.outcome == StepOutcome::Failed);
         }
+        spreads.add(run);
+        for (id, _) in run.sometimes.iter().filter(|(_, happened)| **happened) {
+            let first = sometimes.entry(id.clone()).or_insert(run.seed);
+            *first = run.seed.min(*first);
+        }
+        self.failures.add(run);
+        self.chains.insert(run.chain.clone());
+        self.diverged += u64::from(run.verdict == Verdict::Diverged);
+        self.unlinked += u64::from(run.unlinked);
     }
 
     /// Failures that nobody expected: those of a planted defect that was searched for are not among them.
-    fn unexpected(&self) -> impl Iterator<Item = (&Alike, &Cluster)> {
-        let hunted = |defect: &String| {
-            self.scenarios
-                .iter()
-                .any(|scenario| scenario.hunt.as_ref().is_some_and(|hunt| hunt.defect == *defect))
-        };
-        self.failures.iter().filter(move |(alike, _)| !alike.defect.as_ref().is_some_and(hunted))
+    #[must_use]
+    pub fn unexpected(&self) -> Clusters {
+        let mut clusters = self.failures.clone();
+        for hunt in self.scenarios.iter().filter_map(|scenario| scenario.hunt.as_ref()) {
+            clusters.forget(&hunt.defect);
+        }
+        clusters
+    }
+
+    /// Draws the smallest run of each cluster, once all lines are in. `events` is asked for the lines of its events up to the
+    /// failure, or for the reason why there are none.
+    pub fn draw(&mut self, mut events: impl FnMut(&Alike, &Example) -> Result<String, String>) {
+        let mut len = 0;
+        for (alike, cluster) in self.unexpected().by_size() {
+            let lines = if len < DIAGRAMS_LEN_MAX {
+                events(alike, &cluster.smallest)
+            } else {
+                Err("the page is full".to_owned())
+            };
+            let drawn = lines.and_then(|lines| {
+                let events = Events::read(&lines);
+                let end = noticed(&events, &cluster.smallest.failure)
+                    .ok_or("the event of the failure is missing")?;
+                Ok(diagram::draw(&events, end))
+            });
+            len += drawn.as_ref().map_or(0, |drawn| drawn.0.len());
+            self.diagrams.insert(alike.clone(), drawn);
+        }
+    }
+
+    /// The runs of a scenario that had to hold, with the defect that was planted in them by hand.
+    fn runs_of(&self, scenario: &ScenarioResult) -> Option<(&Option<String>, &Runs)> {
+        let hunted = scenario.hunt.as_ref().map(|hunt| &hunt.defect);
+        self.runs
+            .get(&scenario.scenario)?
+            .iter()
+            .find(|(defect, _)| defect.is_none() || defect.as_ref() != hunted)
     }
 
     /// What all of it came to: the gravest outcome, in words.
@@ -124,68 +169,101 @@ impl Report {
         let sum = |of: fn(&SweepResult) -> u64| self.sweeps.iter().map(of).sum::<u64>();
         let simulated: Seconds = self.sweeps.iter().map(|sweep| sweep.simulated_s).sum();
         let is_live = self.sweeps.iter().any(|sweep| sweep.live.is_some());
-        let page = html! {
-            (DOCTYPE)
-            html lang="en" {
-                head {
-                    meta charset="utf-8";
-                    meta name="viewport" content="width=device-width, initial-scale=1";
-                    title { "zipnet scenarios: " (outcome) }
-                    style { (PreEscaped(include_str!("report.css"))) }
+        let body = html! {
+            header {
+                h1 class=(if held { "held" } else { "failed" }) { (capitalized(outcome)) }
+                p {
+                    (counted(sum(|sweep| sweep.scenarios), "scenario")) ", "
+                    (counted(sum(|sweep| sweep.runs), "run")) ", "
+                    (time(simulated)) @if is_live { " on real processes." } @else { " simulated." }
                 }
-                body {
-                    header {
-                        h1 class=(if held { "held" } else { "failed" }) { (capitalized(outcome)) }
-                        p {
-                            (counted(sum(|sweep| sweep.scenarios), "scenario")) ", "
-                            (counted(sum(|sweep| sweep.runs), "run")) ", "
-                            (time(simulated)) @if is_live { " on real processes" } @else { " simulated" } "; "
-                            (sum(|sweep| sweep.repeated)) " runs made twice and compared."
-                        }
-                        @for sweep in self.sweeps.iter().filter(|sweep| sweep.stopped.is_some()) {
-                            p class="failed" { "Stopped early: " (sweep.stopped.as_deref().unwrap_or_default()) }
-                        }
-                    }
-                    main {
-                        (self.failed())
-                        (self.overview())
-                        @for scenario in &self.scenarios { (self.scenario(scenario)) }
-                    }
-                    footer {
-                        @for build in self.sweeps.iter().map(|sweep| sweep.build.to_string()).collect::<BTreeSet<_>>() {
-                            p { "zipnet-sim " (build) }
-                        }
-                        p {
-                            "A seed repeats its run only with the same build. In simulations the nodes are the real ones, "
-                            "while clock, network and disks are simulated, and computing takes no time."
+                @for sweep in self.sweeps.iter().filter(|sweep| sweep.stopped.is_some()) {
+                    p class="failed" { "Stopped early: " (sweep.stopped.as_deref().unwrap_or_default()) }
+                }
+            }
+            main {
+                (self.failed())
+                (self.overview())
+                (self.anonymity())
+                @for scenario in &self.scenarios { (self.scenario(scenario)) }
+                @if !is_live {
+                    (self.determinism(sum(|sweep| sweep.runs), sum(|sweep| sweep.repeated)))
+                    (not_modeled())
+                }
+            }
+            footer {
+                @for build in self.sweeps.iter().map(|sweep| sweep.build.to_string()).collect::<BTreeSet<_>>() {
+                    p { "zipnet-sim " (build) }
+                }
+            }
+        };
+        page(&format!("zipnet scenarios: {outcome}"), &body)
+    }
+
+    fn failed(&self) -> Markup {
+        let clusters = self.unexpected();
+        html! {
+            @if clusters.runs() > 0 {
+                section {
+                    h2 { "What failed" }
+                    p { (clusters.headline()) "." }
+                    @for (alike, cluster) in clusters.by_size() {
+                        article {
+                            h3 class="failed" { (alike) }
+                            p {
+                                (counted(cluster.runs, "run")) " in " (counted_len(cluster.scenarios.len(), "scenario")) "."
+                                @if cluster.runs > 1 { " This is the one with the fewest events." }
+                            }
+                            (found(&cluster.smallest.failure))
+                            @match self.diagrams.get(alike) {
+                                Some(Ok(diagram)) => { (diagram) }
+                                Some(Err(reason)) => { p class="note" { "There is no diagram: " (reason) "." } }
+                                None => {}
+                            }
                         }
                     }
                 }
             }
-        };
-        page.into_string()
+        }
     }
 
-    fn failed(&self) -> Markup {
-        let clusters: Vec<_> = self.unexpected().collect();
+    fn anonymity(&self) -> Markup {
+        let rows = html! {
+            @for (scenario, (_, runs)) in self.scenarios.iter().filter_map(|scenario| Some((scenario, self.runs_of(scenario)?))) {
+                @let crowds = &runs.spreads.crowds;
+                (crowds.row(&format!("{} ({})", scenario.title, counted(crowds.samples(), "round")), false))
+            }
+        };
         html! {
-            @if !clusters.is_empty() {
+            @if !rows.0.is_empty() {
                 section {
-                    h2 { "What failed" }
-                    @for (alike, cluster) in clusters {
-                        article {
-                            h3 { span class="failed" { (cluster.verdict) } " " (alike.property) }
-                            p { (cluster.earliest.sentence) }
-                            pre { (cluster.earliest.detail) }
-                            p {
-                                (counted(cluster.runs, "run")) " in " (counted_len(cluster.scenarios.len(), "scenario"))
-                                ". The earliest after " (cluster.earliest.at_s) " s"
-                                @if let Some(node) = &cluster.earliest.node { ", on " (node) }
-                                ":"
-                            }
-                            pre { (cluster.earliest.reproduce) }
-                        }
+                    h2 { "Anonymity of rounds" }
+                    p {
+                        "Among how many honest clients a message of a finalized round was hidden, if all servers but one work "
+                        "together. With 1 it was not hidden at all. Rounds after the end of the procedure count too."
                     }
+                    (spread::table("scenario", &rows))
+                }
+            }
+        }
+    }
+
+    fn determinism(&self, runs: u64, repeated: u64) -> Markup {
+        html! {
+            section {
+                h2 { "Determinism" }
+                ul {
+                    @if self.diverged > 0 { li class="failed" { (counted(self.diverged, "run")) " did something else the second time." } }
+                    @if repeated > 0 {
+                        li { "Made twice, with exactly the same events: " (repeated) " of " (counted(runs, "run")) "." }
+                    } @else if self.diverged == 0 {
+                        li { "No run was compared with a second one. " code { "--check-determinism" } " says how many are." }
+                    }
+                    @if self.unlinked > 0 {
+                        li { (counted(self.unlinked, "run")) " looked the same from outside when one client wrote nothing." }
+                    }
+                    li { "Different sequences of events: " (self.chains.len()) "." }
+                    li { "A seed repeats its run only with the same build." }
                 }
             }
         }
@@ -219,7 +297,7 @@ impl Report {
     }
 
     fn scenario(&self, scenario: &ScenarioResult) -> Markup {
-        let stages = self.procedures.get(&scenario.scenario).map_or(&[][..], Vec::as_slice);
+        let runs = self.runs_of(scenario).map(|(_, runs)| runs);
         html! {
             section id=(scenario.name) {
                 h2 { (scenario.title) }
@@ -234,8 +312,9 @@ impl Report {
                 @if !scenario.not_controlled.is_empty() {
                     p { "Not controlled: " (scenario.not_controlled.join(", ")) "." }
                 }
-                (procedure(stages))
-                (expectations(scenario))
+                @if let Some(runs) = runs { (procedure(&runs.stages)) }
+                (expectations(scenario, runs))
+                @if let Some(runs) = runs { (runs.spreads.show(scenario)) }
                 details {
                     summary { "What happened in all runs" }
                     ul { @for (name, count) in scenario.counts.named() { li { (name) ": " (count) } } }
@@ -249,8 +328,8 @@ impl Report {
     pub fn to_markdown(&self) -> String {
         let (outcome, _) = self.outcome();
         let mut lines = vec![format!("### zipnet scenarios: {outcome}"), String::new()];
-        for (alike, cluster) in self.unexpected() {
-            let Failure { sentence, reproduce, .. } = &cluster.earliest;
+        for (alike, cluster) in self.unexpected().by_size() {
+            let Failure { sentence, reproduce, .. } = &cluster.smallest.failure;
             let runs = counted(cluster.runs, "run");
             lines.push(format!("- **{}** in {runs}: {} `{reproduce}`", alike.property, one_line(sentence)));
         }
@@ -278,6 +357,81 @@ impl Report {
         }));
         lines.push(String::new());
         lines.join("\n")
+    }
+}
+
+/// A page about one run. Its diagram ends with the event at the place `until`, or else with the failure or the last event.
+#[must_use]
+pub fn of_trace(trace: &Trace, events: &Events<'_>, until: Option<usize>) -> String {
+    let failure = trace.result.as_ref().and_then(|result| result.failure.as_ref());
+    let outcome = trace.result.as_ref().map_or("damaged", |result| result.verdict.name());
+    let title = printable(&format!("{} seed {}: {outcome}", trace.header.scenario, trace.header.seed));
+    let end = until
+        .filter(|place| *place < events.all().len())
+        .map(End::Caused)
+        .or_else(|| noticed(events, failure?))
+        .or_else(|| events.all().len().checked_sub(1).map(End::Moment));
+    let body = html! {
+        header { h1 class=(class(outcome)) { (title) } }
+        main {
+            @if let Some(damage) = &trace.damage { p class="failed" { (capitalized(&damage.to_string())) "." } }
+            @if let Some(failure) = failure { (found(failure)) }
+            @if let Some(end) = end { (diagram::draw(events, end)) }
+            details { summary { "The scenario" } (verbatim(&trace.header.text)) }
+            (not_modeled())
+        }
+        footer { p { "zipnet-sim " (printable(&trace.header.build.to_string())) } }
+    };
+    page(&title, &body)
+}
+
+fn page(title: &str, body: &Markup) -> String {
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
+                title { (title) }
+                style { (PreEscaped(include_str!("report.css"))) (PreEscaped(diagram::style())) }
+            }
+            body { (diagram::definitions()) (body) }
+        }
+    };
+    page.into_string()
+}
+
+/// Where a failure was noticed. If time ran out, for example, the last event has nothing to do with it.
+fn noticed(events: &Events<'_>, failure: &Failure) -> Option<End> {
+    let place = events.place(failure.event)?;
+    let event = events.all().get(place)?;
+    let is_its_own = failure.node.as_deref() == Some(events.name(event.node))
+        && failure.at_s == Seconds::from_nanos(event.nanos);
+    Some(if is_its_own { End::Caused(place) } else { End::Moment(place) })
+}
+
+fn found(failure: &Failure) -> Markup {
+    html! {
+        p { "Expected: " (printable(&one_line(&failure.sentence))) }
+        p { "Found after " (failure.at_s) " s" @if let Some(node) = &failure.node { ", on " (printable(node)) } ":" }
+        (verbatim(&failure.detail))
+        (verbatim(&failure.reproduce))
+    }
+}
+
+fn verbatim(text: &str) -> Markup {
+    html! { pre { @for line in text.lines() { (printable(&line.replace('\t', "    "))) "\n" } } }
+}
+
+fn not_modeled() -> Markup {
+    html! {
+        section {
+            h2 { "What the simulation does not model" }
+            p { "The nodes are the real ones; clock, network and disks are simulated. A run that holds says nothing about:" }
+            ul { @for (area, what) in NOT_MODELED { li { b { (area) ": " } (what) } } }
+            p class="note" { "The whole list is in " code { "docs/simulation.md" } "." }
+        }
     }
 }
 
@@ -312,16 +466,17 @@ fn procedure(stages: &[Stage]) -> Markup {
     }
 }
 
-fn expectations(scenario: &ScenarioResult) -> Markup {
+fn expectations(scenario: &ScenarioResult, runs: Option<&Runs>) -> Markup {
     let is_empty =
         scenario.sometimes.is_empty() && scenario.thresholds.is_empty() && scenario.faults.is_empty();
-    let seen = |what: &str, seen: &Seen| {
+    let seen = |what: &str, seen: &Seen, first: Option<&u64>| {
         html! {
             tr {
                 td { (seen.say) }
                 td class=(if seen.runs > 0 { "held" } else { "failed" }) {
                     (what) " in " (seen.runs) " of " (counted(scenario.seeds, "seed"))
                     @if seen.times > seen.runs { ", " (seen.times) " times" }
+                    @if let Some(seed) = first { ", first in seed " (seed) }
                 }
             }
         }
@@ -334,8 +489,8 @@ fn expectations(scenario: &ScenarioResult) -> Markup {
                     @for threshold in &scenario.thresholds {
                         tr { td { (threshold.say) } td class=(if is_met(threshold) { "held" } else { "failed" }) { (measured(threshold)) } }
                     }
-                    @for demand in &scenario.sometimes { (seen("happened", demand)) }
-                    @for fault in &scenario.faults { (seen("struck", fault)) }
+                    @for demand in &scenario.sometimes { (seen("happened", demand, runs.and_then(|runs| runs.sometimes.get(&demand.id)))) }
+                    @for fault in &scenario.faults { (seen("struck", fault, None)) }
                 }
             }
         }
@@ -349,9 +504,7 @@ fn is_met(threshold: &Measured) -> bool {
 
 /// The value beside its bounds.
 fn measured(threshold: &Measured) -> String {
-    let shown = |value: u64| {
-        if threshold.is_time { time(Seconds::from_millis(value)) } else { value.to_string() }
-    };
+    let shown = |value: u64| amount(value, threshold.is_time);
     let mut text = threshold.value.map_or_else(|| "no value".to_owned(), shown);
     text.push_str(&format!(" ({} of {}", threshold.stat, threshold.metric));
     for (bound, side) in [(threshold.min, "at least"), (threshold.max, "at most")] {
@@ -389,49 +542,11 @@ fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn counted_len(count: usize, what: &str) -> String {
-    counted(u64::try_from(count).unwrap_or(u64::MAX), what)
-}
-
-/// `1 run`, `2 runs`.
-#[must_use]
-pub fn counted(count: u64, what: &str) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{count} {what}{plural}")
-}
-
-/// A length of time as people read it: `12.3 s`, `4 m 05 s`, `1 h 52 m`.
-#[must_use]
-pub fn time(seconds: Seconds) -> String {
-    let millis = seconds.millis();
-    let (minutes, hours) = (millis / 60_000, millis / 3_600_000);
-    if hours > 0 {
-        format!("{hours} h {:02} m", minutes % 60)
-    } else if minutes > 0 {
-        format!("{minutes} m {:02} s", millis / 1_000 % 60)
-    } else {
-        format!("{}.{} s", millis / 1_000, millis / 100 % 10)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::run::sample;
     use crate::sweep::sample::{scenario, sweep};
-
-    #[test]
-    fn times_are_written_as_people_read_them() {
-        for (millis, text) in [
-            (0, "0.0 s"),
-            (12_345, "12.3 s"),
-            (245_000, "4 m 05 s"),
-            (6_720_000, "1 h 52 m"),
-            (90_000_000, "25 h 00 m"),
-        ] {
-            assert_eq!(time(Seconds::from_millis(millis)), text);
-        }
-    }
 
     fn report() -> Report {
         let mut report = Report::default();
@@ -447,12 +562,12 @@ mod tests {
 
     #[test]
     fn runs_that_fail_alike_are_one_entry_with_the_earliest_of_them() {
-        let report = report();
-        let [(alike, cluster)] = &report.unexpected().collect::<Vec<_>>()[..] else {
+        let clusters = report().unexpected();
+        let [(alike, cluster)] = &clusters.by_size()[..] else {
             panic!("a planted defect that was searched for is no failure")
         };
-        assert_eq!((alike.property.as_str(), alike.role.as_str()), ("floor", "server"));
-        assert_eq!((cluster.runs, cluster.earliest.event), (3, 98));
+        assert_eq!((alike.property.as_str(), alike.role.as_deref()), ("floor", Some("server")));
+        assert_eq!((cluster.runs, cluster.smallest.failure.event), (3, 98));
     }
 
     #[test]
@@ -464,12 +579,52 @@ mod tests {
             "--seed 1",
             "struck in 2 of 3 seeds",
             "30.0 s",
+            "first in seed 0",
+            "Cold | start (9 rounds)",
+            "From seed to seed",
+            "No run was compared",
         ] {
             assert!(page.contains(part), "{part} is missing in {page}");
         }
         for loads in ["<script", "src=", "http:", "https:", "@import", "url("] {
-            assert!(!page.contains(loads), "the page has {loads}");
+            assert!(!page.replace("url(#", "").contains(loads), "the page has {loads}");
         }
+    }
+
+    #[test]
+    fn a_page_stays_below_two_megabytes_if_500_long_runs_fail_each_in_its_own_way() {
+        let event = |number: u64| {
+            let what = ["note kill", "note start node", "effect"][usize::try_from(number % 3).unwrap()];
+            format!("{number} {number}000000 n{} {what} {} #00\n", number % 100, "<".repeat(400))
+        };
+        let lines: String = (0..3_000).map(event).collect();
+        let mut report = Report::default();
+        for seed in 0..500 {
+            let file = format!("{}.toml", seed / 5);
+            let failure = sample().failure.map(|failure| Failure {
+                event: 2_999,
+                property: format!("p{seed}"),
+                ..failure
+            });
+            report.add_run(&RunResult { scenario: file.clone(), seed, failure, ..sample() });
+            if seed % 5 == 4 {
+                report.add(&Line::Scenario(Box::new(ScenarioResult { scenario: file, ..scenario() })));
+            }
+        }
+        report.draw(|_, _| Ok(lines.clone()));
+        let page = report.to_html();
+        assert!(page.contains("Only 40 of 100 nodes") && page.contains("the page is full"));
+        assert!(page.len() < 2_000_000, "{}", page.len());
+    }
+
+    #[test]
+    fn what_is_not_modeled_has_the_headings_of_the_guide() {
+        let guide =
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/simulation.md")).unwrap();
+        let (_, section) = guide.split_once("## What the simulation does not model").unwrap();
+        let headings: Vec<_> =
+            section.split("\n\n").filter_map(|paragraph| paragraph.strip_suffix(':')).collect();
+        assert_eq!(headings, NOT_MODELED.map(|(area, _)| area));
     }
 
     #[test]

@@ -70,6 +70,9 @@ pub struct RunResult {
     /// The samples this run adds to each `threshold` expectation, by its id; lengths of time in milliseconds.
     #[serde(default)]
     pub thresholds: BTreeMap<String, Vec<u64>>,
+    /// How many finalized rounds hid their messages among so many honest clients, by that number.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub crowds: BTreeMap<u64, u64>,
     /// The steps in the order in which they were reached.
     #[serde(default)]
     pub steps: Vec<Step>,
@@ -408,6 +411,7 @@ pub(crate) fn sample() -> RunResult {
         situations: ["crash leader after round-opened".into()].into(),
         sometimes: [("abandoned".into(), true)].into(),
         thresholds: [("duration".into(), vec![1, 2])].into(),
+        crowds: [(4, 3)].into(),
         steps: vec![Step {
             id: "swap[server-1]".into(),
             say: "Stop it.\nWait.".into(),

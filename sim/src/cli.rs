@@ -15,6 +15,7 @@ use crate::say::{Format, finish, note, say, warn};
 use crate::stopwatch::budget;
 use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
 use crate::sweep::merge;
+use crate::sweep::report::annotate;
 use crate::sweep::selection::{self, Unreadable};
 use crate::{conform, crash, doctor, explain, one, shrink, sweep, trace};
 
@@ -161,6 +162,9 @@ struct RunFlags {
     /// Write a page about the sweep: one HTML file that needs no network.
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
+    /// Write the verdict as an in-toto statement with the predicate test-result.
+    #[arg(long, value_name = "FILE", conflicts_with = "live")]
+    statement: Option<PathBuf>,
     /// Write the resolved scenario, the result and the event log (with --live: the logs of all nodes) of each run into a
     /// folder.
     #[arg(long, value_name = "DIR")]
@@ -275,6 +279,7 @@ fn run(flags: RunFlags) -> Exit {
             unlink: flags.unlink,
             junit: flags.junit,
             report: flags.report,
+            statement: flags.statement,
             format: flags.select.format,
             out: flags.out,
             traces: flags.traces,
@@ -371,6 +376,14 @@ fn select(flags: &SelectFlags) -> Result<Vec<selection::Selected>, Exit> {
 }
 
 fn refuse(refusal: &Unreadable, format: Format) {
+    match refusal {
+        Unreadable::Path { path, .. } => annotate(&path.display().to_string(), 1, &refusal.to_string()),
+        Unreadable::Invalid { diagnostics } => {
+            for diagnostic in diagnostics {
+                annotate(&diagnostic.file, diagnostic.line.into(), &diagnostic.to_string());
+            }
+        }
+    }
     match (refusal, format) {
         (Unreadable::Invalid { diagnostics }, Format::Json) => {
             for diagnostic in diagnostics {

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use zipnet_reports::events::{Event, Events};
-use zipnet_reports::report::counted;
+use zipnet_reports::words::counted;
 use zipnet_reports::{Exit, RunResult, Verdict};
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::words::DiskFate;

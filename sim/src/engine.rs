@@ -572,6 +572,7 @@ impl<'a, S: Site> Run<'a, S> {
             situations: self.situations.clone(),
             sometimes: self.sometimes.clone(),
             thresholds: thresholds.collect(),
+            crowds: crowds.into_iter().collect(),
             steps: self.steps.clone(),
             draws: self.draws(),
             tuning: self.tuning(live),

@@ -12,7 +12,7 @@ use core::time::Duration;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use zipnet_reports::report::counted;
+use zipnet_reports::words::counted;
 use zipnet_reports::{Exit, RunResult, Verdict};
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::choice::Choice;

@@ -35,6 +35,9 @@ use report::Reporter;
 use selection::Selected;
 use task::Task;
 
+/// Why a sweep ends after a signal.
+const INTERRUPTED: &str = "the sweep was interrupted";
+
 /// What to run and how.
 #[derive(Debug)]
 pub(crate) struct Options {
@@ -66,6 +69,8 @@ pub(crate) struct Options {
     pub(crate) junit: Option<PathBuf>,
     /// Where to write a page for people.
     pub(crate) report: Option<PathBuf>,
+    /// Where to write an in-toto statement.
+    pub(crate) statement: Option<PathBuf>,
     /// How to print results.
     pub(crate) format: Format,
     /// Where to write the artefacts of each run.
@@ -97,7 +102,9 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Exit {
             return Exit::Configuration;
         }
     }
-    for path in options.junit.iter().chain(&options.report).chain(&options.save_baseline) {
+    for path in
+        options.junit.iter().chain(&options.report).chain(&options.statement).chain(&options.save_baseline)
+    {
         if let Err(reason) = std::fs::OpenOptions::new().create(true).append(true).open(path) {
             warn(&format!("error: failed to write {}: {reason}", path.display()));
             return Exit::Configuration;
@@ -111,7 +118,7 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Exit {
 
     let fence = Arc::new(Fence::default());
     let at_interrupt = Arc::clone(&fence);
-    if let Err(reason) = ctrlc::set_handler(move || at_interrupt.close("the sweep was interrupted")) {
+    if let Err(reason) = ctrlc::set_handler(move || at_interrupt.close(INTERRUPTED)) {
         warn(&format!("warning: an interrupt will end the sweep without a summary: {reason}"));
     }
 

@@ -30,6 +30,12 @@ pub(crate) struct Flags {
     /// Write a page about the sweep: one HTML file that needs no network.
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
+    /// Write the verdict as an in-toto statement with the predicate test-result.
+    #[arg(long, value_name = "FILE")]
+    statement: Option<PathBuf>,
+    /// The folder with the traces that the shards kept, so that the results can refer to them.
+    #[arg(long, value_name = "DIR")]
+    traces: Option<PathBuf>,
 }
 
 /// What stands in the files.
@@ -73,13 +79,20 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         unlink: false,
         junit: flags.junit.clone(),
         report: flags.report.clone(),
+        statement: flags.statement.clone(),
         format: flags.format,
         out: None,
-        traces: None,
+        traces: flags.traces.clone(),
         trace_all: false,
         baselines: None,
         save_baseline: None,
     };
+    if options.live.is_some() && options.statement.is_some() {
+        warn(
+            "error: there is no statement about runs on real processes: their results do not name the binaries",
+        );
+        return Exit::Configuration;
+    }
     let mut runs = found.runs;
     let mut tasks: Vec<Task> = scenarios
         .into_iter()
@@ -88,14 +101,14 @@ pub(crate) fn run(flags: &Flags) -> Exit {
             Task::of_runs(scenario, &options, runs)
         })
         .collect();
-    let mut reporter = Reporter::new(&options, &tasks);
-    reporter.recall(&tasks);
     let missing = missing(&found.sweeps);
-    let broken = found.sweeps.iter().any(|sweep| sweep.exit == Exit::Internal.code());
-    let exit = reporter.conclude(&mut tasks, missing.as_deref(), None);
     // A run that crashed has no line; what its shard ended with tells of it.
-    let exit = if broken { exit.and(Exit::Internal) } else { exit };
-    if missing.is_some() { exit.and(Exit::Inconclusive) } else { exit }
+    let broken = found.sweeps.iter().any(|sweep| sweep.exit == Exit::Internal.code());
+    let exit = if broken { Exit::Internal } else { Exit::Held };
+    let exit = if missing.is_some() { exit.and(Exit::Inconclusive) } else { exit };
+    let mut reporter = Reporter::new(&options, &tasks);
+    reporter.recall(&tasks, &found.sweeps, exit);
+    reporter.conclude(&mut tasks, missing.as_deref(), None)
 }
 
 fn read(files: &[PathBuf]) -> Result<Found, (Exit, String)> {

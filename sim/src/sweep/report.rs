@@ -4,18 +4,20 @@ use core::fmt::Write as _;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use zipnet_reports::cluster::{Alike, Example};
 use zipnet_reports::coverage::Coverage;
-use zipnet_reports::report::{counted, time};
+use zipnet_reports::words::{counted, printable, time};
 use zipnet_reports::{
-    Case, Counts, Exit, Finding, Hunt, Line, Outcome as CaseOutcome, Report, RunResult, ScenarioResult,
-    Seconds, Suite, SweepResult, Verdict, junit,
+    Build, Case, Counts, Exit, Finding, Hunt, Line, Outcome as CaseOutcome, Report, RunResult,
+    ScenarioResult, Seconds, Suite, SweepResult, Verdict, junit,
 };
 
-use super::Options;
 use super::judge::{Judgement, count, judge};
-use super::process::{Broken, Job, Outcome, Part};
+use super::process::{self, Broken, Fence, Job, Outcome, Part};
 use super::task::{Task, trace_path};
+use super::{INTERRUPTED, Options};
 use crate::about;
 use crate::say::{Format, note, say, warn};
 use crate::stopwatch::Stopwatch;
@@ -40,11 +42,12 @@ pub(crate) struct Reporter<'o> {
     tally: Tally,
     suites: Vec<Suite>,
     page: Report,
+    /// What made the runs.
+    builds: Vec<Build>,
     width: usize,
     has_progress: bool,
     progress_is_shown: bool,
     is_coloured: bool,
-    annotates: bool,
 }
 
 #[derive(Debug, Default)]
@@ -73,11 +76,11 @@ impl<'o> Reporter<'o> {
             tally: Tally::default(),
             suites: Vec::new(),
             page: Report::default(),
+            builds: vec![about::build().clone()],
             width: tasks.iter().map(|task| task.scenario.name.chars().count()).max().unwrap_or(0),
             has_progress: std::io::stderr().is_terminal(),
             progress_is_shown: false,
             is_coloured: is_human && std::io::stdout().is_terminal() && !is_set("NO_COLOR"),
-            annotates: is_set("GITHUB_ACTIONS"),
         }
     }
 
@@ -109,7 +112,7 @@ impl<'o> Reporter<'o> {
             Outcome::Broken(broken) => {
                 self.clear();
                 warn(&describe_broken(&task.scenario.path, job.seed, broken));
-                self.annotate(&task.scenario.path, 1, &broken.what);
+                annotate(&task.scenario.path, 1, &broken.what);
             }
             Outcome::Finished(result) => {
                 let line = Line::Run(Box::new(result.without_checkpoints()));
@@ -122,8 +125,10 @@ impl<'o> Reporter<'o> {
         }
     }
 
-    /// Takes in runs that were made before, and prints those that did not hold.
-    pub(crate) fn recall(&mut self, tasks: &[Task]) {
+    /// Takes in runs that these sweeps made, and prints those that did not hold. The whole ends no better than with `exit`.
+    pub(crate) fn recall(&mut self, tasks: &[Task], sweeps: &[SweepResult], exit: Exit) {
+        self.builds = sweeps.iter().map(|sweep| sweep.build.clone()).collect();
+        self.exit = self.exit.and(exit);
         for (index, task) in tasks.iter().enumerate() {
             for result in results(task) {
                 self.page.add_run(result);
@@ -157,7 +162,7 @@ impl<'o> Reporter<'o> {
         }
         if let Some(failure) = &result.failure {
             let text = format!("{}: {} {}", failure.property, failure.sentence, failure.detail);
-            self.annotate(&failure.file, failure.line, &text);
+            annotate(&failure.file, failure.line, &text);
         }
     }
 
@@ -201,7 +206,15 @@ impl<'o> Reporter<'o> {
             wall_s: elapsed,
         }));
         self.page.add(&line);
+        if let Some(path) = &self.options.statement {
+            self.exit =
+                self.exit.and(written(path, std::fs::write(path, self.page.to_statement(&self.builds))));
+        }
         if let Some(path) = &self.options.report {
+            self.page.draw(|alike, run| match cut {
+                Some(INTERRUPTED) => Err(INTERRUPTED.to_owned()),
+                Some(_) | None => events(tasks, self.options, alike, run),
+            });
             self.exit = self.exit.and(written(path, std::fs::write(path, self.page.to_html())));
         }
         if let Some(path) = step_summary() {
@@ -210,6 +223,10 @@ impl<'o> Reporter<'o> {
         self.data(&line);
         let tally = &self.tally;
         let mut summary = String::new();
+        let clusters = self.page.unexpected();
+        if clusters.runs() > 1 {
+            writeln!(summary, "{clusters}").expect("text grows without limit");
+        }
         if let Some(reason) = cut {
             writeln!(summary, "stopped early: {reason}").expect("text grows without limit");
         }
@@ -249,9 +266,9 @@ impl<'o> Reporter<'o> {
         let hidden = self.shown.get(&self.settled).copied().unwrap_or(0).saturating_sub(SHOWN);
         self.settled += 1;
         self.exit = self.exit.and(judgement.exit);
-        self.suites.push(suite(task, &judgement));
+        self.suites.push(suite(task, &judgement, self.options));
         for finding in &judgement.findings {
-            self.annotate(&task.scenario.path, finding.line.into(), &finding.to_string());
+            annotate(&task.scenario.path, finding.line.into(), &finding.to_string());
         }
 
         let all = results(task);
@@ -381,11 +398,32 @@ impl<'o> Reporter<'o> {
         };
         format!("\x1b[{colour}m{word:13}\x1b[0m")
     }
+}
 
-    fn annotate(&self, file: &str, line: u64, message: &str) {
-        if self.annotates {
-            warn(&annotation(file, line, message));
-        }
+/// Marks a line of a file, if this is a job of GitHub Actions.
+pub(crate) fn annotate(file: &str, line: u64, message: &str) {
+    if is_set("GITHUB_ACTIONS") {
+        warn(&annotation(file, line, message));
+    }
+}
+
+/// The events of a run up to its failure. Runs do not keep theirs, so it is made again.
+fn events(tasks: &[Task], options: &Options, alike: &Alike, run: &Example) -> Result<String, String> {
+    if options.live.is_some() {
+        return Err("runs on real processes cannot be repeated".to_owned());
+    }
+    let task =
+        tasks.iter().find(|task| task.scenario.path == run.scenario).ok_or("its scenario is unknown")?;
+    let text = Arc::clone(&task.scenario.text);
+    let alone = Job::alone(PathBuf::from(&run.scenario), text, run.seed, alike.defect.clone());
+    let window = 0..run.failure.event.saturating_add(1);
+    let again = process::again(&Job { strike: options.strike, ..alone }, Some(&window), &Fence::default())?;
+    if again.chain != run.chain {
+        Err("the run did something else when it was made again".to_owned())
+    } else if Alike::of(&again).as_ref() != Some(alike) {
+        Err("the failure shows only when two runs are compared".to_owned())
+    } else {
+        Ok(again.window.join("\n"))
     }
 }
 
@@ -475,11 +513,9 @@ pub(crate) fn describe(result: &RunResult) -> String {
     };
     let node = failure.node.as_ref().map(|node| format!(", on {node}")).unwrap_or_default();
     let place = if result.live { "line" } else { "event" };
-    let mut lines = vec![
-        format!("{} at {place} {}, {} s{node}", failure.property, failure.event, failure.at_s),
-        failure.sentence.clone(),
-    ];
-    lines.extend(failure.detail.lines().map(str::to_owned));
+    let mut lines =
+        vec![format!("{} at {place} {}, {} s{node}", failure.property, failure.event, failure.at_s)];
+    lines.extend(failure.sentence.lines().chain(failure.detail.lines()).map(str::to_owned));
     lines.extend(result.strike.clone());
     if !result.tuning.is_empty() {
         let values: Vec<_> = result.tuning.iter().map(|(name, value)| format!("{name} {value}")).collect();
@@ -487,7 +523,7 @@ pub(crate) fn describe(result: &RunResult) -> String {
     }
     lines.push(format!("{}:{}", failure.file, failure.line));
     lines.push(failure.reproduce.clone());
-    lines.iter().map(|line| format!("{INDENT}{line}")).collect::<Vec<_>>().join("\n")
+    lines.iter().map(|line| format!("{INDENT}{}", printable(line))).collect::<Vec<_>>().join("\n")
 }
 
 fn describe_broken(scenario: &str, seed: u64, broken: &Broken) -> String {
@@ -507,9 +543,9 @@ fn shortened(said: &str) -> Vec<String> {
     first.iter().map(whole).chain(gap).chain(rest.iter().skip(left_out).map(whole)).collect()
 }
 
-fn suite(task: &Task, judgement: &Judgement) -> Suite {
+fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Suite {
     let mut cases: Vec<Case> =
-        task.sweep.done.iter().map(|(seed, done)| case(format!("seed {seed}"), done.as_ref())).collect();
+        task.sweep.done.iter().map(|(seed, done)| case(task, *seed, done.as_ref(), options)).collect();
     if let Some(hunt) = &task.hunt {
         let wall = hunt.done.values().filter_map(|done| done.as_ref().ok()).map(|result| result.wall_s).sum();
         let broken = hunt.done.values().find_map(|done| done.as_ref().err());
@@ -521,7 +557,13 @@ fn suite(task: &Task, judgement: &Judgement) -> Suite {
             None => CaseOutcome::Skipped { message: "judged over all seeds".to_owned() },
         };
         let properties = judgement.hunt.iter().map(|clause| ("hunt".to_owned(), clause.clone())).collect();
-        cases.push(Case { name: format!("without {}", hunt.planted.defect), outcome, wall, properties });
+        cases.push(Case {
+            name: format!("without {}", hunt.planted.defect),
+            outcome,
+            wall,
+            properties,
+            attachment: None,
+        });
     }
     let verdict =
         judgement.findings.iter().fold(Verdict::Held, |verdict, finding| verdict.and(finding.verdict));
@@ -538,16 +580,19 @@ fn suite(task: &Task, judgement: &Judgement) -> Suite {
         outcome,
         wall: Seconds::ZERO,
         properties: Vec::new(),
+        attachment: None,
     });
     Suite { name: task.scenario.path.clone(), cases }
 }
 
-fn case(name: String, done: Result<&RunResult, &Broken>) -> Case {
+fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Options) -> Case {
+    let name = format!("seed {seed}");
     let result = match done {
         Ok(result) => result,
         Err(broken) => {
             let outcome = CaseOutcome::Broken { message: broken.what.clone(), text: broken.said.clone() };
-            return Case { name, outcome, wall: Seconds::ZERO, properties: Vec::new() };
+            let properties = vec![("command".to_owned(), broken.reproduce.clone())];
+            return Case { name, outcome, wall: Seconds::ZERO, properties, attachment: None };
         }
     };
     let outcome = if result.verdict == Verdict::Held {
@@ -566,11 +611,19 @@ fn case(name: String, done: Result<&RunResult, &Broken>) -> Case {
         ("chain".to_owned(), result.chain.clone()),
         ("events".to_owned(), result.events.to_string()),
         ("simulated_s".to_owned(), result.simulated_s.to_string()),
+        ("build".to_owned(), result.build.clone()),
+        ("text".to_owned(), result.text.clone()),
     ];
+    properties.extend(result.failure.iter().map(|failure| ("command".to_owned(), failure.reproduce.clone())));
     if result.live {
         properties.push(("not_controlled".to_owned(), result.not_controlled.join(", ")));
     }
-    Case { name, outcome, wall: result.wall_s, properties }
+    // A trace of a run that holds may be left from an earlier sweep.
+    let traces = options.traces.as_ref().filter(|_| options.trace_all || result.verdict != Verdict::Held);
+    let trace =
+        traces.map(|traces| trace_path(traces, &task.scenario.name, seed)).filter(|trace| trace.is_file());
+    let attachment = trace.map(|trace| trace.display().to_string());
+    Case { name, outcome, wall: result.wall_s, properties, attachment }
 }
 
 /// A workflow command of GitHub Actions. Its own separators are escaped as it demands.
@@ -651,7 +704,7 @@ mod tests {
             let done = if job.seed == 3 { failed(3, "agreement") } else { result(job.seed, Verdict::Held) };
             task.take(&job, Outcome::Finished(Box::new(done)));
         }
-        let suite = suite(&task, &judge(&task, None));
+        let suite = suite(&task, &judge(&task, None), &options());
         assert_eq!(suite.cases.len(), 21);
         let failures = suite.cases.iter().filter(|case| case.outcome != CaseOutcome::Passed);
         assert_eq!(failures.map(|case| case.name.as_str()).collect::<Vec<_>>(), ["seed 3"]);

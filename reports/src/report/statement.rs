@@ -1,0 +1,52 @@
+//! What a sweep came to as an in-toto statement, for tools that decide whether something may be released.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::Report;
+use crate::{Build, ScenarioResult, Verdict};
+
+impl Report {
+    /// An unsigned statement with the predicate `test-result` about the builds that made the runs. It says `PASSED` only if
+    /// the sweep ended with 0.
+    #[must_use]
+    pub fn to_statement(&self, builds: &[Build]) -> String {
+        let subjects = builds.iter().flat_map(|build| {
+            let source = build.commit.as_ref().map(|commit| ("zipnet", "gitCommit", commit));
+            source.into_iter().chain([("zipnet-sim", "blake3", &build.binary)])
+        });
+        let subjects = subjects.collect::<BTreeSet<_>>().into_iter();
+        let subjects =
+            subjects.map(|(name, kind, digest)| json!({ "name": name, "digest": { kind: digest } }));
+        let configuration = self.scenarios.iter().map(|scenario| {
+            let ScenarioResult { scenario: name, text, outcome, seeds, .. } = scenario;
+            let mut annotations = json!({ "outcome": outcome, "seeds": seeds });
+            if let Some((Some(defect), _)) = self.runs_of(scenario) {
+                annotations["defect"] = json!(defect);
+            }
+            if let Some(shard) = self.sweeps.iter().find_map(|sweep| sweep.shard.as_ref()) {
+                annotations["shard"] = json!(shard);
+            }
+            json!({ "name": name, "digest": { "blake3": text }, "annotations": annotations })
+        });
+        let tests = |held: bool| -> Vec<&str> {
+            let such =
+                self.scenarios.iter().filter(|scenario| (scenario.outcome == Verdict::Held.name()) == held);
+            such.map(|scenario| scenario.scenario.as_str()).collect()
+        };
+        let (_, held) = self.outcome();
+        let statement = json!({
+            "_type": "https://in-toto.io/Statement/v1",
+            "subject": subjects.collect::<Vec<_>>(),
+            "predicateType": "https://in-toto.io/attestation/test-result/v0.1",
+            "predicate": {
+                "result": if held { "PASSED" } else { "FAILED" },
+                "configuration": configuration.collect::<Vec<_>>(),
+                "passedTests": tests(true),
+                "failedTests": tests(false),
+            },
+        });
+        format!("{statement:#}\n")
+    }
+}

@@ -1,0 +1,72 @@
+//! Numbers, times and other people's text, as they are shown.
+
+use crate::Seconds;
+
+/// [`counted`] for the length of a list.
+#[must_use]
+pub fn counted_len(count: usize, what: &str) -> String {
+    counted(u64::try_from(count).unwrap_or(u64::MAX), what)
+}
+
+/// `1 run`, `2 runs`.
+#[must_use]
+pub fn counted(count: u64, what: &str) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{count} {what}{plural}")
+}
+
+/// A length of time as people read it: `12.3 s`, `4 m 05 s`, `1 h 52 m`.
+#[must_use]
+pub fn time(seconds: Seconds) -> String {
+    let millis = seconds.millis();
+    let (minutes, hours) = (millis / 60_000, millis / 3_600_000);
+    if hours > 0 {
+        format!("{hours} h {:02} m", minutes % 60)
+    } else if minutes > 0 {
+        format!("{minutes} m {:02} s", millis / 1_000 % 60)
+    } else {
+        format!("{}.{} s", millis / 1_000, millis / 100 % 10)
+    }
+}
+
+/// A count, or milliseconds.
+pub(crate) fn amount(value: u64, is_time: bool) -> String {
+    if is_time { time(Seconds::from_millis(value)) } else { value.to_string() }
+}
+
+/// Text from a file, without what would command a terminal, end the line or change the direction of writing.
+#[must_use]
+pub fn printable(text: &str) -> String {
+    let commands = |c: char| c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    text.replace(commands, "\u{fffd}")
+}
+
+/// The first so many letters of a text, [`printable`], and an ellipsis if there are more.
+#[must_use]
+pub fn shortened(text: &str, letters: usize) -> String {
+    text.char_indices().nth(letters).map_or_else(|| printable(text), |(end, _)| printable(&text[..end]) + "…")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_written_as_people_read_them() {
+        for (millis, text) in [
+            (0, "0.0 s"),
+            (12_345, "12.3 s"),
+            (245_000, "4 m 05 s"),
+            (6_720_000, "1 h 52 m"),
+            (90_000_000, "25 h 00 m"),
+        ] {
+            assert_eq!(time(Seconds::from_millis(millis)), text);
+        }
+    }
+
+    #[test]
+    fn text_is_cut_between_letters_and_commands_nothing() {
+        assert_eq!(shortened("äöü", 3), "äöü");
+        assert_eq!(shortened("ä\x1b\u{9b}\n\u{202e}öü", 6), format!("ä{}ö…", "\u{fffd}".repeat(4)));
+    }
+}
