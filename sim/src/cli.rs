@@ -17,7 +17,7 @@ use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
 use crate::sweep::merge;
 use crate::sweep::report::annotate;
 use crate::sweep::selection::{self, Unreadable};
-use crate::{conform, crash, doctor, explain, one, shrink, sweep, trace};
+use crate::{conform, crash, doctor, explain, explore, export, one, query, shrink, sweep, trace};
 
 const EXIT_CODES: &str = "\
 Exit codes, gravest first where several apply: 1 an expectation was violated, 70 a bug in the simulator, 65 a scenario
@@ -67,6 +67,16 @@ enum Command {
     /// The run is made again many times, each time like before up to some moment and with other chances behind it. Where the
     /// failure begins to come back for sure, something has decided the run. Takes a trace, or a scenario with --seed.
     Explain(explain::Flags),
+    /// Walk through a trace in the terminal: step, search, jump to causes, see messages in flight and the state of nodes.
+    Explore(explore::Flags),
+    /// Say which traces have some event, and sort their failures into clusters.
+    ///
+    /// For example: zipnet-sim query out/traces --event RoundAbandoned --after 'note kill' --within 20s
+    Query(query::Flags),
+    /// Write a trace for Perfetto or ShiViz, as lines of JSON, or as a page.
+    ///
+    /// For example: zipnet-sim export out/traces/….trace --to perfetto --out run.pftrace
+    Export(export::Flags),
     /// Judge several sweeps as one that were shards of it.
     ///
     /// For example, after `run --shard 1/2 --format json > 1.jsonl` and the same for 2/2: zipnet-sim merge 1.jsonl 2.jsonl
@@ -220,6 +230,9 @@ pub fn main() -> Exit {
         Command::Diff(flags) => trace::diff(&flags),
         Command::Shrink(flags) => shrink::run(&flags),
         Command::Explain(flags) => explain::run(&flags),
+        Command::Explore(flags) => explore::run(&flags),
+        Command::Query(flags) => query::run(&flags),
+        Command::Export(flags) => export::run(&flags),
         Command::Merge(flags) => merge::run(&flags),
         Command::Check(flags) => check(&flags),
         Command::List(flags) => list(&flags),

@@ -26,6 +26,7 @@
 //! - [`memory`]: signatures that were verified before.
 //! - `one`: one scenario, one seed, one process, one result line.
 //! - `trace`: a run in one file, and its repetition.
+//! - `export`, `query`, `explore`: a trace for other tools, many traces at once, and one in the terminal.
 //! - `conform`: whether real nodes and the core come to the same records.
 //! - `determinism`: whether a run repeated does the same, and where two runs part.
 //! - `sweep`: many scenarios over many seeds, and what they add up to.
@@ -68,6 +69,10 @@ mod engine;
 #[cfg(madsim)]
 mod explain;
 #[cfg(madsim)]
+mod explore;
+#[cfg(madsim)]
+mod export;
+#[cfg(madsim)]
 mod failing;
 #[cfg(madsim)]
 pub mod generate;
@@ -83,6 +88,8 @@ mod one;
 mod panics;
 #[cfg(madsim)]
 mod platforms;
+#[cfg(madsim)]
+mod query;
 #[cfg(madsim)]
 pub mod random;
 #[cfg(madsim)]

@@ -9,6 +9,9 @@ use std::process::{Child, Command, Output, Stdio};
 use zipnet_reports::trace::{Header, Trace, Writer};
 use zipnet_reports::{Line, RunResult, Verdict};
 
+#[path = "cli_sweep/viewing.rs"]
+mod viewing;
+
 fn command(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_zipnet-sim"));
     command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).env_remove("GITHUB_ACTIONS");
