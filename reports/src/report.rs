@@ -309,6 +309,7 @@ impl Report {
                     p class="failed" { (finding) " (line " (finding.line) ")" }
                 }
                 @if let Some(hunt) = &scenario.hunt { p { "Planted defect: " (hunt.said) "." } }
+                @if scenario.coverage.seen > 0 { p { (capitalized(&scenario.coverage.to_string())) "." } }
                 @if !scenario.not_controlled.is_empty() {
                     p { "Not controlled: " (scenario.not_controlled.join(", ")) "." }
                 }

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use zipnet_reports::events::{Event, Events};
-use zipnet_reports::words::counted;
+use zipnet_reports::words::counted_len;
 use zipnet_reports::{Exit, RunResult, Verdict};
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::words::DiskFate;
@@ -122,10 +122,7 @@ impl<'a> Visit<'a> {
             return Err(Exit::NothingSelected);
         }
         let all = writes * FATES.len();
-        say(&format!(
-            "{}, so {all} crash points",
-            counted(u64::try_from(writes).unwrap_or(u64::MAX), "durable write")
-        ));
+        say(&format!("{}, so {all} crash points", counted_len(writes, "durable write")));
         Random::new(self.flags.seed).fork("crash points").shuffle(&mut points);
         let made = self.each(&points, |point| Ok(self.made(point)?.faults.get(strike::ID) > Some(&0)))?;
         let visited = made.iter().filter(|struck| **struck).count();
@@ -192,7 +189,7 @@ impl<'a> Visit<'a> {
 /// The operations of a node's disk that make something durable during a step.
 fn durable(events: &Events<'_>, name: &str, step: &str) -> Vec<u64> {
     let (mut machine, mut is_meant, mut operation, mut found) = (None, false, 0, Vec::new());
-    for Event { node, kind, detail, .. } in events.last(usize::MAX, u64::MAX) {
+    for Event { node, kind, detail, .. } in events.all() {
         let mut words = detail.split([' ', '[']);
         match (*kind, words.next(), words.next()) {
             ("note", Some("start"), who) if who == Some(name) => machine = Some(node),

@@ -9,7 +9,6 @@ use clap::Args;
 use console::Term;
 use zipnet_reports::Exit;
 use zipnet_reports::events::{Event, Events};
-use zipnet_reports::trace::Header;
 
 use crate::say::warn;
 use crate::sweep::process::{self, Fence, Job};
@@ -52,7 +51,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         warn("error: there is no event in this trace");
         return Exit::NothingSelected;
     };
-    match show(view, &job(&trace.header)) {
+    match show(view, &Job::of_trace(&trace.header)) {
         Ok(()) if trace.damage.is_some() => Exit::Inconclusive,
         Ok(()) => Exit::Held,
         Err(reason) => {
@@ -80,13 +79,6 @@ fn show(mut view: View<'_>, job: &Job) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-/// The run of a trace.
-fn job(header: &Header) -> Job {
-    let text = Arc::from(header.text.as_str());
-    let alone = Job::alone(PathBuf::from(&header.scenario), text, header.seed, header.defect.clone());
-    Job { strike: header.strike, ..alone }
 }
 
 /// What each node says of itself after an event, if this build comes to the same event at the same nanosecond.

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use zipnet_reports::{Exit, RunResult, Verdict};
+use zipnet_reports::cluster::Alike;
+use zipnet_reports::{Exit, RunResult};
 
 use crate::defect::Defect;
 use crate::say::warn;
@@ -71,7 +72,7 @@ pub(crate) fn refuse(refusal: selection::Unreadable) -> Exit {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
     /// A property or a step, the role of the node, and how the description begins.
-    Found { verdict: Verdict, property: String, role: Option<String>, class: String },
+    Found { alike: Alike, class: String },
     /// The run broke off: where, as its words say.
     Broken(String),
 }
@@ -85,14 +86,9 @@ pub(crate) fn made(job: &Job) -> Option<(Failure, Option<RunResult>)> {
             Some((Failure::Broken(place.to_owned()), None))
         }
         Outcome::Finished(result) => {
-            let failure = result.failure.as_ref()?;
-            let role = failure.node.as_ref().and_then(|node| node.rsplit_once('-'));
-            let found = Failure::Found {
-                verdict: result.verdict,
-                property: failure.property.clone(),
-                role: role.map(|(role, _)| role.to_owned()),
-                class: class(&failure.detail),
-            };
+            // With and without a defect, a run may fail in the same way.
+            let alike = Alike { defect: None, ..Alike::of(&result)? };
+            let found = Failure::Found { alike, class: class(&result.failure.as_ref()?.detail) };
             Some((found, Some(*result)))
         }
     }

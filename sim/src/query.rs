@@ -100,6 +100,10 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         share.all += 1;
         let events = Events::read(&trace.events);
         let hits = flags.question.hits(&events);
+        if flags.question.event.is_some() && hits.is_empty() && trace.header.whole_from > 0 {
+            // It may be among the events that were left out.
+            exit = exit.and(Exit::Inconclusive);
+        }
         if flags.question.event.is_none() || hits.is_empty() == flags.invert {
             share.matching += 1;
             trace.result.iter().for_each(|result| clusters.add(result));

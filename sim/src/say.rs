@@ -5,6 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use clap::ValueEnum;
 use zipnet_reports::Exit;
+use zipnet_reports::words::printable;
 
 /// How results are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -39,6 +40,11 @@ pub(crate) fn finish(exit: Exit) -> Exit {
 
 /// Prints a line of results.
 pub(crate) fn say(line: &str) {
+    say_coloured(&harmless(line));
+}
+
+/// The same with commands for the terminal.
+pub(crate) fn say_coloured(line: &str) {
     let mut to = io::stdout().lock();
     note(to.write_all(format!("{line}\n").as_bytes()).and_then(|()| to.flush()));
 }
@@ -46,5 +52,20 @@ pub(crate) fn say(line: &str) {
 /// Prints a line of talk.
 pub(crate) fn warn(line: &str) {
     let mut to = io::stderr().lock();
-    drop(to.write_all(format!("{line}\n").as_bytes()).and_then(|()| to.flush()));
+    drop(to.write_all(format!("{}\n", harmless(line)).as_bytes()).and_then(|()| to.flush()));
+}
+
+/// Much of what is said comes from traces and scenarios, which anybody may have written. Lines and tabs stay.
+fn harmless(text: &str) -> String {
+    let line =
+        |line: &str| line.trim_end_matches('\r').split('\t').map(printable).collect::<Vec<_>>().join("\t");
+    text.split('\n').map(line).collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn nothing_that_is_said_commands_the_terminal() {
+        assert_eq!(super::harmless("\na\tb\r\n\x1b[2Jc\rd"), "\na\tb\n\u{fffd}[2Jc\u{fffd}d");
+    }
 }

@@ -222,7 +222,7 @@ fn event_at(moment: Option<Moment>, trace: &Trace, result: &RunResult) -> Result
         }
         Some(Moment::Time(time)) => {
             let events = Events::read(&trace.events);
-            let mut all = events.last(usize::MAX, u64::MAX).iter();
+            let mut all = events.all().iter();
             let event =
                 all.rfind(|event| Seconds::from_nanos(event.nanos) <= time).map_or(0, |event| event.number);
             if event < trace.header.whole_from {

@@ -11,6 +11,8 @@ use zipnet_reports::{Line, RunResult, Verdict};
 
 #[path = "cli_sweep/action.rs"]
 mod action;
+#[path = "cli_sweep/tutorials.rs"]
+mod tutorials;
 #[path = "cli_sweep/viewing.rs"]
 mod viewing;
 
@@ -172,6 +174,7 @@ fn a_run_that_fails_travels_as_a_file_and_is_made_again_from_it() {
     let (code, parted) = look("replay", &other);
     assert!(code == 5 && parted.contains("the two part at event "), "{code}: {parted}");
     assert!(parted.contains("    trace   ") && parted.contains("    now     "), "{parted}");
+    assert!(parted.contains("choices applied (0 %)"), "those of another seed: {parted}");
     std::fs::write(&other, "no trace").unwrap();
     assert_eq!(look("replay", &other).0, 78);
 }
@@ -198,6 +201,7 @@ fn a_run_that_fails_is_shrunk_to_what_it_needs() {
     let left = folder.join("01-cold-start-shrunk.toml");
     let text = std::fs::read_to_string(&left).unwrap();
     let whole = std::fs::read_to_string(root.join(COLD_START)).unwrap();
+    assert!(text.contains("choices = []") && left.with_extension("trace").exists(), "{text}");
     assert!(text.contains("servers = 3") && !text.contains("[[expect]]"), "{text}");
     assert!(text.matches("until").count() < whole.matches("until").count() / 2, "{text}");
     let command = said.lines().last().unwrap();
@@ -225,13 +229,15 @@ fn a_failure_is_explained() {
     let (code, said) = explain(&["--defect", "chain-records"]);
     assert!(code == 0 && said.contains("Every record names the digest of the record before it"), "{said}");
     assert!(said.contains("what led to it") && said.contains("\n       0     0.000 s  ## 2"), "{said}");
+    assert!(said.contains("without the planted defect:\n "), "{said}");
+    assert!(said.contains("this one without the defect chain-records"), "{said}");
     assert!(said.contains("Chance has little to do with it"), "{said}");
     assert_eq!(explain(&[]).0, 4, "it holds");
 }
 
 #[test]
 fn the_event_that_decided_a_run_is_found() {
-    // An envelope that arrives twice does harm here, and only a client that was cut off sends it twice: a matter of chance.
+    // An envelope that arrives twice does harm here, and whether one does is a matter of chance.
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let text = std::fs::read_to_string(root.join("scenarios/canaries/fold-once.toml")).unwrap();
     let (text, _) = text.split_once("[canary]").unwrap();

@@ -446,6 +446,7 @@ fn the_trace_of_a_long_run_has_its_end_and_a_replay_brings_back_the_rest() {
     let (_, shown) = said(&["show", &short]);
     assert!(shown.contains("lacks most events before") && shown.contains(" server-1 "), "{shown}");
     assert_eq!(said(&["replay", &short, "--until", "1s"]).0, Some(4));
+    assert_eq!(said(&["query", &short, "--event", "LogStarted"]).0, Some(3));
     assert_eq!(said(&["replay", &short, "--out", &whole]).0, Some(0));
     let events = |trace| said(&["show", trace, "--events"]).1.lines().count();
     assert!(events(&short) < 66_000 && events(&whole) > 70_000);

@@ -19,7 +19,7 @@ use super::process::{self, Broken, Fence, Job, Outcome, Part};
 use super::task::{Task, trace_path};
 use super::{INTERRUPTED, Options};
 use crate::about;
-use crate::say::{Format, note, say, warn};
+use crate::say::{Format, note, say, say_coloured, warn};
 use crate::stopwatch::Stopwatch;
 
 /// Failures shown in full per scenario; the rest is counted.
@@ -367,6 +367,7 @@ impl<'o> Reporter<'o> {
     fn line(&mut self, text: &str) {
         self.clear();
         match self.options.format {
+            Format::Human if self.is_coloured => say_coloured(text),
             Format::Human => say(text),
             Format::Json => warn(text),
         }
