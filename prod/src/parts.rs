@@ -42,6 +42,7 @@ mod tests {
     use zipnet_core::id::{Digest, LogId, PeerId, Round};
     use zipnet_core::message::{Message, Record};
     use zipnet_core::signed::SignedRecord;
+    use zipnet_core::tree::Tree;
 
     use super::*;
 
@@ -53,6 +54,7 @@ mod tests {
             participants: Bitmap::new(2),
             servers: vec![PeerId([3; 32])],
             broadcast: vec![4; 2 * STEP + 1],
+            messages: Tree::default(),
             previous: Digest([5; 32]),
             aggregate: Digest([6; 32]),
             partials: vec![Digest([7; 32])],

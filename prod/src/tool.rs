@@ -8,6 +8,7 @@
 //! - `compat`: may two binaries serve one instance
 //! - `bench`: a committee under load
 //! - `tail`: what an instance broadcasts; `evidence`: files that it writes about servers that lie
+//! - `receipt`: files that show that a message was broadcast
 //! - `audit`: what the audit logs of an instance show
 //! - `local`: a network of processes on this machine; `processes`: how they are run
 
@@ -33,6 +34,7 @@ mod leaving;
 mod local;
 mod node;
 mod processes;
+mod receipt;
 mod refusing;
 mod standing;
 mod tail;
@@ -111,6 +113,7 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         Some(("compat", matches)) => compat::compare(matches),
         Some(("tail", matches)) => tail::run(matches, environment).await,
         Some(("evidence", matches)) => evidence::run(matches),
+        Some(("receipt", matches)) => receipt::run(matches),
         Some(("audit", matches)) => audit::run(matches),
         Some(("parts", matches)) => standing::parts(&node::find(matches, environment).await?, matches).await,
         Some(("local", matches)) => local::run(matches).await,
@@ -306,6 +309,7 @@ fn command() -> Command {
         )
         .subcommand(tail::command())
         .subcommand(evidence::command())
+        .subcommand(receipt::command())
         .subcommand(audit::command())
         .subcommand(local::command())
         .subcommand(bench::command())

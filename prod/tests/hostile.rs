@@ -1313,7 +1313,7 @@ fn a_server_that_signs_two_records_is_convicted_by_whoever_reads() {
         };
         let mut other = *signatures.iter().find(|signature| signature.server == liar.peer())?;
         other.record.0[0] ^= 1;
-        other.signature = liar.sign(&other.signed_digest());
+        other.signature = other.checkpoint().sign(&liar);
         let besides = wire::encode(&Message::RecordSigned { signatures: [other].into() });
         Some(vec![message.clone(), Bytes::from_owner(besides)])
     });

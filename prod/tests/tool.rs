@@ -707,6 +707,37 @@ fn another_aggregator_is_approved_by_its_id() {
     instance.wait_rounds(2);
 }
 
+#[test]
+fn a_reader_makes_receipts_that_are_verified_offline() {
+    let instance = Instance::start(2, |node| {
+        if node.name == "client-1" {
+            node.variables.insert("ZIPNET_MESSAGE".to_owned(), "hello".to_owned());
+        }
+    });
+    let (folder, state) = (instance.folder().join("receipts"), instance.folder().join("reader"));
+    let tool = |arguments: &[&str]| run("zipnet", arguments, &BTreeMap::new());
+    let from = ["tail", "--instance", NAME, "--bootstrap", &instance.aggregator.peer, "--count", "4"];
+    let to = ["--receipts", folder.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
+    let read = tool(&[&from[..], &to].concat());
+    assert_eq!(read.code, 0, "{}", read.stderr);
+    let file = fs::read_dir(&folder).unwrap().next().expect("the message has landed").unwrap().path();
+    let verify = |servers: &str| tool(&["receipt", "verify", file.to_str().unwrap(), "--servers", servers]);
+    let servers = instance.servers.iter().map(Node::id).collect::<Vec<_>>().join(",");
+    let good = verify(&servers);
+    assert!(good.code == 0 && good.stdout.ends_with(":\n    hello\n"), "{}{}", good.stdout, good.stderr);
+    refused(&verify(&format!("{servers},{}", instance.aggregator.id())), "has not signed");
+    assert_eq!(verify("").code, 78);
+    let text = fs::read_to_string(&file).unwrap();
+    for (text, sentence) in [
+        (text.replace("extra ", "extra AAAA"), "stands for other messages"),
+        (text.replace("index", "place"), "expected an index"),
+        (text.repeat(2_000), "it has more than"),
+    ] {
+        fs::write(&file, text).unwrap();
+        refused(&verify(&servers), sentence);
+    }
+}
+
 /// Writes an audit log again with another line in it, and with a chain that fits.
 fn forge(path: &Path, change: impl Fn(&mut audit_log::Entry)) {
     let log = audit_log::AuditLog::read(&fs::read(path).unwrap()).unwrap().unwrap();

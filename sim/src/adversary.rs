@@ -22,7 +22,6 @@ use zipnet_core::committee;
 use zipnet_core::id::{Digest, PeerId, UniqueId};
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_core::message::{Aggregate, Command, Message, Partial, RecordSignature};
-use zipnet_core::signed::Signed;
 use zipnet_core::wire;
 use zipnet_node::world::Channel;
 use zipnet_scenarios::words::Deviation;
@@ -356,7 +355,7 @@ impl Shared {
 fn signed_otherwise(own: &RecordSignature, identity: &Identity) -> RecordSignature {
     let mut other = *own;
     other.record.0[0] ^= 1;
-    other.signature = identity.sign(&other.signed_digest());
+    other.signature = other.checkpoint().sign(identity);
     other
 }
 

@@ -9,27 +9,27 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use zipnet_core::checks::{Check, Checks, Mixed};
-use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::id::PeerId;
 use zipnet_core::key::{self, PublicKey, Signature};
 
 /// More verdicts than a round of the largest cluster has; then all are forgotten.
 const KEPT_MAX: usize = 1_024;
 
 /// A signature, who should have made it, and over what.
-type Question = ([u8; 64], PeerId, Digest);
+type Question = ([u8; 64], PeerId, Vec<u8>);
 
 /// What is known about signatures. Clones know the same.
 #[derive(Clone, Default)]
 pub struct Verdicts(Arc<Mutex<BTreeMap<Question, bool>>>);
 
 impl Verdicts {
-    fn verify(&self, peer: &PeerId, digest: &Digest, signature: &Signature) -> bool {
+    fn verify(&self, peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let question = (signature.0, *peer, *digest);
+        let question = (signature.0, *peer, signed.to_vec());
         if let Some(verdict) = known.get(&question) {
             return *verdict;
         }
-        let verdict = key::verify(peer, digest, signature);
+        let verdict = key::verify_bytes(peer, signed, signature);
         if known.len() == KEPT_MAX {
             known.clear();
         }
@@ -73,15 +73,15 @@ impl<C: Checks> Checks for Remembering<C> {
         self.checks.enforce(check)
     }
 
-    fn verify(&self, peer: &PeerId, digest: &Digest, signature: &Signature) -> bool {
-        self.verdicts.verify(peer, digest, signature)
+    fn verify(&self, peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {
+        self.verdicts.verify(peer, signed, signature)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use zipnet_core::checks::Strict;
-    use zipnet_core::id::UniqueId;
+    use zipnet_core::id::{Digest, UniqueId};
     use zipnet_core::key::{Identity, NodeSecret};
 
     use super::*;
@@ -99,7 +99,7 @@ mod tests {
                 for peer in [one.peer(), other.peer()] {
                     for asked in digests.clone() {
                         let right = peer == one.peer() && asked == digest;
-                        assert_eq!(checks.verify(&peer, &asked, signature), right);
+                        assert_eq!(checks.verify(&peer, &asked.0, signature), right);
                     }
                 }
             }
@@ -112,7 +112,7 @@ mod tests {
         for number in 0..2 * KEPT_MAX {
             let mut signature = [0; 64];
             signature[..8].copy_from_slice(&u64::try_from(number).unwrap().to_le_bytes());
-            assert!(!verdicts.verify(&PeerId([1; 32]), &Digest([2; 32]), &Signature(signature)));
+            assert!(!verdicts.verify(&PeerId([1; 32]), &[2; 32], &Signature(signature)));
         }
         assert_eq!(verdicts.0.lock().unwrap().len(), KEPT_MAX);
     }

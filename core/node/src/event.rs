@@ -297,7 +297,7 @@ fn report_fact(report: &Report, term: Option<u64>) -> Fact {
         Report::Published { request, outcome, round } => {
             Fact::Published { request: *request, outcome: *outcome, round: *round }
         }
-        Report::RecordSeen { record, digest, confirmed } => Fact::RecordSeen {
+        Report::RecordSeen { record, digest, confirmed, note: _ } => Fact::RecordSeen {
             log: record.log,
             round: record.round,
             record: *digest,
@@ -450,6 +450,8 @@ mod tests {
     use zipnet_core::message::{ClientSet, Header, Previous, Record, RosterServer, Turnout};
     use zipnet_core::params::RoundParams;
     use zipnet_core::refused::Refused;
+    use zipnet_core::signed::SignedRecord;
+    use zipnet_core::tree::Tree;
     use zipnet_facts::{Account, Level};
 
     use super::*;
@@ -489,6 +491,7 @@ mod tests {
             participants: participants(),
             servers: (1..=3).map(peer).collect(),
             broadcast: vec![0xbb; 32],
+            messages: Tree::default(),
             previous: Digest::default(),
             aggregate: Digest([7; 32]),
             partials: vec![Digest([8; 32]); 3],
@@ -601,7 +604,12 @@ mod tests {
             Report::HeaderUntrusted { round, reason: Refused::RefusedClient },
             Report::Published { request: RequestId(1), outcome: Outcome::Landed, round },
             Report::Published { request: RequestId(2), outcome: Outcome::Unknown, round },
-            Report::RecordSeen { record: record(), digest: Digest([9; 32]), confirmed: true },
+            Report::RecordSeen {
+                record: record(),
+                digest: Digest([9; 32]),
+                confirmed: true,
+                note: SignedRecord::new(record()).note().into(),
+            },
             Report::RecordsMissing { log, from: round, oldest: Round(9) },
             Report::RecordContradicted {
                 log,

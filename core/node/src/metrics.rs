@@ -513,6 +513,7 @@ mod tests {
     use zipnet_core::message::{ClientSet, Header, Previous, Record, RosterServer, Turnout};
     use zipnet_core::params::RoundParams;
     use zipnet_core::refused::Refused;
+    use zipnet_core::tree::Tree;
 
     use super::*;
     use crate::admit::evidence::Flaw;
@@ -563,6 +564,7 @@ mod tests {
             participants: Bitmap::from_ones(4, [0, 2, 3]).expect("within the length"),
             servers: (1..=3).map(peer).collect(),
             broadcast: vec![],
+            messages: Tree::default(),
             previous: Digest([0; 32]),
             aggregate: Digest([0; 32]),
             partials: vec![],

@@ -20,7 +20,7 @@ use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::fold::xor_into;
 use zipnet_core::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
-use zipnet_core::key::{NodeSecret, PublicKey, RoundSecret};
+use zipnet_core::key::{Identity, NodeSecret, PublicKey, RoundSecret, verify};
 use zipnet_core::keyring::Keyring;
 use zipnet_core::machine::{Done, Job};
 use zipnet_core::message::{ClientSet, Floors, Header, Previous, Record, RosterServer};
@@ -28,6 +28,8 @@ use zipnet_core::pad::{End, PairKey, pair_key, xor_pad};
 use zipnet_core::params::RoundParams;
 use zipnet_core::partial::{finalise, partial_body};
 use zipnet_core::seal::seal;
+use zipnet_core::slot::{message_tree, write_slot};
+use zipnet_core::tree::Tree;
 
 const PARAMS: RoundParams = RoundParams::DEFAULT;
 const HEADER: Digest = Digest([3; 32]);
@@ -195,6 +197,7 @@ fn record(broadcast: Vec<u8>) -> Record {
         participants: Bitmap::new(1000),
         servers: (0..5).map(|number| PeerId([number; 32])).collect(),
         broadcast,
+        messages: Tree::default(),
         previous: HEADER,
         aggregate: HEADER,
         partials: vec![HEADER; 5],
@@ -224,6 +227,24 @@ fn finish() -> Pair {
             }
             black_box(kept.digest());
         }),
+    }
+}
+
+fn tree() -> Pair {
+    let (payload, mut broadcast) = (vec![7; PARAMS.payload_bytes()], vec![0; PARAMS.vector_bytes()]);
+    (0..PARAMS.num_slots())
+        .for_each(|slot| write_slot(&PARAMS, &HEADER, slot, &payload, 0xff, &mut broadcast));
+    let identity = Identity::from_secret(&NodeSecret::from_bytes([1; 32]));
+    let (peer, signature) = (identity.peer(), identity.sign(&HEADER));
+    Pair {
+        name: "message tree of a full broadcast, beside verifying a signature",
+        per_call: 1,
+        target: "none",
+        even: false,
+        ours: Box::new(move || {
+            black_box(message_tree(&PARAMS, &HEADER, black_box(&broadcast)));
+        }),
+        reference: Box::new(move || assert!(verify(&peer, black_box(&HEADER), &signature))),
     }
 }
 
@@ -328,12 +349,13 @@ fn agreement() -> Pair {
     }
 }
 
-fn all() -> [Pair; 10] {
+fn all() -> [Pair; 11] {
     let large = RoundParams::new(4, 256 << 10, 16).expect("the parameters are good");
     [
         partial(),
         job(),
         finish(),
+        tree(),
         client(),
         cover("P4 seal cover, beside a message", PARAMS),
         cover("P4 seal cover in large slots, beside a message", large),

@@ -166,10 +166,10 @@ pub trait Checks: Clone + Debug + Send + Sync + 'static {
         own
     }
 
-    /// Whether the peer signed the digest. The answer depends on nothing else, so whoever runs many nodes in one process
+    /// Whether the peer signed the bytes. The answer depends on nothing else, so whoever runs many nodes in one process
     /// may remember it.
-    fn verify(&self, peer: &PeerId, digest: &Digest, signature: &Signature) -> bool {
-        key::verify(peer, digest, signature)
+    fn verify(&self, peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {
+        key::verify_bytes(peer, signed, signature)
     }
 }
 

@@ -33,6 +33,7 @@ use crate::params::RoundParams;
 use crate::refused::Refused;
 use crate::registry::ClientRegistry;
 use crate::signed::{Attributed, Signed, SignedRecord, is_majority};
+use crate::slot::message_tree;
 
 mod snapshot;
 mod transition;
@@ -630,6 +631,7 @@ impl<C: Checks> Committee<C> {
             header: open.digest,
             participants: applied.participants,
             servers,
+            messages: message_tree(&open.header.params, &open.digest, &applied.body),
             broadcast: applied.body,
             previous,
             aggregate: applied.digest,
@@ -686,6 +688,9 @@ impl<C: Checks> Committee<C> {
         let kept = kept.ok_or(Refused::UnknownRecord)?;
         if kept.record.round != signature.round {
             return Err(Refused::WrongRound);
+        }
+        if !kept.record.servers.contains(&signature.server) {
+            return Err(Refused::NotInRoster);
         }
         if kept.is_signed_by(&signature.server) {
             return Err(Refused::Duplicate);

@@ -87,8 +87,6 @@ contexts! {
     Partial = "zipnet v1 partial",
     /// [`crate::message::Record`].
     Record = "zipnet v1 broadcast record",
-    /// [`crate::message::RecordSignature`], signed.
-    RecordSignature = "zipnet v1 record signature",
     /// [`crate::message::Disclaimer`], signed.
     Disclaimer = "zipnet v1 disclaimer",
     /// [`crate::message::Announcement`], signed.

@@ -5,7 +5,6 @@ use core::fmt;
 use crate::checks::Strict;
 use crate::id::PeerId;
 use crate::message::RecordSignature;
-use crate::signed::Attributed;
 
 /// One server's signatures under two records of one round. An honest server signs one record of each round, and nobody
 /// else can make its signature: such a pair is made by a server that lies, or by whoever has its key.
@@ -36,7 +35,7 @@ impl Contradiction {
         if (one.log, one.round) != (other.log, other.round) {
             return Err(NoEvidence::Rounds);
         }
-        if one.record == other.record {
+        if one.checkpoint() == other.checkpoint() {
             return Err(NoEvidence::SameRecord);
         }
         if one.verified(&Strict).is_err() || other.verified(&Strict).is_err() {

@@ -80,7 +80,7 @@ identifier! {
     GroupId
 }
 identifier! {
-    /// A blake3 digest; what it covers is said where it stands.
+    /// A blake3 digest, or SHA-256 in a [tree](crate::tree); what it covers is said where it stands.
     Digest
 }
 

@@ -110,8 +110,14 @@ impl<'de> Deserialize<'de> for Signature {
 /// canonical one are refused. Never panics, whatever the bytes.
 #[must_use]
 pub fn verify(peer: &PeerId, digest: &Digest, signature: &Signature) -> bool {
+    verify_bytes(peer, &digest.0, signature)
+}
+
+/// The same over the bytes of a digest or the text of a [checkpoint](crate::checkpoint).
+#[must_use]
+pub fn verify_bytes(peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {
     let Ok(key) = VerifyingKey::from_bytes(&peer.0) else { return false };
-    key.verify_strict(&digest.0, &ed25519_dalek::Signature::from_bytes(&signature.0)).is_ok()
+    key.verify_strict(signed, &ed25519_dalek::Signature::from_bytes(&signature.0)).is_ok()
 }
 
 /// Wipes a secret with a field `0` of bytes when it is dropped, and implements its comparison and silent `Debug`.
@@ -231,6 +237,15 @@ impl Identity {
     #[must_use]
     pub fn sign(&self, digest: &Digest) -> Signature {
         Signature(self.key.sign(&digest.0).to_bytes())
+    }
+
+    /// Signs the text of a [checkpoint](crate::checkpoint).
+    pub(crate) fn sign_checkpoint(&self, text: &str) -> Signature {
+        assert!(
+            text.len() > 32 && text.starts_with("zipnet/"),
+            "a text could be taken for a digest or a handshake"
+        );
+        Signature(self.key.sign(text.as_bytes()).to_bytes())
     }
 
     /// The seed of the ed25519 key, for a transport that authenticates links with the same identity.

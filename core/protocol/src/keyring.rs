@@ -308,16 +308,17 @@ impl<C: Checks> Keyring<C> {
                 signed.signature = self.identity.sign(&signed.signed_digest());
                 Done::HeaderSigned(signed)
             }
-            Job::SignRecord { log, round, record } => {
+            Job::SignRecord { log, round, record, messages } => {
                 self.checks.signed(record);
                 let mut signed = RecordSignature {
                     log: *log,
                     round: *round,
                     record: *record,
+                    messages: *messages,
                     server: self.peer(),
                     signature: Signature::default(),
                 };
-                signed.signature = self.identity.sign(&signed.signed_digest());
+                signed.signature = signed.checkpoint().sign(&self.identity);
                 Done::RecordSigned(signed)
             }
             Job::Disclaim { key_epoch, log, round, header } => {

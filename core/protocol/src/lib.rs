@@ -6,7 +6,7 @@
 //! [`partial`], over [`bitmap`]s of the client [`registry`]. Secrets are in [`key`] and used by the [`keyring`] only; what
 //! is signed stands in [`signing`], who has signed it is asked in [`signed`], what travels stands in [`wire`], and what convicts a
 //! server in [`evidence`]. What records were made of is kept in [`parts`]. What a process shows of its platform is
-//! [`attestation`]'s.
+//! [`attestation`]'s. Outsiders check the [`inclusion`] of a message in a [`tree`] against a [`checkpoint`].
 #![no_std]
 #![forbid(unsafe_code)]
 // No bytes from a peer may panic, wrap or be cut, and a new variant must break every place that has not thought of it.
@@ -26,6 +26,7 @@ pub mod aggregator;
 pub mod attestation;
 mod belief;
 pub mod bitmap;
+pub mod checkpoint;
 pub mod checks;
 pub mod client;
 pub mod committee;
@@ -33,6 +34,7 @@ pub mod digest;
 pub mod evidence;
 pub mod fold;
 pub mod id;
+pub mod inclusion;
 pub mod instance;
 pub mod key;
 pub mod keyring;
@@ -53,4 +55,5 @@ pub mod signed;
 pub mod signing;
 pub mod slot;
 pub mod time;
+pub mod tree;
 pub mod wire;

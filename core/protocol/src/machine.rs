@@ -20,6 +20,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::bitmap::Bitmap;
+use crate::checkpoint::Note;
 use crate::committee::Transition;
 use crate::evidence::Contradiction;
 use crate::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round};
@@ -31,6 +32,7 @@ use crate::pad::End;
 use crate::refused::Refused;
 use crate::slot::Payload;
 use crate::time::Time;
+use crate::tree::Tree;
 
 /// What happens to a machine of any role. Servers and clients have further inputs of their own. What is not an input cannot
 /// influence a machine: a log of (time, input) is a whole run.
@@ -244,6 +246,8 @@ pub enum Job {
         round: Round,
         /// Of the record.
         record: Digest,
+        /// As in the record.
+        messages: Tree,
     },
     /// Server: says that it gave no partial under a header and never will.
     Disclaim {
@@ -568,6 +572,8 @@ pub enum Report {
         digest: Digest,
         /// All signatures, or just a majority.
         confirmed: bool,
+        /// The signatures, and what they are over.
+        note: Box<Note>,
     },
     /// This reader goes on without records that nobody has given it.
     RecordsMissing {

@@ -12,6 +12,7 @@ use crate::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion,
 use crate::key::{PublicKey, Signature};
 use crate::params::RoundParams;
 use crate::refused::Refused;
+use crate::tree::Tree;
 
 /// The smallest rounds that a server takes part in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -275,6 +276,8 @@ pub struct Record {
     /// The slots.
     #[serde(with = "serde_bytes")]
     pub broadcast: Vec<u8>,
+    /// Of the messages in the slots: [`crate::slot::message_tree`].
+    pub messages: Tree,
     /// Digest of the record before it; zero for the first.
     pub previous: Digest,
     /// Digest of the aggregate.
@@ -296,6 +299,7 @@ impl fmt::Debug for Record {
             participants,
             servers,
             broadcast,
+            messages,
             previous,
             aggregate,
             partials,
@@ -309,6 +313,7 @@ impl fmt::Debug for Record {
             .field("participants", participants)
             .field("servers", servers)
             .field("broadcast", &Vector(broadcast))
+            .field("messages", messages)
             .field("previous", previous)
             .field("aggregate", aggregate)
             .field("partials", partials)
@@ -343,9 +348,11 @@ pub struct RecordSignature {
     pub round: Round,
     /// Of the record.
     pub record: Digest,
+    /// As in the record.
+    pub messages: Tree,
     /// Who signs.
     pub server: PeerId,
-    /// By the server, over all of the above.
+    /// By the server, over [`RecordSignature::checkpoint`].
     pub signature: Signature,
 }
 

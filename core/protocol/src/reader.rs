@@ -28,7 +28,7 @@ use crate::machine::{Deadline, Effect, Input, Outbox, Report};
 use crate::message::{Message, Record, RecordSignature};
 use crate::params::RoundParams;
 use crate::refused::Refused;
-use crate::signed::{Attributed, SignedRecord, Verified, is_majority};
+use crate::signed::{SignedRecord, Verified, is_majority};
 use crate::time::Time;
 use crate::wire;
 
@@ -684,7 +684,7 @@ impl Chain {
             };
             if show {
                 let (record, digest) = (Arc::clone(&kept.signed.record), kept.signed.digest);
-                out.report(Report::RecordSeen { record, digest, confirmed });
+                out.report(Report::RecordSeen { record, digest, confirmed, note: kept.signed.note().into() });
                 kept.stage = Stage::Shown;
             }
             if confirmed && show {

@@ -1072,12 +1072,12 @@ impl<C: Checks> Server<C> {
             (Want::SignRecord(record), Some(log)) => {
                 let kept = self.committee.records().iter().find(|kept| kept.digest == record);
                 if let Some(kept) = kept {
-                    let round = kept.record.round;
+                    let (round, messages) = (kept.record.round, kept.record.messages);
                     self.records_signed.insert(round, record);
                     if self.records_signed.len() > RECORDS_SIGNED {
                         self.records_signed.pop_first();
                     }
-                    out.push(Effect::Work(Job::SignRecord { log, round, record }));
+                    out.push(Effect::Work(Job::SignRecord { log, round, record, messages }));
                 }
             }
             (Want::Open(_), Some(log)) => self.attempt_open(log, out),

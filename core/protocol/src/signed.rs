@@ -8,6 +8,7 @@ use core::ops::Deref;
 
 use serde::{Deserialize, Serialize};
 
+use crate::checkpoint::{Checkpoint, Note, Origin};
 use crate::checks::Checks;
 use crate::id::{Digest, PeerId};
 use crate::key::Signature;
@@ -39,7 +40,7 @@ pub trait Signed {
             return Err(Refused::BadSignature);
         }
         let digest = self.signed_digest();
-        let good = checks.verify(signer, &digest, self.signature());
+        let good = checks.verify(signer, &digest.0, self.signature());
         if good { Ok(Verified { message: self, digest }) } else { Err(Refused::BadSignature) }
     }
 }
@@ -59,7 +60,19 @@ pub trait Attributed: Signed {
     }
 }
 
-/// A message that its signer has signed. Only [`Signed::verified_by`] makes one, and [`SignedRecord`] of what it has taken.
+impl RecordSignature {
+    /// The signature, if the server that it names has made it.
+    ///
+    /// # Errors
+    /// [`Refused::BadSignature`] if not.
+    pub fn verified(&self, checks: &impl Checks) -> Result<Verified<&Self>, Refused> {
+        let good = self.checkpoint().is_signed(&self.server, &self.signature, checks);
+        if good { Ok(Verified { message: self, digest: self.record }) } else { Err(Refused::BadSignature) }
+    }
+}
+
+/// A message that its signer has signed. Only [`Signed::verified_by`] and [`RecordSignature::verified`] make one, and
+/// [`SignedRecord`] of what it has taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Verified<T> {
     message: T,
@@ -142,8 +155,19 @@ impl SignedRecord {
 
     /// Whether a signature says of itself that it is under this record.
     fn is_named_by(&self, signature: &RecordSignature) -> bool {
-        let place = (signature.log, signature.round, signature.record);
-        place == (self.record.log, self.record.round, self.digest)
+        signature.checkpoint() == self.checkpoint()
+    }
+
+    fn checkpoint(&self) -> Checkpoint {
+        let Record { log, round, messages, .. } = *self.record;
+        Checkpoint { origin: Origin::Round { log, round, record: self.digest }, tree: messages }
+    }
+
+    /// What its servers sign, with the signatures that it has.
+    #[must_use]
+    pub fn note(&self) -> Note {
+        let signatures = self.signatures.values().map(|signed| (signed.server, signed.signature)).collect();
+        Note { checkpoint: self.checkpoint(), signatures }
     }
 
     /// Whether every signature is of one of its servers, and says of itself that it is under this record.
@@ -168,7 +192,7 @@ impl SignedRecord {
     /// Those of these servers.
     pub(crate) fn signatures_of(&self, servers: &BTreeSet<PeerId>) -> Vec<Verified<RecordSignature>> {
         let theirs = self.signatures.values().filter(|signature| servers.contains(&signature.server));
-        theirs.map(|signature| Verified { message: *signature, digest: signature.signed_digest() }).collect()
+        theirs.map(|signature| Verified { message: *signature, digest: self.digest }).collect()
     }
 
     /// Whether more than half of the roster has signed.

@@ -3,6 +3,7 @@
 use core::fmt;
 
 use crate::bitmap::{Bitmap, index};
+use crate::checkpoint::{Checkpoint, Origin};
 use crate::checks::{Check, Checks};
 use crate::committee::refused_max;
 use crate::digest::{Context, Fields};
@@ -31,7 +32,6 @@ attributed! {
     Bundle: peer,
     HeaderSignature: server,
     Partial: server,
-    RecordSignature: server,
     Disclaimer: server,
     Announcement: server,
     Testimony: witness,
@@ -333,6 +333,7 @@ impl Record {
             participants,
             servers,
             broadcast,
+            messages,
             previous,
             aggregate,
             partials,
@@ -344,7 +345,8 @@ impl Record {
         for server in servers {
             fields.bytes(&server.0);
         }
-        fields.vector(broadcast).bytes(&previous.0).bytes(&aggregate.0).count(partials.len());
+        fields.vector(broadcast).u64(messages.size).bytes(&messages.root.0);
+        fields.bytes(&previous.0).bytes(&aggregate.0).count(partials.len());
         for partial in partials {
             fields.bytes(&partial.0);
         }
@@ -352,16 +354,13 @@ impl Record {
     }
 }
 
-impl Signed for RecordSignature {
-    fn signed_digest(&self) -> Digest {
-        let Self { log, round, record, server, signature: _ } = self;
-        let mut fields = Fields::new(Context::RecordSignature);
-        fields.place(log, *round, record).bytes(&server.0);
-        fields.digest()
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
+impl RecordSignature {
+    /// What is signed. It is text instead of a digest, and the same for all servers, so that their signatures make a
+    /// [note](crate::checkpoint::Note).
+    #[must_use]
+    pub const fn checkpoint(&self) -> Checkpoint {
+        let Self { log, round, record, messages, server: _, signature: _ } = *self;
+        Checkpoint { origin: Origin::Round { log, round, record }, tree: messages }
     }
 }
 

@@ -11,6 +11,7 @@ use crate::digest::{Context, Fields};
 use crate::id::Digest;
 use crate::key::secret;
 use crate::params::RoundParams;
+use crate::tree::Tree;
 
 /// What a slot of a broadcast holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,7 +100,8 @@ pub fn read_slots<'a>(
 ) -> impl Iterator<Item = SlotContent<'a>> + use<'a> {
     let (header, payload_bytes, tag_len) = (*header, params.payload_bytes(), params.tag_len());
     (0..params.num_slots()).zip(broadcast.chunks_exact(params.slot_bytes())).map(move |(slot, content)| {
-        if content.iter().all(|byte| *byte == 0) {
+        // Without a branch for each byte, many are looked at in one step.
+        if content.iter().fold(0, |bits, byte| bits | byte) == 0 {
             return SlotContent::Empty;
         }
         let (payload, found) = content.split_at(payload_bytes);
@@ -109,6 +111,24 @@ pub fn read_slots<'a>(
             SlotContent::Garbled
         }
     })
+}
+
+/// The tree of the messages in a broadcast: each [`trimmed`], in the order of the slots.
+#[must_use]
+pub fn message_tree(params: &RoundParams, header: &Digest, broadcast: &[u8]) -> Tree {
+    Tree::of(read_slots(params, header, broadcast).filter_map(|content| match content {
+        SlotContent::Message(payload) => Some(trimmed(payload)),
+        SlotContent::Empty | SlotContent::Garbled => None,
+    }))
+}
+
+/// A payload that was broadcast, without the zeros at its end.
+#[must_use]
+pub fn trimmed(mut payload: &[u8]) -> &[u8] {
+    while let [rest @ .., 0] = payload {
+        payload = rest;
+    }
+    payload
 }
 
 /// Whether this payload stands in this slot of a broadcast. It takes the same time wherever the slot is and whatever is in

@@ -26,7 +26,9 @@ use zipnet_core::partial::{finalise, partial_body};
 use zipnet_core::registry::ClientRegistry;
 use zipnet_core::seal::seal;
 use zipnet_core::signed::Signed;
+use zipnet_core::slot::message_tree;
 use zipnet_core::slot::tag;
+use zipnet_core::tree::Tree;
 use zipnet_core::wire::{WIRE_VERSION, encode};
 
 #[path = "vectors/machine.rs"]
@@ -382,13 +384,15 @@ impl Example {
                 }
             })
             .collect();
+        let broadcast = finalise(&aggregate.body, partials.iter().map(|partial| &partial.body[..]));
         let record = Record {
             log: LOG,
             round: header.round,
             header: digest,
             participants: participants.clone(),
             servers: servers.iter().map(|(_, identity, _)| identity.peer()).collect(),
-            broadcast: finalise(&aggregate.body, partials.iter().map(|partial| &partial.body[..])),
+            messages: message_tree(params, &digest, &broadcast),
+            broadcast,
             previous: header.previous.record,
             aggregate: aggregate.digest(),
             partials: partials.iter().map(Partial::digest).collect(),
@@ -424,6 +428,7 @@ impl Example {
             "partials": partials.iter().map(|partial| summary(&partial.body)).collect::<Vec<_>>(),
             "partial_digests": partials.iter().map(|partial| partial.digest().to_string()).collect::<Vec<_>>(),
             "broadcast": summary(&record.broadcast),
+            "message_tree": record.messages,
             "chain": record.chain.to_string(),
             "record_digest": record.digest().to_string(),
         })
@@ -501,15 +506,16 @@ fn wire() {
         log: LOG,
         round: Round(300),
         record: Digest([0x72; 32]),
+        messages: Tree { size: 3, root: Digest([0x74; 32]) },
         server: node.peer(),
         signature: Signature::default(),
     };
-    confirmed.signature = node.sign(&confirmed.signed_digest());
+    confirmed.signature = confirmed.checkpoint().sign(&node);
     let case = |why: &str, signed_digest: Digest, message: Message| json!({ "why": why, "signed_digest": signed_digest.to_string(), "message": hex(&encode(&message)) });
     check(
         "wire.json",
         &json!({
-            "_comment": "Section 7 of docs/protocol.md. Signatures are ed25519 over the signed digest.",
+            "_comment": "Section 7 of docs/protocol.md. Signatures are ed25519 over the signed digest or text.",
             "signer": node.peer().to_string(),
             "boot_digest": booted.boot_digest().to_string(),
             "messages": [
@@ -520,11 +526,11 @@ fn wire() {
                     Message::Propose(zipnet_core::message::Command::SignHeader(signed)),
                 ),
                 case("an envelope with a body of four bytes", envelope.signed_digest(), Message::Envelope(envelope)),
-                case(
-                    "a list of one signature",
-                    confirmed.signed_digest(),
-                    Message::RecordSigned { signatures: vec![confirmed] },
-                ),
+                {
+                    "why": "a list of one signature",
+                    "signed_text": confirmed.checkpoint().to_string(),
+                    "message": hex(&encode(&Message::RecordSigned { signatures: vec![confirmed] })),
+                },
                 case(
                     "a bundle with the word of a boot key",
                     booted.digest(),

@@ -9,7 +9,7 @@ use zipnet_core::aggregator::{self, Aggregator};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::client::{self, Client};
 use zipnet_core::committee;
-use zipnet_core::id::{Digest, Epoch, GroupId, LogId, PeerId, Role, UniqueId};
+use zipnet_core::id::{Epoch, GroupId, LogId, PeerId, Role, UniqueId};
 use zipnet_core::key::{self, Identity, NodeSecret, Signature};
 use zipnet_core::keyring::Keyring;
 use zipnet_core::machine::{Effect, Input, Outbox, RequestId};
@@ -72,8 +72,8 @@ impl Checks for Surrounded {
         true
     }
 
-    fn verify(&self, peer: &PeerId, digest: &Digest, signature: &Signature) -> bool {
-        *peer != self.me || key::verify(peer, digest, signature)
+    fn verify(&self, peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {
+        *peer != self.me || key::verify_bytes(peer, signed, signature)
     }
 }
 

@@ -210,6 +210,7 @@ impl Play {
             Command::SignRecord(signed) => {
                 if let Some(newest) = committee.records().back() {
                     (signed.round, signed.record) = (newest.record.round, newest.digest);
+                    signed.messages = newest.record.messages;
                 }
             }
             _ => {}

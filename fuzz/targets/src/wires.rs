@@ -55,9 +55,9 @@ fn verify_message(message: &Message) -> bool {
         Message::RegistryChanged { batch, .. } => is_signed_by(batch, &anybody),
         Message::Record { record, signatures } => {
             let digest = record.digest();
-            signatures.iter().all(|signed| signed.record == digest && is_signed(signed))
+            signatures.iter().all(|signed| signed.record == digest && signed.verified(&Strict).is_ok())
         }
-        Message::RecordSigned { signatures } => signatures.iter().all(is_signed),
+        Message::RecordSigned { signatures } => signatures.iter().all(|it| it.verified(&Strict).is_ok()),
         Message::Retired { announcements } => announcements.iter().all(is_signed),
         Message::Disclaimed { disclaimers } => disclaimers.iter().all(is_signed),
         Message::AggregateApplied { .. }
@@ -78,7 +78,7 @@ fn verify(command: &Command) -> bool {
         Command::SignHeader(signature) => is_signed(signature),
         Command::SubmitAggregate(aggregate) => is_signed_by(aggregate, &anybody),
         Command::SubmitPartial(partial) => is_signed(partial),
-        Command::SignRecord(signature) => is_signed(signature),
+        Command::SignRecord(signature) => signature.verified(&Strict).is_ok(),
         Command::RegisterServer { bundle, announcement } => is_signed(bundle) && is_signed(announcement),
         Command::DepartServer(announcement) | Command::RetireServer(announcement) => is_signed(announcement),
         Command::TestifyDead(testimony) => is_signed(testimony),

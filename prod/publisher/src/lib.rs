@@ -22,6 +22,7 @@
 //! - [`Config`]: which instance, by whom it is found, and whom to trust.
 //! - [`Publisher`]: sends messages; each has a [`Receipt`].
 //! - [`Reader`]: a stream of [`Broadcast`]s.
+//! - [`InclusionProof`]: shows to anybody that a message was broadcast.
 //! - [`ConnectError`]: why neither could begin.
 #![forbid(unsafe_code)]
 
@@ -30,12 +31,15 @@ mod publisher;
 mod reader;
 mod running;
 
+pub use zipnet_core::checkpoint::{Checkpoint, Note, Origin, Unreadable};
 pub use zipnet_core::evidence::{Contradiction, NoEvidence};
 pub use zipnet_core::id::{Digest, LogId, PeerId, Round};
+pub use zipnet_core::inclusion::{InclusionProof, NoProof};
 pub use zipnet_core::key::NodeSecret;
 pub use zipnet_core::machine::Outcome;
 pub use zipnet_core::message::RecordSignature;
 pub use zipnet_core::refused::Refused;
+pub use zipnet_core::tree::Tree;
 pub use zipnet_facts::ExitCode;
 pub use zipnet_node::config::{ConfigError, PeerAddress};
 pub use zipnet_node::frame::Refusal;

@@ -9,13 +9,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use futures_core::Stream;
 use tokio::sync::mpsc;
+use zipnet_core::checkpoint::Note;
 use zipnet_core::evidence::Contradiction;
 use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::inclusion::{InclusionProof, NoProof};
 use zipnet_core::machine::Report;
 use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
 use zipnet_core::refused::Refused;
-use zipnet_core::slot::{SlotContent, read_slots};
+use zipnet_core::slot::{SlotContent, read_slots, trimmed};
 use zipnet_node::event::Event;
 
 use crate::config::Config;
@@ -52,7 +54,7 @@ struct Seen {
 
 #[derive(Debug)]
 enum Sight {
-    Record { record: Arc<Record>, digest: Digest, confirmed: bool },
+    Record { record: Arc<Record>, digest: Digest, confirmed: bool, note: Box<Note> },
     Doubt(Doubt),
 }
 
@@ -110,8 +112,8 @@ impl Reader {
                         self.ready.push_back(Err(Doubt::Behind { lost }));
                     }
                     self.ready.push_back(match sight {
-                        Sight::Record { record, digest, confirmed } => {
-                            Ok(Broadcast::of(&self.params, &record, digest, confirmed))
+                        Sight::Record { record, digest, confirmed, note } => {
+                            Ok(Broadcast::of(&self.params, &record, digest, confirmed, *note))
                         }
                         Sight::Doubt(doubt) => Err(doubt),
                     });
@@ -134,9 +136,12 @@ impl Sight {
     fn of(event: &Event) -> Option<Self> {
         let Event::Core(report) = event else { return None };
         Some(match report {
-            Report::RecordSeen { record, digest, confirmed } => {
-                Self::Record { record: Arc::clone(record), digest: *digest, confirmed: *confirmed }
-            }
+            Report::RecordSeen { record, digest, confirmed, note } => Self::Record {
+                record: Arc::clone(record),
+                digest: *digest,
+                confirmed: *confirmed,
+                note: note.clone(),
+            },
             Report::RecordsMissing { log, from, oldest } => {
                 Self::Doubt(Doubt::Missing { log: *log, from: *from, oldest: *oldest })
             }
@@ -179,6 +184,8 @@ pub struct Broadcast {
     pub messages: Vec<Message>,
     /// Slots in which two messages collided, or somebody wrote garbage.
     pub garbled: u32,
+    /// What the servers have signed, with their signatures.
+    pub note: Note,
 }
 
 /// A message. Nobody knows whose.
@@ -194,13 +201,22 @@ impl Message {
     /// The bytes without the zeros at the end.
     #[must_use]
     pub fn trimmed(&self) -> &[u8] {
-        let len = self.bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last.saturating_add(1));
-        self.bytes.get(..len).unwrap_or_default()
+        trimmed(&self.bytes)
     }
 }
 
 impl Broadcast {
-    fn of(params: &RoundParams, record: &Record, digest: Digest, confirmed: bool) -> Self {
+    /// For each of its messages, a receipt that anybody can verify. Nobody is asked for them. They have the signatures of
+    /// the whole roster if the broadcast is confirmed.
+    ///
+    /// # Errors
+    /// If the servers have signed other messages than these. No honest one does.
+    pub fn proofs(&self) -> Result<Vec<InclusionProof>, NoProof> {
+        let messages: Vec<_> = self.messages.iter().map(Message::trimmed).collect();
+        InclusionProof::all(&messages, &self.note)
+    }
+
+    fn of(params: &RoundParams, record: &Record, digest: Digest, confirmed: bool, note: Note) -> Self {
         let mut messages = Vec::new();
         let mut garbled = 0;
         for (slot, content) in (0_u32..).zip(read_slots(params, &record.header, &record.broadcast)) {
@@ -220,6 +236,7 @@ impl Broadcast {
             servers: record.servers.clone(),
             messages,
             garbled,
+            note,
         }
     }
 }

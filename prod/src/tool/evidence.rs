@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches, Command};
 use serde::{Deserialize, Serialize};
-use zipnet::{Contradiction, Digest, LogId, PeerId, RecordSignature, Round};
+use zipnet::{Contradiction, Digest, LogId, PeerId, RecordSignature, Round, Tree};
 use zipnet_core::key::Signature;
 
 use super::Outcome;
@@ -27,11 +27,12 @@ struct File {
     signed: [Signed; 2],
 }
 
-/// A record by its digest, and the server's signature under it.
+/// A record by its digest and the tree of its messages, and the server's signature under it.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Signed {
     record: String,
+    messages: Tree,
     signature: String,
 }
 
@@ -39,6 +40,7 @@ impl From<&Contradiction> for File {
     fn from(pair: &Contradiction) -> Self {
         let signed = |it: &RecordSignature| Signed {
             record: it.record.to_string(),
+            messages: it.messages,
             signature: hex::encode(it.signature.0),
         };
         Self {
@@ -59,7 +61,14 @@ impl File {
         let (log, server) = (LogId(digits(&self.log)?), PeerId(digits(&self.server)?));
         let signature = |it: &Signed| {
             let (record, signature) = (Digest(digits(&it.record)?), Signature(digits(&it.signature)?));
-            Ok::<_, String>(RecordSignature { log, round: Round(self.round), record, server, signature })
+            Ok::<_, String>(RecordSignature {
+                log,
+                round: Round(self.round),
+                record,
+                messages: it.messages,
+                server,
+                signature,
+            })
         };
         let [one, other] = &self.signed;
         Ok(Contradiction { one: signature(one)?, other: signature(other)? })
@@ -128,9 +137,15 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
 
 fn sentence(pair: &Contradiction) -> String {
     let Contradiction { one, other } = pair;
+    let record =
+        |it: &RecordSignature| format!("{}, messages {} {}", it.record, it.messages.size, it.messages.root);
     format!(
         "server {} has signed two records of {} in log {}:\n    {}\n    {}\n",
-        one.server, one.round, one.log, one.record, other.record
+        one.server,
+        one.round,
+        one.log,
+        record(one),
+        record(other)
     )
 }
 
@@ -150,7 +165,6 @@ fn read(path: &Path) -> Result<Contradiction, String> {
 mod tests {
     use zipnet::NodeSecret;
     use zipnet_core::key::Identity;
-    use zipnet_core::signed::Signed;
 
     use super::*;
 
@@ -161,10 +175,11 @@ mod tests {
                 log: LogId([2; 32]),
                 round: Round(7),
                 record: Digest([record; 32]),
+                messages: Tree::default(),
                 server: server.peer(),
                 signature: Signature::default(),
             };
-            signed.signature = server.sign(&signed.signed_digest());
+            signed.signature = signed.checkpoint().sign(&server);
             signed
         };
         Contradiction { one: signed(3), other: signed(4) }

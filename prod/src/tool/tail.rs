@@ -16,7 +16,7 @@ use zipnet_facts::variable::{
 };
 use zipnet_node::config::{Build, Config as NodeConfig, is_hidden};
 
-use super::{Outcome, evidence};
+use super::{Outcome, evidence, receipt};
 use crate::flags;
 
 /// How long a link may take, if no other time is said.
@@ -80,6 +80,9 @@ pub(super) fn command() -> Command {
             "Folder for evidence: a file for each server that has signed two records of one round, to be checked with \
              zipnet evidence verify",
         ))
+        .arg(Arg::new("receipts").long("receipts").value_name("FOLDER").help(
+            "Folder for receipts: a file for each message of a confirmed round, to be checked with zipnet receipt verify",
+        ))
         .arg(flags::format_argument())
 }
 
@@ -121,6 +124,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         () = flags::cut_off() => return Ok(0),
     };
     let folder = matches.get_one::<String>("evidence").map(Path::new);
+    let receipts = matches.get_one::<String>("receipts").map(Path::new);
     let over = async {
         match within {
             Some(within) => tokio::time::sleep_until(started + within).await,
@@ -129,7 +133,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     };
     let mut tally = Tally::default();
     let outcome = tokio::select! {
-        outcome = follow(&mut reader, (style, folder), count, &mut tally) => outcome,
+        outcome = follow(&mut reader, (style, folder), receipts, count, &mut tally) => outcome,
         () = over => match count {
             Some(count) => Err(format!("waited for {count} rounds, and {} came", tally.rounds)),
             None => Ok(()),
@@ -174,6 +178,7 @@ fn config(
 async fn follow(
     reader: &mut Reader,
     (style, folder): (Style, Option<&Path>),
+    receipts: Option<&Path>,
     count: Option<u64>,
     tally: &mut Tally,
 ) -> Result<(), String> {
@@ -181,7 +186,12 @@ async fn follow(
         let item = reader.next().await.ok_or("the reader has ended by itself")?;
         tally.take(&item);
         match item {
-            Ok(broadcast) => flags::print_patiently(style.render(&broadcast)).await,
+            Ok(broadcast) => {
+                if let Some(folder) = receipts.filter(|_| broadcast.confirmed) {
+                    receipt::write(folder, &broadcast)?;
+                }
+                flags::print_patiently(style.render(&broadcast)).await;
+            }
             Err(doubt) => {
                 let sentence = format!("{}: {doubt}", tally.weight(&doubt));
                 if tally.is_news(&sentence) {
@@ -265,16 +275,17 @@ fn human(broadcast: &Broadcast) -> String {
     let standing = if broadcast.confirmed { "confirmed" } else { "provisional" };
     let mut text = format!("{}  {} participants  {standing}\n", broadcast.round, broadcast.participants);
     for message in &broadcast.messages {
-        let said = match printable(message.trimmed()) {
-            Some(said) => said.to_owned(),
-            None => format!("0x{}", hex::encode(message.trimmed())),
-        };
-        writeln!(text, "    {said}").expect(INFALLIBLE);
+        writeln!(text, "    {}", shown(message.trimmed())).expect(INFALLIBLE);
     }
     if broadcast.garbled > 0 {
         writeln!(text, "    ({} garbled)", broadcast.garbled).expect(INFALLIBLE);
     }
     text
+}
+
+/// A message for people: as text if that is safe, else in hexadecimal.
+pub(super) fn shown(bytes: &[u8]) -> String {
+    printable(bytes).map_or_else(|| format!("0x{}", hex::encode(bytes)), str::to_owned)
 }
 
 fn record(broadcast: &Broadcast) -> Value {
@@ -294,6 +305,7 @@ fn record(broadcast: &Broadcast) -> Value {
         "confirmed": broadcast.confirmed,
         "slots": slots,
         "collisions": broadcast.garbled,
+        "checkpoint": broadcast.note.to_string(),
     })
 }
 
@@ -305,7 +317,7 @@ fn printable(bytes: &[u8]) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use zipnet::{Digest, LogId, PeerId, Refused};
+    use zipnet::{Checkpoint, Digest, LogId, Note, Origin, PeerId, Refused, Tree};
 
     use super::*;
 
@@ -315,6 +327,8 @@ mod tests {
             bytes.resize(12, 0);
             Message { slot: u32::try_from(slot).unwrap(), bytes }
         };
+        let origin = Origin::Round { log: LogId([1; 32]), round: Round(round), record: Digest([2; 32]) };
+        let checkpoint = Checkpoint { origin, tree: Tree::of(said.iter().copied()) };
         Broadcast {
             log: LogId([1; 32]),
             round: Round(round),
@@ -325,6 +339,7 @@ mod tests {
             servers: vec![PeerId([4; 32])],
             messages: said.iter().enumerate().map(message).collect(),
             garbled: 1,
+            note: Note { checkpoint, signatures: Vec::new() },
         }
     }
 
@@ -357,6 +372,7 @@ mod tests {
         assert_eq!(
             names,
             [
+                "checkpoint",
                 "collisions",
                 "confirmed",
                 "digest",

@@ -9,6 +9,7 @@ use zipnet_core::key::PublicKey;
 use zipnet_core::message::{ClientSet, Header, Previous, Record, RosterServer};
 use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
+use zipnet_core::tree::Tree;
 use zipnet_facts::{Fact, RoundEnd};
 
 use super::{Property, Seen, Start, Subject};
@@ -204,6 +205,7 @@ pub(super) fn record(round: u64, previous: Digest) -> RecordSample {
         participants: Bitmap::new(2),
         servers: vec![peer("server-1"), peer("server-2")],
         broadcast: vec![0; RoundParams::DEFAULT.vector_bytes()],
+        messages: Tree::default(),
         previous,
         aggregate: Digest([1; 32]),
         partials: vec![Digest([2; 32]); 2],

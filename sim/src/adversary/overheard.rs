@@ -27,7 +27,7 @@ impl Checks for Unsigned {
         true
     }
 
-    fn verify(&self, _: &PeerId, _: &Digest, _: &Signature) -> bool {
+    fn verify(&self, _: &PeerId, _: &[u8], _: &Signature) -> bool {
         true
     }
 }

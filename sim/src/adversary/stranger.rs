@@ -379,10 +379,11 @@ fn ahead(mut record: Record, number: u64, identity: &Identity) -> Message {
         log: record.log,
         round: record.round,
         record: record.digest(),
+        messages: record.messages,
         server,
         signature: Signature::default(),
     };
-    signature.signature = identity.sign(&signature.signed_digest());
+    signature.signature = signature.checkpoint().sign(identity);
     Message::Record { record, signatures: vec![signature] }
 }
 

@@ -48,7 +48,7 @@ impl<C: Checks> Client<C> {
         }
         let previous = record.previous;
         if !signed.confirmed() {
-            out.report(Report::RecordSeen { record, digest, confirmed: false });
+            out.report(Report::RecordSeen { record, digest, confirmed: false, note: signed.note().into() });
         }
         self.records.insert(round, Kept { digest, previous, unconfirmed: Some(signed) });
         self.confirm(round, out);
@@ -106,8 +106,9 @@ impl<C: Checks> Client<C> {
     fn confirm(&mut self, round: Round, out: &mut Outbox) {
         let Some(kept) = self.records.get_mut(&round) else { return };
         let Some(confirmed) = kept.unconfirmed.take_if(|signed| signed.confirmed()) else { return };
+        let note = confirmed.note().into();
         let (record, digest, previous) = (confirmed.record, kept.digest, kept.previous);
-        out.report(Report::RecordSeen { record: Arc::clone(&record), digest, confirmed: true });
+        out.report(Report::RecordSeen { record: Arc::clone(&record), digest, confirmed: true, note });
         // Whatever lies between this record and the one before it was abandoned.
         let before = self.records.range(..round).find(|(_, earlier)| earlier.digest == previous);
         let before = before.map(|(round, _)| *round);

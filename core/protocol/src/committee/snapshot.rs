@@ -145,12 +145,12 @@ impl<C: Checks> Committee<C> {
     /// shown its place.
     fn judge_signatures(&self, state: &State) -> Result<(), BadSnapshot> {
         let open = state.open.iter().flat_map(|open| open.signatures.values());
-        let records = state.records.iter().flat_map(|kept| kept.signatures.values());
+        let mut records = state.records.iter().flat_map(|kept| kept.signatures.values());
         let bundles = state.servers.values().map(|server| &server.bundle).chain(&state.aggregator);
         let good = are_verified(bundles, &self.checks)
             && are_verified(&state.farewells, &self.checks)
             && are_verified(open, &self.checks)
-            && are_verified(records, &self.checks);
+            && records.all(|signature| signature.verified(&self.checks).is_ok());
         if good { Ok(()) } else { Err(BadSnapshot::BadSignature) }
     }
 }

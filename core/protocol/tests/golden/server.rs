@@ -240,7 +240,12 @@ impl Stage {
             }
             "sign-record" => {
                 let kept = committee.records().back().expect("there is a record");
-                Job::SignRecord { log: LOG, round: kept.record.round, record: kept.digest }
+                Job::SignRecord {
+                    log: LOG,
+                    round: kept.record.round,
+                    record: kept.digest,
+                    messages: kept.record.messages,
+                }
             }
             _ => panic!("`{what}` is no command"),
         };

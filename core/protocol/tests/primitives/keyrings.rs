@@ -15,6 +15,7 @@ use zipnet_core::params::RoundParams;
 use zipnet_core::partial::finalise;
 use zipnet_core::registry::ClientRegistry;
 use zipnet_core::slot::{Payload, SlotContent, read_slots};
+use zipnet_core::tree::Tree;
 
 use crate::sample::{self, LOG, ROUND};
 use crate::signatures::{is_signed, is_signed_by};
@@ -378,7 +379,7 @@ fn everything_it_signs_verifies() {
     let (log, round, header) = (LOG, ROUND, Digest([2; 32]));
     let jobs = [
         Job::SignHeader { key_epoch: Epoch(7), log, round, header, refused: Bitmap::new(3) },
-        Job::SignRecord { log, round, record: header },
+        Job::SignRecord { log, round, record: header, messages: Tree::default() },
         Job::Disclaim { key_epoch: Epoch(7), log, round, header },
         Job::Announce { log, epoch: Epoch(7), counter: Counter(1), standing: Standing::Registered },
         Job::Testify { log, server: client, epoch: Epoch(1) },
@@ -391,7 +392,7 @@ fn everything_it_signs_verifies() {
     for job in jobs {
         let good = match server.perform(&job, || [0x5a; 32]) {
             Done::HeaderSigned(signed) => is_signed(&signed) && signed.server == me,
-            Done::RecordSigned(signed) => is_signed(&signed) && signed.server == me,
+            Done::RecordSigned(signed) => signed.verified(&Strict).is_ok() && signed.server == me,
             Done::Disclaimed(disclaimer) => is_signed(&disclaimer) && disclaimer.server == me,
             Done::Announced(announcement) => is_signed(&announcement) && announcement.server == me,
             Done::Testified(testimony) => is_signed(&testimony) && testimony.witness == me,

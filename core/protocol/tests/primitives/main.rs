@@ -3,6 +3,7 @@
 mod algebra;
 mod bitmaps;
 mod identifiers;
+mod inclusions;
 mod keyrings;
 mod keys;
 mod overhead;

@@ -14,6 +14,7 @@ use zipnet_core::params::RoundParams;
 use zipnet_core::refused::Refused;
 use zipnet_core::registry::ClientRegistry;
 use zipnet_core::signed::Signed;
+use zipnet_core::tree::Tree;
 
 pub(crate) const LOG: LogId = LogId([0x10; 32]);
 pub(crate) const ROUND: Round = Round(300);
@@ -105,6 +106,7 @@ pub(crate) fn record(servers: &[Identity], participants: Bitmap, broadcast: Vec<
         participants,
         servers: servers.iter().map(Identity::peer).collect(),
         broadcast,
+        messages: Tree::default(),
         previous: Digest([0x70; 32]),
         aggregate: Digest([0x71; 32]),
         partials: servers.iter().map(|server| Digest(server.peer().0)).collect(),
@@ -182,10 +184,11 @@ pub(crate) fn record_signature(server: &Identity, record: &Record) -> RecordSign
         log: record.log,
         round: record.round,
         record: record.digest(),
+        messages: record.messages,
         server: server.peer(),
         signature: Signature::default(),
     };
-    signed.signature = server.sign(&signed.signed_digest());
+    signed.signature = signed.checkpoint().sign(server);
     signed
 }
 

@@ -11,6 +11,7 @@ use zipnet_core::key::PublicKey;
 use zipnet_core::message::{Bundle, Command, Disclaimer, Floors, Message, RecordSignature};
 use zipnet_core::signed::{Attributed, Signed};
 use zipnet_core::signing::Invalid;
+use zipnet_core::tree::Tree;
 use zipnet_core::wire::{decode, decode_command, encode, encode_command};
 
 use crate::sample::{self, bundle, header_signature, identity, live};
@@ -42,7 +43,7 @@ fn verifies(command: &Command) -> Option<bool> {
         Command::SignHeader(signature) => Some(is_signed(signature)),
         Command::SubmitAggregate(aggregate) => Some(is_signed_by(aggregate, &aggregator)),
         Command::SubmitPartial(partial) => Some(is_signed(partial)),
-        Command::SignRecord(signature) => Some(is_signed(signature)),
+        Command::SignRecord(signature) => Some(signature.verified(&Strict).is_ok()),
         Command::RegisterServer { bundle, announcement } => {
             Some(is_signed(bundle) && is_signed(announcement))
         }
@@ -100,12 +101,13 @@ fn a_disclaimer_is_no_signature_of_anything_else() {
         log: disclaimer.log,
         round: disclaimer.round,
         record: disclaimer.header,
+        messages: Tree::default(),
         server: disclaimer.server,
         signature: disclaimer.signature,
     };
-    assert!(!is_signed(&signed));
-    signed.signature = server.sign(&signed.signed_digest());
-    assert!(is_signed(&signed));
+    assert!(signed.verified(&Strict).is_err());
+    signed.signature = signed.checkpoint().sign(&server);
+    assert!(signed.verified(&Strict).is_ok());
     assert!(!is_signed(&Disclaimer { signature: signed.signature, ..disclaimer }));
 }
 

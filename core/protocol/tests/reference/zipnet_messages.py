@@ -15,7 +15,8 @@ import pathlib
 import sys
 
 from zipnet_reference import (
-    P, blake3, broadcast_slots, derive, keyed, merkle_root, same, u32, u64, unhex, vector, x25519, xor)
+    P, blake3, broadcast_slots, derive, keyed, merkle_root, message_tree, round_checkpoint, same, u32,
+    u64, unhex, vector, x25519, xor)
 
 
 class Refused(Exception):
@@ -234,10 +235,11 @@ AGGREGATE = record_of("aggregate", ("log", ID), ("round", NUMBER), ("header", ID
 PARTIAL = record_of("partial", ("log", ID), ("round", NUMBER), ("header", ID), ("aggregate", ID), ("server", ID),
                     ("body", BODY), ("signature", SIGNATURE))
 RECORD = record_of("record", ("log", ID), ("round", NUMBER), ("header", ID), ("participants", BITMAP),
-                   ("servers", listed(ID, 256)), ("broadcast", BODY), ("previous", ID), ("aggregate", ID),
+                   ("servers", listed(ID, 256)), ("broadcast", BODY), ("size", NUMBER), ("root", ID),
+                   ("previous", ID), ("aggregate", ID),
                    ("partials", listed(ID, 256)), ("index", NUMBER), ("chain", ID))
-RECORD_SIGNATURE = record_of("record signature", ("log", ID), ("round", NUMBER), ("record", ID), ("server", ID),
-                             ("signature", SIGNATURE))
+RECORD_SIGNATURE = record_of("record signature", ("log", ID), ("round", NUMBER), ("record", ID), ("size", NUMBER),
+                             ("root", ID), ("server", ID), ("signature", SIGNATURE))
 DISCLAIMER = record_of("disclaimer", ("log", ID), ("round", NUMBER), ("header", ID), ("server", ID),
                        ("signature", SIGNATURE))
 ANNOUNCEMENT = record_of("announcement", ("log", ID), ("server", ID), ("epoch", NUMBER), ("counter", NUMBER),
@@ -339,7 +341,8 @@ def header_fields(it):
 
 def record_fields(it):
     return (place(it) + bits(it["participants"]) + count(it["servers"]) + b"".join(it["servers"])
-            + vector(it["broadcast"]) + it["previous"] + it["aggregate"] + count(it["partials"])
+            + vector(it["broadcast"]) + u64(it["size"]) + it["root"]
+            + it["previous"] + it["aggregate"] + count(it["partials"])
             + b"".join(it["partials"]) + u64(it["index"]) + it["chain"])
 
 
@@ -357,8 +360,6 @@ DIGESTS = {
     "aggregate": ("aggregate", lambda it: place(it) + bits(it["participants"]) + vector(it["body"]), "aggregator"),
     "partial": ("partial", lambda it: place(it) + it["aggregate"] + it["server"] + vector(it["body"]), "server"),
     "record": ("broadcast record", record_fields, None),
-    "record signature": ("record signature",
-                         lambda it: it["log"] + u64(it["round"]) + it["record"] + it["server"], "server"),
     "disclaimer": ("disclaimer", lambda it: place(it) + it["server"], "server"),
     "announcement": ("server announcement",
                      lambda it: it["log"] + it["server"] + u64(it["epoch"]) + u64(it["counter"])
@@ -385,6 +386,9 @@ def digest(value):
 
 
 def is_signed(value, **others):
+    if value[""] == "record signature":
+        text = round_checkpoint(*(value[field] for field in ("log", "round", "record", "size", "root")))
+        return verify(value["server"], text.encode(), value["signature"])
     signer = DIGESTS[value[""]][2]
     who = value[signer] if signer in value else others[signer]
     return verify(who, digest(value), value["signature"])
@@ -394,6 +398,10 @@ def is_signed(value, **others):
 
 def roster_of(header):
     return [server["peer"] for server in header["servers"]]
+
+
+def tree_of(it):
+    return {"size": it["size"], "root": it["root"]}
 
 
 def live(header, signatures):
@@ -439,12 +447,15 @@ def audit(record, signatures, header, header_signatures, aggregate, partials, en
     length = header["num_slots"] * header["slot_bytes"]
     need(all(len(body) == length for body in bodies), "a vector of another length")
     need(record["broadcast"] == xor(bodies), "the broadcast is not what its parts make")
+    params = header["num_slots"], header["slot_bytes"], header["tag_len"]
+    need(tree_of(record) == message_tree(params, record["header"], record["broadcast"]), "a tree of other messages")
     need(record["previous"] == header["previous"]["record"], "another record before it")
     need(entries[-1][0] == record["index"], "made by another entry")
     need(record["chain"] == chain(record["previous"], entries), "the entries are not those of the log")
     for signed in signatures:
         need((signed["log"], signed["round"], signed["record"]) == (record["log"], record["round"], digest(record)),
              "another record was signed")
+        need(tree_of(signed) == tree_of(record), "other messages were signed")
         need(signed["server"] in roster and is_signed(signed), "a record signature does not verify")
     return sorted({signed["server"] for signed in signatures}) == roster
 
@@ -753,6 +764,7 @@ class Machine:
             "participants": applied["participants"], "servers": servers, "broadcast": applied["body"],
             "previous": self.state["previous"]["record"], "aggregate": applied["digest"],
             "partials": [now["partials"][server] for server in servers], "index": index, "chain": self.state["chain"]}
+        record.update(message_tree(self.params, record["header"], record["broadcast"]))
         named = digest(record)
         kept = {"record": record, "digest": named, "signatures": {}}
         self.state.update(open=None, chain=named, records=(self.state["records"] + [kept])[-8:])
@@ -765,7 +777,7 @@ class Machine:
         need(signed["round"] == kept["record"]["round"], "wrong-round")
         need(signed["server"] in kept["record"]["servers"], "not-in-roster")
         need(signed["server"] not in kept["signatures"], "duplicate")
-        need(is_signed(signed), "bad-signature")
+        need(tree_of(signed) == tree_of(kept["record"]) and is_signed(signed), "bad-signature")
         kept["signatures"][signed["server"]] = signed
 
     def snapshot(self):

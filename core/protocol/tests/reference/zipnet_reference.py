@@ -6,6 +6,8 @@
 It is written from the page and shares no code with the crate. What it does not compute: ed25519 and argon2id.
 """
 
+import base64
+import hashlib
 import json
 import pathlib
 import struct
@@ -225,6 +227,27 @@ def broadcast_slots(params, header, broadcast):
             yield slot, payload if tag(header, slot, payload)[:tag_len] == found else None
 
 
+def tree_hash(entries):
+    """RFC 6962, section 2.1."""
+    if len(entries) < 2:
+        return hashlib.sha256(b"".join(b"\0" + entry for entry in entries)).digest()
+    half = 1 << (len(entries) - 1).bit_length() - 1
+    return hashlib.sha256(b"\1" + tree_hash(entries[:half]) + tree_hash(entries[half:])).digest()
+
+
+def message_tree(params, header, broadcast):
+    messages = [it.rstrip(b"\0") for _, it in broadcast_slots(params, header, broadcast) if it is not None]
+    return {"size": len(messages), "root": tree_hash(messages)}
+
+
+def checkpoint(origin, size, root):
+    return f"zipnet/{origin}\n{size}\n{base64.b64encode(root).decode()}\n"
+
+
+def round_checkpoint(log, round_, record, size, root):
+    return checkpoint(f"round/{log.hex()}/{round_}", size, root) + f"record {record.hex()}\n"
+
+
 # --- The vectors -------------------------------------------------------------------------------------------------------
 
 def same(what, computed, expected):
@@ -360,8 +383,10 @@ def check_round(v, case):
     index, entry = u64(v["entry"]["index"]), unhex(v["entry"]["bytes"])
     chain = derive("zipnet v1 log chain", unhex(previous["record"]) + index + vector(entry))
     same("chain", chain, case["chain"])
+    said = message_tree(params, header, broadcast)
+    same("message tree", dict(said, root=said["root"].hex()), case["message_tree"])
     record = (place + bits + u64(len(servers)) + b"".join(unhex(s["peer"]) for s in servers)
-              + vector(broadcast) + unhex(previous["record"]) + aggregate_digest
+              + vector(broadcast) + u64(said["size"]) + said["root"] + unhex(previous["record"]) + aggregate_digest
               + u64(len(partials)) + b"".join(unhex(digest) for digest in case["partial_digests"])
               + index + chain)
     same("record digest", derive("zipnet v1 broadcast record", record), case["record_digest"])
@@ -392,7 +417,7 @@ def take(data, length):
 def check_wire(v):
     signer = unhex(v["signer"])
     bundle, proposal, envelope, signed, booted = (unhex(case["message"]) for case in v["messages"])
-    digests = [case["signed_digest"] for case in v["messages"]]
+    digests = [case.get("signed_digest") for case in v["messages"]]
 
     same("version and kind", bundle[:2], "0101")
     peer, rest = take(bundle[2:], 32)
@@ -443,10 +468,11 @@ def check_wire(v):
     log, rest = take(signed[3:], 32)
     round_, rest = varint(rest)
     record, rest = take(rest, 32)
+    size, rest = varint(rest)
+    root, rest = take(rest, 32)
     server, rest = take(rest, 32)
     same("record signature", [server, len(rest)], [signer, 64])
-    same("record signature digest", derive("zipnet v1 record signature", log + u64(round_) + record + server),
-         digests[3])
+    same("checkpoint", round_checkpoint(log, round_, record, size, root), v["messages"][3]["signed_text"])
 
 
 def check_self():

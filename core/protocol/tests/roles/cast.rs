@@ -26,6 +26,7 @@ use zipnet_core::registry::ClientRegistry;
 use zipnet_core::server::{self, Server};
 use zipnet_core::slot::Payload;
 use zipnet_core::time::Time;
+use zipnet_core::tree::Tree;
 use zipnet_core::wire;
 
 pub(crate) const LOG: LogId = LogId([0x10; 32]);
@@ -239,6 +240,7 @@ impl Cast {
             participants,
             servers: plan.roster.iter().map(|index| self.server(*index)).collect(),
             broadcast,
+            messages: Tree::default(),
             previous: plan.previous.1,
             aggregate: Digest::default(),
             partials,
@@ -248,7 +250,12 @@ impl Cast {
     }
 
     pub(crate) fn sign_record(&mut self, record: &Record, servers: &[usize]) -> Vec<RecordSignature> {
-        let job = Job::SignRecord { log: record.log, round: record.round, record: record.digest() };
+        let job = Job::SignRecord {
+            log: record.log,
+            round: record.round,
+            record: record.digest(),
+            messages: record.messages,
+        };
         let sign = |index: &usize| match self.servers[*index].keyring.perform(&job, || [0x5a; 32]) {
             Done::RecordSigned(signature) => signature,
             other => panic!("{other:?}"),

@@ -240,8 +240,9 @@ impl Story {
     /// All servers of the newest record sign it.
     fn confirm(&mut self, servers: &mut [Actor]) {
         let previous = self.committee.previous();
+        let messages = self.committee.records().back().expect("there is one").record.messages;
         for server in servers {
-            let job = Job::SignRecord { log: LOG, round: previous.round, record: previous.record };
+            let job = Job::SignRecord { log: LOG, round: previous.round, record: previous.record, messages };
             self.enter(&Command::SignRecord(done!(server, job, RecordSigned)));
         }
         let signed = self.committee.records().back().expect("there is one");

@@ -26,14 +26,11 @@ fn digests(message: &Message) -> Vec<Digest> {
         Message::Aggregate(aggregate) => vec![aggregate.digest()],
         Message::Registry { clients, .. } => bundles(clients),
         Message::RegistryChanged { batch, .. } => digests_of_batch(batch),
-        Message::Record { record, signatures } => {
-            let signed = signatures.iter().map(|signature| signature.signed_digest());
-            [record.digest()].into_iter().chain(signed).collect()
-        }
-        Message::RecordSigned { signatures } => signatures.iter().map(|each| each.signed_digest()).collect(),
+        Message::Record { record, .. } => vec![record.digest()],
         Message::Retired { announcements } => announcements.iter().map(|each| each.signed_digest()).collect(),
         Message::Disclaimed { disclaimers } => disclaimers.iter().map(|each| each.signed_digest()).collect(),
         Message::AggregateApplied { .. }
+        | Message::RecordSigned { .. }
         | Message::RegistryWanted
         | Message::RecordsWanted { .. }
         | Message::TestifyWanted { .. }
@@ -54,12 +51,11 @@ fn digests_of_batch(batch: &ClientBatch) -> Vec<Digest> {
 
 fn digests_of_command(command: &Command) -> Vec<Digest> {
     match command {
-        Command::StartLog { .. } => Vec::new(),
+        Command::StartLog { .. } | Command::SignRecord(_) => Vec::new(),
         Command::OpenRound(header) => vec![header.digest()],
         Command::SignHeader(signature) => vec![signature.signed_digest()],
         Command::SubmitAggregate(aggregate) => vec![aggregate.digest()],
         Command::SubmitPartial(partial) => vec![partial.digest()],
-        Command::SignRecord(signature) => vec![signature.signed_digest()],
         Command::RegisterServer { bundle, announcement } => {
             vec![bundle.digest(), announcement.signed_digest()]
         }

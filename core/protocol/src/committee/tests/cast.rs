@@ -149,7 +149,7 @@ impl Member {
 
     pub(crate) fn sign_record(&mut self, kept: &SignedRecord) -> RecordSignature {
         let (log, round, record) = (kept.record.log, kept.record.round, kept.digest);
-        done!(self, Job::SignRecord { log, round, record }, RecordSigned)
+        done!(self, Job::SignRecord { log, round, record, messages: kept.record.messages }, RecordSigned)
     }
 
     pub(crate) fn seal(&mut self, header: &Arc<Header>, text: Option<Vec<u8>>) -> Vec<u8> {

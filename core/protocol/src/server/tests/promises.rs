@@ -18,7 +18,7 @@ impl Checks for Forge {
         true
     }
 
-    fn verify(&self, _: &PeerId, _: &Digest, _: &Signature) -> bool {
+    fn verify(&self, _: &PeerId, _: &[u8], _: &Signature) -> bool {
         true
     }
 }
