@@ -11,7 +11,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, channel, sync_chan
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use zipnet_core::key::Identity;
 use zipnet_facts::{Account, Fact};
+use zipnet_node::node::Handle;
 use zipnet_reports::audit_log::{Entry, Header, SUFFIX, Writer};
 
 /// Entries that wait to be written.
@@ -46,9 +48,16 @@ struct Next {
 }
 
 impl AuditLog {
-    /// Begins a log in a folder, which is made if it is missing. `warn` is told when the disk fails.
-    pub(crate) fn start(folder: &Path, header: Header, warn: impl Fn(String) + Send + 'static) -> Self {
-        let keeper = Keeper { folder: folder.to_owned(), header: header.clone(), number: 0, open: None };
+    /// Begins a log in a folder, which is made if it is missing. `node` has its checkpoints witnessed. `warn` is told when
+    /// the disk fails.
+    pub(crate) fn start(
+        folder: &Path,
+        header: Header,
+        identity: Identity,
+        node: Handle,
+        warn: impl Fn(String) + Send + 'static,
+    ) -> Self {
+        let keeper = Keeper { folder: folder.to_owned(), header: header.clone(), identity, node, open: None };
         let (entries, waiting) = sync_channel(WAITING_MAX);
         let (end, writer) = channel();
         drop(std::thread::spawn(move || {
@@ -91,7 +100,8 @@ struct Keeper {
     folder: PathBuf,
     /// Of the next file.
     header: Header,
-    number: u32,
+    identity: Identity,
+    node: Handle,
     open: Option<Open>,
 }
 
@@ -143,7 +153,8 @@ impl Keeper {
             open.writer.tell(entry)?;
         }
         if open.flushed.elapsed() >= FLUSH_AFTER {
-            open.writer.flush()?;
+            let (checkpoint, signature) = open.writer.flush()?;
+            self.node.show_checkpoint(checkpoint, signature);
             open.flushed = Instant::now();
             // Asked for each entry, the file system would have more to do than the writer.
             if open.is_full() {
@@ -162,10 +173,12 @@ impl Keeper {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
         tidy(&self.folder)?;
         let (now, process) = (micros(SystemTime::now()) / 1_000_000, &self.header.process);
-        let path = self.folder.join(format!("{now:010}-{process}-{:04}{SUFFIX}", self.number));
-        self.number = self.number.saturating_add(1);
+        let path = self.folder.join(format!("{now:010}-{process}-{:04}{SUFFIX}", self.header.file));
+        let header = self.header.clone();
+        self.header.file = header.file.saturating_add(1);
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
-        let begun = Writer::new(file, &self.header).and_then(|mut writer| writer.flush().map(|()| writer));
+        let begun = Writer::new(file, &header, self.identity.clone())
+            .and_then(|mut writer| writer.flush().map(|_| writer));
         let writer = begun.inspect_err(|_| {
             // A disk that is full leaves a file without a word.
             drop(fs::remove_file(&path));
@@ -211,18 +224,25 @@ fn tidy(folder: &Path) -> io::Result<()> {
 mod tests {
     use std::sync::Arc;
 
-    use zipnet_core::id::{PeerId, Role};
+    use zipnet_core::id::Role;
+    use zipnet_core::key::NodeSecret;
+    use zipnet_node::node::control;
     use zipnet_reports::audit_log;
 
     use super::*;
+
+    fn identity() -> Identity {
+        Identity::from_secret(&NodeSecret::from_bytes([7; 32]))
+    }
 
     fn header() -> Header {
         Header {
             version: "0.1.0".into(),
             instance: "acme.tests".into(),
-            node: PeerId([7; 32]),
+            node: identity().peer(),
             role: Role::Server,
             process: "07".repeat(8),
+            file: 0,
             previous: None,
         }
     }
@@ -237,7 +257,7 @@ mod tests {
     fn what_is_told_is_there_when_the_process_ends() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path().join("new/audit");
-        let log = AuditLog::start(&folder, header(), |warning| panic!("{warning}"));
+        let log = AuditLog::start(&folder, header(), identity(), control().0, |warning| panic!("{warning}"));
         for index in 0..100 {
             log.tell(&Fact::SnapshotTaken { index });
         }
@@ -256,7 +276,9 @@ mod tests {
         fs::write(&file, "no folder").unwrap();
         let warned = Arc::new(Mutex::new(Vec::new()));
         let said = Arc::clone(&warned);
-        let log = AuditLog::start(&file, header(), move |warning| said.lock().unwrap().push(warning));
+        let log = AuditLog::start(&file, header(), identity(), control().0, move |warning| {
+            said.lock().unwrap().push(warning)
+        });
         log.tell(&Fact::Departing);
         log.tell(&Fact::Departing);
         log.close();

@@ -15,9 +15,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use env_filter::Filter;
 use serde::Serialize;
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::id::PeerId;
+use zipnet_core::key::Identity;
 use zipnet_facts::{Account, Fact, Level};
-use zipnet_node::config::Format;
+use zipnet_node::config::{Config, Format};
+use zipnet_node::node::Handle;
 use zipnet_reports::audit_log::Header;
 use zipnet_world::world::random;
 
@@ -103,18 +105,19 @@ impl Journal {
     }
 
     /// Keeps whatever is told from here on in audit logs as well, also what the filter does not want.
-    pub fn keep(&self, folder: &Path, instance: &str, role: Role, node: PeerId) {
+    pub fn keep(&self, folder: &Path, config: &Config, identity: Identity, node: Handle) {
         let header = Header {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            instance: instance.to_owned(),
-            node,
-            role,
+            instance: config.instance.name().to_owned(),
+            node: identity.peer(),
+            role: config.role(),
             process: self.0.process.clone(),
+            file: 0,
             previous: None,
         };
         let lines = self.clone();
         let warn = move |text| lines.tell(Fact::Warning { text });
-        self.0.audit_log.get_or_init(|| AuditLog::start(folder, header, warn));
+        self.0.audit_log.get_or_init(|| AuditLog::start(folder, header, identity, node, warn));
     }
 
     /// Whatever is told from here on is of this node.

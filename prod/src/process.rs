@@ -248,9 +248,9 @@ async fn serve(
     stdin: bool,
 ) -> Result<ExitCode, NoStart> {
     journal.identify(ground.me);
-    if let Some(folder) = &ground.config.audit_log {
-        let config = &ground.config;
-        journal.keep(Path::new(folder), config.instance.name(), config.role(), ground.me);
+    let (handle, controls) = node::control();
+    if let (Some(folder), Some(secret)) = (&ground.config.audit_log, &ground.config.secret) {
+        journal.keep(Path::new(folder), &ground.config, Identity::from_secret(secret), handle.clone());
     }
     let warned = warnings.iter().cloned().chain(ground.warning());
     for text in warned {
@@ -263,7 +263,6 @@ async fn serve(
     addresses::leave_note(&folder, me, &link.address())
         .map_err(|reason| failed("write the state folder", reason))?;
 
-    let (handle, controls) = node::control();
     let about = BuildInfo {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         wire_version: config.build.wire_version,

@@ -13,6 +13,7 @@ use nix::sys::signal::Signal;
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 use zipnet_core::bitmap::Bitmap;
+use zipnet_core::checkpoint::{Checkpoint, Origin};
 use zipnet_core::checks::Strict;
 use zipnet_core::committee::{self, Committee};
 use zipnet_core::id::{Counter, Epoch, LogId, PeerId, RaftId, RegistryVersion, Role, Round, StoreId};
@@ -20,6 +21,7 @@ use zipnet_core::key::{CommitteeSecret, PublicKey, Signature};
 use zipnet_core::message::{Command, Header, HeaderSignature, LiveHeader, Message, RosterServer};
 use zipnet_core::params::RoundParams;
 use zipnet_core::signed::Signed;
+use zipnet_core::tree::Tree;
 use zipnet_core::wire;
 use zipnet_facts::ExitCode;
 use zipnet_node::admit::{Present, YIELDS_MAX};
@@ -1334,6 +1336,35 @@ fn a_server_that_signs_two_records_is_convicted_by_whoever_reads() {
         assert!(verdict.code == 0 && verdict.stdout.starts_with(&sentence), "{}", verdict.stdout);
     }
     drop(runtime.block_on(member.stop()));
+}
+
+#[test]
+fn a_server_witnesses_only_members_only_what_they_signed_and_not_too_often() {
+    let mut instance = Instance::start(2, |node| {
+        node.variables.insert("RUST_LOG".to_owned(), "info,zipnet_node::links=debug".to_owned());
+    });
+    instance.wait_rounds(3);
+    instance.aggregator.process().signal(Signal::SIGTERM);
+    assert_eq!(instance.aggregator.process_mut().code(), 0);
+    let runtime = Runtime::new().unwrap();
+    let _entered = runtime.enter();
+    let server = &instance.servers[0];
+    let _connected = [("stranger", Role::Client), ("aggregator-1", Role::Aggregator)].map(|(name, role)| {
+        let attacker = Attacker::new(name, role, None);
+        let connection = runtime.block_on(attacker.enter(&address(server)));
+        let (process, tree) = (7, Tree::default());
+        let origin = Origin::Audit { node: attacker.own.peer, process, file: 0 };
+        let signature = Checkpoint { origin, tree }.sign(&attacker.identity);
+        // Only the first is what was signed.
+        (0..if role == Role::Client { 1 } else { 40 })
+            .for_each(|file| say(&connection, &Frame::Checkpoint { process, file, tree, signature }));
+        (attacker, connection)
+    });
+    server.process().wait_text("rejected checkpoint reason=too-often");
+    wait_counted(server, "checkpoint", "bad-signature", 15);
+    let lines = server.process().lines();
+    let witnessed: Vec<_> = lines.iter().filter(|line| line.event == "witnessed").collect();
+    assert!(matches!(witnessed[..], [line] if line.raw.contains(instance.aggregator.id())), "{witnessed:?}");
 }
 
 /// Another form of what somebody sent: bytes changed, cut or doubled.

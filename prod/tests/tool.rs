@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -13,8 +12,6 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
-use zipnet_facts::Fact;
-use zipnet_reports::audit_log;
 
 use support::{Ended, Instance, NAME, Node, Process, binary, exchange, run, until, variables};
 
@@ -736,77 +733,4 @@ fn a_reader_makes_receipts_that_are_verified_offline() {
         fs::write(&file, text).unwrap();
         refused(&verify(&servers), sentence);
     }
-}
-
-/// Writes an audit log again with another line in it, and with a chain that fits.
-fn forge(path: &Path, change: impl Fn(&mut audit_log::Entry)) {
-    let log = audit_log::AuditLog::read(&fs::read(path).unwrap()).unwrap().unwrap();
-    let mut writer = audit_log::Writer::new(fs::File::create(path).unwrap(), &log.header).unwrap();
-    for mut entry in log.entries {
-        change(&mut entry);
-        writer.tell(&entry).unwrap();
-    }
-    writer.flush().unwrap();
-}
-
-#[test]
-fn audit_logs_show_that_everything_held_and_what_was_altered() {
-    let mut instance = Instance::start(2, |node| {
-        if node.role != "client" {
-            let folder = node.folder.with_file_name("audit").display().to_string();
-            node.variables.insert("ZIPNET_AUDIT_LOG".to_owned(), folder);
-        }
-    });
-    instance.wait_rounds(2);
-    instance.servers[2].process_mut().kill();
-    instance.servers[2].start();
-    instance.wait_rounds(2);
-    for node in instance.nodes_mut() {
-        node.process().signal(Signal::SIGTERM);
-        assert_eq!(node.process_mut().code(), 0, "{}", node.process().tail());
-    }
-    let folder = instance.folder().join("audit");
-    let audit = || run("zipnet", &["audit", folder.to_str().unwrap()], &BTreeMap::new());
-    let says = |ended: &Ended, check: &str| {
-        let line = ended.stdout.lines().find(|line| line.split_whitespace().any(|word| word == check));
-        line.unwrap_or_else(|| panic!("{check}: {}", ended.stdout)).to_owned()
-    };
-    let honest = audit();
-    assert_eq!(honest.code, 0, "{}{}", honest.stdout, honest.stderr);
-    for check in
-        ["integrity", "completeness", "agreement", "complete-roster", "chain", "durability", "one-leader"]
-    {
-        assert!(says(&honest, check).starts_with("verified"), "{}", honest.stdout);
-    }
-    assert!(says(&honest, "validity").starts_with("cannot tell"), "{}", honest.stdout);
-
-    // One server's operator changes what a round came to, and the chain with it.
-    let files: Vec<_> = fs::read_dir(&folder).unwrap().map(|file| file.unwrap().path()).collect();
-    let read = |path: &Path| audit_log::AuditLog::read(&fs::read(path).unwrap()).unwrap().unwrap();
-    let of_server =
-        |path: &&std::path::PathBuf| read(path).header.node.to_string() == instance.servers[0].id();
-    let own = files.iter().find(of_server).unwrap();
-    let before = fs::read(own).unwrap();
-    forge(own, |entry| {
-        if let Fact::RoundFinalized { end } = &mut entry.account.fact
-            && end.round.0 == 3
-        {
-            end.record.0[0] ^= 1;
-        }
-    });
-    let forged = audit();
-    assert_eq!(forged.code, 1, "{}", forged.stdout);
-    assert!(says(&forged, "agreement").starts_with("VIOLATED"), "{}", forged.stdout);
-    // Without the chain, a bit is enough.
-    let mut bytes = before;
-    let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
-    fs::write(own, bytes).unwrap();
-    let flipped = audit();
-    assert_eq!(flipped.code, 1, "{}", flipped.stdout);
-    assert!(says(&flipped, "integrity").starts_with("VIOLATED"), "{}", flipped.stdout);
-    // What another node knows of it is not missing.
-    fs::remove_file(own).unwrap();
-    assert_eq!(audit().code, 0);
-    refused(&run("zipnet", &["audit", "/nowhere"], &BTreeMap::new()), "failed to read /nowhere");
 }

@@ -3,13 +3,17 @@
 //! Nodes have clocks of their own, which may be wrong. So the logs are not put side by side by what the clocks said, but by
 //! the rounds: all servers finish a round at nearly the same moment, and how far a clock is off follows from that.
 
-use core::fmt;
+mod check;
+mod witnesses;
+
 use std::collections::BTreeMap;
 
 use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+pub use self::check::{Check, Judgement};
+use self::witnesses::Witnesses;
 use crate::Exit;
 use crate::audit_log::{AuditLog, Entry, Header};
 use crate::properties::{self, Property, Seen, Subject};
@@ -19,7 +23,7 @@ use crate::properties::{self, Property, Seen, Subject};
 pub struct Audit {
     /// Whose logs were read, in the order of their names.
     pub nodes: Vec<Node>,
-    /// Two checks of the logs, then every property.
+    /// The checks of the logs, then every property.
     pub checks: Vec<Check>,
 }
 
@@ -28,42 +32,16 @@ pub struct Audit {
 pub struct Node {
     /// Its role and the first digits of its peer id.
     pub name: String,
+    /// Whose signature its logs have.
+    pub peer: PeerId,
     /// How many of its processes told something.
     pub processes: usize,
     /// How much they told.
     pub entries: usize,
+    /// For how much of that each other server vouches, by its name.
+    pub witnesses: BTreeMap<String, usize>,
     /// When the first and the last of that was, by its own clock: microseconds since 1970.
     pub between: (u64, u64),
-}
-
-/// Something that was looked at.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Check {
-    /// The stable name; properties have the names that scenarios use.
-    pub name: &'static str,
-    /// What should hold, as a sentence.
-    pub sentence: &'static str,
-    /// Whether it does.
-    pub judgement: Judgement,
-}
-
-/// What can be said.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Judgement {
-    /// It held in everything that was read.
-    Verified,
-    /// It did not.
-    Violated {
-        /// What was seen.
-        detail: String,
-        /// When, by the clock of the node that told it: microseconds since 1970. None of a file.
-        at: Option<u64>,
-    },
-    /// What was read does not show it.
-    CannotTell {
-        /// Why not.
-        why: String,
-    },
 }
 
 /// All files of one process, in order.
@@ -88,15 +66,17 @@ impl Audit {
     /// Looks at these logs. They may be of any nodes of one instance, and of any time; what was not told proves nothing.
     #[must_use]
     pub fn of(logs: Vec<AuditLog>) -> Self {
+        let signatures = signatures(&logs);
+        let Witnesses { check: witnesses, missing, vouched } = Witnesses::of(&logs);
         let (mut processes, misfits) = assemble(logs);
         let integrity = integrity(misfits.altered);
-        let completeness = completeness(&processes, misfits.missing);
+        let completeness = completeness(&processes, [misfits.missing, missing].concat());
         align(&mut processes);
         let subjects = subjects(&processes);
         let events = events(&processes, &subjects);
         let judged = properties::all().into_iter().map(|property| judge(property, &events));
-        let checks = [integrity, completeness].into_iter().chain(judged).collect();
-        Self { nodes: nodes(&processes, &subjects), checks }
+        let checks = [integrity, signatures, witnesses, completeness].into_iter().chain(judged).collect();
+        Self { nodes: nodes(&processes, &subjects, &vouched), checks }
     }
 
     /// What a process ends with that has shown it: 0 if nothing is violated and nothing is missing in the logs.
@@ -106,7 +86,7 @@ impl Audit {
         let missing = |check: &Check| matches!(check.judgement, Judgement::CannotTell { .. });
         if self.checks.iter().any(violated) {
             Exit::Violated
-        } else if self.checks.iter().take(2).any(missing) {
+        } else if self.checks.iter().filter(|check| check.name == "completeness").any(missing) {
             Exit::Inconclusive
         } else {
             Exit::Held
@@ -120,6 +100,17 @@ fn integrity(altered: Vec<String>) -> Check {
         Some(detail) => Judgement::Violated { detail, at: None },
     };
     Check { name: "integrity", sentence: "Every file is as it was written.", judgement }
+}
+
+fn signatures(logs: &[AuditLog]) -> Check {
+    let judgement = logs.iter().find(|log| log.is_forged).map_or(Judgement::Verified, |log| {
+        let (file, count) = (log.header.file_name(), log.entries.len());
+        Judgement::Violated {
+            detail: format!("{file} is not what that node has signed, after {count} facts"),
+            at: None,
+        }
+    });
+    Check { name: "signatures", sentence: "Every line is signed by the node that tells it.", judgement }
 }
 
 /// What is wrong with files.
@@ -138,7 +129,7 @@ fn assemble(logs: Vec<AuditLog>) -> (Vec<Process>, Misfits) {
     for log in logs {
         let process = &log.header.process;
         if let Some(damage) = log.damage.as_ref().filter(|damage| !damage.is_cut()) {
-            let name = name(&log.header);
+            let name = log.header.name();
             misfits.altered.push(format!("a file of {name}, process {process}, is {damage}"));
         }
         by_process.entry((log.header.node, process.clone())).or_default().push(log);
@@ -155,7 +146,7 @@ fn assemble(logs: Vec<AuditLog>) -> (Vec<Process>, Misfits) {
             if follows && one.damage.is_none() && next.header.previous != Some(one.chain) {
                 misfits.missing.push(format!(
                     "{} has a file that does not follow the one before: another one is missing or was altered",
-                    name(&one.header)
+                    one.header.name()
                 ));
             }
         }
@@ -166,7 +157,7 @@ fn assemble(logs: Vec<AuditLog>) -> (Vec<Process>, Misfits) {
             let same = next.account.seq == one.account.seq;
             if same && next != one {
                 let seq = one.account.seq;
-                misfits.altered.push(format!("two files of {} differ in fact {seq}", name(&header)));
+                misfits.altered.push(format!("two files of {} differ in fact {seq}", header.name()));
             }
             same
         });
@@ -191,7 +182,7 @@ fn completeness(processes: &[Process], mut missing: Vec<String>) -> Check {
         let within = process.gaps.iter().filter(|(place, _)| **place > 0);
         let count = within.fold(0_u64, |sum, (_, count)| sum.saturating_add(*count));
         if count > 0 {
-            missing.push(format!("{count} facts of {} are missing", name(&process.header)));
+            missing.push(format!("{count} facts of {} are missing", process.header.name()));
         }
     }
     let judgement = if missing.is_empty() {
@@ -264,28 +255,30 @@ fn signed(at: u64) -> i64 {
     i64::try_from(at).unwrap_or(i64::MAX)
 }
 
-fn name(header: &Header) -> String {
-    format!("{} {}", header.role, header.node.short())
-}
-
 /// Every node once, in the order in which properties number them.
 fn subjects(processes: &[Process]) -> BTreeMap<PeerId, Subject> {
     let nodes: BTreeMap<PeerId, &Header> =
         processes.iter().map(|process| (process.header.node, &process.header)).collect();
     let subject = |(node, (peer, header)): (usize, (PeerId, &Header))| {
-        (peer, Subject { node, name: name(header), peer, role: header.role, liar: false })
+        (peer, Subject { node, name: header.name(), peer, role: header.role, liar: false })
     };
     nodes.into_iter().enumerate().map(subject).collect()
 }
 
-fn nodes(processes: &[Process], subjects: &BTreeMap<PeerId, Subject>) -> Vec<Node> {
+fn nodes(
+    processes: &[Process],
+    subjects: &BTreeMap<PeerId, Subject>,
+    vouched: &BTreeMap<PeerId, BTreeMap<String, usize>>,
+) -> Vec<Node> {
     let node = |subject: &Subject| {
         let own = || processes.iter().filter(|process| process.header.node == subject.peer);
         let times = || own().flat_map(|process| &process.entries).map(|entry| entry.at);
         Node {
             name: subject.name.clone(),
+            peer: subject.peer,
             processes: own().count(),
             entries: times().count(),
+            witnesses: vouched.get(&subject.peer).cloned().unwrap_or_default(),
             between: (times().min().unwrap_or(0), times().max().unwrap_or(0)),
         }
     };
@@ -365,16 +358,6 @@ fn judge(mut property: Box<dyn Property>, events: &[(i64, &Subject, Event<'_>)])
     Check { name, sentence, judgement }
 }
 
-impl fmt::Display for Judgement {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Verified => "verified",
-            Self::Violated { .. } => "VIOLATED",
-            Self::CannotTell { .. } => "cannot tell",
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -417,9 +400,14 @@ mod tests {
                 entry(&header, at(round), round - 1, finalized(round, record))
             });
             let entries = entries.collect();
-            AuditLog { header, entries, unknown: 0, chain: Digest([server; 32]), damage: None }
+            whole(header, entries, server)
         };
         (1..=3).map(log).collect()
+    }
+
+    fn whole(header: Header, entries: Vec<Entry>, chain: u8) -> AuditLog {
+        let chain = Digest([chain; 32]);
+        AuditLog { header, entries, unknown: 0, leaves: Vec::new(), is_forged: false, chain, damage: None }
     }
 
     fn check<'a>(audit: &'a Audit, name: &str) -> &'a Judgement {
@@ -467,7 +455,7 @@ mod tests {
         let entries = file[0].entries.split_off(7);
         let header = Header { previous: Some(Digest([77; 32])), ..file[0].header.clone() };
         file[0].entries.truncate(4);
-        file.push(AuditLog { header, entries, unknown: 0, chain: Digest([78; 32]), damage: None });
+        file.push(whole(header, entries, 78));
         for logs in [line, file] {
             let audit = Audit::of(logs);
             assert!(matches!(check(&audit, "completeness"), Judgement::CannotTell { .. }), "{audit:?}");
@@ -506,7 +494,7 @@ mod tests {
             entry.account.seq += 1;
         }
         logs[2].entries.insert(0, again);
-        logs.push(AuditLog { header, entries, unknown: 0, chain: Digest([80; 32]), damage: None });
+        logs.push(whole(header, entries, 80));
         let (mut processes, _) = assemble(logs);
         align(&mut processes);
         let of_third = processes.iter().filter(|process| process.header.node == PeerId([3; 32]));
@@ -536,7 +524,7 @@ mod tests {
         logs[0].entries.push(end);
         let entries = later.into_iter().zip(0..).map(|(it, seq)| entry(&header, it.at, seq, it.account.fact));
         let entries = entries.collect();
-        logs.push(AuditLog { header, entries, unknown: 0, chain: Digest([79; 32]), damage: None });
+        logs.push(whole(header, entries, 79));
         let audit = Audit::of(logs);
         assert_eq!(audit.exit(), Exit::Held, "{audit:?}");
         assert_eq!(audit.nodes.iter().map(|node| node.processes).max(), Some(2));

@@ -205,6 +205,12 @@ facts! {
         /// Whose identity.
         peer: PeerId,
     },
+    /// A member has shown this server a checkpoint of its audit log.
+    Witnessed = "witnessed" {
+        peer: PeerId,
+        /// As a signed note, with the peer's signature.
+        checkpoint: String,
+    },
     /// Nobody answered where a peer was expected.
     DialFailed = "dial-failed" {
         /// Whom, if that is known.

@@ -137,6 +137,7 @@ impl Fact {
             Self::Rejected { .. } => (Debug, target::LINKS),
             Self::RefusedByPeer { reason, .. } => (myself_is_debug(*reason), target::LINKS),
             Self::Challenged { .. } => (Warn, target::LINKS),
+            Self::Witnessed { .. } => (Debug, target::LINKS),
             Self::DialFailed { .. } => (Debug, target::LINKS),
             Self::GossipAlive { .. } => (Debug, target::GOSSIP),
             Self::GossipDead { .. } => (Info, target::GOSSIP),
@@ -257,6 +258,7 @@ impl Fact {
                 peer.short(),
                 reason.name()
             ),
+            Self::Witnessed { peer, .. } => format!("witnessed the audit log of peer={}", peer.short()),
             Self::Challenged { peer } => format!(
                 "a second node with the identity of peer={} appeared; challenging the first",
                 peer.short()

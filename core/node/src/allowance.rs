@@ -17,6 +17,8 @@ pub enum Deed {
     PeersWanted,
     /// A request for quotes was answered.
     QuotesWanted,
+    /// A checkpoint of an audit log was looked at.
+    Checkpoint,
     /// The peer told of itself, or of one that matters.
     Member,
     /// The peer told of another one.

@@ -98,6 +98,8 @@ pub enum Event {
     RefusedByPeer { peer: PeerId, reason: Refusal },
     /// A second node with a linked peer's identity appeared; the older connection must answer to keep it.
     Challenged { peer: PeerId },
+    /// A member has shown a checkpoint of its audit log: this signed note.
+    Witnessed { peer: PeerId, checkpoint: String },
     /// Nobody answered where a peer was expected.
     DialFailed {
         /// Whom, if that is known.
@@ -225,6 +227,9 @@ impl Event {
             }
             Self::RefusedByPeer { peer, reason } => Fact::RefusedByPeer { peer: *peer, reason: *reason },
             Self::Challenged { peer } => Fact::Challenged { peer: *peer },
+            Self::Witnessed { peer, checkpoint } => {
+                Fact::Witnessed { peer: *peer, checkpoint: checkpoint.clone() }
+            }
             Self::DialFailed { peer, address } => {
                 Fact::DialFailed { peer: *peer, address: address.0.clone() }
             }
@@ -661,6 +666,7 @@ mod tests {
             Event::Rejected { kind: "consensus", reason: "impersonation", peer: peer(4) },
             Event::RefusedByPeer { peer: peer(4), reason: Refusal::Parameters },
             Event::Challenged { peer: peer(2) },
+            Event::Witnessed { peer: peer(2), checkpoint: "a note".to_owned() },
             Event::DialFailed { peer: Some(peer(2)), address: address() },
             Event::DialFailed { peer: None, address: address() },
             Event::GossipAlive { peer: peer(2) },

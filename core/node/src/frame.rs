@@ -13,7 +13,7 @@
 //! | welcome | | read | | read | read | read |
 //! | ping | | | | read | read | read |
 //! | pong | | | | | read | read |
-//! | peers-wanted, peers, members, reach, quotes-wanted, quote | | | | | | read |
+//! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint | | | | | | read |
 //!
 //! A welcome is said once, so it is read while this end has not decided: whether what the other one has shown of its platform
 //! will do, or which of two connections to use. In the second case the other end may use the connection already, and ask over
@@ -25,7 +25,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use zipnet_core::attestation::{EVIDENCE_BYTES_MAX, QUOTE_BYTES_MAX};
 use zipnet_core::id::{Digest, LogId, PeerId, RaftId, Role, StoreId, UniqueId};
+use zipnet_core::key::Signature;
 use zipnet_core::params::RoundParams;
+use zipnet_core::tree::Tree;
 use zipnet_core::wire::is_canonical;
 pub use zipnet_facts::{Farewell, Refusal};
 
@@ -106,6 +108,17 @@ pub enum Frame {
         peer: PeerId,
         /// As the peer's platform made it; empty if the sender has none. At most [`QUOTE_BYTES_MAX`].
         quote: Vec<u8>,
+    },
+    /// To servers: what the sender has written into its audit log so far.
+    Checkpoint {
+        /// Which of its processes writes.
+        process: u64,
+        /// Which file of that process.
+        file: u32,
+        /// Of the lines of that file.
+        tree: Tree,
+        /// By the sender, over the [checkpoint](zipnet_core::checkpoint::Checkpoint) that says all this.
+        signature: Signature,
     },
 }
 
@@ -211,6 +224,7 @@ const MEMBERS: u8 = 9;
 const REACH: u8 = 10;
 const QUOTES_WANTED: u8 = 11;
 const QUOTE: u8 = 12;
+const CHECKPOINT: u8 = 13;
 
 impl Frame {
     /// The bytes of this frame.
@@ -233,6 +247,9 @@ impl Frame {
             Self::Reach { servers } => body(REACH, servers),
             Self::QuotesWanted { peers } => body(QUOTES_WANTED, peers),
             Self::Quote { peer, quote } => body(QUOTE, &(peer, quote)),
+            Self::Checkpoint { process, file, tree, signature } => {
+                body(CHECKPOINT, &(process, file, tree, signature))
+            }
         };
         assert!(bytes.len() <= FRAME_BYTES_MAX, "the limits of a frame's parts keep it short");
         bytes
@@ -263,6 +280,12 @@ impl Frame {
             REACH => Self::Reach { servers: whole(rest)? },
             QUOTES_WANTED => Self::QuotesWanted { peers: whole(rest)? },
             QUOTE => whole(rest).map(|(peer, quote)| Self::Quote { peer, quote })?,
+            CHECKPOINT => whole(rest).map(|(process, file, tree, signature)| Self::Checkpoint {
+                process,
+                file,
+                tree,
+                signature,
+            })?,
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -284,6 +307,7 @@ impl Frame {
             Self::Reach { .. } => "reach",
             Self::QuotesWanted { .. } => "quotes-wanted",
             Self::Quote { .. } => "quote",
+            Self::Checkpoint { .. } => "checkpoint",
         }
     }
 
@@ -303,7 +327,8 @@ impl Frame {
             | Self::Members { .. }
             | Self::Reach { .. }
             | Self::QuotesWanted { .. }
-            | Self::Quote { .. } => matches!(stage, Stage::Linked),
+            | Self::Quote { .. }
+            | Self::Checkpoint { .. } => matches!(stage, Stage::Linked),
         }
     }
 
@@ -325,6 +350,7 @@ impl Frame {
             | Self::Welcome
             | Self::Ping { .. }
             | Self::Pong { .. }
+            | Self::Checkpoint { .. }
             | Self::Goodbye { .. } => true,
         }
     }
@@ -379,6 +405,12 @@ mod tests {
             Frame::Reach { servers: BTreeSet::from([A, B]) },
             Frame::QuotesWanted { peers: BTreeSet::from([A, B]) },
             Frame::Quote { peer: A, quote: vec![1, 2, 3] },
+            Frame::Checkpoint {
+                process: u64::MAX,
+                file: 1,
+                tree: Tree::default(),
+                signature: Signature::default(),
+            },
         ]
     }
 
@@ -481,7 +513,9 @@ mod tests {
                 "welcome" => &STAGES[2..],
                 "ping" => &STAGES[3..],
                 "pong" => &STAGES[4..],
-                "peers-wanted" | "peers" | "members" | "reach" | "quotes-wanted" | "quote" => &STAGES[5..],
+                "peers-wanted" | "peers" | "members" | "reach" | "quotes-wanted" | "quote" | "checkpoint" => {
+                    &STAGES[5..]
+                }
                 name => panic!("{name} stands in no table"),
             };
             assert_eq!(read, expected, "{}", frame.name());

@@ -226,6 +226,7 @@ impl Metrics {
             | Event::RefusedByPeer { .. }
             | Event::EvidenceAdmitted { .. }
             | Event::Challenged { .. }
+            | Event::Witnessed { .. }
             | Event::DialFailed { .. }
             | Event::GossipAlive { .. }
             | Event::GossipDead { .. }

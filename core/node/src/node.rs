@@ -13,6 +13,7 @@
 //! - `evidence`: what this node shows of its platform, and what others show
 //! - `counterparts`: what those have shown with whom pads are shared
 //! - `peers`, `dial`: where the others are, and when to dial whom
+//! - `witness`: checkpoints of audit logs, its own and those of others
 //! - `view`: what status pages show
 //! - `own_rounds`: which rounds concern this process, and how fast they go
 //! - `written`: small files for the next process; `believed`: whom an aggregator believed
@@ -49,6 +50,7 @@ mod reach;
 mod seat;
 mod start;
 mod view;
+mod witness;
 mod written;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -9,11 +9,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde_json::{Value, json};
 use zipnet_core::attestation::{BootKey, Prover};
+use zipnet_core::checkpoint::{Checkpoint, Origin};
 use zipnet_core::id::{Digest, GroupId, LogId, PeerId, RaftId, Role, StoreId, UNIVERSE, UniqueId};
 use zipnet_core::key::{CommitteeSecret, Identity, NodeSecret};
 use zipnet_core::params::RoundParams;
 use zipnet_core::random::Random;
 use zipnet_core::time::Time;
+use zipnet_core::tree::Tree;
 use zipnet_node::admit::duplicates::before;
 use zipnet_node::admit::{Own, Present};
 use zipnet_node::consensus::codec::{Ballot, Frame as Message, Reply, Request, encode_frame};
@@ -104,7 +106,14 @@ fn frames() -> Vec<(&'static str, Frame)> {
         ("who is reached", Frame::Reach { servers: [identity(1).peer(), identity(2).peer()].into() }),
         ("a request for quotes", Frame::QuotesWanted { peers: [identity(1).peer()].into() }),
         ("a quote", Frame::Quote { peer: identity(1).peer(), quote: vec![0x71; 3] }),
+        ("a checkpoint of an audit log", checkpoint()),
     ]
+}
+
+fn checkpoint() -> Frame {
+    let (sender, process, file, tree) = (identity(1), 300, 2, Tree::of([b"a line".as_slice()]));
+    let checkpoint = Checkpoint { origin: Origin::Audit { node: sender.peer(), process, file }, tree };
+    Frame::Checkpoint { process, file, tree, signature: checkpoint.sign(&sender) }
 }
 
 fn node(name: u8) -> RaftId {

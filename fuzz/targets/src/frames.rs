@@ -7,8 +7,9 @@ use std::time::Duration;
 use zipnet_core::attestation::{BootKey, Evidence, Prover};
 use zipnet_core::checks::Strict;
 use zipnet_core::id::{Digest, LogId, RaftId, Role, StoreId, UniqueId};
-use zipnet_core::key::{CommitteeSecret, Identity, NodeSecret};
+use zipnet_core::key::{CommitteeSecret, Identity, NodeSecret, Signature};
 use zipnet_core::time::Time;
+use zipnet_core::tree::Tree;
 use zipnet_node::admit::{Own, Present, judge_hello};
 use zipnet_node::frame::{Farewell, Frame, Refusal};
 use zipnet_node::gossip::book::{
@@ -104,6 +105,15 @@ pub(crate) fn frame_seeds() -> Vec<(String, Vec<u8>)> {
         ("quotes-wanted", Frame::QuotesWanted { peers: (0..3).map(peer).collect() }),
         ("quote", Frame::Quote { peer: peer(0), quote: b"a quote".to_vec() }),
         ("quote-none", Frame::Quote { peer: peer(0), quote: Vec::new() }),
+        (
+            "checkpoint",
+            Frame::Checkpoint {
+                process: u64::MAX,
+                file: 1,
+                tree: Tree::default(),
+                signature: Signature::default(),
+            },
+        ),
         ("reach-nobody", Frame::Reach { servers: BTreeSet::new() }),
     ];
     let frames = frames.into_iter().map(|(name, frame)| (name.to_owned(), frame.encode()));

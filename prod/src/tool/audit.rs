@@ -45,7 +45,11 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     };
     let logs = files.iter().map(read).collect::<Result<Vec<_>, _>>()?;
     // A file without a first line is what a power failure leaves.
-    let audit = Audit::of(logs.into_iter().flatten().collect());
+    let logs: Vec<_> = logs.into_iter().flatten().collect();
+    if logs.is_empty() {
+        return Err("every file ends before it says whose log it is".to_owned());
+    }
+    let audit = Audit::of(logs);
     flags::print(&text(&audit));
     Ok(audit.exit().code())
 }
@@ -80,6 +84,10 @@ fn text(audit: &Audit) -> String {
         };
         let (name, facts) = (&node.name, node.entries);
         lines.push(format!("{name}: {facts} facts of {processes}, {} to {}", time(from), time(to)));
+        lines.push(format!("    signed by {}", node.peer));
+        lines.extend(
+            node.witnesses.iter().map(|(name, facts)| format!("    {name} vouches for {facts} of them")),
+        );
     }
     lines.push(String::new());
     for check in &audit.checks {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft_rt::AsyncRuntime;
+use zipnet_core::checkpoint::{Checkpoint, Origin};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::{LogId, PeerId, RaftId, Role};
 use zipnet_core::machine::Input;
@@ -170,7 +171,8 @@ impl<W: Observer, C: Checks> Node<W, C> {
             | Frame::Members { .. }
             | Frame::Reach { .. }
             | Frame::QuotesWanted { .. }
-            | Frame::Quote { .. } => true,
+            | Frame::Quote { .. }
+            | Frame::Checkpoint { .. } => true,
         };
         if !answered {
             return self.rejected(frame.name(), "too-often", peer);
@@ -200,6 +202,10 @@ impl<W: Observer, C: Checks> Node<W, C> {
             Frame::Members { log, index, voters } => self.voters_named(id, log, index, voters),
             Frame::QuotesWanted { peers } => self.quotes_wanted(id, peer, &peers),
             Frame::Quote { peer: whose, quote } => self.quote_shown(id, peer, whose, quote),
+            Frame::Checkpoint { process, file, tree, signature } => {
+                let origin = Origin::Audit { node: peer, process, file };
+                self.witness(peer, Checkpoint { origin, tree }, signature);
+            }
             Frame::Reach { servers } => {
                 let Some((hello, told)) = self.links.get_mut(id).and_then(Entry::told_mut) else { return };
                 // Nobody else has proven the committee secret, and nothing of a stranger is kept.

@@ -10,9 +10,11 @@ use std::sync::Arc;
 use futures_channel::{mpsc, oneshot};
 use futures_util::FutureExt as _;
 use zipnet_core::attestation::Gate;
+use zipnet_core::checkpoint::Checkpoint;
 use zipnet_core::checks::Checks;
 use zipnet_core::client::{self, PublishError};
 use zipnet_core::id::{PeerId, Round};
+use zipnet_core::key::Signature;
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_core::parts::Entries;
 use zipnet_core::server;
@@ -35,6 +37,7 @@ pub(super) enum Control {
     RetireDead(PeerId),
     Approve(PeerId),
     Refuse(BTreeSet<PeerId>),
+    ShowCheckpoint(Checkpoint, Signature),
     Clients { begins: String, reply: oneshot::Sender<Vec<PeerId>> },
     Parts { round: Round, reply: oneshot::Sender<Option<Made>> },
     View(oneshot::Sender<View>),
@@ -173,6 +176,11 @@ impl Handle {
         self.send(Control::Refuse(clients));
     }
 
+    /// Has the servers witness a checkpoint of this node's audit log. What it covers must be written already.
+    pub fn show_checkpoint(&self, checkpoint: Checkpoint, signature: Signature) {
+        self.send(Control::ShowCheckpoint(checkpoint, signature));
+    }
+
     /// Registered clients whose peer id begins with these hexadecimal digits, two at most. `None` if the node has ended.
     pub async fn clients(&self, begins: String) -> Option<Vec<PeerId>> {
         let (sender, receiver) = oneshot::channel();
@@ -253,6 +261,9 @@ impl<W: Observer, C: Checks> Node<W, C> {
     pub(super) fn asked(&mut self, control: Control) {
         match (control, &self.machine) {
             (Control::Stop, _) => self.stop(),
+            (Control::ShowCheckpoint(checkpoint, signature), _) => {
+                self.show_checkpoint(&checkpoint, signature)
+            }
             (Control::View(reply), _) => drop(reply.send(self.view())),
             (Control::JudgeBy { gate, reply }, _) => drop(reply.send(self.judge_by(gate))),
             (Control::Publish { request, payload, reply }, Machine::Client(_)) => {

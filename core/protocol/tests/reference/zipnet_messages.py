@@ -15,7 +15,7 @@ import pathlib
 import sys
 
 from zipnet_reference import (
-    P, blake3, broadcast_slots, derive, keyed, merkle_root, message_tree, round_checkpoint, same, u32,
+    P, blake3, broadcast_slots, checkpoint, derive, keyed, merkle_root, message_tree, round_checkpoint, same, u32,
     u64, unhex, vector, x25519, xor)
 
 
@@ -817,7 +817,9 @@ FRAMES = {
     9: record_of("members", ("log", optional(ID)), ("index", NUMBER), ("voters", listed(STORED, 1024))),
     10: record_of("reach", ("servers", listed(ID, 1024))),
     11: record_of("quotes wanted", ("clients", listed(ID, 64))),
-    12: record_of("quote", ("client", ID), ("quote", BODY))}
+    12: record_of("quote", ("client", ID), ("quote", BODY)),
+    13: record_of("checkpoint", ("process", NUMBER), ("file", SHORT), ("size", NUMBER), ("root", ID),
+                  ("signature", SIGNATURE))}
 
 BLANK = record_of("nothing")
 VOTE = record_of("vote", ("term", NUMBER), ("node", STORED), ("committed", BOOL))
@@ -862,6 +864,10 @@ def check_links(v):
                 same("its quote", value["attestation"][96:], b"a quote".hex())
         if data[1] == 7:
             entries += value
+        if data[1] == 13:
+            origin = f"audit/{sender.hex()}/{value['process']:016x}/{value['file']}"
+            text = checkpoint(origin, value["size"], value["root"])
+            same("a checkpoint's signature", verify(sender, text.encode(), value["signature"]), True)
     same("entries", [digest(entry).hex() for entry in entries], v["entry_digests"])
     for entry in entries:
         same("an entry's signature", is_signed(entry), True)

@@ -1,0 +1,268 @@
+//! `zipnet audit`, with the logs of real processes, and with what those who have something to hide make of them.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use nix::sys::signal::Signal;
+use tempfile::TempDir;
+use zipnet_core::checkpoint::Note;
+use zipnet_core::id::Digest;
+use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_facts::{Fact, RoundEnd};
+use zipnet_reports::audit_log::{AuditLog, Entry, Writer};
+
+use support::{Ended, Instance, run, secret_of, until};
+
+#[expect(dead_code, reason = "each file of tests uses a part of it")]
+#[path = "support/processes.rs"]
+mod support;
+
+/// Whose log is changed. It has one file.
+const CULPRIT: &str = "server-1";
+
+static RUN: LazyLock<Run> = LazyLock::new(Run::live);
+
+/// What an instance has left in which `server-3` was killed and started again.
+#[derive(Clone)]
+struct Run {
+    /// By node, the oldest first.
+    files: BTreeMap<String, Vec<Vec<u8>>>,
+}
+
+type Change = fn(&mut Vec<Entry>);
+
+#[test]
+fn honest_logs_are_verified_also_those_of_a_killed_server() {
+    let honest = RUN.audit(&[]);
+    for check in [
+        "integrity",
+        "signatures",
+        "witnesses",
+        "completeness",
+        "agreement",
+        "complete-roster",
+        "chain",
+        "durability",
+        "one-leader",
+    ] {
+        finds(&honest, 0, "verified", check, "");
+    }
+    finds(&honest, 0, "cannot tell", "validity", "");
+    let mut alone = RUN.clone();
+    alone.files.retain(|node, _| node == CULPRIT);
+    finds(&alone.audit(&[]), 0, "cannot tell", "witnesses", "no other log vouches");
+    let nowhere = run("zipnet", &["audit", "/nowhere"], &BTreeMap::new());
+    assert!(nowhere.code == 1 && nowhere.stderr.contains("failed to read /nowhere"), "{}", nowhere.stderr);
+}
+
+#[test]
+fn a_flipped_bit_breaks_the_chain() {
+    let mut run = RUN.clone();
+    *run.of(CULPRIT)[0].iter_mut().nth_back(40).unwrap() ^= 1;
+    finds(&run.audit(&[]), 1, "VIOLATED", "integrity", "damaged from byte");
+}
+
+#[test]
+fn an_edit_with_a_repaired_chain_lacks_the_signature_and_frames_nobody() {
+    let mut run = RUN.clone();
+    run.rewrite(CULPRIT, "a thief", |log| end(&mut log.entries).record.0[0] ^= 1);
+    let audit = run.audit(&[]);
+    finds(&audit, 1, "VIOLATED", "signatures", &identity(CULPRIT).peer().short());
+    finds(&audit, 1, "verified", "integrity", "");
+    finds(&audit, 1, "verified", "agreement", "");
+}
+
+#[test]
+fn a_log_that_its_own_node_has_rewritten_contradicts_the_witnesses() {
+    let mut same = RUN.clone();
+    same.rewrite(CULPRIT, CULPRIT, |_| {});
+    finds(&same.audit(&[]), 0, "verified", "witnesses", "");
+    let changes: [Change; 4] = [
+        |entries| entries[3].at += 1,
+        |entries| drop(entries.remove(3)),
+        |entries| entries.swap(3, 4),
+        |entries| entries.insert(3, entries[3].clone()),
+    ];
+    for change in changes {
+        let mut run = RUN.clone();
+        run.rewrite(CULPRIT, CULPRIT, |log| change(&mut log.entries));
+        // One witness is enough.
+        run.files.remove("server-3");
+        let audit = run.audit(&[]);
+        finds(&audit, 1, "verified", "signatures", "");
+        finds(
+            &audit,
+            1,
+            "VIOLATED",
+            "witnesses",
+            &format!("{} was rewritten", identity(CULPRIT).peer().short()),
+        );
+    }
+}
+
+#[test]
+fn what_is_cut_off_withheld_or_renamed_is_missed_by_the_witnesses() {
+    let changes: [fn(&mut Run); 3] = [
+        |run| run.rewrite(CULPRIT, CULPRIT, |log| log.entries.truncate(5)),
+        |run| drop(run.of("server-3").pop()),
+        |run| run.rewrite(CULPRIT, CULPRIT, |log| log.header.process = "07".repeat(8)),
+    ];
+    for change in changes {
+        let mut run = RUN.clone();
+        change(&mut run);
+        finds(&run.audit(&[]), 3, "cannot tell", "completeness", "has seen");
+    }
+}
+
+#[test]
+fn a_witness_that_makes_up_a_checkpoint_is_the_one_accused() {
+    let mut run = RUN.clone();
+    run.rewrite(CULPRIT, CULPRIT, |log| {
+        let Fact::Witnessed { checkpoint, .. } = last(&mut log.entries, "witnessed") else { panic!() };
+        let mut note: Note = checkpoint.parse().unwrap();
+        note.checkpoint.tree.root = Digest([7; 32]);
+        *checkpoint = note.to_string();
+    });
+    finds(
+        &run.audit(&[]),
+        1,
+        "VIOLATED",
+        "witnesses",
+        &format!("{} has made up", identity(CULPRIT).peer().short()),
+    );
+}
+
+#[test]
+fn misbehaviour_in_logs_that_are_whole_violates_its_property() {
+    let deeds: [(&str, &str, Change); 6] = [
+        ("complete-roster", "2 of 3 partials", |entries| end(entries).partials.truncate(2)),
+        ("agreement", "", |entries| end(entries).record.0[0] ^= 1),
+        ("chain", "", |entries| end(entries).previous.0[0] ^= 1),
+        ("participant-floor", "its floor is 2", |entries| {
+            let Fact::PartialMade { participants, .. } = last(entries, "partial-made") else { panic!() };
+            *participants = 1;
+        }),
+        ("keystream-once", "two aggregates", |entries| {
+            let place = entries.iter().rposition(|it| it.account.fact.name() == "partial-made").unwrap();
+            entries.insert(place, entries[place].clone());
+            let Fact::PartialMade { aggregate, .. } = last(entries, "partial-made") else { panic!() };
+            aggregate.0[0] ^= 1;
+        }),
+        ("round-numbers", "a second header", |entries| {
+            let Fact::RoundOpened { round, .. } = last(entries, "round-opened") else { panic!() };
+            round.0 -= 1;
+        }),
+    ];
+    // As if the servers had told it like this from the beginning, and witnessed nothing.
+    let mut whole = RUN.clone();
+    for server in ["server-1", "server-2", "server-3"] {
+        whole.rewrite(server, server, |log| log.entries.retain(|it| it.account.fact.name() != "witnessed"));
+    }
+    let before = whole.audit(&[]);
+    for (check, words, deed) in deeds {
+        finds(&before, 0, "verified", check, "");
+        let mut run = whole.clone();
+        run.rewrite(CULPRIT, CULPRIT, |log| deed(&mut log.entries));
+        finds(&run.audit(&[]), 1, "VIOLATED", check, words);
+    }
+}
+
+impl Run {
+    fn live() -> Self {
+        let mut instance = Instance::start(2, |node| {
+            if node.role != "client" {
+                let folder = node.folder.with_extension("logs").display().to_string();
+                node.variables.insert("ZIPNET_AUDIT_LOG".to_owned(), folder);
+            }
+        });
+        wait_witnessed(&instance);
+        instance.servers[2].process_mut().kill();
+        instance.servers[2].start();
+        instance.wait_rounds(2);
+        wait_witnessed(&instance);
+        let mut files = BTreeMap::new();
+        for node in instance.nodes_mut().filter(|node| node.role != "client") {
+            node.process().signal(Signal::SIGTERM);
+            assert_eq!(node.process_mut().code(), 0, "{}", node.process().tail());
+            files.insert(node.name.clone(), files_beside(&node.folder));
+        }
+        Self { files }
+    }
+
+    fn of(&mut self, node: &str) -> &mut Vec<Vec<u8>> {
+        self.files.get_mut(node).unwrap()
+    }
+
+    /// Writes the files of a node again, with numbers and a chain that fit, and with somebody's signatures.
+    fn rewrite(&mut self, node: &str, signer: &str, change: impl Fn(&mut AuditLog)) {
+        for bytes in self.of(node) {
+            let mut log = read(bytes);
+            change(&mut log);
+            bytes.clear();
+            let mut writer = Writer::new(bytes, &log.header, identity(signer)).unwrap();
+            for (mut entry, seq) in log.entries.into_iter().zip(0..) {
+                entry.account.seq = seq;
+                writer.tell(&entry).unwrap();
+            }
+            writer.flush().unwrap();
+        }
+    }
+
+    fn audit(&self, flags: &[&str]) -> Ended {
+        let folder = TempDir::new().unwrap();
+        for (number, bytes) in self.files.values().flatten().enumerate() {
+            fs::write(folder.path().join(format!("{number}.audit")), bytes).unwrap();
+        }
+        run("zipnet", &[&["audit", folder.path().to_str().unwrap()], flags].concat(), &BTreeMap::new())
+    }
+}
+
+/// Waits until the first two servers have written down a checkpoint of each file of the others.
+fn wait_witnessed(instance: &Instance) {
+    for witness in &instance.servers[..2] {
+        let others =
+            instance.servers.iter().chain([&instance.aggregator]).filter(|it| it.name != witness.name);
+        for process in others.flat_map(|it| files_beside(&it.folder)).map(|file| read(&file).header.process) {
+            let names = |it: &Entry| matches!(&it.account.fact, Fact::Witnessed { checkpoint, .. } if checkpoint.contains(&process));
+            until("a file is witnessed", || {
+                read(&files_beside(&witness.folder)[0]).entries.into_iter().find(names)
+            });
+        }
+    }
+}
+
+fn files_beside(state: &Path) -> Vec<Vec<u8>> {
+    let files = fs::read_dir(state.with_extension("logs")).unwrap();
+    let mut paths: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
+    paths.sort();
+    paths.iter().map(|path| fs::read(path).unwrap()).collect()
+}
+
+fn read(bytes: &[u8]) -> AuditLog {
+    AuditLog::read(bytes).unwrap().unwrap()
+}
+
+fn identity(name: &str) -> Identity {
+    Identity::from_secret(&NodeSecret::from_bytes(hex::decode(secret_of(name)).unwrap().try_into().unwrap()))
+}
+
+fn last<'a>(entries: &'a mut [Entry], name: &str) -> &'a mut Fact {
+    entries.iter_mut().map(|entry| &mut entry.account.fact).rfind(|fact| fact.name() == name).unwrap()
+}
+
+fn end(entries: &mut [Entry]) -> &mut RoundEnd {
+    let Fact::RoundFinalized { end } = last(entries, "round-finalized") else { panic!() };
+    end
+}
+
+/// The audit ends with this code, and judges a check like this, with these words in the line after it.
+#[track_caller]
+fn finds(audit: &Ended, code: i32, judgement: &str, check: &str, words: &str) {
+    let begin = format!("{judgement:<12} {check} ");
+    let detail = audit.stdout.lines().skip_while(|line| !line.starts_with(&begin)).nth(1);
+    let is_found = detail.is_some_and(|detail| detail.contains(words));
+    assert!(audit.code == code && is_found, "{begin}{words}:\n{}{}", audit.stdout, audit.stderr);
+}
