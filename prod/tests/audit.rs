@@ -7,14 +7,15 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use nix::sys::signal::Signal;
+use serde_json::{Value, json};
 use tempfile::TempDir;
-use zipnet_core::checkpoint::Note;
+use zipnet_core::checkpoint::{Note, Origin};
 use zipnet_core::id::Digest;
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_reports::audit_log::{AuditLog, Entry, Writer};
 
-use support::{Ended, Instance, run, secret_of, until};
+use support::{Ended, Instance, NAME, run, secret_of, until};
 
 #[expect(dead_code, reason = "each file of tests uses a part of it")]
 #[path = "support/processes.rs"]
@@ -30,6 +31,8 @@ static RUN: LazyLock<Run> = LazyLock::new(Run::live);
 struct Run {
     /// By node, the oldest first.
     files: BTreeMap<String, Vec<Vec<u8>>>,
+    /// What a reader has printed.
+    broadcasts: Vec<Value>,
 }
 
 type Change = fn(&mut Vec<Entry>);
@@ -170,14 +173,65 @@ fn misbehaviour_in_logs_that_are_whole_violates_its_property() {
     }
 }
 
+#[test]
+fn broadcasts_are_compared_with_their_signatures_and_with_the_logs() {
+    let folder = TempDir::new().unwrap();
+    let file = folder.path().join("broadcasts");
+    let audit = |run: &Run, lines: &[Value]| {
+        fs::write(&file, lines.iter().map(|line| format!("{line}\n")).collect::<String>()).unwrap();
+        run.audit(&["--broadcasts", file.to_str().unwrap()])
+    };
+    let all = &RUN.broadcasts;
+    finds(&audit(&RUN, all), 0, "verified", "broadcasts", "");
+    let good = all.iter().find(|it| it["confirmed"] == true && it["slots"][0]["hex"].is_string()).unwrap();
+    let note: Note = good["checkpoint"].as_str().unwrap().parse().unwrap();
+    let fewer = Note { signatures: note.signatures[1..].to_vec(), ..note };
+    // The whole committee has shown this reader another record than it has written down.
+    let (mut checkpoint, other) = (note.checkpoint, Digest([7; 32]));
+    let Origin::Round { record, .. } = &mut checkpoint.origin else { panic!() };
+    *record = other;
+    let signatures =
+        ["server-1", "server-2", "server-3"].map(identity).map(|it| (it.peer(), checkpoint.sign(&it)));
+    let second = Note { checkpoint, signatures: signatures.into() };
+    for (change, words) in [
+        (json!({ "slots": [{ "slot": 0, "text": "never said" }] }), "signed other messages"),
+        (json!({ "slots": [] }), "signed other messages"),
+        (json!({ "participants": 200 }), "another number of participants"),
+        (json!({ "servers": [good["servers"][0]] }), "another roster"),
+        (json!({ "checkpoint": fewer.to_string() }), "lacks signatures"),
+        (json!({ "digest": other }), "that of another record"),
+        (json!({ "digest": other, "checkpoint": second.to_string() }), "the logs have another record"),
+    ] {
+        let mut line = good.clone();
+        line.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+        finds(&audit(&RUN, &[line]), 1, "VIOLATED", "broadcasts", words);
+    }
+    let ends = [all[0].clone(), all.last().unwrap().clone()];
+    finds(&audit(&RUN, &ends), 3, "cannot tell", "broadcasts", "lacks records between");
+    finds(&audit(&RUN, &[]), 3, "cannot tell", "broadcasts", "no broadcast");
+    let mut serverless = RUN.clone();
+    serverless.files.retain(|node, _| node == "aggregator-1");
+    finds(&audit(&serverless, all), 3, "cannot tell", "broadcasts", "no log tells");
+    let wrong = audit(&RUN, &[good.clone(), json!("a secret")]);
+    assert!(wrong.code == 1 && wrong.stderr.contains("line 2") && !wrong.stderr.contains("secret"));
+}
+
 impl Run {
     fn live() -> Self {
         let mut instance = Instance::start(2, |node| {
             if node.role != "client" {
                 let folder = node.folder.with_extension("logs").display().to_string();
                 node.variables.insert("ZIPNET_AUDIT_LOG".to_owned(), folder);
+            } else if node.name == "client-1" {
+                node.variables.insert("ZIPNET_MESSAGE".to_owned(), "no\ttext".to_owned());
             }
         });
+        let state = instance.folder().join("reader");
+        let from = ["tail", "--instance", NAME, "--bootstrap", &instance.aggregator.peer, "--count", "4"];
+        let to = ["--format", "json", "--state-dir", state.to_str().unwrap()];
+        let read = run("zipnet", &[&from[..], &to].concat(), &BTreeMap::new());
+        assert_eq!(read.code, 0, "{}", read.stderr);
+        let broadcasts = read.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         wait_witnessed(&instance);
         instance.servers[2].process_mut().kill();
         instance.servers[2].start();
@@ -189,7 +243,7 @@ impl Run {
             assert_eq!(node.process_mut().code(), 0, "{}", node.process().tail());
             files.insert(node.name.clone(), files_beside(&node.folder));
         }
-        Self { files }
+        Self { files, broadcasts }
     }
 
     fn of(&mut self, node: &str) -> &mut Vec<Vec<u8>> {

@@ -3,6 +3,7 @@
 //! Nodes have clocks of their own, which may be wrong. So the logs are not put side by side by what the clocks said, but by
 //! the rounds: all servers finish a round at nearly the same moment, and how far a clock is off follows from that.
 
+mod broadcasts;
 mod check;
 mod witnesses;
 
@@ -12,6 +13,7 @@ use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+pub use self::broadcasts::Broadcast;
 pub use self::check::{Check, Judgement};
 use self::witnesses::Witnesses;
 use crate::Exit;
@@ -23,7 +25,7 @@ use crate::properties::{self, Property, Seen, Subject};
 pub struct Audit {
     /// Whose logs were read, in the order of their names.
     pub nodes: Vec<Node>,
-    /// The checks of the logs, then every property.
+    /// The checks of the logs, then every property, then that of the broadcasts if there are any.
     pub checks: Vec<Check>,
 }
 
@@ -79,6 +81,18 @@ impl Audit {
         Self { nodes: nodes(&processes, &subjects, &vouched), checks }
     }
 
+    /// The same, and compares what a reader was given with the logs.
+    #[must_use]
+    pub fn with_broadcasts(logs: Vec<AuditLog>, read: &[Broadcast]) -> Self {
+        let check = broadcasts::check(
+            read,
+            logs.iter().flat_map(|log| &log.entries).map(|entry| &entry.account.fact),
+        );
+        let mut audit = Self::of(logs);
+        audit.checks.push(check);
+        audit
+    }
+
     /// What a process ends with that has shown it: 0 if nothing is violated and nothing is missing in the logs.
     #[must_use]
     pub fn exit(&self) -> Exit {
@@ -86,7 +100,12 @@ impl Audit {
         let missing = |check: &Check| matches!(check.judgement, Judgement::CannotTell { .. });
         if self.checks.iter().any(violated) {
             Exit::Violated
-        } else if self.checks.iter().filter(|check| check.name == "completeness").any(missing) {
+        } else if self
+            .checks
+            .iter()
+            .filter(|check| matches!(check.name, "completeness" | "broadcasts"))
+            .any(missing)
+        {
             Exit::Inconclusive
         } else {
             Exit::Held

@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_reports::Exit;
-use zipnet_reports::audit::{Audit, Judgement};
+use zipnet_reports::audit::{Audit, Broadcast, Judgement};
 use zipnet_reports::audit_log::{AuditLog, SUFFIX};
 
 use super::Outcome;
@@ -22,6 +22,9 @@ pub(super) fn command() -> Command {
         )
         .arg(Arg::new("log").required(true).action(ArgAction::Append).value_name("PATH").help(
             "Files or folders of ZIPNET_AUDIT_LOG, of as many nodes as possible",
+        ))
+        .arg(Arg::new("broadcasts").long("broadcasts").value_name("FILE").help(
+            "What zipnet tail --format json has printed, to be compared with its signatures and with the logs",
         ))
 }
 
@@ -49,9 +52,20 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     if logs.is_empty() {
         return Err("every file ends before it says whose log it is".to_owned());
     }
-    let audit = Audit::of(logs);
+    let audit = match matches.get_one::<String>("broadcasts") {
+        Some(path) => Audit::with_broadcasts(logs, &broadcasts(path)?),
+        None => Audit::of(logs),
+    };
     flags::print(&text(&audit));
     Ok(audit.exit().code())
+}
+
+fn broadcasts(path: &str) -> Result<Vec<Broadcast>, String> {
+    let bytes = fs::read(path).map_err(|reason| format!("failed to read {path}: {reason}"))?;
+    let lines: Result<_, _> = serde_json::Deserializer::from_slice(&bytes).into_iter().collect();
+    lines.map_err(|reason| {
+        format!("{path} is not what zipnet tail --format json prints: {}", super::misplaced(&reason))
+    })
 }
 
 /// The files behind a path: itself, or those of a folder and the folders in it.

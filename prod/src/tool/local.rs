@@ -42,7 +42,7 @@ pub(super) fn command() -> Command {
                 .help("How often a round is opened"),
         )
         .arg(bin_dir())
-        .arg(keep())
+        .arg(keep().help("Keep the state folders of the nodes there, and audit logs [default: a temporary folder]"))
 }
 
 /// Runs the network.
@@ -64,6 +64,11 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
         ("ZIPNET_FIRST_VOTERS", servers.min(3).to_string()),
     ];
     network.aggregator = vec![("ZIPNET_FOLD_DEADLINE", time)];
+    if matches.contains_id("keep") {
+        let audit = ("ZIPNET_AUDIT_LOG", network.folder("audit").display().to_string());
+        network.servers.push(audit.clone());
+        network.aggregator.push(audit);
+    }
     let mut nodes = Vec::new();
     let outcome = tokio::select! {
         outcome = go_on(&mut network, &mut nodes, (servers, clients), period, rounds) => outcome,
