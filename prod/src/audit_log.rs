@@ -3,6 +3,7 @@
 //!
 //! A disk that fails or is full never stops the node. What it does not take is missing in the log, and the log shows that.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
@@ -12,7 +13,12 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use zipnet_core::key::Identity;
+use zipnet_facts::variable::{
+    ANNOUNCE_INTERVAL, FIRST_VOTERS, FOLD_DEADLINE, MIN_PARTICIPANTS, MIN_SERVERS, ROUND_DEADLINE,
+    ROUND_PERIOD,
+};
 use zipnet_facts::{Account, Fact};
+use zipnet_node::config::{Config, Part};
 use zipnet_node::node::Handle;
 use zipnet_reports::audit_log::{Entry, Header, SUFFIX, Writer};
 
@@ -90,6 +96,24 @@ impl AuditLog {
     }
 }
 
+/// For [`Header::settings`].
+pub(crate) fn settings(config: &Config) -> BTreeMap<String, u64> {
+    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let mut settings = vec![(ANNOUNCE_INTERVAL, millis(config.announce_interval))];
+    match &config.part {
+        Part::Server(part) => settings.extend([
+            (ROUND_PERIOD, millis(part.round_period)),
+            (ROUND_DEADLINE, millis(part.round_deadline)),
+            (MIN_PARTICIPANTS, part.floors.participants.into()),
+            (MIN_SERVERS, part.floors.servers.unwrap_or(0).into()),
+            (FIRST_VOTERS, part.first_voters.into()),
+        ]),
+        Part::Aggregator(part) => settings.push((FOLD_DEADLINE, millis(part.fold_deadline))),
+        Part::Client(_) | Part::Reader(_) => {}
+    }
+    settings.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
 fn micros(time: SystemTime) -> u64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
@@ -152,7 +176,8 @@ impl Keeper {
         if let Some(entry) = entry {
             open.writer.tell(entry)?;
         }
-        if open.flushed.elapsed() >= FLUSH_AFTER {
+        // Even a process that is killed at once has told when it began.
+        if entry.is_some_and(|entry| entry.account.seq == 0) || open.flushed.elapsed() >= FLUSH_AFTER {
             let (checkpoint, signature) = open.writer.flush()?;
             self.node.show_checkpoint(checkpoint, signature);
             open.flushed = Instant::now();
@@ -243,6 +268,7 @@ mod tests {
             role: Role::Server,
             process: "07".repeat(8),
             file: 0,
+            settings: [].into(),
             previous: None,
         }
     }

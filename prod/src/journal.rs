@@ -23,7 +23,7 @@ use zipnet_node::node::Handle;
 use zipnet_reports::audit_log::Header;
 use zipnet_world::world::random;
 
-use crate::audit_log::AuditLog;
+use crate::audit_log::{self, AuditLog};
 use crate::flags;
 
 /// Lines that wait to be written.
@@ -113,6 +113,7 @@ impl Journal {
             role: config.role(),
             process: self.0.process.clone(),
             file: 0,
+            settings: audit_log::settings(config),
             previous: None,
         };
         let lines = self.clone();

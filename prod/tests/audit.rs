@@ -216,6 +216,33 @@ fn broadcasts_are_compared_with_their_signatures_and_with_the_logs() {
     assert!(wrong.code == 1 && wrong.stderr.contains("line 2") && !wrong.stderr.contains("secret"));
 }
 
+#[test]
+fn what_happened_becomes_a_scenario() {
+    let folder = TempDir::new().unwrap();
+    let extract = |run: &Run, name: &str| {
+        let file = folder.path().join(name);
+        let flags = ["--extract", file.to_str().unwrap()];
+        assert_eq!([run.audit(&flags).code, run.audit(&flags).code], [0, 1], "no file is replaced");
+        let text = fs::read_to_string(&file).unwrap();
+        zipnet_scenarios::read(name, &text).unwrap_or_else(|mistakes| panic!("{mistakes:?}\n{text}"));
+        for part in ["servers = 3\naggregators = 1\nclients = 2\n", r#"ZIPNET_ROUND_PERIOD = "300ms""#] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+        text
+    };
+    let text = extract(&RUN, "all.toml");
+    let legend = format!(" is {}", identity("server-3").peer());
+    let killed = text.lines().find_map(|line| line.strip_prefix("# ")?.strip_suffix(&legend)).unwrap();
+    let deeds: Vec<_> = text
+        .lines()
+        .filter_map(|line| Some(line.split_once(&format!(" s, {killed} "))?.1.trim_end_matches(".\"")))
+        .collect();
+    assert!(deeds.ends_with(&["ends without an orderly stop", "is started", "stops in order"]), "{text}");
+    let mut alone = RUN.clone();
+    alone.files.retain(|node, _| node == CULPRIT);
+    assert!(!extract(&alone, "alone.toml").contains("KILL"));
+}
+
 impl Run {
     fn live() -> Self {
         let mut instance = Instance::start(2, |node| {

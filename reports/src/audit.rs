@@ -5,6 +5,7 @@
 
 mod broadcasts;
 mod check;
+mod scenario;
 mod witnesses;
 
 use std::collections::BTreeMap;
@@ -111,6 +112,16 @@ impl Audit {
             Exit::Held
         }
     }
+}
+
+/// The text of a scenario in which nodes start, stop and are killed as they did according to these logs.
+///
+/// # Errors
+/// Why no scenario can say it.
+pub fn extract(logs: Vec<AuditLog>) -> Result<String, String> {
+    let (mut processes, _) = assemble(logs);
+    align(&mut processes);
+    scenario::write(&processes)
 }
 
 fn integrity(altered: Vec<String>) -> Check {
@@ -381,7 +392,7 @@ fn judge(mut property: Box<dyn Property>, events: &[(i64, &Subject, Event<'_>)])
 mod tests {
     use std::collections::BTreeSet;
 
-    use zipnet_core::id::{LogId, Round, StoreId};
+    use zipnet_core::id::{LogId, Role, Round, StoreId};
     use zipnet_facts::{ExitCode, RoundEnd};
 
     use super::*;
@@ -529,7 +540,63 @@ mod tests {
                 (entry.at, entry.account.seq) = (at, seq);
             }
         }
+        assert!(extract(logs.clone()).is_ok_and(|text| text.contains("servers = 3")));
         assert_ne!(Audit::of(logs).exit(), Exit::Held);
+    }
+
+    #[test]
+    fn a_kill_is_extracted_at_the_last_sign_of_life_whatever_the_clocks_say() {
+        let mut logs = logs();
+        let opened = |store| Fact::Opened { store: StoreId(store), last_log: None, term: 0 };
+        // Facts are three seconds apart. The third server writes four, is heard of once more, and comes back with another disk.
+        let mut later = logs[2].entries.split_off(7);
+        logs[2].entries.truncate(4);
+        (logs[2].entries[0].account.fact, later[0].account.fact) = (opened(1), opened(2));
+        let (header, server) = (Digest([0; 32]), PeerId([3; 32]));
+        logs[0].entries[4].account.fact =
+            Fact::PartialApplied { round: Round(5), index: 49, header, aggregate: header, server };
+        let settings = [("ZIPNET_ROUND_PERIOD".into(), 700), ("\n[canary]".into(), 1)].into();
+        logs.push(whole(Header { process: "again".into(), settings, ..logs[2].header.clone() }, later, 79));
+        let text = extract(logs.clone()).unwrap();
+        for step in [
+            r#"[{ wait = { for = "12000ms" } }, { stop = { node = "server-3", signal = "KILL" } }]"#,
+            r#"[{ wait = { for = "9000ms" } }, { start = { node = "server-3", state = "empty", "#,
+            r#"env = { ZIPNET_ROUND_PERIOD = "700ms" }"#,
+            r#"[{ wait = { for = "6000ms" } }]"#,
+        ] {
+            assert!(text.contains(step), "{step}: {text}");
+        }
+        assert_eq!(text.matches("stop = ").count(), 1, "a log that just ends is no stop");
+        logs[0].entries[9].at += 24 * HOUR;
+        assert!(extract(logs).unwrap_err().contains("less than a day"));
+        assert!(extract(Vec::new()).unwrap_err().contains("the log of a server"));
+    }
+
+    #[test]
+    fn the_work_of_its_successor_keeps_no_aggregator_alive() {
+        let (peer, role, digest) = (PeerId([4; 32]), Role::Aggregator, Digest([0; 32]));
+        for (aggregator, is_killed) in [(peer, false), (PeerId([5; 32]), true)] {
+            let mut logs = logs();
+            let own = Header { role, ..header(4, "04") };
+            let entries = vec![entry(&own, logs[0].entries[0].at, 0, Fact::GoesOn)];
+            logs.truncate(1);
+            logs.push(whole(own, entries, 4));
+            let (log, round, header) = (LogId([9; 32]), Round(9), digest);
+            logs[0].entries[2].account.fact = Fact::Unlinked { peer, role, reason: None };
+            logs[0].entries[7].account.fact = Fact::RoundOpened {
+                log,
+                round,
+                index: 80,
+                header,
+                servers: Vec::new(),
+                clients: 2,
+                min_participants: 2,
+                aggregator,
+            };
+            logs[0].entries[8].account.fact =
+                Fact::AggregateApplied { round, index: 81, header, aggregate: digest, participants: 2 };
+            assert_eq!(extract(logs).unwrap().contains("KILL"), is_killed);
+        }
     }
 
     #[test]

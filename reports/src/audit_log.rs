@@ -4,6 +4,7 @@
 //! [`Header`], and each further one an [`Entry`]. A process writes several files, one after the other, and each names the end
 //! of the chain of the one before. Besides these lines, each block ends with a [`Checkpoint`] of all of them so far.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use serde::{Deserialize, Serialize};
@@ -35,6 +36,8 @@ pub struct Header {
     pub process: String,
     /// Which file of the process, from zero. No number is used twice.
     pub file: u32,
+    /// The variables that decide when there are rounds: times in milliseconds, and counts, with zero for one that is not set.
+    pub settings: BTreeMap<String, u64>,
     /// The end of the chain of the file before; none in the first file of a process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<Digest>,
@@ -243,6 +246,7 @@ pub(crate) mod tests {
             role: Role::Server,
             process: process.into(),
             file: 0,
+            settings: BTreeMap::new(),
             previous: None,
         }
     }

@@ -1,12 +1,13 @@
 //! `zipnet audit`: what the audit logs of an instance show.
 
 use std::fs;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_reports::Exit;
-use zipnet_reports::audit::{Audit, Broadcast, Judgement};
+use zipnet_reports::audit::{Audit, Broadcast, Judgement, extract};
 use zipnet_reports::audit_log::{AuditLog, SUFFIX};
 
 use super::Outcome;
@@ -26,12 +27,15 @@ pub(super) fn command() -> Command {
         .arg(Arg::new("broadcasts").long("broadcasts").value_name("FILE").help(
             "What zipnet tail --format json has printed, to be compared with its signatures and with the logs",
         ))
+        .arg(Arg::new("extract").long("extract").value_name("FILE").help(
+            "Write a scenario for zipnet-sim in which nodes start, stop and are killed as in the logs; the file must not exist",
+        ))
 }
 
 /// Reads the logs, and says what they show.
 ///
 /// # Errors
-/// If there is no log, or one that cannot be read.
+/// If there is no log, a file cannot be read, or the scenario cannot be written.
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let mut files = Vec::new();
     for path in matches.get_many::<String>("log").expect("it is required") {
@@ -52,11 +56,18 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     if logs.is_empty() {
         return Err("every file ends before it says whose log it is".to_owned());
     }
+    let scenario = matches.get_one::<String>("extract").map(|path| (path, extract(logs.clone())));
     let audit = match matches.get_one::<String>("broadcasts") {
         Some(path) => Audit::with_broadcasts(logs, &broadcasts(path)?),
         None => Audit::of(logs),
     };
     flags::print(&text(&audit));
+    if let Some((path, text)) = scenario {
+        let text = text.map_err(|reason| format!("failed to extract a scenario: {reason}"))?;
+        // Whoever forgets the name before a list of logs must not lose the first of them.
+        let written = fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
+        written.map_err(|reason| format!("failed to write {path}: {reason}"))?;
+    }
     Ok(audit.exit().code())
 }
 

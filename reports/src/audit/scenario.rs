@@ -1,0 +1,292 @@
+//! A scenario file in which nodes start, stop and are killed as they did according to their logs.
+//!
+//! Nothing but numbers and peer ids gets from a log into the file.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::id::{PeerId, Role};
+use zipnet_facts::variable::{FIRST_VOTERS, Holds};
+use zipnet_facts::{ExitCode, Fact, Farewell, Variable};
+
+use super::Process;
+
+/// The longest time that a scenario can name, and the most nodes of a role.
+const MILLIS_MAX: u64 = 24 * 60 * 60 * 1_000;
+const NODES_MAX: usize = 10_000;
+/// What a run gets beyond the time of the logs, and for each orderly stop.
+const SPARE_MILLIS: u64 = 600_000;
+const STOP_MILLIS: u64 = 5_000;
+/// How long a process may have lived after the last fact that it has written.
+const UNWRITTEN_MICROS: i64 = 10_000_000;
+
+type Settings = BTreeMap<String, u64>;
+
+/// What was done to a node.
+#[derive(Clone, Copy)]
+enum Deed<'a> {
+    Start { is_wiped: bool, settings: Option<&'a Settings> },
+    Stop { gone: i64 },
+    Kill,
+}
+
+/// A node. Its deeds begin with a start, and every second one is a start; without any it runs all the time.
+#[derive(Clone, Default)]
+struct Life<'a> {
+    peer: Option<PeerId>,
+    deeds: Vec<(i64, Deed<'a>)>,
+}
+
+/// The text of the file, for processes that are aligned.
+pub(super) fn write(processes: &[Process]) -> Result<String, String> {
+    let mut facts: Vec<_> = processes.iter().flat_map(told).collect();
+    facts.sort_by_key(|(time, _)| *time);
+    let mut servers = lives(processes, Role::Server, &facts);
+    let mut aggregators = lives(processes, Role::Aggregator, &facts);
+    let mut clients = clients(processes);
+    let first = servers.first().and_then(Life::begin).ok_or("it takes the log of a server")?;
+    let last = facts.last().map_or(first, |(time, _)| *time);
+
+    // Those of whom only others tell.
+    let (mut rostered, mut registered) = (BTreeSet::<PeerId>::new(), 1);
+    for (_, fact) in &facts {
+        if let Fact::RoundOpened { servers, clients, .. } = fact {
+            rostered.extend(servers);
+            registered = registered.max(*clients as usize);
+        }
+    }
+    rostered.retain(|peer| servers.iter().all(|life| life.peer != Some(*peer)));
+    servers.extend(rostered.into_iter().map(|peer| Life { peer: Some(peer), deeds: Vec::new() }));
+    if [servers.len(), aggregators.len(), clients.len(), registered].iter().any(|count| *count > NODES_MAX) {
+        return Err(format!("a scenario has at most {NODES_MAX} nodes of a role"));
+    }
+    aggregators.resize(aggregators.len().max(1), Life::default());
+    clients.resize(clients.len().max(registered), Life::default());
+
+    let roles = [(Role::Server, &servers), (Role::Aggregator, &aggregators), (Role::Client, &clients)];
+    let (mut legend, mut down, mut deeds) = (Vec::new(), Vec::new(), Vec::new());
+    for (role, lives) in roles {
+        for (life, number) in lives.iter().zip(1..) {
+            let name = format!("{role}-{number}");
+            legend
+                .extend(life.peer.filter(|_| role != Role::Client).map(|peer| format!("# {name} is {peer}")));
+            // The run begins with the start of the first server.
+            let is_first = (role, number) == (Role::Server, 1);
+            if !is_first && !life.deeds.is_empty() {
+                down.push(name.clone());
+            }
+            deeds.extend(
+                life.deeds
+                    .iter()
+                    .skip(usize::from(is_first))
+                    .map(|(time, deed)| (*time, role, name.clone(), *deed)),
+            );
+        }
+    }
+    deeds.sort_by_key(|(time, ..)| *time);
+    let stops = deeds.iter().filter(|(.., deed)| matches!(deed, Deed::Stop { .. })).count() as u64;
+    if millis(first, last) + SPARE_MILLIS > MILLIS_MAX {
+        return Err("a scenario lasts less than a day, and these logs are longer".to_owned());
+    }
+    let limit = (millis(first, last) + SPARE_MILLIS + stops * STOP_MILLIS).min(MILLIS_MAX);
+    let settings = servers.first().and_then(Life::settings);
+    let voters = settings.and_then(|it| it.get(FIRST_VOTERS)).map_or(3, |voters| *voters);
+    Ok(format!(
+        r#"{legend}
+schema = 1
+title = "What the audit logs tell"
+prose = "Nodes start, stop and are killed as they did in a live instance. Written by zipnet audit --extract."
+
+[limits]
+time_limit = "{limit}ms"
+
+[topology]
+servers = {servers}
+aggregators = {aggregators}
+clients = {clients}
+first_voters = {voters}
+{down}server_env = {env}
+
+# Logs do not tell how fast the network was. This is a local one.
+[network]
+latency = {{ median = "1ms", p99 = "10ms" }}
+
+# As in production.
+[tuning]
+
+[[workload]]
+id = "chatter"
+say = "No log tells who published what. Here, half of the clients publish in every round."
+do.publish = {{ permille = 500 }}
+{steps}
+[[expect]]
+id = "one-output-per-round"
+say = "No two nodes ever disagree about the output of a finalized round."
+always.agreement = {{ on = "round-output" }}
+"#,
+        legend = legend.join("\n"),
+        voters = voters.clamp(1, servers.len().min(64) as u64),
+        servers = servers.len(),
+        aggregators = aggregators.len(),
+        clients = clients.len(),
+        down = if down.is_empty() { String::new() } else { format!("down = {down:?}\n") },
+        env = env(Role::Server, settings),
+        steps = steps(&deeds, first, last),
+    ))
+}
+
+fn steps(deeds: &[(i64, Role, String, Deed<'_>)], first: i64, last: i64) -> String {
+    let (mut steps, mut now, mut up) = (Vec::new(), 0, vec!["server-1"]);
+    let wait = |millis: u64| format!(r#"{{ wait = {{ for = "{}ms" }} }}"#, millis.max(1));
+    for ((time, role, name, deed), number) in deeds.iter().zip(1..) {
+        let at = millis(first, *time);
+        let pause = if at > now { wait(at - now) + ", " } else { String::new() };
+        now = now.max(at);
+        up.retain(|server| server != name);
+        let (verb, says, more) = match *deed {
+            Deed::Start { is_wiped, settings } => {
+                let state = is_wiped.then(|| r#", state = "empty""#.to_owned());
+                let bootstrap = up.first().map(|server| format!(r#", bootstrap = "{server}""#));
+                let env = settings.map(|_| format!(", env = {}", env(*role, settings)));
+                up.extend((*role == Role::Server).then_some(name.as_str()));
+                ("start", "is started", [state, bootstrap, env].into_iter().flatten().collect())
+            }
+            Deed::Stop { gone } => {
+                // The step lasts until the process is gone.
+                now = now.max(millis(first, gone));
+                ("stop", "stops in order", String::new())
+            }
+            Deed::Kill => ("stop", "ends without an orderly stop", r#", signal = "KILL""#.to_owned()),
+        };
+        let say = format!("After {}.{:03} s, {name} {says}.", at / 1_000, at % 1_000);
+        steps.push((
+            format!("{verb}-{number}"),
+            say,
+            format!(r#"{pause}{{ {verb} = {{ node = "{name}"{more} }} }}"#),
+        ));
+    }
+    steps.push(("end".to_owned(), "The logs end.".to_owned(), wait(millis(first, last).saturating_sub(now))));
+    steps
+        .iter()
+        .map(|(id, say, does)| format!("\n[[step]]\nid = \"{id}\"\nsay = \"{say}\"\ndo = [{does}]\n"))
+        .collect()
+}
+
+/// The settings as a table of variables.
+fn env(role: Role, settings: Option<&Settings>) -> String {
+    let pairs = settings.into_iter().flatten().filter_map(|(name, value)| {
+        let variable =
+            Variable::named(name).filter(|it| it.roles.contains(&role) && it.name != FIRST_VOTERS)?;
+        match variable.holds {
+            Holds::Time => Some(format!(r#"{} = "{value}ms""#, variable.name)),
+            // Zero stands for a count that is not set, and the empty text removes a variable.
+            Holds::Count { .. } if *value == 0 => Some(format!(r#"{} = """#, variable.name)),
+            Holds::Count { .. } => Some(format!(r#"{} = "{value}""#, variable.name)),
+            _ => None,
+        }
+    });
+    format!("{{ {} }}", pairs.collect::<Vec<_>>().join(", "))
+}
+
+/// The nodes of a role whose logs are here, by their first start.
+fn lives<'a>(processes: &'a [Process], role: Role, facts: &[(i64, &Fact)]) -> Vec<Life<'a>> {
+    let mut lives = Vec::new();
+    for own in processes.chunk_by(|one, next| one.header.node == next.header.node) {
+        let mut own = own.iter().filter(|process| process.header.role == role).peekable();
+        let (mut life, mut disk) = (Life::default(), None);
+        while let Some(process) = own.next() {
+            let mut stores = told(process).filter_map(|(_, fact)| match fact {
+                Fact::Opened { store, .. } | Fact::LogYielded { store, .. } => Some(*store),
+                _ => None,
+            });
+            let opened = stores.next();
+            let is_wiped = disk.zip(opened).is_some_and(|(before, now)| before != now);
+            disk = stores.last().or(opened).or(disk);
+            let start = Deed::Start { is_wiped, settings: Some(&process.header.settings) };
+            life.peer = Some(process.header.node);
+            life.deeds.extend(process.times.first().map(|time| (*time, start)));
+            life.deeds.extend(end(process, own.peek().and_then(|next| next.times.first().copied()), facts));
+        }
+        lives.extend(life.peer.is_some().then_some(life));
+    }
+    lives.sort_by_key(Life::begin);
+    lives
+}
+
+/// When and how a process ended, if it did. `next` is when the next one of its node began.
+fn end(process: &Process, next: Option<i64>, facts: &[(i64, &Fact)]) -> Option<(i64, Deed<'static>)> {
+    let departed = told(process).find(|(_, fact)| matches!(fact, Fact::Departing)).map(|(time, _)| time);
+    match told(process).find(|(_, fact)| matches!(fact, Fact::Exiting { .. })) {
+        Some((gone, Fact::Exiting { code: ExitCode::Stopped, .. })) => {
+            return Some((departed.unwrap_or(gone), Deed::Stop { gone }));
+        }
+        Some((gone, _)) => return Some((gone, Deed::Kill)),
+        None => {}
+    }
+    // Its last seconds were not written, but others tell what it did in them.
+    let (node, written) = (process.header.node, *process.times.last()?);
+    let (mut alive, mut is_lost) = (written, false);
+    let mut folds = process.header.role == Role::Aggregator;
+    let later = facts.iter().skip(facts.partition_point(|(time, _)| *time < written));
+    for (time, fact) in later.take_while(|(time, _)| next.is_none_or(|next| *time < next)) {
+        match fact {
+            Fact::PartialApplied { server, .. } if *server == node => alive = *time,
+            Fact::RoundOpened { aggregator, .. } => folds = *aggregator == node,
+            Fact::AggregateApplied { .. } if folds => alive = *time,
+            Fact::Unlinked { peer, reason: None, .. } if *peer == node => is_lost = true,
+            _ => {}
+        }
+    }
+    let latest = written.saturating_add(UNWRITTEN_MICROS);
+    // Whoever is heard of much later has only a log that ends early.
+    (next.is_some() || (is_lost && alive <= latest)).then_some((alive, Deed::Kill))
+}
+
+/// The clients that registered, as the aggregators saw them come and go. Readers do not register.
+fn clients(processes: &[Process]) -> Vec<Life<'static>> {
+    let mut facts: Vec<_> =
+        processes.iter().filter(|it| it.header.role == Role::Aggregator).flat_map(told).collect();
+    facts.sort_by_key(|(time, _)| *time);
+    let mut lives: BTreeMap<PeerId, Life<'_>> = BTreeMap::new();
+    for (time, fact) in facts {
+        if let Fact::ClientSeen { client } = fact {
+            lives.entry(*client).or_default();
+        }
+        let (peer, deed) = match fact {
+            Fact::ClientSeen { client: peer } | Fact::Linked { peer, .. } => {
+                (peer, Deed::Start { is_wiped: false, settings: None })
+            }
+            Fact::Unlinked { peer, reason: Some(Farewell::Departing), .. } => {
+                (peer, Deed::Stop { gone: time })
+            }
+            Fact::Unlinked { peer, reason: None, .. } => (peer, Deed::Kill),
+            _ => continue,
+        };
+        if let Some(life) = lives.get_mut(peer)
+            && life.deeds.len().is_multiple_of(2) == matches!(deed, Deed::Start { .. })
+        {
+            life.deeds.push((time, deed));
+        }
+    }
+    let mut lives: Vec<_> = lives.into_values().collect();
+    lives.sort_by_key(Life::begin);
+    lives
+}
+
+impl<'a> Life<'a> {
+    fn begin(&self) -> Option<i64> {
+        self.deeds.first().map(|(time, _)| *time)
+    }
+
+    fn settings(&self) -> Option<&'a Settings> {
+        let (_, Deed::Start { settings, .. }) = self.deeds.first()? else { return None };
+        *settings
+    }
+}
+
+fn told(process: &Process) -> impl Iterator<Item = (i64, &Fact)> {
+    process.times.iter().copied().zip(process.entries.iter().map(|entry| &entry.account.fact))
+}
+
+fn millis(from: i64, to: i64) -> u64 {
+    u64::try_from(to.saturating_sub(from) / 1_000).unwrap_or_default()
+}
