@@ -62,6 +62,20 @@ fn honest_logs_are_verified_also_those_of_a_killed_server() {
 }
 
 #[test]
+fn an_emptied_log_is_named_and_one_of_another_instance_is_refused() {
+    let mut run = RUN.clone();
+    run.rewrite(CULPRIT, CULPRIT, |log| log.header.instance = "other".to_owned());
+    assert!(run.audit(&[]).stderr.contains("one instance at a time"));
+    run.of(CULPRIT)[0].clear();
+    let said = run.audit(&[]).stdout;
+    assert!(
+        said.contains(&format!("not audited: the log of {}", identity(CULPRIT).peer().short())),
+        "{said}"
+    );
+    assert!(said.contains("which ends before its first line"), "{said}");
+}
+
+#[test]
 fn a_flipped_bit_breaks_the_chain() {
     let mut run = RUN.clone();
     *run.of(CULPRIT)[0].iter_mut().nth_back(40).unwrap() ^= 1;
@@ -205,6 +219,19 @@ fn broadcasts_are_compared_with_their_signatures_and_with_the_logs() {
         let mut line = good.clone();
         line.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
         finds(&audit(&RUN, &[line]), 1, "VIOLATED", "broadcasts", words);
+    }
+    // One log that tells the same lie does not outvote the others, wherever it stands among them.
+    for liar in ["server-1", "server-2", "server-3"] {
+        let (mut run, mut line, alone) = (RUN.clone(), good.clone(), [identity(liar).peer()]);
+        line["servers"] = json!(alone);
+        run.rewrite(liar, liar, |log| {
+            for entry in &mut log.entries {
+                if let Fact::RoundFinalized { end } = &mut entry.account.fact {
+                    end.servers = alone.into();
+                }
+            }
+        });
+        finds(&audit(&run, &[line]), 1, "VIOLATED", "broadcasts", "another roster");
     }
     let ends = [all[0].clone(), all.last().unwrap().clone()];
     finds(&audit(&RUN, &ends), 3, "cannot tell", "broadcasts", "lacks records between");

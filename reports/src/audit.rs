@@ -28,6 +28,8 @@ pub struct Audit {
     pub nodes: Vec<Node>,
     /// The checks of the logs, then every property, then that of the broadcasts if there are any.
     pub checks: Vec<Check>,
+    /// What is known to exist and was not handed in, though that is no finding.
+    pub not_audited: Vec<String>,
 }
 
 /// A node whose logs were read.
@@ -70,7 +72,7 @@ impl Audit {
     #[must_use]
     pub fn of(logs: Vec<AuditLog>) -> Self {
         let signatures = signatures(&logs);
-        let Witnesses { check: witnesses, missing, vouched } = Witnesses::of(&logs);
+        let Witnesses { check: witnesses, missing, beyond, vouched } = Witnesses::of(&logs);
         let (mut processes, misfits) = assemble(logs);
         let integrity = integrity(misfits.altered);
         let completeness = completeness(&processes, [misfits.missing, missing].concat());
@@ -79,7 +81,11 @@ impl Audit {
         let events = events(&processes, &subjects);
         let judged = properties::all().into_iter().map(|property| judge(property, &events));
         let checks = [integrity, signatures, witnesses, completeness].into_iter().chain(judged).collect();
-        Self { nodes: nodes(&processes, &subjects, &vouched), checks }
+        Self {
+            nodes: nodes(&processes, &subjects, &vouched),
+            checks,
+            not_audited: beyond.into_iter().collect(),
+        }
     }
 
     /// The same, and compares what a reader was given with the logs.

@@ -18,6 +18,9 @@ use crate::blocks::{self, BLOCK_BYTES, Damage, Text};
 
 const MAGIC: &[u8] = b"zipnet audit log 1\n";
 
+/// A line takes memory however short it is. Nodes begin another file long before this.
+const LINES_MAX: usize = 1 << 22;
+
 /// How the names of such files end.
 pub const SUFFIX: &str = ".audit";
 
@@ -180,6 +183,9 @@ impl AuditLog {
         let Text { text, chain, damage } =
             blocks::read(bytes, MAGIC).ok_or("it is no audit log of version 1")?;
         let mut lines = text.split_terminator('\n');
+        if lines.clone().nth(LINES_MAX).is_some() {
+            return Err("it has more lines than a node writes into one file".to_owned());
+        }
         let Some(first) = lines.next() else {
             return match damage {
                 Some(damage) if !damage.is_cut() => Err(damage.to_string()),
@@ -262,6 +268,14 @@ pub(crate) mod tests {
 
     pub(crate) fn entry(header: &Header, at: u64, seq: u64, fact: Fact) -> Entry {
         Entry { at, account: Account { process: header.process.clone(), seq, node: Some(header.node), fact } }
+    }
+
+    #[test]
+    fn a_flood_of_empty_lines_is_refused() {
+        let mut bytes = Vec::new();
+        let mut writer = blocks::Writer::new(&mut bytes, MAGIC).unwrap();
+        writer.write_all(&vec![b'\n'; LINES_MAX + 1]).and_then(|()| writer.end_block()).unwrap();
+        assert!(AuditLog::read(&bytes).unwrap_err().contains("more lines"));
     }
 
     #[test]

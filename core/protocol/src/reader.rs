@@ -29,6 +29,7 @@ use crate::message::{Message, Record, RecordSignature};
 use crate::params::RoundParams;
 use crate::refused::Refused;
 use crate::signed::{SignedRecord, Verified, is_majority};
+use crate::slot::message_tree;
 use crate::time::Time;
 use crate::wire;
 
@@ -326,6 +327,10 @@ impl<C: Checks> Reader<C> {
         }
         if !signed.provisional() || !is_majority(theirs.len(), trusted.len()) {
             return refused(Refused::BadSignature);
+        }
+        // Its receipts would prove other messages than those that it shows.
+        if record.messages != message_tree(&self.config.params, &record.header, &record.broadcast) {
+            return refused(Refused::Malformed);
         }
         if !self.chains.contains_key(&log) {
             if self.chains.len() >= LOGS_MAX {

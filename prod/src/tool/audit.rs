@@ -52,15 +52,26 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     };
     let logs = files.iter().map(read).collect::<Result<Vec<_>, _>>()?;
     // A file without a first line is what a power failure leaves.
+    let empty = files.iter().zip(&logs).filter(|(_, log)| log.is_none());
+    let empty: Vec<_> =
+        empty.map(|(path, _)| format!("{}, which ends before its first line", path.display())).collect();
     let logs: Vec<_> = logs.into_iter().flatten().collect();
     if logs.is_empty() {
         return Err("every file ends before it says whose log it is".to_owned());
     }
+    let instance = &logs[0].header.instance;
+    if let Some(other) = logs.iter().find(|log| log.header.instance != *instance) {
+        return Err(format!(
+            "these are logs of {instance:?} and of {:?}: audit one instance at a time",
+            other.header.instance
+        ));
+    }
     let scenario = matches.get_one::<String>("extract").map(|path| (path, extract(logs.clone())));
-    let audit = match matches.get_one::<String>("broadcasts") {
+    let mut audit = match matches.get_one::<String>("broadcasts") {
         Some(path) => Audit::with_broadcasts(logs, &broadcasts(path)?),
         None => Audit::of(logs),
     };
+    audit.not_audited.extend(empty);
     flags::print(&text(&audit));
     if let Some((path, text)) = scenario {
         let text = text.map_err(|reason| format!("failed to extract a scenario: {reason}"))?;
@@ -114,6 +125,7 @@ fn text(audit: &Audit) -> String {
             node.witnesses.iter().map(|(name, facts)| format!("    {name} vouches for {facts} of them")),
         );
     }
+    lines.extend(audit.not_audited.iter().map(|what| format!("not audited: {what}")));
     lines.push(String::new());
     for check in &audit.checks {
         lines.push(format!("{:<12} {:<17} {}", check.judgement.to_string(), check.name, check.sentence));

@@ -32,8 +32,8 @@ struct Slot {
     hex: Option<String>,
 }
 
-/// What the logs say became of each round: none if it was abandoned.
-type Ends<'a> = BTreeMap<(LogId, Round), Option<&'a RoundEnd>>;
+/// What the logs say became of each round, every one of them: nothing if it was abandoned.
+type Ends<'a> = BTreeMap<(LogId, Round), Vec<&'a RoundEnd>>;
 
 pub(super) fn check<'a>(broadcasts: &[Broadcast], facts: impl Iterator<Item = &'a Fact>) -> Check {
     let sentence = "The reader was given what the servers have signed, and what their logs say.";
@@ -51,7 +51,7 @@ fn ends<'a>(facts: impl Iterator<Item = &'a Fact>) -> Ends<'a> {
                 }
             }
             Fact::RoundFinalized { end } | Fact::RoundApplied { end } => {
-                ends.insert((end.log, end.round), Some(end));
+                ends.entry((end.log, end.round)).or_default().push(end);
             }
             _ => {}
         }
@@ -65,7 +65,7 @@ fn judge(broadcasts: &[Broadcast], ends: &Ends<'_>) -> Judgement {
     for broadcast in broadcasts {
         let Broadcast { log, round, .. } = *broadcast;
         let end = ends.get(&(log, round));
-        if let Err(reason) = broadcast.verify().and(end.map_or(Ok(()), |end| broadcast.compare(*end))) {
+        if let Err(reason) = broadcast.verify().and(end.map_or(Ok(()), |end| broadcast.compare_all(end))) {
             return Judgement::Violated {
                 detail: format!("{round} of log {}: {reason}", log.short()),
                 at: None,
@@ -105,8 +105,15 @@ impl Broadcast {
         Ok(())
     }
 
-    fn compare(&self, end: Option<&RoundEnd>) -> Result<(), &'static str> {
-        let end = end.ok_or("the logs say that it was abandoned")?;
+    /// One log that agrees proves nothing: it may be the forger's.
+    fn compare_all(&self, ends: &[&RoundEnd]) -> Result<(), &'static str> {
+        if ends.is_empty() {
+            return Err("the logs say that it was abandoned");
+        }
+        ends.iter().try_for_each(|end| self.compare(end))
+    }
+
+    fn compare(&self, end: &RoundEnd) -> Result<(), &'static str> {
         let differences = [
             (end.record != self.digest, "the logs have another record"),
             (end.previous != self.previous, "the logs have another record before it"),

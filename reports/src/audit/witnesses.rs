@@ -19,6 +19,8 @@ pub(super) struct Witnesses {
     pub(super) check: Check,
     /// What a witness has seen, and is not in the files.
     pub(super) missing: Vec<String>,
+    /// The same for what nobody has to hand in: old files, and the logs of other nodes.
+    pub(super) beyond: BTreeSet<String>,
     /// By node and the name of a witness: how many facts of the node that one vouches for.
     pub(super) vouched: BTreeMap<PeerId, BTreeMap<String, usize>>,
 }
@@ -38,7 +40,13 @@ impl Witnesses {
         let (sightings, mut violation) = sightings(logs);
         let mut by_file: BTreeMap<(Origin, u64), Vec<&Sighting<'_>>> = BTreeMap::new();
         for seen in &sightings {
-            by_file.entry((seen.origin, seen.tree.size)).or_default().push(seen);
+            let alike = by_file.entry((seen.origin, seen.tree.size)).or_default();
+            if let Some(other) = alike.first().filter(|other| other.tree != seen.tree) {
+                let (node, one, other) = (seen.node.short(), other.witness.name(), seen.witness.name());
+                let detail = format!("{node} has signed two versions of its log, for {one} and for {other}");
+                violation.get_or_insert(Judgement::Violated { detail, at: Some(seen.at) });
+            }
+            alike.push(seen);
         }
         // Of several copies of a file, each is compared, and the longest counts.
         let mut files = BTreeMap::new();
@@ -68,7 +76,7 @@ impl Witnesses {
             }
         }
         let mut vouched: BTreeMap<PeerId, BTreeMap<String, usize>> = BTreeMap::new();
-        let mut unseen = BTreeSet::new();
+        let (mut unseen, mut unknown) = (BTreeSet::new(), BTreeMap::<String, u64>::new());
         for (origin, log) in &files {
             let mut covered = 0;
             for (witness, size) in sizes.remove(origin).unwrap_or_default() {
@@ -80,8 +88,15 @@ impl Witnesses {
             let lasts = span(log.entries.get(covered..).unwrap_or_default());
             if lasts > UNSEEN_MICROS_MAX {
                 unseen.insert(format!("the last {} s of {}", lasts / 1_000_000, log.header.file_name()));
+            } else if covered == 0 {
+                // Many short processes could be made up instead of a long one.
+                *unknown.entry(log.header.name()).or_default() += lasts;
             }
         }
+        unknown.retain(|_, lasts| *lasts > UNSEEN_MICROS_MAX);
+        unseen.extend(
+            unknown.iter().map(|(node, lasts)| format!("{} s in short files of {node}", lasts / 1_000_000)),
+        );
         let alone = logs.iter().filter(|log| !vouched.contains_key(&log.header.node));
         unseen.extend(alone.map(|log| log.header.name()));
         let judgement = violation.unwrap_or_else(|| {
@@ -92,12 +107,9 @@ impl Witnesses {
                 why: format!("no other log vouches for {}", Vec::from_iter(unseen).join("; ")),
             }
         });
+        let (missing, beyond) = missing(&sightings, &files);
         let sentence = "No node has rewritten what it had shown to other servers.";
-        Self {
-            check: Check { name: "witnesses", sentence, judgement },
-            missing: missing(&sightings, &files),
-            vouched,
-        }
+        Self { check: Check { name: "witnesses", sentence, judgement }, missing, beyond, vouched }
     }
 }
 
@@ -125,8 +137,11 @@ fn sightings(logs: &[AuditLog]) -> (Vec<Sighting<'_>>, Option<Judgement>) {
     (sightings, violation)
 }
 
-/// What was seen of the nodes whose files these are, and is not in them.
-fn missing(sightings: &[Sighting<'_>], files: &BTreeMap<Origin, &AuditLog>) -> Vec<String> {
+/// What was seen and is not in the files: what should be there, and what need not.
+fn missing(
+    sightings: &[Sighting<'_>],
+    files: &BTreeMap<Origin, &AuditLog>,
+) -> (Vec<String>, BTreeSet<String>) {
     let begin = |log: &AuditLog| log.entries.first().map_or(u64::MAX, |entry| entry.at);
     let mut oldest: BTreeMap<PeerId, &AuditLog> = BTreeMap::new();
     for log in files.values() {
@@ -140,16 +155,36 @@ fn missing(sightings: &[Sighting<'_>], files: &BTreeMap<Origin, &AuditLog>) -> V
     for seen in sightings.iter().filter(|seen| files.contains_key(&seen.origin)) {
         first.entry((seen.witness.node, seen.node)).or_insert(seen);
     }
-    let mut missing = BTreeMap::new();
+    // When the files that are here claim to begin, by the clock of each witness.
+    let mut claimed = BTreeMap::new();
     for seen in sightings {
-        let Some(oldest) = oldest.get(&seen.node) else { continue };
+        // The first line of a file is no entry.
+        let last = usize::try_from(seen.tree.size.saturating_sub(2)).ok();
+        let Some(entry) = files.get(&seen.origin).zip(last).and_then(|(log, last)| log.entries.get(last))
+        else {
+            continue;
+        };
+        let since = seen.at.saturating_sub(entry.at.saturating_sub(begin(oldest[&seen.node])));
+        let earliest = claimed.entry((seen.witness.node, seen.node)).or_insert(since);
+        *earliest = since.min(*earliest);
+    }
+    let (mut missing, mut beyond) = (BTreeMap::new(), BTreeSet::new());
+    for seen in sightings {
+        let Some(oldest) = oldest.get(&seen.node) else {
+            beyond.insert(format!("the log of {}, which other servers have seen", seen.node.short()));
+            continue;
+        };
         let Origin::Audit { process, file, .. } = seen.origin else { continue };
         let have = files.get(&seen.origin).map_or(0, |log| log.leaves.len() as u64);
         // Old files are deleted. The witness says which are old: their node could claim any time.
         let is_old = first
             .get(&(seen.witness.node, seen.node))
             .is_some_and(|first| seen.at < first.at && Some(first.origin) == oldest.header.origin());
-        if have < seen.tree.size && !is_old {
+        let since = claimed.get(&(seen.witness.node, seen.node));
+        let is_claimed = since.is_some_and(|since| seen.at > since.saturating_add(UNSEEN_MICROS_MAX));
+        if have < seen.tree.size && is_old && !is_claimed {
+            beyond.insert(format!("older files of {}, which other servers have seen", oldest.header.name()));
+        } else if have < seen.tree.size {
             let file =
                 Header { process: format!("{process:016x}"), file, ..oldest.header.clone() }.file_name();
             let (witness, size) = (seen.witness.name(), seen.tree.size);
@@ -159,7 +194,7 @@ fn missing(sightings: &[Sighting<'_>], files: &BTreeMap<Origin, &AuditLog>) -> V
             );
         }
     }
-    missing.into_values().collect()
+    (missing.into_values().collect(), beyond)
 }
 
 /// From the earliest to the latest, in microseconds.
@@ -200,6 +235,30 @@ mod tests {
             let Judgement::CannotTell { why } = found.check.judgement else { panic!("the witness has none") };
             assert_eq!(why.contains("the last "), is_said, "{why}");
         }
+    }
+
+    #[test]
+    fn a_past_that_was_witnessed_is_not_replaced_by_one_that_is_made_up() {
+        let (_, real) = file(0, &[100, 200, 300]);
+        let (late, shown) = file(1, &[400, 405]);
+        let found = Witnesses::of(&[late, witness(real.iter().chain(&shown))]);
+        assert!(found.missing.is_empty() && found.beyond.iter().any(|what| what.starts_with("older files")));
+
+        let (backdated, shown) = file(1, &[0, 405]);
+        let made_up = [file(2, &[100, 150]).0, file(3, &[200, 250]).0];
+        let found = Witnesses::of(&[made_up, [backdated, witness(real.iter().chain(&shown[1..]))]].concat());
+        assert_eq!(found.missing.len(), 1);
+        assert!(
+            matches!(found.check.judgement, Judgement::CannotTell { why } if why.contains("100 s in short files"))
+        );
+    }
+
+    #[test]
+    fn two_versions_of_a_log_convict_without_that_log() {
+        let (one, other) = (file(0, &[1]).1, file(0, &[2]).1);
+        let found = Witnesses::of(&[witness(one.iter().chain(&other))]);
+        assert!(matches!(found.check.judgement, Judgement::Violated { .. }));
+        assert!(found.beyond.iter().any(|what| what.starts_with("the log of")));
     }
 
     /// A file with a fact at each of these seconds, and what a witness tells after each.

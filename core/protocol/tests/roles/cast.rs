@@ -25,8 +25,8 @@ use zipnet_core::reader::{self, Reader};
 use zipnet_core::registry::ClientRegistry;
 use zipnet_core::server::{self, Server};
 use zipnet_core::slot::Payload;
+use zipnet_core::slot::message_tree;
 use zipnet_core::time::Time;
-use zipnet_core::tree::Tree;
 use zipnet_core::wire;
 
 pub(crate) const LOG: LogId = LogId([0x10; 32]);
@@ -239,8 +239,8 @@ impl Cast {
             header: live.header.digest(),
             participants,
             servers: plan.roster.iter().map(|index| self.server(*index)).collect(),
+            messages: message_tree(&self.params, &live.header.digest(), &broadcast),
             broadcast,
-            messages: Tree::default(),
             previous: plan.previous.1,
             aggregate: Digest::default(),
             partials,

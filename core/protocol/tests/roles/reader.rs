@@ -422,3 +422,11 @@ fn a_replayed_log_does_not_take_the_place_of_the_present_one() {
     }
     assert_eq!(play.machine.tip(), Some((plan.log, Round(1), fresh.digest())));
 }
+
+#[test]
+fn a_record_whose_tree_is_not_that_of_its_slots_is_refused_whoever_signs_it() {
+    let mut play = linked(|_, _| {});
+    let mut record = chain(&mut play.cast, 1).remove(0);
+    record.messages.size += 1;
+    assert_eq!(refusals(&hear_signed(&mut play, &record)), [Refused::Malformed]);
+}
