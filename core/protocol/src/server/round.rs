@@ -283,10 +283,14 @@ impl<C: Checks> Server<C> {
             None => self.next_opening() <= self.now,
             Some(open) => {
                 let newcomer = self.newcomer && open.aggregate.is_none();
-                newcomer || self.opened_at.after(self.config.round_deadline) <= self.now
+                newcomer || self.is_overdue()
             }
         };
         due && self.missing_to_open().is_none()
+    }
+
+    fn is_overdue(&self) -> bool {
+        self.opened_at.after(self.config.round_deadline) <= self.now
     }
 
     /// What a round needs and this leader does not have.
@@ -323,7 +327,17 @@ impl<C: Checks> Server<C> {
         let floor = self.committee.roster_floor();
         let is_linked =
             |server: &&RosterServer| server.peer == self.config.me || self.links.contains_key(&server.peer);
-        let left = |server: &RosterServer| self.silent.get(&server.peer).map_or(0, |silence| silence.left);
+        // A round is given up by the header of the next one, so nobody has been counted as silent for it yet.
+        let overdue = self.committee.open().filter(|_| self.is_overdue());
+        let awaited = overdue.map(|open| open.awaited().1).unwrap_or_default();
+        let left = |server: &RosterServer| {
+            let is_awaited = server.peer != self.config.me && awaited.contains(&server.peer);
+            if is_awaited {
+                u64::MAX
+            } else {
+                self.silent.get(&server.peer).map_or(0, |silence| silence.left)
+            }
+        };
         let mut linked: Vec<_> = all.iter().filter(is_linked).copied().collect();
         if linked.len() < floor {
             return all;

@@ -143,8 +143,6 @@ fn servers_that_kept_the_last_round_waiting_are_left_out_of_the_next() {
     let signature = play.cast.servers[1].sign_header(&open.header, &[]);
     play.commit(&Command::SignHeader(signature));
     play.wait(DEADLINE);
-    play.settle();
-    play.wait(DEADLINE);
     let effects = play.settle();
     let roster: Vec<_> =
         play.server.committee().open().unwrap().header.servers.iter().map(|server| server.peer).collect();
