@@ -14,6 +14,7 @@ use redb::{DatabaseError, ReadOnlyDatabase};
 use serde::Deserialize;
 use zipnet_core::checks::Strict;
 use zipnet_core::committee::{self, Committee, Transition};
+use zipnet_core::id::UniqueId;
 use zipnet_core::message::Command;
 use zipnet_core::wire;
 use zipnet_node::consensus::recording::{self, Recorded, Recording};
@@ -69,6 +70,14 @@ pub(crate) fn run(flags: &Flags) -> Exit {
             return Exit::InvalidScenario;
         }
     };
+    let all = seen.len();
+    let seen = applied.comparable(seen);
+    if seen.len() < all {
+        say(&format!(
+            "{} records are older than the server's snapshot, and are not compared",
+            all - seen.len()
+        ));
+    }
     let differences = compare(&applied.records, &seen);
     differences.iter().for_each(|difference| warn(&format!("error: {difference}")));
     say(&format!(
@@ -169,10 +178,23 @@ struct Applied {
     commands: usize,
     refused: usize,
     records: Records,
+    /// A snapshot has taken the place of the entries before these.
+    is_partial: bool,
+}
+
+impl Applied {
+    /// Those of a reader's records of which the server still knows.
+    fn comparable(&self, mut seen: Records) -> Records {
+        if self.is_partial {
+            let first = self.records.keys().next();
+            seen.retain(|(log, round), _| first.is_some_and(|(own, first)| log != own || round >= first));
+        }
+        seen
+    }
 }
 
 fn apply(recording: &Recording) -> Result<Applied, String> {
-    let mut applied = Applied::default();
+    let mut applied = Applied { is_partial: recording.snapshot.is_some(), ..Applied::default() };
     let Some(config) = config(recording)? else { return Ok(applied) };
     let mut committee = Committee::new(config, Strict);
     if let Some(snapshot) = &recording.snapshot {
@@ -220,10 +242,15 @@ fn config(recording: &Recording) -> Result<Option<committee::Config>, String> {
             Err(reason) => return Err(format!("failed to {reason} at index {index}")),
         }
     }
-    Ok(match (header, instance) {
-        (Some((group, params)), Some(instance)) => Some(committee::Config { instance, group, params }),
-        _ => None,
-    })
+    let Some((group, params)) = header else { return Ok(None) };
+    let config = |instance| committee::Config { instance, group, params };
+    // Everybody may have registered before the snapshot.
+    let registered = || {
+        let mut committee = Committee::new(config(UniqueId([0; 32])), Strict);
+        committee.restore(recording.snapshot.as_ref()?).ok()?;
+        committee.servers().values().next().map(|server| server.bundle.instance)
+    };
+    Ok(instance.or_else(registered).map(config))
 }
 
 /// Every record of the reader must be one of the core, and within what the reader saw none of the core may be missing.
@@ -269,6 +296,15 @@ mod tests {
         for (rows, expected) in table {
             assert_eq!(compare(&applied, &records(rows)), [expected]);
         }
+    }
+
+    #[test]
+    fn what_a_snapshot_has_replaced_is_no_difference() {
+        let seen = records(&[(1, "a"), (2, "x"), (3, "c")]);
+        let applied =
+            |is_partial| Applied { records: records(&[(2, "b")]), is_partial, ..Applied::default() };
+        assert_eq!(applied(true).comparable(seen.clone()), records(&[(2, "x"), (3, "c")]));
+        assert_eq!(applied(false).comparable(seen.clone()), seen);
     }
 
     #[test]
