@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::id::{Digest, LogId, Round};
+use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
@@ -13,6 +13,8 @@ use super::{Property, Seen, Subject};
 pub struct Agreement {
     /// The first record that was told of, and at which node.
     outputs: BTreeMap<(LogId, Round), (Digest, String)>,
+    /// By record: its header, its number of participants and its roster, as they were told first.
+    contents: BTreeMap<Digest, (Digest, u32, Vec<PeerId>)>,
 }
 
 impl Property for Agreement {
@@ -25,16 +27,23 @@ impl Property for Agreement {
     }
 
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        if subject.liar {
+            return Ok(());
+        }
         let (log, round, record) = match seen.fact() {
             Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) => {
+                let told = (end.header, end.participants, end.servers.clone());
+                if *self.contents.entry(end.record).or_insert_with(|| told.clone()) != told {
+                    return Err(format!(
+                        "{} tells something else of the record of {} than others do",
+                        subject.name, end.round
+                    ));
+                }
                 (end.log, end.round, end.record)
             }
             Some(Fact::RecordSeen { log, round, record, .. }) => (*log, *round, *record),
             _ => return Ok(()),
         };
-        if subject.liar {
-            return Ok(());
-        }
         let first = self.outputs.entry((log, round)).or_insert_with(|| (record, subject.name.clone()));
         if first.0 == record {
             return Ok(());
@@ -57,6 +66,16 @@ impl Property for Agreement {
 mod tests {
     use super::super::sample::{Judge, again, record};
     use super::*;
+
+    #[test]
+    fn the_right_digest_does_not_cover_another_roster() {
+        let (mut judge, mut told) =
+            (Judge::new(Agreement::default()), record(1, Digest::default()).finalized());
+        judge.fact("server-1", told.clone()).expect("the first output");
+        let Fact::RoundFinalized { end } = &mut told else { panic!("{told:?}") };
+        end.servers.push(PeerId([7; 32]));
+        judge.fact("server-2", told).expect_err("one of them lies");
+    }
 
     #[test]
     fn equal_records_agree() {

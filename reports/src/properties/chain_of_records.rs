@@ -17,6 +17,8 @@ use super::{Property, Seen, Subject};
 pub struct ChainOfRecords {
     /// By log: the digest of each record that was told of.
     known: BTreeMap<LogId, BTreeMap<Round, Digest>>,
+    /// By record: the one before it, as it was told first.
+    links: BTreeMap<Digest, Digest>,
     /// By node: the log and, if its process has told of one and nothing is missing since, the round of its last record.
     told: BTreeMap<usize, (LogId, Round)>,
     /// Nodes whose processes were started by whoever watches.
@@ -48,6 +50,12 @@ impl ChainOfRecords {
     }
 
     fn judge(&mut self, subject: &Subject, end: &RoundEnd) -> Result<(), String> {
+        if *self.links.entry(end.record).or_insert(end.previous) != end.previous {
+            return Err(format!(
+                "{} names another record before that of {} than others do",
+                subject.name, end.round
+            ));
+        }
         let told = self.told.insert(subject.node, (end.log, end.round));
         let known = self.known.entry(end.log).or_default();
         let (last, before) =
@@ -154,6 +162,15 @@ mod tests {
             }
             assert_eq!(judge.fact("client-1", seen(2)).is_ok(), is_fine, "reads: {reads}");
         }
+    }
+
+    #[test]
+    fn whoever_tells_of_a_record_later_is_not_believed_either() {
+        let (mut judge, mut told) = (judge(), record(1, Digest::default()).finalized());
+        judge.fact("server-1", told.clone()).expect("the first");
+        let Fact::RoundFinalized { end } = &mut told else { panic!("{told:?}") };
+        end.previous = Digest([7; 32]);
+        judge.fact("server-2", told).expect_err("the same digest with another past");
     }
 
     #[test]
