@@ -403,9 +403,9 @@ mod tests {
         /// What one run came to.
         Run(Box<RunResult>),
         /// What the runs of a scenario add up to.
-        Scenario(ScenarioResult),
+        Scenario(Box<ScenarioResult>),
         /// What all scenarios add up to: the last line.
-        Sweep(SweepResult),
+        Sweep(Box<SweepResult>),
     }
 
     #[test]
