@@ -196,10 +196,12 @@ impl<W: World> LogStore<W> {
                         Err(TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
                         Err(error) => return Err(error.into()),
                     };
-                    let mut entries = Vec::new();
+                    let mut entries: Vec<Entry> = Vec::new();
                     let mut left = bytes;
-                    for (wanted, row) in (start..end).zip(log.range(start..end)?) {
+                    for row in log.range(start..end)? {
                         let (index, value) = row?;
+                        // The first ones may have been purged since they were asked for.
+                        let wanted = entries.last().map_or(index.value(), |last| last.log_id.index + 1);
                         if index.value() != wanted {
                             return Err(redb::Error::Corrupted(format!("entry {wanted} is missing")));
                         }
