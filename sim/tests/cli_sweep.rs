@@ -230,7 +230,7 @@ fn a_failure_is_explained() {
     assert!(code == 0 && said.contains("Every record names the digest of the record before it"), "{said}");
     assert!(said.contains("what led to it") && said.contains("\n       0     0.000 s  ## 2"), "{said}");
     assert!(said.contains("without the planted defect:\n "), "{said}");
-    assert!(said.contains("this one without the defect chain-records"), "{said}");
+    assert!(said.contains("this one without `start` in the step clients"), "{said}");
     assert!(said.contains("Chance has little to do with it"), "{said}");
     assert_eq!(explain(&[]).0, 4, "it holds");
 }
