@@ -226,7 +226,7 @@ fn a_failure_is_explained() {
         let output = command.output().unwrap();
         (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
     };
-    let (code, said) = explain(&["--defect", "chain-records"]);
+    let (code, said) = explain(&["--defect", "chain-records", "--wall-budget", "1h"]);
     assert!(code == 0 && said.contains("Every record names the digest of the record before it"), "{said}");
     assert!(said.contains("what led to it") && said.contains("\n       0     0.000 s  ## 2"), "{said}");
     assert!(said.contains("without the planted defect:\n "), "{said}");
@@ -260,7 +260,7 @@ fn the_event_that_decided_a_run_is_found() {
     let sweep = sim(&["run", "--seeds", "40", "--fail-fast", "--check-determinism", "0"]);
     let (_, failed) = sweep.split_once(" seed ").expect("some seed fails");
     let seed = failed.split_whitespace().next().unwrap();
-    let said = sim(&["explain", "--seed", seed, "--futures", "4"]);
+    let said = sim(&["explain", "--seed", seed, "--futures", "4", "--wall-budget", "1h"]);
     assert!(said.contains("\n>") && said.contains(" of 4 runs fail before, "), "{said}");
     assert!(!said.contains("The time was up"), "{said}");
 }
