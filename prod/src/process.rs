@@ -231,6 +231,9 @@ fn run(
 pub fn stop_on_panic(journal: &Journal) {
     let journal = journal.clone();
     std::panic::set_hook(Box::new(move |panic| {
+        if zipnet_node::integrity::catches_panics() {
+            return;
+        }
         let place = panic.location().map(|place| format!(" at {}:{}", place.file(), place.line()));
         let text = format!("{}{}", panic.payload_as_str().unwrap_or("a panic"), place.unwrap_or_default());
         journal.tell(Fact::Fatal { text: text.clone() });

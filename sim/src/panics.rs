@@ -28,6 +28,7 @@ pub(crate) fn witnessed<T>(witness: impl Fn(String) + 'static, run: impl FnOnce(
     HOOK.call_once(|| {
         let usual = panic::take_hook();
         panic::set_hook(Box::new(move |panic| match of_a_node(panic) {
+            _ if zipnet_node::integrity::catches_panics() => {}
             Some(said) => SAID.set(Some(said)),
             None => usual(panic),
         }));

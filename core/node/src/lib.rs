@@ -19,6 +19,7 @@
 //! - [`remembered`]: where they were, for the next process.
 //! - [`succession`]: how a process shows that the one before it is gone.
 //! - [`founding`]: how a committee whose log was set aside begins another one.
+//! - [`integrity`]: databases that notice a damaged disk.
 //! - [`config`]: what an operator sets.
 //! - [`tuning`]: what nobody has to set: how often, how much at once.
 //! - [`event`], [`metrics`], [`status`], [`plan`]: what an operator sees.
@@ -38,6 +39,7 @@ pub mod event;
 pub mod founding;
 pub mod frame;
 pub mod gossip;
+pub mod integrity;
 pub mod members;
 #[cfg(test)]
 mod memory;

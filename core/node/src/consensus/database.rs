@@ -14,6 +14,7 @@ use zipnet_core::id::RaftId;
 
 use super::codec::{self, FORMAT, Malformed};
 use super::{Event, Fault, OnEvent, OpenError};
+use crate::integrity;
 use crate::world::{Disk, World};
 
 /// Single values by name.
@@ -52,10 +53,8 @@ impl<W: World> Database<W> {
         let (file, loaded) = unfrozen(world, move || {
             let name = opening.get();
             let backend = disk.open(name).map_err(|error| OpenError::Disk { file: name, error })?;
-            let file = redb::Builder::new()
-                .set_cache_size(CACHE_BYTES)
-                .create_with_backend(backend)
-                .map_err(|error| OpenError::from_redb(name, error.into()))?;
+            let file =
+                integrity::open(backend, CACHE_BYTES).map_err(|error| OpenError::from_redb(name, error))?;
             check(&file, name, owner)?;
             let loaded = file
                 .begin_read()

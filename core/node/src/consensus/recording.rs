@@ -13,6 +13,7 @@ use super::database::{META, corrupted, is_kind, meta};
 use super::machine::{FILE as MACHINE_FILE, covered, newest};
 use super::storage::{COMMITTED, FILE as LOG_FILE, LOG, VOTE};
 use super::types::{Command, Members, Membership, Payload};
+use crate::integrity;
 use crate::world::Disk;
 
 /// A committed entry.
@@ -144,8 +145,8 @@ fn open<T>(
         return Ok(None);
     }
     let backend = disk.open(name).map_err(failed)?;
-    let file = redb::Builder::new().set_cache_size(1 << 16).create_with_backend(backend);
-    let file = file.map_err(|error| OpenError::from_redb(name, error.into()))?;
+    let file = integrity::open(backend, 1 << 16);
+    let file = file.map_err(|error| OpenError::from_redb(name, error))?;
     if !is_kind(&file, name)? {
         return Ok(None);
     }

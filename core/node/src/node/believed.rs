@@ -9,6 +9,7 @@ use zipnet_core::id::{PeerId, UniqueId};
 
 use super::{Happening, Machine, Node};
 use crate::event::{Event, Observer};
+use crate::integrity;
 use crate::world::{Disk, on_disk};
 
 /// The file.
@@ -72,7 +73,7 @@ fn write(disk: &impl Disk, instance: UniqueId, believed: &Believed) -> Result<()
 
 fn open(disk: &impl Disk) -> Result<Database, String> {
     let backend = disk.open(FILE).map_err(|error| format!("open {FILE}: {error}"))?;
-    redb::Builder::new().set_cache_size(1 << 16).create_with_backend(backend).map_err(failed)
+    integrity::open(backend, 1 << 16).map_err(failed)
 }
 
 fn failed(error: impl Into<redb::Error>) -> String {

@@ -11,6 +11,7 @@ use super::control::Exit;
 use crate::consensus::recording::{self, Voters};
 use crate::consensus::{Fault, LOG_FILE, MACHINE_FILE};
 use crate::founding::{self, Former};
+use crate::integrity;
 use crate::world::{Disk, World, on_disk};
 
 /// The file.
@@ -151,8 +152,7 @@ fn read_or_create(
 ) -> Result<StoreId, StoreError> {
     let backend =
         disk.open(FILE).map_err(|error: io::Error| StoreError::Disk(format!("open {FILE}: {error}")))?;
-    let database =
-        redb::Builder::new().set_cache_size(1 << 16).create_with_backend(backend).map_err(failed)?;
+    let database = integrity::open(backend, 1 << 16).map_err(failed)?;
     let reading = database.begin_read().map_err(failed)?;
     let numbers = match reading.open_table(NUMBERS) {
         Ok(numbers) => numbers,

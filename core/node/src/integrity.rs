@@ -1,0 +1,176 @@
+//! Databases that hand out what was written to them, or nothing.
+//!
+//! redb keeps a checksum of every page, but compares them only after a crash. A bit that has rotted in an entry of the log
+//! would be applied, and sent on to followers. So every database is verified when it is opened, and from then on each page that
+//! is read is compared with what was read or written there before.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Bound;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Mutex;
+
+use redb::{BackendError, Database, StorageBackend};
+
+use crate::consensus::lock;
+
+/// The size of redb's pages.
+const PAGE: usize = 4_096;
+
+thread_local! {
+    static VERIFYING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether a panic in this thread will be reported as a damaged file. A panic hook must let it unwind.
+///
+/// redb reads a few pages before it can be asked to verify any, and may panic if these are damaged.
+#[must_use]
+pub fn catches_panics() -> bool {
+    VERIFYING.get()
+}
+
+/// Opens a database and verifies all of it. `cache_bytes` is what redb may keep in memory.
+///
+/// # Errors
+/// The disk's, or that the file is damaged.
+pub(crate) fn open(file: impl StorageBackend, cache_bytes: usize) -> Result<Database, redb::Error> {
+    let file = Checked { file, sums: Mutex::default() };
+    VERIFYING.set(true);
+    let opened = catch_unwind(AssertUnwindSafe(|| {
+        let mut database = redb::Builder::new().set_cache_size(cache_bytes).create_with_backend(file)?;
+        database.check_integrity()?;
+        Ok(database)
+    }));
+    VERIFYING.set(false);
+    opened.unwrap_or_else(|_| Err(redb::Error::Corrupted("its first pages make no sense".to_owned())))
+}
+
+/// A file, and the checksums of the pages that this process has seen, by their offsets.
+#[derive(Debug)]
+struct Checked<B> {
+    file: B,
+    sums: Mutex<BTreeMap<u64, u32>>,
+}
+
+/// The checksums of the pages in these bytes. The header is less than a page, and has its own.
+fn sums(offset: u64, bytes: &[u8]) -> impl Iterator<Item = (u64, u32)> {
+    (offset..).step_by(PAGE).zip(bytes.chunks_exact(PAGE).map(crc32fast::hash))
+}
+
+/// Methods that lock a range of the file.
+macro_rules! forward {
+    ($($name:ident -> $answer:ty),+) => {$(
+        fn $name(&self, start: Bound<u64>, end: Bound<u64>) -> Result<$answer, BackendError> {
+            self.file.$name(start, end)
+        }
+    )+};
+}
+
+impl<B: StorageBackend> StorageBackend for Checked<B> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let damaged = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
+        self.file.read(offset, out).map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => {
+                damaged(format!("the file ends before its page at byte {offset}"))
+            }
+            _ => error,
+        })?;
+        let mut known = lock(&self.sums);
+        match sums(offset, out).find(|(page, sum)| known.entry(*page).or_insert(*sum) != sum) {
+            Some((page, _)) => Err(damaged(format!("the page at byte {page} has changed on the disk"))),
+            None => Ok(()),
+        }
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        lock(&self.sums).extend(sums(offset, data));
+        self.file.write(offset, data)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        lock(&self.sums).split_off(&len);
+        self.file.set_len(len)
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    fn close(&self) -> io::Result<()> {
+        self.file.close()
+    }
+
+    forward! {
+        try_lock_range -> bool, try_lock_shared_range -> bool, query_lock_range -> bool,
+        lock_range -> (), lock_shared_range -> (), unlock_range -> ()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition};
+
+    use super::*;
+    use crate::consensus::Fault;
+    use crate::memory::{File, Folder};
+    use crate::world::Disk as _;
+
+    const ROWS: TableDefinition<'_, u8, &[u8]> = TableDefinition::new("rows");
+
+    fn rows() -> Vec<Vec<u8>> {
+        (1..=8).map(|row| vec![row; 1_500]).collect()
+    }
+
+    fn file(folder: &Folder) -> File {
+        folder.open("file").unwrap()
+    }
+
+    /// The bytes of a database with these rows.
+    fn written() -> Vec<u8> {
+        let folder = Folder::default();
+        let database = open(file(&folder), 0).unwrap();
+        let writing = database.begin_write().unwrap();
+        for row in rows() {
+            writing.open_table(ROWS).unwrap().insert(row[0], &row[..]).unwrap();
+        }
+        writing.commit().unwrap();
+        drop(database);
+        let mut bytes = vec![0; file(&folder).len().unwrap().try_into().unwrap()];
+        file(&folder).read(0, &mut bytes).unwrap();
+        bytes
+    }
+
+    fn read(database: Database) -> Result<Vec<Vec<u8>>, redb::Error> {
+        database.begin_read()?.open_table(ROWS)?.iter()?.map(|row| Ok(row?.1.value().to_vec())).collect()
+    }
+
+    #[test]
+    fn a_flipped_bit_is_harmless_or_reported_as_damage() {
+        let sound = written();
+        let used = (0..).zip(&sound).filter(|(_, byte)| **byte != 0);
+        let places = used.filter(|(place, _)| place % 4_096 < 160 && place % 3 == 0 || place % 499 == 0);
+        for in_use in [false, true] {
+            let mut reported = 0;
+            for (place, byte) in places.clone() {
+                let folder = Folder::default();
+                file(&folder).set_len(sound.len().try_into().unwrap()).unwrap();
+                file(&folder).write(0, &sound).unwrap();
+                let early = in_use.then(|| open(file(&folder), 0));
+                file(&folder).write(place, &[byte ^ (1 << (place % 8))]).unwrap();
+                match early.unwrap_or_else(|| open(file(&folder), 0)).and_then(read) {
+                    Ok(found) => assert!(found == rows(), "byte {place} has changed a row"),
+                    Err(error) => {
+                        assert_eq!(Fault::of(&error), Fault::Data, "byte {place}: {error}");
+                        reported += 1;
+                    }
+                }
+            }
+            assert!(reported > 50, "{reported}");
+        }
+    }
+}
