@@ -27,6 +27,9 @@ const REMEMBER: Duration = Duration::from_secs(2);
 /// So long after its start a server knows the addresses of all others that have one.
 const LOST: Duration = Duration::from_secs(10);
 
+/// Of so many peers, the address is kept after their entries have expired.
+const SEEN_MAX: usize = 16;
+
 /// How many entries are taken over one link in an announce interval: as many as one answer has. Entries of the other end
 /// itself, and of peers that matter, are counted apart, so that strangers do not keep them out.
 const ENTRIES_MOST: u32 = 64;
@@ -57,6 +60,9 @@ const _: () = assert!(STRANGERS_MOST < ENTRIES_MOST, "whoever is trusted may tel
 pub(super) struct Remembered {
     /// Where they were, as an earlier process knew. They are dialled, and nothing else follows.
     pub(super) known: BTreeMap<PeerId, Address>,
+    /// Where they were last in the address book, the newest first. Entries expire during a long outage, and whom the operator
+    /// named may be gone by then.
+    seen: Vec<(PeerId, Address)>,
     /// What the next process will know.
     pub(super) file: Written<BTreeMap<PeerId, Address>>,
     /// When to look whether that has changed.
@@ -66,6 +72,19 @@ pub(super) struct Remembered {
 impl Remembered {
     pub(super) fn new(known: BTreeMap<PeerId, Address>) -> Self {
         Self { known, ..Self::default() }
+    }
+
+    /// The address book holds these.
+    fn see(&mut self, listed: &BTreeMap<PeerId, Address>) {
+        self.seen.retain(|(peer, place)| {
+            !listed.contains_key(peer) && listed.values().all(|other| other != place)
+        });
+        self.seen.splice(..0, listed.clone());
+        self.seen.truncate(SEEN_MAX);
+    }
+
+    fn last_places(&self) -> impl Iterator<Item = (PeerId, &Address)> {
+        self.seen.iter().map(|(peer, address)| (*peer, address))
     }
 }
 
@@ -343,6 +362,16 @@ impl<W: Observer, C: Checks> Node<W, C> {
         self.first_places().chain(listed)
     }
 
+    /// Whether this node lacks somebody who would tell it where the others are.
+    fn is_adrift(&self) -> bool {
+        match self.own.role {
+            Role::Server => self.seat.leader.is_none(),
+            Role::Aggregator | Role::Client => {
+                self.links.linked().all(|(_, hello)| hello.role != Role::Server)
+            }
+        }
+    }
+
     /// Dials whoever this node should be linked with and is not.
     pub(super) fn dial(&mut self, now: Time) {
         if self.stopping {
@@ -356,6 +385,13 @@ impl<W: Observer, C: Checks> Node<W, C> {
         let searches = self.own.role == Role::Client && (lacks_server || !self.finds_aggregator());
         if self.own.role != Role::Client || searches {
             wanted.extend(self.first_places().map(|(peer, address)| (peer, address.clone())));
+        }
+        if self.is_adrift() && (self.own.role != Role::Client || searches) {
+            let expired = self
+                .remembered
+                .last_places()
+                .filter(|(peer, _)| self.book.iter().all(|entry| entry.peer != *peer));
+            wanted.extend(expired.map(|(peer, address)| (peer, address.clone())));
         }
         for entry in self.book.iter() {
             let needed = match (self.own.role, entry.role) {
@@ -426,7 +462,10 @@ impl<W: Observer, C: Checks> Node<W, C> {
     }
 
     fn peers_at(&self, address: &Address) -> impl Iterator<Item = PeerId> {
-        self.places().filter(move |(_, place)| *place == address).map(|(peer, _)| peer)
+        self.places()
+            .chain(self.remembered.last_places())
+            .filter(move |(_, place)| *place == address)
+            .map(|(peer, _)| peer)
     }
 
     /// Where others can be dialled, as far as this node would hand that on; without itself.
@@ -442,7 +481,13 @@ impl<W: Observer, C: Checks> Node<W, C> {
             return;
         }
         self.remembered.look_at = now.after(self.config.announce_interval.min(REMEMBER));
-        let addresses = self.addresses();
+        let mut addresses = self.addresses();
+        self.remembered.see(&addresses);
+        let knows_a_server =
+            self.book.iter().any(|entry| entry.role == Role::Server && addresses.contains_key(&entry.peer));
+        if !knows_a_server {
+            addresses.extend(self.remembered.seen.iter().cloned());
+        }
         if addresses.is_empty() || !self.remembered.file.begin(&addresses) {
             return;
         }
