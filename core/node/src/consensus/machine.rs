@@ -138,7 +138,16 @@ impl<W: World, M: Machine> MachineStore<W, M> {
             }
         };
         let (applied, membership) = (meta.last_log_id, meta.last_membership);
-        Ok(Self { database, machine, applied, membership, followed, on_event })
+        let store = Self { database, machine, applied, membership, followed, on_event };
+        store.tell_members();
+        Ok(store)
+    }
+
+    /// Tells who the members are according to a snapshot: the entry that made them is not applied here.
+    fn tell_members(&self) {
+        if let Some(LogId { index, .. }) = *self.membership.log_id() {
+            (self.on_event)(Event::MembersChanged { index, members: self.membership.membership().into() });
+        }
     }
 
     /// A handle to close the file by.
@@ -218,11 +227,14 @@ impl<W: World, M: Machine> RaftStateMachine<Types<W::Runtime>> for MachineStore<
             error
         })?;
         self.applied = meta.last_log_id;
-        self.membership = meta.last_membership.clone();
+        let before = std::mem::replace(&mut self.membership, meta.last_membership.clone());
         store(&self.database, meta, snapshot, Origin::Peer { followed }).await?;
         self.followed = self.followed.max(followed);
         if let Some(last) = meta.last_log_id {
             (self.on_event)(Event::SnapshotInstalled { index: last.index });
+        }
+        if before != self.membership {
+            self.tell_members();
         }
         Ok(())
     }
