@@ -26,11 +26,13 @@ pub(super) struct Stalls {
     told: Vec<&'static str>,
     /// When rounds last did not stall, or something that this node knows of stood in the way.
     pub(super) explained_at: Time,
+    /// When nothing could be agreed on last. Until then, nobody was late for a round.
+    unagreed_at: Time,
 }
 
 impl Stalls {
     pub(super) const fn new(now: Time) -> Self {
-        Self { told: Vec::new(), explained_at: now }
+        Self { told: Vec::new(), explained_at: now, unagreed_at: now }
     }
 }
 
@@ -45,6 +47,9 @@ impl<W: Observer, C: Checks> Node<W, C> {
         let explains = |cause: &Cause| !matches!(cause, Cause::NoRounds | Cause::NoAnonymity);
         if !stalled || causes.iter().any(explains) {
             self.stalls.explained_at = now;
+        }
+        if causes.iter().any(|cause| matches!(cause, Cause::NoQuorum { .. } | Cause::Election { .. })) {
+            self.stalls.unagreed_at = now;
         }
         if causes.is_empty() && stalled {
             // A round was opened just now, or is about to be.
@@ -157,7 +162,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
                     }
                     OpenRound {
                         round: open.header.round,
-                        age: now.since(member.server.waits_since()),
+                        age: now.since(member.server.waits_since().max(self.stalls.unagreed_at)),
                         awaits: awaits(lacks, missing),
                     }
                 });
