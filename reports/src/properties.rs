@@ -35,6 +35,8 @@
 //! | `blame` | [`blame`] | facts, and all that happens to nodes |
 //! | `participation` | [`participation`] | facts, and all that happens to nodes |
 //! | `calm` | [`calm`] | facts, and all that happens to nodes |
+//! | `consent` | [`consent`] | facts, what is mixed, and what clients insist on |
+//! | `gauges` | [`gauges`] | metrics, and what servers hold |
 //! | `no-mixed-groups` | [`no_mixed_groups`] | facts, and who was started in which group |
 //! | `never-unblinded` | [`never_unblinded`] | facts |
 //!
@@ -47,9 +49,11 @@ pub mod blame;
 pub mod calm;
 pub mod chain_of_records;
 pub mod complete_roster;
+pub mod consent;
 pub mod disclaimers;
 pub mod durability;
 pub mod fresh_keys;
+pub mod gauges;
 pub mod keystream_once;
 pub mod manners;
 pub mod never_unblinded;
@@ -114,6 +118,33 @@ pub enum Seen<'a> {
         /// Digest of the header under which.
         header: Digest,
     },
+    /// Somebody who has all of this client but its memory has sealed under the same header, right after it.
+    PadsGuessed(&'a Mixed<'a>),
+    /// And has drawn a slot for that.
+    SlotGuessed {
+        /// Digest of the header.
+        header: Digest,
+        /// Which.
+        slot: u32,
+    },
+    /// What the operator of a client that has just begun asks of it.
+    Insists {
+        /// The servers that must be in every roster.
+        pins: &'a BTreeSet<PeerId>,
+        /// Messages go into rounds whose number is a multiple of this.
+        cadence: u32,
+    },
+    /// A gauge of a server was read, and the server was asked at the same time.
+    Gauge {
+        /// Which.
+        name: &'static str,
+        /// Its value.
+        shown: u64,
+        /// What the server said.
+        held: u64,
+    },
+    /// The node's monotonic clock changes its speed.
+    Drifts,
     /// A node has this record, and this is the whole of it.
     Record(&'a Record),
     /// A process that has just begun runs this image; `None` if it runs none, or none that evidence could prove.
@@ -132,7 +163,7 @@ pub enum Seen<'a> {
     Started(Start),
     /// From here on, the node deviates on purpose.
     Deviates,
-    /// From here on, the node also says again what was said before. In everything else it is honest.
+    /// From here on, the node also says again what was said before, or what nobody has signed. In everything else it is honest.
     Repeats,
     /// The process ended by itself.
     Exited {
@@ -175,6 +206,11 @@ impl<'a> Seen<'a> {
             | Self::Drawn(_)
             | Self::Signed(_)
             | Self::Sealed { .. }
+            | Self::PadsGuessed(_)
+            | Self::SlotGuessed { .. }
+            | Self::Insists { .. }
+            | Self::Gauge { .. }
+            | Self::Drifts
             | Self::Record(_)
             | Self::Runs { .. }
             | Self::Admits { .. }
@@ -272,6 +308,8 @@ pub fn all() -> Vec<Box<dyn Property>> {
         Box::new(blame::Blame::default()),
         Box::new(participation::Participation::default()),
         Box::new(calm::Calm::default()),
+        Box::new(consent::Consent::default()),
+        Box::new(gauges::Gauges::default()),
     ]
 }
 

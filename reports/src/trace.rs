@@ -32,6 +32,9 @@ pub struct Header {
     /// Whether one fault more was drawn, as `run --strike` does.
     #[serde(default)]
     pub strike: bool,
+    /// Whether all faults were drawn, as `run --swarm` does.
+    #[serde(default)]
+    pub swarm: bool,
     /// From which event on all are there. Of those before it, only what the simulator did and who started.
     #[serde(default)]
     pub whole_from: u64,
@@ -163,6 +166,7 @@ mod tests {
             seed: u64::MAX,
             defect: None,
             strike: false,
+            swarm: false,
             whole_from: 0,
         }
     }

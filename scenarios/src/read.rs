@@ -59,7 +59,8 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let tuning = one(&mut body, "tuning", Tuning::read);
     let generated = one(&mut body, "generated", |body| {
         let place = body.reader.place(body.span().start);
-        Some(Generated { place, actions: body.take("actions", None)? })
+        let (actions, swarm) = (body.take("actions", None), body.take("swarm", Some("false")));
+        Some(Generated { place, actions: actions?, swarm: swarm? })
     });
 
     collect_ids(&mut body);

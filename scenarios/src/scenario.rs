@@ -196,6 +196,8 @@ pub struct Generated {
     pub place: Place,
     /// How many.
     pub actions: Draw<Int<1, ACTIONS_MAX>>,
+    /// Whether the seed also decides the size of the instance, and which faults there are.
+    pub swarm: bool,
 }
 
 /// What links do to messages, before any fault.

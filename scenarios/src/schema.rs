@@ -77,7 +77,10 @@ fn schema() -> Json {
                 ("bandwidth_kib", Draw::<Int<0, BANDWIDTH_KIB_MAX>>::shape().schema(), false),
             ]),
             "tuning": object(&TUNING.map(|(name, min, max)| (name, integer(min, max), false))),
-            "generated": object(&[("actions", Draw::<Int<1, ACTIONS_MAX>>::shape().schema(), true)]),
+            "generated": object(&[
+                ("actions", Draw::<Int<1, ACTIONS_MAX>>::shape().schema(), true),
+                ("swarm", bool::shape().schema(), false),
+            ]),
             "workload": list(object(&[
                 ("id", id(), true),
                 ("say", sentence(), true),

@@ -13,8 +13,8 @@ use crate::node::{NodeRef, Nodes};
 use crate::reader::{Place, Reader, Value};
 use crate::value::{Draw, Int, Permille, Share, Span, Spread};
 use crate::words::{
-    Apply, Cause, Deviation, Disk, DiskFate, Foretold, LogEvent, Metric, Outcome, Plan, Platform, Reason,
-    Signal, Since, State, Subject, Update,
+    Apply, Cause, Damage, Deviation, Disk, DiskFate, Foretold, LogEvent, Metric, Outcome, Plan, Platform,
+    Reason, Signal, Since, State, Subject, Update,
 };
 
 /// A verb of a place, as the documentation and the schema show it.
@@ -195,6 +195,8 @@ verbs! {
             signal: Signal = "'TERM'",
             /// How long they are gone.
             down: Draw<Span> = "'500ms'",
+            /// How long the stop may take.
+            within: Span = "'5s'",
         }
         /// Lets time pass.
         Wait = "wait" {
@@ -279,6 +281,15 @@ verbs! {
             node: Nodes,
             /// What is the matter with it.
             state: Disk,
+        }
+        /// Damages the databases of nodes. One that ends with code 65 later is started again with an empty disk.
+        Damage = "damage" {
+            /// The nodes, up or down.
+            node: Nodes,
+            /// What happens to a page.
+            how: Damage,
+            /// To how many pages.
+            pages: Draw<Int<1, 1000>> = "1",
         }
         /// Signs a release manifest that admits these images and no others, and gives it to nodes.
         Admit = "admit" {
@@ -604,6 +615,10 @@ verbs! {
         Participation = "participation" {}
         /// While nothing happens to anybody, rounds are finished and the leader stays.
         Calm = "calm" {}
+        /// A client seals only for a roster that has signed, and that it has a reason to trust.
+        Consent = "consent" {}
+        /// The gauges of a server show what it holds.
+        Gauges = "gauges" {}
         /// Each record names the digest of the one before it.
         Chain = "chain" {}
         /// No record is made of contributions of nodes with different group ids or logs.
@@ -630,6 +645,8 @@ verbs! {
         LeaderChanged = "leader-changed" {}
         /// A crash loses or tears writes that were not synced.
         WritesLost = "writes-lost" {}
+        /// A node notices that its disk is damaged.
+        DamageNoticed = "damage-noticed" {}
         /// A fault fires.
         FaultFired = "fault-fired" {
             /// Which.
@@ -716,6 +733,64 @@ verbs! {
             /// How long it lasts.
             lasts: Spread<Span>,
         }
+        /// Makes a node also send messages that are a little different from what was signed.
+        Forge = "forge" {
+            /// Who; drawn anew each time.
+            target: NodeRef,
+            /// How long it takes on average from one end to the next firing.
+            mean_gap: Span,
+            /// How long it lasts.
+            lasts: Spread<Span>,
+        }
+        /// Makes a node keep some kinds of messages from some of its peers. In the end, its connections break.
+        Omit = "omit" {
+            /// Who; drawn anew each time.
+            target: NodeRef,
+            /// How long it takes on average from one end to the next firing.
+            mean_gap: Span,
+            /// How long it lasts.
+            lasts: Spread<Span>,
+        }
+        /// Slows down the processor of a node.
+        SlowCpu = "slow-cpu" {
+            /// Who; drawn anew each time.
+            target: NodeRef,
+            /// How long it takes on average from one end to the next firing.
+            mean_gap: Span,
+            /// How long it lasts.
+            lasts: Spread<Span>,
+            /// How long it takes each time that a task of the node wakes up.
+            takes: Span,
+        }
+        /// Narrows the line of a node, which all its connections share.
+        Narrow = "narrow" {
+            /// Who; drawn anew each time.
+            target: NodeRef,
+            /// How long it takes on average from one end to the next firing.
+            mean_gap: Span,
+            /// How long it lasts.
+            lasts: Spread<Span>,
+            /// How many KiB pass in a second, in each direction.
+            kib: Int<1, 1_000_000>,
+        }
+        /// Breaks all connections of a node. What is under way is lost.
+        Reset = "reset" {
+            /// Who; drawn anew each time.
+            target: NodeRef,
+            /// How long it takes on average from one end to the next firing.
+            mean_gap: Span,
+        }
+        /// Changes the speed of a node's monotonic clock.
+        Drift = "drift" {
+            /// Who; drawn anew each time.
+            target: NodeRef,
+            /// How long it takes on average from one end to the next firing.
+            mean_gap: Span,
+            /// How long it lasts.
+            lasts: Spread<Span>,
+            /// How many milliseconds it counts in a second; 0 stops it.
+            permille: Int<0, 10_000>,
+        }
         /// Sets a node's wall clock.
         Clock = "clock" {
             /// Who; drawn anew each time.
@@ -726,6 +801,29 @@ verbs! {
             jump: Spread<Span>,
             /// Whether into the past.
             back: bool = "false",
+        }
+    }
+}
+
+impl FaultDo {
+    /// Whom it strikes, and how long it takes on average until it does so again.
+    #[must_use]
+    pub const fn aim(&self) -> (&NodeRef, Span) {
+        match self {
+            Self::Crash { target, mean_gap, .. }
+            | Self::Partition { target, mean_gap, .. }
+            | Self::Slow { target, mean_gap, .. }
+            | Self::Lossy { target, mean_gap, .. }
+            | Self::Pause { target, mean_gap, .. }
+            | Self::SlowDisk { target, mean_gap, .. }
+            | Self::Repeat { target, mean_gap, .. }
+            | Self::Forge { target, mean_gap, .. }
+            | Self::Omit { target, mean_gap, .. }
+            | Self::SlowCpu { target, mean_gap, .. }
+            | Self::Narrow { target, mean_gap, .. }
+            | Self::Reset { target, mean_gap, .. }
+            | Self::Drift { target, mean_gap, .. }
+            | Self::Clock { target, mean_gap, .. } => (target, *mean_gap),
         }
     }
 }

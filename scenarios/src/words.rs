@@ -150,6 +150,20 @@ words! {
         Full = "full",
         /// It can be read, and fails at whatever is written.
         Failing = "failing",
+        /// It fails at whatever is read or written.
+        Dead = "dead",
+        /// It reports syncs as done, and does none. A power failure sets its databases back to this moment.
+        Forgetful = "forgetful",
+    }
+}
+
+words! {
+    /// What happens to a page of a file.
+    Damage {
+        /// One bit changes.
+        BitRot = "bit-rot",
+        /// It gets what was meant for another page.
+        Misdirected = "misdirected",
     }
 }
 
@@ -578,6 +592,10 @@ words! {
         Participation = "participation",
         /// While nothing happens to anybody, rounds are finished and the leader stays.
         Calm = "calm",
+        /// A client seals only for a roster that has signed, and that it has a reason to trust.
+        Consent = "consent",
+        /// The gauges of a server show what it holds.
+        Gauges = "gauges",
     }
 }
 
@@ -654,6 +672,10 @@ words! {
         FoundTogether = "found-together",
         /// A message has landed only if its slot holds it.
         SlotRead = "slot-read",
+        /// A client verifies that the whole roster has signed a header.
+        RosterSigned = "roster-signed",
+        /// Gauges follow every change of the registries.
+        GaugesFollow = "gauges-follow",
         /// A client that has nothing to say sends what looks like a message.
         CoverSent = "cover-sent",
         /// A client draws the slot of each message.

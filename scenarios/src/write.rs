@@ -118,6 +118,7 @@ fn written(scenario: &Scenario) -> String {
     if let Some(generated) = &scenario.generated {
         page.table("[generated]");
         page.key("actions", generated.actions.write());
+        page.key("swarm", generated.swarm.write());
     }
 
     for workload in &scenario.workloads {

@@ -7,6 +7,8 @@
 //! - `overheard`: what servers tell each other about the log
 //! - `coup`: what a lying server makes of that
 //! - `parrot`: what was said long ago, said again
+//! - `forger`: what was signed, a little changed
+//! - `censor`: what is left unsaid
 //! - `replay`: what nodes have shown of what they run on, shown again
 //! - `stranger`: those that belong to nobody, and a server that sends anything
 
@@ -28,9 +30,12 @@ use zipnet_scenarios::words::Deviation;
 
 use crate::defect::{Announced, Switch};
 use crate::network::Tap;
+use crate::random::Random;
 use crate::runtime::now;
 
+mod censor;
 mod coup;
+mod forger;
 mod overheard;
 mod parrot;
 mod replay;
@@ -40,7 +45,9 @@ pub(crate) use self::overheard::Overheard;
 pub(crate) use self::replay::Shown;
 pub(crate) use self::stranger::Hearsay;
 
+use self::censor::Censor;
 use self::coup::{Coup, Plot, Way};
+use self::forger::Forger;
 use self::parrot::Parrot;
 use self::stranger::Stranger;
 
@@ -86,6 +93,8 @@ struct Shared {
     coup: Coup,
     stranger: Stranger,
     parrot: Parrot,
+    forger: Option<Forger>,
+    censor: Option<Censor>,
 }
 
 impl Liar {
@@ -101,6 +110,8 @@ impl Liar {
             coup: Coup::default(),
             stranger: Stranger::new(hearsay),
             parrot: Parrot::new(remembers),
+            forger: None,
+            censor: None,
         };
         let (left_out, announced) = (Arc::default(), Announced::default());
         Self { shared: Arc::new(Mutex::new(shared)), left_out, announced, overheard, shown }
@@ -128,6 +139,19 @@ impl Liar {
     /// From now on it also says again what was said before, or does no longer.
     pub(crate) fn repeat(&self, on: bool) {
         self.with(|shared| shared.parrot.speaks = on);
+    }
+
+    /// From now on it also sends forgeries, as this decides, or does no longer.
+    pub(crate) fn forge(&self, random: Option<Random>) {
+        self.with(|shared| {
+            let own = shared.identity.as_ref().map(Identity::peer).unwrap_or_default();
+            shared.forger = random.map(|random| Forger::new(random, own));
+        });
+    }
+
+    /// From now on it loses some messages, as this decides, or does no longer.
+    pub(crate) fn omit(&self, random: Option<Random>) {
+        self.with(|shared| shared.censor = random.map(Censor::new));
     }
 
     /// Signs with this secret: 64 hexadecimal digits.
@@ -177,6 +201,7 @@ impl Tap for Liar {
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {
         self.with(|shared| shared.parrot.hears(channel, message));
         self.with(|shared| match (shared.deviation, channel) {
+            _ if shared.loses(from, channel, message) => false,
             // It learns nothing, and so is never given a vote.
             (Deviation::LeadUninvited, Channel::Consensus | Channel::Bulk) => false,
             (deviation, Channel::Consensus | Channel::Bulk) if plot(deviation).is_some() => {
@@ -202,7 +227,10 @@ impl Tap for Liar {
 
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
         self.with(|shared| shared.parrot.hears(channel, &message));
-        let mut said = self.says(to, channel, message);
+        let mut said = Vec::from_iter(self.with(|shared| shared.forges(to, channel, &message)));
+        if !self.with(|shared| shared.loses(to, channel, &message)) {
+            said.extend(self.says(to, channel, message));
+        }
         said.extend(self.with(|shared| shared.parrot.says(channel)));
         said
     }
@@ -245,6 +273,16 @@ enum Said {
 }
 
 impl Shared {
+    fn forges(&mut self, to: PeerId, channel: Channel, message: &[u8]) -> Option<(Channel, Bytes)> {
+        let forger = self.forger.as_mut().filter(|_| channel == Channel::Protocol)?;
+        let forgery = forger.forges(to, wire::decode(message).ok()?)?;
+        Some((channel, Bytes::from_owner(wire::encode(&forgery))))
+    }
+
+    fn loses(&mut self, peer: PeerId, channel: Channel, message: &[u8]) -> bool {
+        channel == Channel::Protocol && self.censor.as_mut().is_some_and(|censor| censor.loses(peer, message))
+    }
+
     /// Whose evidence it shows to a peer instead of its own.
     fn borrows(&self, own: PeerId, to: PeerId) -> Option<PeerId> {
         match self.deviation {

@@ -491,3 +491,15 @@ fn line(number: u64, at: Time, node: NodeIndex, kind: Kind, detail: &str, body: 
     let detail = detail.replace(['\n', '\r'], " ");
     format!("{number} {} {node} {} {detail} #{}", at.0, kind.name(), &digest[..8])
 }
+
+/// A text without its digests and signatures: from one record on, they all differ with what was broadcast.
+pub(crate) fn without_digests(text: &str) -> String {
+    const SHORTEST: usize = 8;
+    let runs = text.split_inclusive(|c: char| !c.is_ascii_hexdigit());
+    runs.map(
+        |run| {
+            if run.len() > SHORTEST { run.trim_start_matches(|c: char| c.is_ascii_hexdigit()) } else { run }
+        },
+    )
+    .collect()
+}

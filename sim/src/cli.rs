@@ -153,12 +153,10 @@ struct RunFlags {
     #[arg(long, value_name = "F", value_parser = permille, default_value = "0.05")]
     check_determinism: Permille,
     /// Also run every scenario that has a `[control]` with its guard removed; it must fail then.
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["strike", "swarm"])]
     control: bool,
-    /// Strike a server, the leader or the aggregator once in a step of each run: it loses its power, is killed, cut off,
-    /// frozen or slow, and comes back. The seed decides whom, when and how. The procedure may take longer, but has to end.
-    #[arg(long, conflicts_with = "control")]
-    strike: bool,
+    #[command(flatten)]
+    extra: one::Extra,
     /// Compare each run that holds with one in which a client writes nothing: whoever sees who sends how much to whom and when,
     /// and what nodes log, must see no difference. Only scenarios with a workload are compared, and only if no step publishes.
     #[arg(long, conflicts_with = "live")]
@@ -187,10 +185,10 @@ struct RunFlags {
     trace_all: bool,
     /// Compare how much nodes send, write, sync and dial in a minute of each scenario, and how many rounds they finish, with an
     /// earlier sweep that was saved in this file.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "defect", "seed"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed"])]
     baseline: Option<PathBuf>,
     /// Write that into this file if everything holds. Scenarios that were not run keep what it says about them.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "defect", "seed", "baseline", "shard"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed", "baseline", "shard"])]
     save_baseline: Option<PathBuf>,
 }
 
@@ -288,7 +286,7 @@ fn run(flags: RunFlags) -> Exit {
             check_determinism: if flags.live { Permille(0) } else { flags.check_determinism },
             control: flags.control,
             defect: flags.defect,
-            strike: flags.strike,
+            extra: flags.extra,
             unlink: flags.unlink,
             junit: flags.junit,
             report: flags.report,

@@ -16,6 +16,11 @@ use zipnet_reports::properties::Seen;
 
 use crate::chain::{NodeIndex, Tamper};
 
+mod leak;
+
+use leak::LEAKS;
+pub(crate) use leak::{Leak, Leaking};
+
 /// In front of every name, as it stands in the binary.
 const MARKER: &str = "zipnet-canary:";
 
@@ -55,6 +60,8 @@ const RULES: &[(Check, &str)] = &[
     (Check::MajorityApproves, "zipnet-canary:majority-approves"),
     (Check::FoundTogether, "zipnet-canary:found-together"),
     (Check::SlotRead, "zipnet-canary:slot-read"),
+    (Check::RosterSigned, "zipnet-canary:roster-signed"),
+    (Check::GaugesFollow, "zipnet-canary:gauges-follow"),
     (Check::CoverSent, "zipnet-canary:cover-sent"),
     (Check::SlotDrawn, "zipnet-canary:slot-drawn"),
     (Check::KeyDrawn, "zipnet-canary:key-drawn"),
@@ -87,6 +94,8 @@ const TAMPERS: &[(Tamper, &str)] = &[
 pub(crate) enum Defect {
     /// A rule is not enforced.
     Without(Check),
+    /// Clients give away whether they write.
+    Leaks(Leak),
     /// The simulator reads the wall clock.
     WallClock,
     /// The simulator depends on the order of a hash map.
@@ -101,7 +110,12 @@ impl Defect {
         let others = [(Self::WallClock, WALL_CLOCK), (Self::MapOrder, MAP_ORDER)];
         let rules = RULES.iter().map(|(check, marker)| (Self::Without(*check), *marker));
         let tampers = TAMPERS.iter().map(|(tamper, marker)| (Self::Tampered(*tamper), *marker));
-        rules.chain(others).chain(tampers).find(|(_, marker)| marker.strip_prefix(MARKER) == Some(name))
+        let leaks = LEAKS.iter().map(|(leak, marker)| (Self::Leaks(*leak), *marker));
+        rules
+            .chain(leaks)
+            .chain(others)
+            .chain(tampers)
+            .find(|(_, marker)| marker.strip_prefix(MARKER) == Some(name))
     }
 
     /// The name behind a marker.
@@ -118,7 +132,8 @@ impl Defect {
 /// Every marker: what stands in a binary that can be defective on purpose.
 pub fn markers() -> impl Iterator<Item = &'static str> {
     let tampers = TAMPERS.iter().map(|(_, marker)| *marker);
-    RULES.iter().map(|(_, marker)| *marker).chain([WALL_CLOCK, MAP_ORDER]).chain(tampers)
+    let leaks = LEAKS.iter().map(|(_, marker)| *marker);
+    RULES.iter().map(|(_, marker)| *marker).chain(leaks).chain([WALL_CLOCK, MAP_ORDER]).chain(tampers)
 }
 
 /// The rules that one node leaves out, which round key it announces, and who watches its keyring.
@@ -143,7 +158,8 @@ impl Onlooker {
         Self(Some(Arc::new(look)))
     }
 
-    fn show(&self, seen: Seen<'_>) {
+    /// Shows it something.
+    pub(crate) fn show(&self, seen: Seen<'_>) {
         if let Self(Some(look)) = self {
             look(seen);
         }
@@ -248,8 +264,9 @@ impl Checks for Defects {
     }
 
     fn announced(&self, own: PublicKey) -> PublicKey {
+        let announced = self.announced.instead_of(own);
         self.onlooker.show(Seen::Drawn(&own));
-        self.announced.instead_of(own)
+        announced
     }
 
     fn enforce(&self, check: Check) -> bool {

@@ -10,7 +10,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use zipnet_node::world::Disk;
-use zipnet_scenarios::words::{Aspect, Concern};
+use zipnet_scenarios::words::{Aspect, Concern, Damage};
 
 use crate::chain::{Kind, NodeIndex, Recorder, Tamper};
 use crate::chance::{Chance, Occasion, Stream};
@@ -59,6 +59,8 @@ pub enum Trouble {
     Full,
     /// It can be read, and fails at whatever is written or synced.
     Failing,
+    /// It cannot be read either.
+    Dead,
 }
 
 /// What a disk did since it was made.
@@ -157,8 +159,23 @@ impl Platter {
             None => "the disk is sound",
             Some(Trouble::Full) => "the disk is full",
             Some(Trouble::Failing) => "the disk fails",
+            Some(Trouble::Dead) => "the disk is dead",
         };
         state.recorder.note(crate::runtime::now(), state.node, Kind::Fault, text);
+    }
+
+    /// Damages so many pages of the databases, of those that were ever written.
+    pub fn damage(&self, how: Damage, pages: u64) {
+        let mut state = self.state();
+        let mut random = state.pattern();
+        let databases = state.files.iter().filter(|(name, _)| name.ends_with(".redb"));
+        let written: Vec<_> =
+            databases.flat_map(|(name, file)| file.written().map(|page| (name.clone(), page))).collect();
+        for _ in 0..pages {
+            let Some((name, page)) = random.pick(&written) else { return };
+            state.files.get_mut(name).expect("it was just listed").damage(*page, how, &mut random);
+            state.note(Kind::Fault, &format!("page {page} of {name} is damaged: {how}"));
+        }
     }
 
     /// Destroys all files: the machine has a new disk.
@@ -167,6 +184,7 @@ impl Platter {
         state.files.clear();
         state.generation += 1;
         state.trouble = None;
+        state.lies = false;
         let text = "the disk was replaced by an empty one";
         state.recorder.note(crate::runtime::now(), state.node, Kind::DiskCrash, text);
     }
@@ -231,6 +249,9 @@ impl SimDisk {
         let mut state = self.platter.state();
         if state.off || state.generation != self.generation {
             return Err(power_failure());
+        }
+        if state.trouble == Some(Trouble::Dead) {
+            state.room(false)?;
         }
         act(&mut state)
     }
@@ -441,7 +462,7 @@ impl State {
     fn room(&self, grows: bool) -> io::Result<()> {
         match self.trouble {
             Some(Trouble::Full) if grows => Err(io::ErrorKind::StorageFull.into()),
-            Some(Trouble::Failing) => Err(io::Error::other("the disk has failed")),
+            Some(Trouble::Failing | Trouble::Dead) => Err(io::Error::other("the disk has failed")),
             Some(Trouble::Full) | None => Ok(()),
         }
     }
@@ -457,9 +478,14 @@ impl State {
         Ok(())
     }
 
-    fn crash(&mut self, crash: Crash) {
+    /// What decides which parts of the files a failure hits.
+    fn pattern(&self) -> Random {
         let draw = |random: &mut Random| random.range(0, Aspect::Remains.max_value());
-        let mut remains = Random::new(self.failures.decide(|failure| failure.count(Aspect::Remains, draw)));
+        Random::new(self.failures.decide(|failure| failure.count(Aspect::Remains, draw)))
+    }
+
+    fn crash(&mut self, crash: Crash) {
+        let mut remains = self.pattern();
         for file in self.files.values_mut() {
             self.counts.lost += file.crash(crash, &mut remains);
         }

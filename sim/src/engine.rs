@@ -147,6 +147,11 @@ struct Run<'a, S> {
     groups: BTreeMap<String, Vec<Option<String>>>,
     /// How processes may end in the step that is carried out.
     allowed_exits: Vec<(NodeId, u64)>,
+    /// Whom a step has told each node to start from. A restart changes nothing about that.
+    hints: BTreeMap<NodeId, Hint>,
+    /// Whose disks are damaged, and how many such disks were replaced.
+    damaged: BTreeSet<NodeId>,
+    disks_replaced: u64,
     /// The last message that a step gave to each client: to which process, and its number there.
     requests: BTreeMap<NodeId, (u64, RequestId)>,
     /// What is waited for without holding up the procedure.
@@ -190,6 +195,9 @@ impl<'a, S: Site> Run<'a, S> {
             begun: BTreeMap::new(),
             groups: BTreeMap::new(),
             allowed_exits: Vec::new(),
+            hints: BTreeMap::new(),
+            damaged: BTreeSet::new(),
+            disks_replaced: 0,
             requests: BTreeMap::new(),
             pending: Vec::new(),
             sometimes: BTreeMap::new(),
@@ -329,6 +337,7 @@ impl<'a, S: Site> Run<'a, S> {
                 place: None,
             })));
         }
+        self.replace_damaged_disks()?;
         self.drive_faults()?;
         self.drive_workloads();
         if self.sampled_at.after(SAMPLE) <= now {
@@ -358,7 +367,10 @@ impl<'a, S: Site> Run<'a, S> {
     fn judge_end(&self, node: NodeId, asked: bool) -> Going {
         let Some(ended) = self.site.exit(node) else { return Ok(()) };
         let mut allowed = self.allowed_exits.iter();
-        if asked && ended.is(0) || allowed.any(|(other, code)| *other == node && ended.is(*code)) {
+        if asked && ended.is(0)
+            || self.has_noticed_damage(node)
+            || allowed.any(|(other, code)| *other == node && ended.is(*code))
+        {
             return Ok(());
         }
         let name = self.name(node).to_owned();
@@ -500,6 +512,7 @@ impl<'a, S: Site> Run<'a, S> {
                     now.since(last) >= r#for.duration()
                 }
                 Sometimes::WritesLost {} => self.site.writes_were_lost(),
+                Sometimes::DamageNoticed {} => self.disks_replaced > 0,
                 Sometimes::FaultFired { fault } => self.faults.fired(&fault.0) > 0,
             };
             if happened {

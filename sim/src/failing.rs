@@ -9,6 +9,7 @@ use zipnet_reports::cluster::Alike;
 use zipnet_reports::{Exit, RunResult};
 
 use crate::defect::Defect;
+use crate::one::Extra;
 use crate::say::warn;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::selection;
@@ -29,6 +30,9 @@ pub(crate) struct Flags {
     /// Somebody was struck as well.
     #[arg(long, requires = "seed")]
     strike: bool,
+    /// The seed decided the faults.
+    #[arg(long, requires = "seed", conflicts_with = "strike")]
+    swarm: bool,
     /// The defect that was planted.
     #[arg(long, value_name = "NAME", requires = "seed", value_parser = PossibleValuesParser::new(Defect::names()), hide_possible_values = true)]
     defect: Option<String>,
@@ -47,7 +51,7 @@ impl Flags {
         };
         let text = selection::read_text(&self.file).map_err(refuse)?;
         let job = Job::alone(self.file.clone(), Arc::from(text.as_str()), seed, self.defect.clone());
-        Ok(Job { strike: self.strike, ..job })
+        Ok(Job { extra: Extra { strike: self.strike, swarm: self.swarm }, ..job })
     }
 }
 

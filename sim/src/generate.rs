@@ -16,13 +16,30 @@ use zipnet_scenarios::node::Role;
 use zipnet_scenarios::scenario::{Place, Step};
 
 use crate::random::Random;
+use crate::swarm;
 
 /// The least committee that an action leaves: with two servers, one that is away stops everything.
 const SERVERS_MIN: usize = 3;
 
+/// The least number of clients that a refusal leaves.
+const CLIENTS_MIN: usize = 2;
+
 /// The scenario with the steps that the seed adds to it.
 #[must_use]
 pub fn whole(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
+    if scenario.generated.as_ref().is_some_and(|generated| generated.swarm) {
+        Cow::Owned(swarmed(scenario, seed))
+    } else {
+        with_steps(scenario, seed)
+    }
+}
+
+/// The same in a size and under faults that the seed decides.
+pub(crate) fn swarmed(scenario: &Scenario, seed: u64) -> Scenario {
+    swarm::stormy(&with_steps(&swarm::resized(scenario, seed), seed), seed)
+}
+
+fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let Some(generated) = &scenario.generated else { return Cow::Borrowed(scenario) };
     let mut random = Random::new(seed).fork("generated");
     let actions = generated.actions.0.draw(&mut |bound| random.below(bound)).get();
@@ -318,6 +335,9 @@ impl Committee {
     fn replace_disk(&mut self) -> bool {
         let servers = self.servers();
         let Some(node) = self.random.pick(&servers).copied() else { return false };
+        if servers.len() < SERVERS_MIN {
+            return false;
+        }
         self.settle();
         self.forgive(node);
         let name = name(node);
@@ -370,7 +390,7 @@ impl Committee {
         else {
             return false;
         };
-        if self.refused.is_some() {
+        if self.refused.is_some() || clients.len() <= CLIENTS_MIN {
             return false;
         }
         self.settle();

@@ -10,15 +10,16 @@
 //! - [`chance`]: the decisions of a run, which can be recorded, listed and left out.
 //! - [`chain`]: the hash chain over everything that happens; how two runs are compared.
 //! - [`watch`], [`runtime`]: openraft's runtime on madsim's tasks and virtual time; `panics`: tasks that panic.
+//! - [`processor`]: machines that are slow, and clocks that drift.
 //! - [`disk`]: files that lose, tear and reorder what was not synced.
 //! - [`network`]: connections over links that delay, lose, repeat and are cut.
-//! - [`world`]: the three of them as the world of one node, and the host that starts and kills it.
+//! - [`world`]: all of them as the world of one node, and the host that starts and kills it.
 //! - `cast`: the nodes of a scenario, and what their processes are told.
 //! - `engine`: carries out a scenario, wherever its nodes are; `site`: what it asks of that place.
 //! - [`simulated`], `live`: the two places, simulated machines and real processes.
 //! - `platforms`: the TDX machines of both, none of which exists.
 //! - [`generate`]: procedures that the seed makes up.
-//! - [`strike`]: a procedure in which one more thing goes wrong.
+//! - [`strike`]: a procedure in which one more thing goes wrong; `swarm`: one in which many do.
 //! - `crash`: a power failure at every moment at which something becomes durable.
 //! - `shrink`: the shortest procedure that fails in the same way.
 //! - `tuning`: which values nodes have that no operator sets.
@@ -89,6 +90,8 @@ mod panics;
 #[cfg(madsim)]
 mod platforms;
 #[cfg(madsim)]
+pub mod processor;
+#[cfg(madsim)]
 mod query;
 #[cfg(madsim)]
 pub mod random;
@@ -106,6 +109,8 @@ mod site;
 mod stopwatch;
 #[cfg(madsim)]
 pub mod strike;
+#[cfg(madsim)]
+mod swarm;
 #[cfg(madsim)]
 mod sweep;
 #[cfg(madsim)]

@@ -39,8 +39,8 @@ use crate::chance::Chance;
 use crate::engine;
 use crate::random::Random;
 use crate::site::{
-    Breach, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired, Site,
-    Started, Stop, Told, Upgrade, named,
+    Ailment, Breach, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired,
+    Site, Started, Stop, Told, Upgrade, named,
 };
 use crate::stopwatch::{Stopwatch, sleep};
 use crate::wires::{self, Paths};
@@ -228,9 +228,14 @@ impl<'a> Machines<'a> {
             loot: None,
         };
         let is_uncontrolled = |act: &FaultDo| {
-            matches!(
+            !matches!(
                 act,
-                FaultDo::Clock { .. } | FaultDo::Repeat { .. } | FaultDo::Crash { at_operation: Some(_), .. }
+                FaultDo::Crash { at_operation: None, .. }
+                    | FaultDo::Partition { .. }
+                    | FaultDo::Slow { .. }
+                    | FaultDo::Lossy { .. }
+                    | FaultDo::Narrow { .. }
+                    | FaultDo::Pause { .. }
             )
         };
         let uncontrolled = scenario.faults.iter().filter(|fault| is_uncontrolled(&fault.act));
@@ -608,10 +613,18 @@ impl Site for Machines<'_> {
         }
     }
 
-    fn slow_disk(&mut self, _: NodeId, takes: Option<Duration>) {
-        if takes.is_some() {
-            self.leave_out("a slow disk".to_owned());
-        }
+    fn afflict(&mut self, _: NodeId, _: Ailment) -> bool {
+        false
+    }
+
+    fn cure(&mut self, _: NodeId, _: Ailment) {}
+
+    fn reset(&mut self, _: NodeId) -> bool {
+        false
+    }
+
+    fn damage(&mut self, _: NodeId, _: words::Damage, _: u64) -> Result<(), Refusal> {
+        Err(self.uncontrolled("a disk".to_owned()))
     }
 
     fn change_disk(&mut self, _: NodeId, _: words::Disk) -> Result<(), Refusal> {
@@ -656,10 +669,6 @@ impl Site for Machines<'_> {
 
     fn deviate(&mut self, _: NodeId, _: Deviation) -> Result<bool, Refusal> {
         Err(self.uncontrolled("a node that lies".to_owned()))
-    }
-
-    fn repeat(&mut self, _: NodeId, _: bool) -> bool {
-        false
     }
 
     fn waive(&mut self, property: &str) {

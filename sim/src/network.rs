@@ -36,7 +36,7 @@ pub mod model;
 mod state;
 
 pub use link::{SimConnection, SimLink, Tap};
-pub use model::{Model, NetworkConfig, NetworkCounts, Ways};
+pub use model::{Bottleneck, Model, NetworkConfig, NetworkCounts, Ways};
 
 use state::{Effects, State};
 
@@ -111,6 +111,11 @@ impl Network {
             state.paused.insert(node);
             state.paths_changed(effects);
         });
+    }
+
+    /// Breaks every connection of a node, at both ends at once. What is under way is lost.
+    pub fn reset(&self, node: NodeIndex) {
+        self.act(|state, effects| state.reset(node, effects));
     }
 
     /// Undoes [`Network::pause`].

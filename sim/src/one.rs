@@ -20,7 +20,7 @@ use crate::say::warn;
 use crate::simulated::Speech;
 use crate::stopwatch::{Stopwatch, processor_time, processor_time_of_children};
 use crate::sweep::selection::{self, Unreadable};
-use crate::{about, engine, generate, live, simulated, strike};
+use crate::{about, engine, generate, live, simulated, strike, swarm};
 
 /// How many of the last events a trace has: about a megabyte. The others follow from scenario and choices.
 const EVENTS_KEPT: u64 = 65_536;
@@ -55,9 +55,8 @@ pub(crate) struct Flags {
     /// Plant no defect, whatever the scenario says. The same as naming none.
     #[arg(long)]
     pub(crate) strict: bool,
-    /// Strike somebody in a step that the seed decides.
-    #[arg(long)]
-    pub(crate) strike: bool,
+    #[command(flatten)]
+    pub(crate) extra: Extra,
     /// The events to put into words: from A up to, but without, B.
     #[arg(long, value_name = "A..B", value_parser = window)]
     pub(crate) window: Option<Range<u64>>,
@@ -81,6 +80,26 @@ pub(crate) struct Flags {
     pub(crate) parent: Option<i32>,
 }
 
+/// What goes wrong in a run instead of the faults of its file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args)]
+pub(crate) struct Extra {
+    /// Strike a server, the leader or the aggregator once in a step of each run: it loses its power, is killed, cut off,
+    /// frozen or slow, and comes back. The seed decides whom, when and how. The procedure may take longer, but has to end.
+    #[arg(long)]
+    pub(crate) strike: bool,
+    /// Let the seed decide which kinds of faults there are, how hard they strike and in which steps, and how large the
+    /// instance is. Whenever they are over, the procedure has to go on.
+    #[arg(long, conflicts_with_all = ["strike", "live"])]
+    pub(crate) swarm: bool,
+}
+
+impl Extra {
+    /// How it is asked for.
+    pub(crate) fn flag(self) -> Option<&'static str> {
+        self.strike.then_some("--strike").or(self.swarm.then_some("--swarm"))
+    }
+}
+
 impl Flags {
     /// Where every event is put into words, if that is wanted.
     fn event_log(&self) -> Option<PathBuf> {
@@ -98,7 +117,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
             return refusal.exit();
         }
     };
-    let (scenario, strike) = decided(&scenario, flags.seed, flags.strike);
+    let (scenario, strike) = decided(&scenario, flags.seed, flags.extra);
     let done = match &flags.live {
         None => simulate(&scenario, flags),
         Some(folder) => run_live(&scenario, flags, folder),
@@ -119,9 +138,16 @@ pub(crate) fn run(flags: &Flags) -> Exit {
 }
 
 /// The scenario with the steps and the strike that the seed decides, and the strike in words.
-pub(crate) fn decided(scenario: &Scenario, seed: u64, strike: bool) -> (Scenario, Option<String>) {
+pub(crate) fn decided(scenario: &Scenario, seed: u64, extra: Extra) -> (Scenario, Option<String>) {
+    if extra.swarm {
+        let swarmed = generate::swarmed(scenario, seed);
+        let words = swarm::words(&swarmed);
+        return (swarmed, Some(words));
+    }
     let whole = generate::whole(scenario, seed).into_owned();
-    if strike && let Some((words, struck)) = strike::drawn(&whole, seed) {
+    if extra.strike
+        && let Some((words, struck)) = strike::drawn(&whole, seed)
+    {
         return (struck, Some(words));
     }
     (whole, None)
@@ -213,8 +239,8 @@ fn conclude(ran: Ran, text: &str, flags: &Flags) -> Result<Exit, String> {
     if let Some(failure) = &mut result.failure {
         failure.file.clone_from(&result.scenario);
         failure.reproduce = match &flags.live {
-            None => reproduce(&flags.scenario, flags.seed, flags.strike, flags.defect.as_deref()),
-            Some(folder) => reproduce_live(&flags.scenario, flags.seed, flags.strike, folder),
+            None => reproduce(&flags.scenario, flags.seed, flags.extra, flags.defect.as_deref()),
+            Some(folder) => reproduce_live(&flags.scenario, flags.seed, flags.extra, folder),
         };
     }
     if let (Some(path), Some(events)) = (&flags.trace, flags.event_log()) {
@@ -224,7 +250,8 @@ fn conclude(ran: Ran, text: &str, flags: &Flags) -> Result<Exit, String> {
             text: text.to_owned(),
             seed: result.seed,
             defect: result.defect.clone(),
-            strike: flags.strike,
+            strike: flags.extra.strike,
+            swarm: flags.extra.swarm,
             whole_from: if flags.whole { 0 } else { result.events.saturating_sub(EVENTS_KEPT) },
         };
         let kept = pack(path, &header, &events, &result)
@@ -263,14 +290,14 @@ fn is_landmark(event: &str) -> bool {
 }
 
 /// The command that shows a run again.
-pub(crate) fn reproduce(scenario: &Path, seed: u64, strike: bool, defect: Option<&str>) -> String {
-    let strike = if strike { " --strike" } else { "" };
+pub(crate) fn reproduce(scenario: &Path, seed: u64, extra: Extra, defect: Option<&str>) -> String {
+    let extra = extra.flag().map(|flag| format!(" {flag}")).unwrap_or_default();
     let defect = defect.map(|name| format!(" --defect {name}")).unwrap_or_default();
-    format!("zipnet-sim run {} --seed {seed}{strike}{defect}", quoted(&scenario.display().to_string()))
+    format!("zipnet-sim run {} --seed {seed}{extra}{defect}", quoted(&scenario.display().to_string()))
 }
 
 /// The command that makes a run on real processes again.
-pub(crate) fn reproduce_live(scenario: &Path, seed: u64, strike: bool, folder: &Path) -> String {
+pub(crate) fn reproduce_live(scenario: &Path, seed: u64, extra: Extra, folder: &Path) -> String {
     let own = std::env::current_exe().ok();
     let is_default = own.as_deref().and_then(Path::parent).is_some_and(|own| own == folder);
     let folder = if is_default {
@@ -278,7 +305,7 @@ pub(crate) fn reproduce_live(scenario: &Path, seed: u64, strike: bool, folder: &
     } else {
         format!(" --bin-dir {}", quoted(&folder.display().to_string()))
     };
-    format!("{} --live{folder}", reproduce(scenario, seed, strike, None))
+    format!("{} --live{folder}", reproduce(scenario, seed, extra, None))
 }
 
 /// A word as a shell takes it.
@@ -321,7 +348,7 @@ mod tests {
 
     #[test]
     fn the_command_that_shows_a_run_again_can_be_pasted() {
-        let again = |strike| reproduce(Path::new("a/b-1.toml"), 7, strike, None);
+        let again = |strike| reproduce(Path::new("a/b-1.toml"), 7, Extra { strike, swarm: false }, None);
         assert_eq!(again(false), "zipnet-sim run a/b-1.toml --seed 7");
         assert_eq!(again(true), "zipnet-sim run a/b-1.toml --seed 7 --strike");
         assert_eq!(

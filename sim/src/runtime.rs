@@ -18,6 +18,7 @@ use zipnet_core::time::Time;
 use crate::chain::{Kind, NodeIndex, Recorder};
 use crate::disk::Platter;
 use crate::panics;
+use crate::processor::Processor;
 use crate::random::Random;
 use crate::watch::SimWatch;
 
@@ -57,6 +58,8 @@ pub struct Local {
     pub random: Random,
     /// Where its blocking work happens.
     pub platter: Platter,
+    /// What its tasks run on.
+    pub processor: Processor,
 }
 
 thread_local! {
@@ -78,6 +81,11 @@ fn with_local<T>(act: impl FnOnce(&mut Local) -> T) -> Option<T> {
 /// The node whose task is running.
 pub(crate) fn current_node() -> Option<NodeIndex> {
     with_local(|local| local.node)
+}
+
+/// The processor of the node whose task is running.
+fn processor() -> Option<Processor> {
+    with_local(|local| local.processor.clone())
 }
 
 /// Virtual time since the simulation began.
@@ -112,8 +120,8 @@ impl AsyncRuntime for SimRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        if current_node().is_some() {
-            madsim::task::spawn(panics::contained(future))
+        if let Some(processor) = processor() {
+            madsim::task::spawn(processor.runs(panics::contained(future)))
         } else {
             madsim::task::spawn(future)
         }
@@ -160,7 +168,7 @@ impl AsyncRuntime for SimRuntime {
         T: Send + 'static,
     {
         let delay = with_local(|local| local.platter.delay());
-        Self::sleep(delay.unwrap_or_default()).await;
+        Sleep::by(None, delay.unwrap_or_default()).await;
         let disk = with_local(|local| local.platter.clone());
         if disk.as_ref().is_some_and(Platter::is_off) {
             pending::<()>().await;
@@ -180,16 +188,24 @@ impl AsyncRuntime for SimRuntime {
 #[derive(Debug)]
 pub struct Sleep {
     inner: madsim::time::Sleep,
+    /// The clock that it goes by, unless that is virtual time, and what that shows in the end.
+    alarm: Option<(Processor, Time)>,
     registered: Option<Waker>,
     done: bool,
 }
 
 impl Sleep {
     fn after(duration: Duration) -> Self {
-        let now = madsim::time::TimeHandle::current();
+        Self::by(processor(), duration)
+    }
+
+    fn by(clock: Option<Processor>, duration: Duration) -> Self {
         // Whoever waits for longer than a run can last waits for ever, without an overflow.
-        let inner = now.sleep(duration.min(Duration::from_secs(1 << 32)));
-        Self { inner, registered: None, done: false }
+        let duration = duration.min(Duration::from_secs(1 << 32));
+        let time = madsim::time::TimeHandle::current();
+        let inner = time.sleep(clock.as_ref().map_or(duration, |clock| clock.soonest(duration)));
+        let end = clock.as_ref().map(|clock| clock.clock(Time(nanos(time.elapsed()))).after(duration));
+        Self { inner, alarm: clock.zip(end), registered: None, done: false }
     }
 }
 
@@ -198,6 +214,13 @@ impl Future for Sleep {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         if self.inner.is_elapsed() {
+            if let Some((processor, end)) = self.alarm.take()
+                && processor.clock(now()) < end
+            {
+                let left = end.since(processor.clock(now()));
+                *self = Self::by(Some(processor), left);
+                return self.poll(context);
+            }
             if !self.done {
                 self.done = true;
                 let _: Option<()> = with_local(|local| {
@@ -249,7 +272,7 @@ impl fmt::Display for Elapsed {
 
 impl core::error::Error for Elapsed {}
 
-/// A moment of virtual time.
+/// A moment by the clock of a node.
 ///
 /// The simulation begins a year after the first moment that can be expressed, so that "an hour ago" exists from the
 /// beginning. Arithmetic saturates.
@@ -260,7 +283,8 @@ const YEAR: u64 = 365 * 86_400 * 1_000_000_000;
 
 impl openraft_rt::Instant for SimInstant {
     fn now() -> Self {
-        Self(now().0.saturating_add(YEAR))
+        let now = now();
+        Self(with_local(|local| local.processor.clock(now)).unwrap_or(now).0.saturating_add(YEAR))
     }
 }
 

@@ -115,7 +115,7 @@ impl Shrinker {
     /// Begins with a run. What is wrong was said if it cannot be made, or holds.
     pub(crate) fn new(job: &Job, jobs: usize) -> Result<Self, Exit> {
         let scenario = selection::parse(&job.scenario, &job.text).map_err(failing::refuse)?;
-        let (decided, _) = one::decided(&scenario, job.seed, job.strike);
+        let (decided, _) = one::decided(&scenario, job.seed, job.extra);
         let scenario = simulated::resolve(&decided, job.seed).scenario().clone();
         let (failure, result) =
             failing::made(&Job { choices: true, ..job.clone() }).ok_or_else(|| failing::holds(job))?;
@@ -194,7 +194,7 @@ impl Shrinker {
             }
             say(&format!("written: {} and {}", out.display(), trace.display()));
         }
-        say(&one::reproduce(out, self.case.seed, false, self.first.defect.as_deref()));
+        say(&one::reproduce(out, self.case.seed, one::Extra::default(), self.first.defect.as_deref()));
         Ok(())
     }
 

@@ -6,6 +6,8 @@
 //! - `ear`: what nodes tell
 //! - `platforms`: what nodes run on, and what they judge that of others by
 //! - `paths`: the network as steps and faults want it
+//! - `ailments`: what is the matter with nodes that go on
+//! - `impostor`: what can be guessed without the memory of a client
 //! - `burglar`: what a disk gives away
 
 use core::ops::Range;
@@ -15,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::BufWriter;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use futures_channel::oneshot;
 use futures_util::future::{Either, join_all, select};
@@ -50,32 +52,38 @@ use crate::adversary::{self, Hearsay, Liar, Overheard, Shown};
 use crate::cast::{Cast, Hint, NodeId};
 use crate::chain::{Log, NodeIndex, Recorder, View};
 use crate::chance::Chance;
-use crate::defect::{Defect, Defects, Onlooker, Planted};
-use crate::disk::{Crash, DISK_DELAY_MAX, Platter, Trouble};
+use crate::defect::{Defect, Defects, Leak, Leaking, Onlooker, Planted};
+use crate::disk::{Crash, Platter, Trouble};
 use crate::engine;
 use crate::memory::{Remembering, Verdicts};
-use crate::network::NetworkConfig;
+use crate::network::{NetworkConfig, Tap};
 use crate::panics;
 use crate::platforms::Platforms;
 use crate::random::{Branch, Random, enter_branch};
 use crate::runtime::{SimRuntime, now};
 use crate::site::{
-    Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired, Site, Started,
-    Stop, Told, Upgrade, named,
+    Ailment, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired, Site,
+    Started, Stop, Told, Upgrade, named,
 };
 use crate::tuning;
 use crate::wires::{self, Paths};
 use crate::world::{Host, Process, Simulation, WALL_CLOCK_START, simulate};
 
+mod ailments;
 mod burglar;
 mod ear;
+mod impostor;
 mod paths;
 mod platforms;
 
 use ear::{Ear, Start};
+use impostor::Impostor;
 
 /// How long a node may take to say how it stands.
 const VIEW_WAIT: Duration = Duration::from_secs(1);
+
+/// How often gauges are compared with what servers hold.
+const GAUGED_EVERY: Duration = Duration::from_secs(5);
 
 /// How long the tool waits for a server.
 const TOOL_WAIT: Duration = Duration::from_secs(60);
@@ -213,7 +221,7 @@ fn disturbance(defect: Defect) -> Vec<String> {
             let map: std::collections::HashMap<usize, ()> = (0..16).map(|number| (number, ())).collect();
             map.into_keys().map(|number| number.to_string()).collect()
         }
-        Defect::Without(_) | Defect::Tampered(_) => Vec::new(),
+        Defect::Without(_) | Defect::Leaks(_) | Defect::Tampered(_) => Vec::new(),
     }
 }
 
@@ -246,6 +254,9 @@ struct Machines {
     /// What they run on, if they run in TDX guests.
     platforms: Option<Platforms>,
     planted: Planted,
+    leak: Option<Leak>,
+    /// When gauges were last compared with what servers hold.
+    gauged_at: Time,
     /// Which signatures were found to be right or wrong, by any node.
     verdicts: Verdicts,
     /// What the network was told last.
@@ -324,6 +335,8 @@ impl Machines {
             tuning: scenario.tuning.as_ref().map(tuning::of).unwrap_or_default(),
             machines,
             planted: Planted::default(),
+            leak: None,
+            gauged_at: Time::default(),
             verdicts: Verdicts::default(),
             paths: Paths::default(),
             struck: BTreeSet::new(),
@@ -343,6 +356,9 @@ impl Machines {
             return;
         }
         self.simulation.note(marker);
+        if let Defect::Leaks(leak) = defect {
+            self.leak = Some(leak);
+        }
         let Defect::Without(check) = defect else { return };
         let name = Defect::name(marker);
         let canary = scenario.canary.as_ref().map(|canary| (canary.defect, &canary.nodes));
@@ -387,10 +403,44 @@ impl Machines {
         let machine = self.get(node);
         let planted = self.planted.on(machine.host.index()).with_switch(machine.liar.switch());
         let planted = planted.announcing(machine.liar.announced());
-        let ear = self.ear.clone();
-        let planted = planted.watched_by(Onlooker::new(move |seen| ear.look(node, now(), seen)));
         // A record that no other server makes of the same log: the plainest way to apply differently.
         if machine.drifted { planted.without(Check::ChainRecords) } else { planted }
+    }
+
+    /// Who watches the keyring of a process that begins. All clients run the same code, so one impostor is enough.
+    fn onlooker(&self, node: NodeId, config: Option<&Config>, leaking: Option<Arc<Leaking>>) -> Onlooker {
+        let ear = self.ear.clone();
+        let judges = Onlooker::new(move |seen| ear.look(node, now(), seen));
+        let first = config.filter(|_| self.cast.of_role(0, Role::Client).next() == Some(node));
+        let impostor = first.and_then(|config| {
+            let (stolen, announces) =
+                ((config.secret.as_deref()?, config.instance.id()), self.get(node).liar.announced());
+            let random = self.simulation.random(&format!("impostor {}", self.starts));
+            Some(Mutex::new(Impostor::new(self.checks(node), announces, stolen, random, judges.clone())))
+        });
+        Onlooker::new(move |seen| {
+            judges.show(seen);
+            if let Some(impostor) = &impostor {
+                impostor.lock().unwrap_or_else(PoisonError::into_inner).follow(seen);
+            }
+            if let Some(leaking) = &leaking {
+                leaking.follow(seen);
+            }
+        })
+    }
+
+    /// Has the gauges of every server compared with what it holds, now and then.
+    fn read_gauges(&mut self) {
+        if self.now() < self.gauged_at.after(GAUGED_EVERY) {
+            return;
+        }
+        self.gauged_at = self.now();
+        for node in self.cast.of_role(0, Role::Server) {
+            let (Some(handle), ear) = (self.get(node).handle.clone(), self.ear.clone()) else { continue };
+            madsim::task::spawn(async move {
+                handle.view().await.inspect(|view| ear.holds(node, now(), view));
+            });
+        }
     }
 
     fn cut_off(&mut self, node: NodeId, disk: Crash) {
@@ -436,6 +486,7 @@ impl Site for Machines {
     }
 
     async fn sleep(&mut self, wait: Duration) {
+        self.read_gauges();
         let broken = std::pin::pin!(self.ear.broken());
         let sleep = std::pin::pin!(SimRuntime::sleep(wait));
         let recorder = self.simulation.recorder().clone();
@@ -501,7 +552,6 @@ impl Site for Machines {
         // A configuration would ask for the files that a guest judges by. Here it gets the real things.
         let is_guest = self.platforms.as_ref().is_some_and(|platforms| platforms.is_guest(node));
         let gates_clients = is_guest && env.remove("ZIPNET_GATED_CLIENTS").is_some_and(|said| said == "true");
-        let checks = Remembering::new(self.checks(node), self.verdicts.clone());
         let now = self.simulation.now();
         self.starts += 1;
         self.cast.begins(node, &env);
@@ -541,6 +591,14 @@ impl Site for Machines {
         let server_floor = configured.as_ref().ok().and_then(|(config, _)| config.server_floor());
         let start = Start { instance, build: info, floor, group, key_age_max, reads, server_floor };
         self.ear.started(node, now, peer, start);
+        let leak = self.leak.filter(|_| role == Role::Client);
+        let leaking = leak.map(|leak| Arc::new(Leaking::new(leak, self.get(node).host.processor().clone())));
+        let config = configured.as_ref().ok().map(|(config, _)| config);
+        if let Some(Part::Client(part)) = config.map(|config| &config.part) {
+            self.ear.look(node, now, Seen::Insists { pins: &part.pins, cadence: part.cadence });
+        }
+        let checks = self.checks(node).watched_by(self.onlooker(node, config, leaking.clone()));
+        let checks = Remembering::new(checks, self.verdicts.clone());
         let attestation = self.attestation(node, gates_clients);
         if let Ok((config, _)) = &mut configured {
             config.attestation = attestation;
@@ -551,10 +609,11 @@ impl Site for Machines {
             handle.refuse(machine.refused.clone());
         }
         machine.handle = Some(handle);
-        let tap = (role != Role::Client || liar).then(|| machine.liar.tap());
-        machine.host.set_tap(tap);
+        let tap = leaking.clone().map_or_else(|| machine.liar.tap(), |leaking| -> Arc<dyn Tap> { leaking });
+        machine.host.set_tap(Some(tap));
         machine.process = Some(machine.host.start(async move |world| match configured {
             Ok((config, warnings)) => {
+                leaking.inspect(|leaking| leaking.enter(&world));
                 for warning in warnings {
                     world.observe(Event::Warned(warning.to_string()));
                 }
@@ -625,15 +684,31 @@ impl Site for Machines {
         self.get_mut(node).host.resume();
     }
 
-    fn slow_disk(&mut self, node: NodeId, takes: Option<Duration>) {
-        self.ear.hindered(node, self.simulation.now(), "a slow disk", takes.is_none());
-        self.get(node).host.platter().set_delay_max(takes.unwrap_or(DISK_DELAY_MAX));
+    fn afflict(&mut self, node: NodeId, ailment: Ailment) -> bool {
+        self.ail(node, ailment, true);
+        true
+    }
+
+    fn cure(&mut self, node: NodeId, ailment: Ailment) {
+        self.ail(node, ailment, false);
+    }
+
+    fn reset(&mut self, node: NodeId) -> bool {
+        self.break_connections(node);
+        true
+    }
+
+    fn damage(&mut self, node: NodeId, how: words::Damage, pages: u64) -> Result<(), Refusal> {
+        self.get(node).host.platter().damage(how, pages);
+        Ok(())
     }
 
     fn change_disk(&mut self, node: NodeId, state: words::Disk) -> Result<(), Refusal> {
         self.ear.hindered(node, self.simulation.now(), "a bad disk", state == words::Disk::Sound);
+        self.get(node).host.platter().lie_about_syncs(state == words::Disk::Forgetful);
         self.get(node).host.platter().set_trouble(match state {
-            words::Disk::Sound => None,
+            words::Disk::Sound | words::Disk::Forgetful => None,
+            words::Disk::Dead => Some(Trouble::Dead),
             words::Disk::Full => Some(Trouble::Full),
             words::Disk::Failing => Some(Trouble::Failing),
         });
@@ -687,14 +762,6 @@ impl Site for Machines {
         let lies = deviation != Deviation::Honest;
         self.ear.lies(node, self.simulation.now(), lies);
         Ok(lies)
-    }
-
-    fn repeat(&mut self, node: NodeId, on: bool) -> bool {
-        self.get(node).liar.repeat(on);
-        if on {
-            self.ear.look(node, self.simulation.now(), Seen::Repeats);
-        }
-        true
     }
 
     fn waive(&mut self, property: &str) {

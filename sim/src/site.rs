@@ -119,8 +119,20 @@ pub(crate) trait Site {
     /// Lets a frozen process go on.
     fn resume(&mut self, node: NodeId);
 
-    /// Slows down the disk of a machine, so that work with it takes up to this long; none: it is as fast as ever.
-    fn slow_disk(&mut self, node: NodeId, takes: Option<Duration>);
+    /// From now on this is the matter with a machine, whatever runs on it. False if that cannot be brought about here.
+    fn afflict(&mut self, node: NodeId, ailment: Ailment) -> bool;
+
+    /// Takes that back.
+    fn cure(&mut self, node: NodeId, ailment: Ailment);
+
+    /// Breaks the connections of a node. Says whether it can.
+    fn reset(&mut self, node: NodeId) -> bool;
+
+    /// Damages so many pages on the disk of a machine.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn damage(&mut self, node: NodeId, how: words::Damage, pages: u64) -> Result<(), Refusal>;
 
     /// Something else is the matter with the disk of a machine.
     ///
@@ -154,9 +166,6 @@ pub(crate) trait Site {
     /// # Errors
     /// Why that is not possible here.
     fn deviate(&mut self, node: NodeId, deviation: Deviation) -> Result<bool, Refusal>;
-
-    /// From now on the node also says again what was said before, or does no longer. False if nobody here can make it do so.
-    fn repeat(&mut self, node: NodeId, on: bool) -> bool;
 
     /// From this moment on this property is not judged.
     fn waive(&mut self, property: &str);
@@ -240,6 +249,23 @@ pub(crate) trait Site {
 
     /// What the run came to, beside what was counted.
     fn outcome(&self) -> Outcome;
+}
+
+/// What is the matter with a node that goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ailment {
+    /// Work with its disk takes up to this long.
+    SlowDisk(Duration),
+    /// It takes this long each time that a task wakes up.
+    SlowCpu(Duration),
+    /// Its monotonic clock counts so many milliseconds in a second.
+    Drift(u64),
+    /// It also says again what was said before.
+    Repeats,
+    /// It also says what nobody has signed.
+    Forges,
+    /// It keeps some messages to itself.
+    Omits,
 }
 
 /// Something that happened.

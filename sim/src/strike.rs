@@ -169,6 +169,24 @@ pub(crate) fn may_end(whole: &Scenario, case: &Case) -> bool {
     !(may_leave || stops_all || turns_follow)
 }
 
+/// Whether it can whichever process ends.
+pub(crate) fn anybody_may_end(whole: &Scenario, step: usize) -> bool {
+    may_end(whole, &Case { step, victim: NodeRef::new(Role::Server, Which::Leader) })
+}
+
+/// The scenario with other faults than its own, and so many milliseconds more for what has to be so in the end.
+pub(crate) fn with_faults(whole: &Scenario, faults: Vec<Fault>, patience: u64) -> Scenario {
+    // The choices of the file know nothing of these faults, which would never strike.
+    let mut scenario = Scenario { faults, choices: None, thresholds: Vec::new(), ..whole.clone() };
+    scenario.expects.retain(|expect| !matches!(expect.what, Expectation::Sometimes { .. }));
+    for expect in &mut scenario.expects {
+        if let Expectation::Eventually { within, .. } = &mut expect.what {
+            *within = longer(*within, patience);
+        }
+    }
+    scenario
+}
+
 /// The scenario with this trouble instead of its own faults, so many milliseconds into the step on average.
 fn troubled(whole: &Scenario, case: &Case, trouble: Trouble, gap: u64) -> Scenario {
     let (step, leaving) = (&whole.steps[case.step], leaving(whole, case.step));
@@ -187,17 +205,7 @@ fn troubled(whole: &Scenario, case: &Case, trouble: Trouble, gap: u64) -> Scenar
         times: Some(1),
         act: trouble.act(case.victim.clone(), span(gap), stays_down),
     };
-    let mut scenario = whole.clone();
-    scenario.faults = vec![fault];
-    // Those of the file know nothing of this fault, which would never strike.
-    scenario.choices = None;
-    scenario.thresholds.clear();
-    scenario.expects.retain(|expect| !matches!(expect.what, Expectation::Sometimes { .. }));
-    for expect in &mut scenario.expects {
-        if let Expectation::Eventually { within, .. } = &mut expect.what {
-            *within = longer(*within, 60_000);
-        }
-    }
+    let mut scenario = with_faults(whole, vec![fault], 60_000);
     for (number, step) in scenario.steps.iter_mut().enumerate() {
         let is_struck = (case.step..=end).contains(&number);
         relax(step, is_struck.then_some(trouble));
@@ -319,11 +327,11 @@ fn leaving(scenario: &Scenario, step: usize) -> Option<(NodeRef, usize, usize)> 
     acts(0).filter_map(leave).find(|(_, from, to)| (*from..=*to).contains(&step))
 }
 
-fn longer(span: Span, by: u64) -> Span {
+pub(crate) fn longer(span: Span, by: u64) -> Span {
     Span::from_millis(span.millis() + by).unwrap_or(Span::MAX)
 }
 
-fn span(millis: u64) -> Span {
+pub(crate) fn span(millis: u64) -> Span {
     Span::from_millis(millis).expect("it is shorter than a day")
 }
 
@@ -331,6 +339,6 @@ fn fixed(millis: u64) -> Spread<Span> {
     Spread(Drawn::Fixed(span(millis)))
 }
 
-fn range(min: u64, max: u64) -> Spread<Span> {
+pub(crate) fn range(min: u64, max: u64) -> Spread<Span> {
     Spread(Drawn::Range { min: span(min), max: span(max) })
 }

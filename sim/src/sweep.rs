@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use zipnet_reports::Exit;
 use zipnet_reports::baseline::{self, Baseline, RUNS_MIN};
 
+use crate::one::Extra;
 use crate::say::{Format, warn};
 use crate::stopwatch::Stopwatch;
 
@@ -62,7 +63,7 @@ pub(crate) struct Options {
     /// A defect to plant in every run.
     pub(crate) defect: Option<String>,
     /// Whether something more goes wrong in every run.
-    pub(crate) strike: bool,
+    pub(crate) extra: Extra,
     /// Whether runs are compared with one in which a client does not write.
     pub(crate) unlink: bool,
     /// Where to write a JUnit file.

@@ -7,7 +7,7 @@ use zipnet_scenarios::scenario::Latency;
 use zipnet_scenarios::value::Share;
 
 use crate::cast::NodeId;
-use crate::network::Model;
+use crate::network::{Bottleneck, Model};
 use crate::random::Quantiles;
 
 /// What a fault does to the paths of a node.
@@ -22,6 +22,8 @@ pub(crate) enum Hindrance {
     Slow(Quantiles),
     /// So many of 1,000 of its messages are lost besides.
     Lossy(u32),
+    /// So many bytes reach it in a second, from all others together, and so many leave it.
+    Narrow(u64),
 }
 
 impl Hindrance {
@@ -94,6 +96,14 @@ impl Wires {
                         paths.cut.extend(both.into_iter().take(if one_way { 1 } else { 2 }));
                     }
                     Hindrance::Slow(latency) => change(&|model| model.latency = latency),
+                    Hindrance::Narrow(bytes) => {
+                        for (path, bottleneck) in
+                            both.into_iter().zip([Bottleneck::Sender, Bottleneck::Receiver])
+                        {
+                            let model = paths.models.entry(path).or_insert(self.base);
+                            (model.bandwidth, model.bottleneck) = (Some(bytes), bottleneck);
+                        }
+                    }
                     Hindrance::Lossy(loss) => {
                         change(&|model| model.loss_permille = (model.loss_permille + loss).min(1_000));
                     }
@@ -113,6 +123,7 @@ pub(crate) fn model(scenario: &Scenario) -> Model {
         duplicate_permille: permille(&network.duplicate),
         reorder_permille: permille(&network.reorder),
         bandwidth: Some(network.bandwidth_kib.get().get() * 1_024).filter(|bytes| *bytes > 0),
+        bottleneck: Bottleneck::Link,
     }
 }
 

@@ -16,11 +16,12 @@ use zipnet_facts::Fact;
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::world::{Address, World};
 
-use crate::chain::{Kind, NodeIndex, Recorder, View};
+use crate::chain::{Kind, NodeIndex, Recorder, View, without_digests};
 use crate::chance::Chance;
 use crate::disk::{Crash, Platter, SimDisk};
 use crate::network::{Network, NetworkConfig, SimLink, Tap};
 use crate::panics;
+use crate::processor::Processor;
 use crate::random::Random;
 use crate::runtime::{Local, SimRuntime, enrol, now};
 
@@ -74,7 +75,9 @@ impl Simulation {
         self.network.name(index, name);
         let platter = Platter::new(index, name, self.recorder.clone(), &self.chance);
         let id = madsim::runtime::Handle::current().create_node().name(name).build().id();
+        let processor = Processor::default();
         let local = Local {
+            processor: processor.clone(),
             node: index,
             recorder: self.recorder.clone(),
             random: random.fork("runtime"),
@@ -90,6 +93,7 @@ impl Simulation {
             address,
             peer,
             platter,
+            processor,
             clock: WallClock::default(),
             entropy,
             id,
@@ -150,6 +154,7 @@ pub struct Host {
     address: Address,
     peer: PeerId,
     platter: Platter,
+    processor: Processor,
     clock: WallClock,
     entropy: Arc<Mutex<Entropy>>,
     id: madsim::task::NodeId,
@@ -192,6 +197,7 @@ impl Host {
             node: self.index,
             link,
             disk: self.platter.mount(),
+            processor: self.processor.clone(),
             clock: self.clock.clone(),
             entropy: Arc::clone(&self.entropy),
             recorder: self.simulation.recorder.clone(),
@@ -199,7 +205,7 @@ impl Host {
         }));
         let life = Arc::new(Mutex::new(Life::Running));
         let output = Arc::new(Mutex::new(Output { value: None, waker: None }));
-        let future = panics::contained(program(world));
+        let future = self.processor.runs(panics::contained(program(world)));
         let process = Process { output: Arc::clone(&output) };
         let end = End {
             life: Arc::clone(&life),
@@ -314,6 +320,12 @@ impl Host {
     #[must_use]
     pub const fn platter(&self) -> &Platter {
         &self.platter
+    }
+
+    /// The processor, with the monotonic clock.
+    #[must_use]
+    pub const fn processor(&self) -> &Processor {
+        &self.processor
     }
 
     /// The wall clock.
@@ -448,6 +460,7 @@ struct Inner {
     node: NodeIndex,
     link: SimLink,
     disk: SimDisk,
+    processor: Processor,
     clock: WallClock,
     /// Of the machine, so that no restart repeats it.
     entropy: Arc<Mutex<Entropy>>,
@@ -477,7 +490,7 @@ impl World for SimWorld {
     }
 
     fn now(&self) -> Time {
-        now()
+        self.0.processor.clock(now())
     }
 
     fn wall_clock(&self) -> u64 {
@@ -500,7 +513,7 @@ impl Observer for SimWorld {
             View::Outside => event
                 .fact()
                 .filter(|fact| !matches!(fact, Fact::Published { .. }))
-                .map(|fact| fact.name().to_owned()),
+                .map(|fact| without_digests(&format!("{fact:?}"))),
         };
         if let Some(shown) = shown {
             self.0.recorder.note(now(), self.0.node, Kind::Effect, &shown);

@@ -82,6 +82,10 @@ pub enum Check {
     FoundTogether,
     /// A message has landed only if its slot holds it.
     SlotRead,
+    /// A client verifies that the whole roster has signed a header.
+    RosterSigned,
+    /// Gauges follow every change of the registries.
+    GaugesFollow,
     /// A client that has nothing to say sends what looks like a message.
     CoverSent,
     /// A client draws the slot of each message.

@@ -621,6 +621,11 @@ impl<C: Checks> Server<C> {
         out.push(Effect::Work(Job::ForgetKey));
     }
 
+    /// Which rules it enforces.
+    pub const fn checks(&self) -> &C {
+        &self.checks
+    }
+
     /// The replicated state as this server has applied it.
     #[must_use]
     pub fn committee(&self) -> &Committee<C> {

@@ -29,6 +29,8 @@ pub struct Calm {
     stalled: BTreeSet<usize>,
     /// The newest round that somebody has seen opened, and when.
     opened: Option<(Round, Time)>,
+    /// The newest one that was opened while something was the matter. Clients wait long for what became of it.
+    troubled: Round,
     simulated: bool,
     liars: bool,
     judged: bool,
@@ -47,6 +49,9 @@ impl Property for Calm {
         self.simulated |= matches!(seen, Seen::Drawn(_));
         self.liars |= subject.liar;
         let is_calm = self.hindered.is_empty() && self.stalled.is_empty() && now >= self.since.after(SETTLED);
+        if let Some((round, _)) = self.opened.filter(|_| !is_calm) {
+            self.troubled = round;
+        }
         match seen {
             Seen::Hindered { over } => {
                 self.since = now;
@@ -105,7 +110,7 @@ impl Property for Calm {
                     ));
                 }
                 Fact::Published { outcome: Outcome::Unknown | Outcome::Dropped, round, .. }
-                    if subject.role == Role::Client =>
+                    if subject.role == Role::Client && *round > self.troubled =>
                 {
                     return Err(format!(
                         "{} lost a message in {round}, and nothing had happened to anybody",

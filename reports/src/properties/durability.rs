@@ -8,12 +8,14 @@ use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject};
 
-/// A server whose disk was not lost comes back with every log entry that it has acknowledged.
+/// A server whose disk was not lost comes back with every log entry that it has acknowledged, and with its last vote.
 #[derive(Debug, Default)]
 pub struct Durability {
     store: BTreeMap<PeerId, StoreId>,
     /// The last entry that each has acknowledged. Entries are counted from zero, so none is not the same as zero.
     acknowledged: BTreeMap<(PeerId, StoreId), Option<u64>>,
+    /// The last term in which each has voted.
+    voted: BTreeMap<(PeerId, StoreId), u64>,
     /// What stood on disks that are gone: whoever comes back under such a name has forgotten what it voted.
     lost: BTreeSet<(PeerId, StoreId)>,
     /// Entries were acknowledged.
@@ -44,7 +46,7 @@ impl Property for Durability {
             self.lost.extend(self.store.remove(&peer).map(|store| (peer, store)));
         }
         match seen.fact() {
-            Some(Fact::Opened { store, last_log, .. }) => {
+            Some(Fact::Opened { store, last_log, term }) => {
                 self.store.insert(peer, *store);
                 if self.lost.contains(&(peer, *store)) {
                     return Err(format!(
@@ -61,6 +63,15 @@ impl Property for Durability {
                         acknowledged.unwrap_or_default(),
                     ));
                 }
+                if let Some(voted) = self.voted.get(&(peer, *store)).filter(|voted| *voted > term) {
+                    return Err(format!(
+                        "{} voted in term {voted} and came back in term {term}",
+                        subject.name
+                    ));
+                }
+            }
+            Some(Fact::VoteSynced { term, .. }) => {
+                self.voted.extend(self.store.get(&peer).map(|store| ((peer, *store), *term)))
             }
             Some(Fact::Appended { index, .. }) => {
                 self.told = true;

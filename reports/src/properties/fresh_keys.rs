@@ -1,8 +1,9 @@
 //! Every round key is drawn once, and used no longer than it may be.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_core::checks::Mixed;
 use zipnet_core::key::PublicKey;
 use zipnet_core::time::Time;
 
@@ -20,6 +21,9 @@ pub struct FreshKeys {
     drawn: BTreeMap<PublicKey, String>,
     /// When the present key of each node was drawn, and how long it may be used.
     ages: BTreeMap<usize, (Time, Option<Duration>)>,
+    drifting: BTreeSet<usize>,
+    /// What the pads of the last vector began with.
+    pads: Vec<[u8; Mixed::HEAD]>,
 }
 
 impl Property for FreshKeys {
@@ -45,8 +49,18 @@ impl Property for FreshKeys {
                     return Err(format!("{name} drew the round key {key} that {before} drew before"));
                 }
             }
-            Seen::Mixed(_) => {
+            // The age of a key is told by that clock.
+            Seen::Drifts => self.drifting.extend([subject.node]),
+            Seen::PadsGuessed(guess) if guess.pads.iter().any(|(_, pad)| self.pads.contains(pad)) => {
+                return Err(format!(
+                    "a pad of {} can be made without the round key that it drew",
+                    subject.name
+                ));
+            }
+            Seen::Mixed(mixed) => {
+                self.pads = mixed.pads.iter().map(|(_, pad)| *pad).collect();
                 if let Some((drawn, Some(most))) = self.ages.get(&subject.node)
+                    && !self.drifting.contains(&subject.node)
                     && now.since(*drawn) > *most + WORK
                 {
                     let (name, age) = (&subject.name, now.since(*drawn).as_secs());

@@ -36,6 +36,12 @@ impl KeystreamOnce {
                 subject.name
             ));
         }
+        if !mixed.pads.is_empty() && repeats_itself(mixed.body) {
+            return Err(format!(
+                "the pads of {} in {round} do not cover the whole vector, or repeat themselves",
+                subject.name
+            ));
+        }
         // A partial is told of.
         if let Mixture::Envelope { .. } = mixed.what {
             let vector = *blake3::hash(mixed.body).as_bytes();
@@ -45,6 +51,14 @@ impl KeystreamOnce {
         }
         Ok(())
     }
+}
+
+/// Whether a block of the cipher is zero, or is the first one again. Under its pads, a vector is nearly all zeros.
+fn repeats_itself(vector: &[u8]) -> bool {
+    let (blocks, _) = vector.as_chunks::<16>();
+    let mut blocks = blocks.iter().map(|block| u128::from_le_bytes(*block));
+    let first = blocks.next();
+    blocks.any(|block| block == 0 || Some(block) == first) || vector.ends_with(&[0; 8])
 }
 
 impl Property for KeystreamOnce {
@@ -98,6 +112,14 @@ impl Property for KeystreamOnce {
 mod tests {
     use super::super::sample::{Judge, lines_lost, made, sealed, started};
     use super::*;
+
+    #[test]
+    fn a_pad_that_is_too_short_or_begins_again_shows() {
+        let pad: Vec<u8> = (1..=48).collect();
+        assert!(!repeats_itself(&pad));
+        assert!(repeats_itself(&pad.repeat(2)));
+        assert!(repeats_itself(&[&pad[..], &[0; 8]].concat()));
+    }
 
     #[test]
     fn the_same_again_holds() {

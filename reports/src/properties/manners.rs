@@ -1,8 +1,9 @@
 //! Honest nodes refuse nothing from each other but what delays, restarts and mistakes of operators explain.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::PeerId;
+use zipnet_core::id::{LogId, PeerId};
+use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
@@ -25,6 +26,10 @@ const EXPLAINED: [(&str, &str, &str); 8] = [
 pub struct Manners {
     /// Who each peer is, and whether it deviates on purpose or repeats what is old.
     peers: BTreeMap<PeerId, (String, bool)>,
+    /// The logs that were started, and whether these are all: only a simulation shows what keyrings draw.
+    logs: BTreeSet<LogId>,
+    simulated: bool,
+    liars: bool,
 }
 
 impl Property for Manners {
@@ -40,8 +45,20 @@ impl Property for Manners {
         let known = self.peers.entry(subject.peer).or_insert_with(|| (subject.name.clone(), false));
         // What it sent before it is honest again may still be under way.
         known.1 |= subject.liar || matches!(seen, Seen::Repeats);
+        self.simulated |= matches!(seen, Seen::Drawn(_));
+        self.liars |= subject.liar;
+        if let Some(Fact::LogStarted { log }) = seen.fact() {
+            self.logs.insert(*log);
+        }
+        let has_one_past = self.simulated && !self.liars && self.logs.len() == 1;
+        if has_one_past
+            && let Seen::Fact(Fact::HeaderDeclined { round, reason: Refused::WrongPrevious, .. }) = seen
+        {
+            return Err(format!("{} has another state than the server that opened {round}", subject.name));
+        }
         let Seen::Fact(Fact::Rejected { kind, reason, from }) = seen else { return Ok(()) };
-        let explained = EXPLAINED.iter().any(|(of, why, _)| of == kind && why == reason);
+        let explained = EXPLAINED.iter().any(|(of, why, _)| of == kind && why == reason)
+            && !(has_one_past && reason == "contradiction");
         match self.peers.get(from) {
             Some((sender, false)) if !subject.liar && !explained => {
                 Err(format!("{} has refused a message of {sender}: {kind}, {reason}", subject.name))

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use zipnet_core::id::{LogId, PeerId, Role, Round};
+use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
@@ -98,12 +99,20 @@ impl Property for Participation {
                 Fact::RoundFinalized { end } if subject.role == Role::Server => {
                     return self.finished(now, end.log, end.round);
                 }
+                // These pass by themselves.
+                Fact::HeaderUntrusted {
+                    reason: Refused::NotInRegistry | Refused::NotAggregator | Refused::AlreadyPromised,
+                    ..
+                }
+                | Fact::HeaderDeclined {
+                    reason: Refused::ForeignKey | Refused::Stopping | Refused::AlreadyPromised,
+                    ..
+                } => {}
                 // It has its reasons, or others have.
                 Fact::HeaderUntrusted { .. }
                 | Fact::HeaderDeclined { .. }
                 | Fact::RefusedByPeer { .. }
                 | Fact::ClientBarred { .. }
-                | Fact::Departing
                 | Fact::LogYielded { .. } => node.log = None,
                 Fact::ServerLeaving { server } | Fact::ServerRetired { server, .. } => self.excuse(server),
                 Fact::ClientRefused { client, .. } => self.excuse(client),

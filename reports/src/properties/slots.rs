@@ -19,7 +19,7 @@ const CHANCE: f64 = 1e12;
 /// far apart as in the last round in which both wrote. Where one happens far too often, slots follow a rule, and whoever
 /// knows it can sort the messages by sender.
 ///
-/// A rule that looks like chance to everybody who does not know it is not found in this way.
+/// A rule may also look like chance, such as a hash of the sender. Then somebody who runs the same code guesses slots too often.
 #[derive(Debug, Default)]
 pub struct Slots {
     /// Of headers without a record: their shape, and the hash of what each client sealed.
@@ -29,6 +29,10 @@ pub struct Slots {
     clients: BTreeMap<PeerId, Habit>,
     /// By two clients: how far apart they were.
     pairs: BTreeMap<(PeerId, PeerId), Series>,
+    /// By header: whose slot somebody has guessed, and as which.
+    guesses: BTreeMap<Digest, (PeerId, u32)>,
+    /// How far off the guesses were.
+    errors: Series,
     messages: u64,
 }
 
@@ -74,7 +78,9 @@ impl Slots {
         if core::mem::replace(&mut self.of, of) != of {
             self.clients.clear();
             self.pairs.clear();
+            self.errors = Series::default();
         }
+        let guess = self.guesses.remove(&record.header);
         let found = |what: &str| Err(format!("slots follow a rule: {what}, far more often than by chance"));
         let mut before: Option<(PeerId, u32)> = None;
         for (client, payload) in sealed {
@@ -87,6 +93,11 @@ impl Slots {
             }
             if step.is_some_and(|step| habit.steps.next(step, of)) {
                 return found("a client moves on by the same number of slots");
+            }
+            if guess.is_some_and(|(whose, guess)| {
+                whose == client && self.errors.next((slot + of - guess) % of, of)
+            }) {
+                return found("somebody without the memory of a client guesses its slot");
             }
             if let Some((other, at)) = before.replace((client, slot)) {
                 let pair = self.pairs.entry((other, client)).or_default();
@@ -117,10 +128,14 @@ impl Property for Slots {
                     self.sealed.entry(*digest).or_insert_with(|| (header.params, BTreeMap::new()));
                 sealed.insert(subject.peer, hash(payload));
             }
+            Seen::SlotGuessed { header, slot } if self.sealed.contains_key(&header) => {
+                self.guesses.insert(header, (subject.peer, slot));
+            }
             Seen::Record(record) => return self.record(record),
             _ => {
                 if let Some(Fact::RoundAbandoned { header, .. }) = seen.fact() {
                     self.sealed.remove(header);
+                    self.guesses.remove(header);
                 }
             }
         }

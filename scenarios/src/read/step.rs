@@ -359,6 +359,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         | Do::Heal { .. }
         | Do::Upgrade { .. }
         | Do::Disk { .. }
+        | Do::Damage { .. }
         | Do::Admit { .. }
         | Do::Platform { .. }
         | Do::RaiseBar { .. }

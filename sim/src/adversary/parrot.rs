@@ -66,10 +66,7 @@ impl Parrot {
     }
 
     fn remember(&mut self, message: Bytes) {
-        // Behind the version stands the kind, and behind that of a proposal the kind of the command.
-        let byte = |place: usize| message.get(place).copied().unwrap_or_default();
-        let kind = (byte(1), if byte(1) == PROPOSE { byte(2) } else { 0 });
-        let (seen, kept) = self.heard.entry(kind).or_default();
+        let (seen, kept) = self.heard.entry(kind(&message)).or_default();
         *seen += 1;
         if kept.len() < HEARD_MAX {
             kept.push(message);
@@ -91,4 +88,10 @@ impl Parrot {
         let kind = self.random.pick(&kinds).filter(|_| now)?;
         Some((Channel::Protocol, self.random.pick(kind)?.clone()))
     }
+}
+
+/// The kind of a message of the protocol, which stands behind the version, and of a proposal also that of the command.
+pub(super) fn kind(message: &[u8]) -> (u8, u8) {
+    let byte = |place: usize| message.get(place).copied().unwrap_or_default();
+    (byte(1), if byte(1) == PROPOSE { byte(2) } else { 0 })
 }

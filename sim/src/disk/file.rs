@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use zipnet_scenarios::words::Damage;
+
 use super::Crash;
 use crate::random::Random;
 
@@ -172,6 +174,26 @@ impl File {
         self.len = self.durable.len;
         self.visible = self.len;
         lost
+    }
+
+    /// The durable pages that somebody has written to.
+    pub(super) fn written(&self) -> impl Iterator<Item = u64> {
+        (0..).zip(&self.durable.pages).filter_map(|(index, page)| page.as_ref().map(|_| index))
+    }
+
+    /// Changes one of them behind everybody's back.
+    pub(super) fn damage(&mut self, index: u64, how: Damage, random: &mut Random) {
+        let other =
+            random.pick(&self.written().collect::<Vec<_>>()).and_then(|other| self.durable.page(*other));
+        let (Some(other), Some(page)) = (other.cloned(), self.durable.slot(index)) else { return };
+        match how {
+            Damage::Misdirected => *page = other,
+            Damage::BitRot => {
+                // The zeros behind what a page holds mean nothing.
+                let used = page.iter().rposition(|byte| *byte != 0).map_or(PAGE, |last| last + 1);
+                Arc::make_mut(page)[random.index(used)] ^= 1 << random.below(8);
+            }
+        }
     }
 
     /// The page of the view, copied from the durable image if nobody wrote to it since the last sync.

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use zipnet_facts::ExitCode;
 use zipnet_reports::Verdict;
 use zipnet_scenarios::env::Env;
 use zipnet_scenarios::node::{NodeRef, Nodes};
@@ -52,13 +53,12 @@ impl<S: Site> Run<'_, S> {
                 }
                 Ok(())
             }
-            Do::Restart { node, signal, down } => {
+            Do::Restart { node, signal, down, within } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
-                let within = Span::from_millis(5_000).expect("five seconds are less than a day");
-                self.stop(&nodes, *signal, within, line).await?;
+                self.stop(&nodes, *signal, *within, line).await?;
                 self.pass(self.now().after(down.get().duration())).await?;
                 for node in nodes {
-                    self.start(node, &Hint::Default)?;
+                    self.start_again(node)?;
                 }
                 Ok(())
             }
@@ -147,6 +147,14 @@ impl<S: Site> Run<'_, S> {
                 }
                 Ok(())
             }
+            Do::Damage { node, how, pages } => {
+                for node in self.choose(node, Purpose::Install).await? {
+                    let damaged = self.site.damage(node, *how, pages.get().get());
+                    damaged.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
+                    self.damaged.insert(node);
+                }
+                Ok(())
+            }
             Do::Admit { node, images, number } => {
                 let nodes = self.choose(node, Purpose::Install).await?;
                 let (images, number) = (images.clone(), number.map(|number| number.get()));
@@ -232,11 +240,18 @@ impl<S: Site> Run<'_, S> {
             return Ok(());
         }
         self.take_in()?;
+        self.hints.insert(node, hint.clone());
         let started = self.site.start(node, hint);
         let started = started.map_err(|refusal| self.impossible("start", self.line(), refusal))?;
         let peer = self.site.cast().peer(node);
         self.witness.started(node, peer, started);
         Ok(())
+    }
+
+    /// Starts a process as the last one was started.
+    pub(super) fn start_again(&mut self, node: NodeId) -> Going {
+        let hint = self.hints.remove(&node).unwrap_or(Hint::Default);
+        self.start(node, &hint)
     }
 
     /// Ends a process without a word.
@@ -282,10 +297,33 @@ impl<S: Site> Run<'_, S> {
         self.take_in()?;
         self.site.empty_disk(node).map_err(|stop| self.stopped(stop))?;
         self.witness.disk_lost(node);
+        self.damaged.remove(&node);
+        Ok(())
+    }
+
+    /// Whether a node has ended because it found the damage that was done to its disk.
+    pub(super) fn has_noticed_damage(&self, node: NodeId) -> bool {
+        let corrupt = ExitCode::Data.number().into();
+        self.damaged.contains(&node) && self.site.exit(node).is_some_and(|ended| ended.is(corrupt))
+    }
+
+    /// Does what operators are told to do about a corrupt state folder.
+    pub(super) fn replace_damaged_disks(&mut self) -> Going {
+        while let Some(node) = self.damaged.iter().copied().find(|node| self.has_noticed_damage(*node)) {
+            self.disks_replaced += 1;
+            self.wipe(node)?;
+            if !self.site.cast().is_kept_down(node) {
+                let others = self.servers_up(self.site.cast().get(node).home);
+                self.start(node, &Hint::Nodes(others))?;
+            }
+        }
         Ok(())
     }
 
     fn set_env(&mut self, node: NodeId, env: &Env) {
+        if env.get("ZIPNET_BOOTSTRAP").is_some() {
+            self.hints.remove(&node);
+        }
         for (name, setting) in &env.0 {
             self.site.cast_mut().set_variable(node, name, setting.text());
         }

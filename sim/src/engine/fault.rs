@@ -13,9 +13,9 @@ use zipnet_scenarios::words::{Aspect, DiskFate};
 
 use super::firing::{self, Firing};
 use super::{Going, Run};
-use crate::cast::{Hint, NodeId};
+use crate::cast::NodeId;
 use crate::chance::{Chance, Occasion};
-use crate::site::Site;
+use crate::site::{Ailment, Site};
 use crate::wires::Hindrance;
 
 /// How many disk operations a machine may still make after its power began to fail, at most.
@@ -47,10 +47,8 @@ pub(super) enum Trouble {
     Hindered(Hindrance),
     /// It is frozen.
     Paused,
-    /// Its disk is slow.
-    SlowDisk,
-    /// It repeats what is old.
-    Repeats,
+    /// It goes on, and something is the matter with it.
+    Ails(Ailment),
 }
 
 impl Trouble {
@@ -58,7 +56,7 @@ impl Trouble {
     const fn stops(self) -> bool {
         match self {
             Self::Dying { .. } | Self::Down | Self::Paused => true,
-            Self::Hindered(_) | Self::SlowDisk | Self::Repeats => false,
+            Self::Hindered(_) | Self::Ails(_) => false,
         }
     }
 }
@@ -72,9 +70,7 @@ impl Faults {
     pub(super) fn due(&self) -> Time {
         let end = |hold: &Hold| match hold.trouble {
             Trouble::Dying { by, .. } => by.min(hold.ends),
-            Trouble::Down | Trouble::Hindered(_) | Trouble::Paused | Trouble::SlowDisk | Trouble::Repeats => {
-                hold.ends
-            }
+            Trouble::Down | Trouble::Hindered(_) | Trouble::Paused | Trouble::Ails(_) => hold.ends,
         };
         let ends = |active: &Firing<Trouble>| active.holds.iter().map(end).min().unwrap_or(Time::NEVER);
         self.active.iter().map(|active| active.due().min(ends(active))).min().unwrap_or(Time::NEVER)
@@ -84,11 +80,7 @@ impl Faults {
     pub(super) fn hindered(&self) -> impl Iterator<Item = (NodeId, Hindrance)> {
         self.active.iter().flat_map(|active| &active.holds).filter_map(|hold| match hold.trouble {
             Trouble::Hindered(hindrance) => Some((hold.node, hindrance)),
-            Trouble::Dying { .. }
-            | Trouble::Down
-            | Trouble::Paused
-            | Trouble::SlowDisk
-            | Trouble::Repeats => None,
+            Trouble::Dying { .. } | Trouble::Down | Trouble::Paused | Trouble::Ails(_) => None,
         })
     }
 
@@ -161,16 +153,7 @@ impl<S: Site> Run<'_, S> {
         let Some(fault) = self.faults.active.get(place).map(|active| active.fault.clone()) else {
             return Ok(());
         };
-        let target = match &fault.act {
-            FaultDo::Crash { target, .. }
-            | FaultDo::Partition { target, .. }
-            | FaultDo::Slow { target, .. }
-            | FaultDo::Lossy { target, .. }
-            | FaultDo::Pause { target, .. }
-            | FaultDo::SlowDisk { target, .. }
-            | FaultDo::Repeat { target, .. }
-            | FaultDo::Clock { target, .. } => target,
-        };
+        let (target, _) = fault.act.aim();
         let held = self.faults.held_against(place);
         let mut candidates = self.candidates(target);
         candidates.retain(|node| !held.contains(node));
@@ -213,17 +196,26 @@ impl<S: Site> Run<'_, S> {
                 self.site.pause(node);
                 (ends, Trouble::Paused)
             }
-            FaultDo::SlowDisk { lasts, takes, .. } => {
-                let ends = lasting(lasts);
-                self.site.slow_disk(node, Some(takes.duration()));
-                (ends, Trouble::SlowDisk)
+            FaultDo::Narrow { lasts, kib, .. } => {
+                (lasting(lasts), Trouble::Hindered(Hindrance::Narrow(kib.get() * 1_024)))
             }
-            FaultDo::Repeat { lasts, .. } => {
-                let ends = lasting(lasts);
-                if !self.site.repeat(node, true) {
-                    return Ok(());
+            FaultDo::SlowDisk { lasts, takes, .. } => {
+                (lasting(lasts), Trouble::Ails(Ailment::SlowDisk(takes.duration())))
+            }
+            FaultDo::SlowCpu { lasts, takes, .. } => {
+                (lasting(lasts), Trouble::Ails(Ailment::SlowCpu(takes.duration())))
+            }
+            FaultDo::Drift { lasts, permille, .. } => {
+                (lasting(lasts), Trouble::Ails(Ailment::Drift(permille.get())))
+            }
+            FaultDo::Repeat { lasts, .. } => (lasting(lasts), Trouble::Ails(Ailment::Repeats)),
+            FaultDo::Forge { lasts, .. } => (lasting(lasts), Trouble::Ails(Ailment::Forges)),
+            FaultDo::Omit { lasts, .. } => (lasting(lasts), Trouble::Ails(Ailment::Omits)),
+            FaultDo::Reset { .. } => {
+                if self.site.reset(node) {
+                    self.fired(place, node);
                 }
-                (ends, Trouble::Repeats)
+                return Ok(());
             }
             FaultDo::Clock { jump, back, .. } => {
                 let seconds = strike.within(Aspect::For, jump) / 1_000;
@@ -234,6 +226,11 @@ impl<S: Site> Run<'_, S> {
                 return Ok(());
             }
         };
+        if let Trouble::Ails(ailment) = trouble
+            && !self.site.afflict(node, ailment)
+        {
+            return Ok(());
+        }
         self.fired(place, node);
         if let Some(active) = self.faults.active.get_mut(place) {
             active.holds.push(Hold { node, ends, trouble });
@@ -313,7 +310,7 @@ impl<S: Site> Run<'_, S> {
                 Trouble::Dying { disk, .. } if self.site.is_frozen(node) => self.crash(node, disk)?,
                 Trouble::Dying { .. } => self.site.disarm(node),
                 Trouble::Paused => self.site.resume(node),
-                Trouble::Down | Trouble::Hindered(_) | Trouble::SlowDisk | Trouble::Repeats => {}
+                Trouble::Down | Trouble::Hindered(_) | Trouble::Ails(_) => {}
             }
         }
         Ok(())
@@ -322,13 +319,10 @@ impl<S: Site> Run<'_, S> {
     fn release(&mut self, hold: Hold) -> Going {
         match hold.trouble {
             Trouble::Down if self.site.cast().is_kept_down(hold.node) => {}
-            Trouble::Down => self.start(hold.node, &Hint::Default)?,
+            Trouble::Down => self.start_again(hold.node)?,
             Trouble::Paused => self.site.resume(hold.node),
             Trouble::Dying { .. } => self.site.disarm(hold.node),
-            Trouble::SlowDisk => self.site.slow_disk(hold.node, None),
-            Trouble::Repeats => {
-                self.site.repeat(hold.node, false);
-            }
+            Trouble::Ails(ailment) => self.site.cure(hold.node, ailment),
             Trouble::Hindered(_) => {}
         }
         Ok(())

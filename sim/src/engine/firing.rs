@@ -4,7 +4,6 @@ use core::time::Duration;
 
 use zipnet_core::time::Time;
 use zipnet_scenarios::scenario::Fault;
-use zipnet_scenarios::verbs::FaultDo;
 use zipnet_scenarios::words::Concern;
 
 use crate::cast::NodeId;
@@ -105,7 +104,8 @@ impl<T> Firing<T> {
         self.branch = random::branch();
         let millis = match self.strikes.skip_to_next() {
             Next::Drawn => {
-                now.after(exponential(&mut self.gaps, mean_gap(&self.fault.act))).0.div_ceil(NANOS_PER_MILLI)
+                let (_, mean_gap) = self.fault.act.aim();
+                now.after(exponential(&mut self.gaps, mean_gap.duration())).0.div_ceil(NANOS_PER_MILLI)
             }
             Next::At(millis) => millis,
             Next::Never => u64::MAX,
@@ -120,20 +120,6 @@ impl<T> Firing<T> {
     /// Whether it has fired as often as it may in this step.
     fn is_spent(&self) -> bool {
         self.left == Some(0)
-    }
-}
-
-/// The mean of the time between two firings.
-const fn mean_gap(act: &FaultDo) -> Duration {
-    match act {
-        FaultDo::Crash { mean_gap, .. }
-        | FaultDo::Partition { mean_gap, .. }
-        | FaultDo::Slow { mean_gap, .. }
-        | FaultDo::Lossy { mean_gap, .. }
-        | FaultDo::Pause { mean_gap, .. }
-        | FaultDo::SlowDisk { mean_gap, .. }
-        | FaultDo::Repeat { mean_gap, .. }
-        | FaultDo::Clock { mean_gap, .. } => mean_gap.duration(),
     }
 }
 

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use zipnet_core::message::Message;
 use zipnet_core::wire;
 use zipnet_node::consensus::codec;
 use zipnet_node::frame::Frame;
 use zipnet_node::world::Channel;
+
+use crate::chain::without_digests;
 
 /// The kind of all datagrams.
 pub(super) const GOSSIP: &str = "gossip";
@@ -63,6 +66,16 @@ pub(super) fn name(channel: Channel, message: &[u8]) -> &'static str {
         Channel::Datagram => Some(GOSSIP),
     };
     name.unwrap_or(UNREADABLE)
+}
+
+/// What the receiver of a message of the protocol reads in it, as far as that does not follow from what was broadcast.
+pub(super) fn fields(message: &[u8]) -> String {
+    match wire::decode(message) {
+        Ok(Message::Propose(_) | Message::Record { .. } | Message::RecordSigned { .. }) | Err(_) => {
+            String::new()
+        }
+        Ok(message) => without_digests(&format!(" {message:?}")),
+    }
 }
 
 #[cfg(test)]

@@ -17,6 +17,19 @@ pub struct Model {
     pub reorder_permille: u32,
     /// How many bytes pass in a second; further ones queue. None: any number.
     pub bandwidth: Option<u64>,
+    /// Where they queue.
+    pub bottleneck: Bottleneck,
+}
+
+/// Which links share a bandwidth.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bottleneck {
+    /// None.
+    Link,
+    /// Those that begin at the same node.
+    Sender,
+    /// Those that end at the same node.
+    Receiver,
 }
 
 impl Model {
@@ -29,6 +42,7 @@ impl Model {
             duplicate_permille: 0,
             reorder_permille: 0,
             bandwidth: None,
+            bottleneck: Bottleneck::Link,
         }
     }
 

@@ -12,9 +12,9 @@ use zipnet_node::world::{Address, Channel, LinkError};
 use zipnet_scenarios::words::{Aspect, Concern};
 
 use super::Delivery;
-use super::kinds::{GOSSIP, Kinds, name};
-use super::model::{Model, NetworkConfig, NetworkCounts};
-use crate::chain::{Kind, NodeIndex, Recorder, Tamper};
+use super::kinds::{GOSSIP, Kinds, fields, name};
+use super::model::{Bottleneck, Model, NetworkConfig, NetworkCounts};
+use crate::chain::{Kind, NodeIndex, Recorder, Tamper, View};
 use crate::chance::{self, Chance, Occasion};
 use crate::random::Random;
 use crate::runtime::now;
@@ -755,10 +755,20 @@ impl State {
     }
 
     fn idle_timeout(&mut self, id: u64, epoch: u64, effects: &mut Effects) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
-        if !connection.blocked || connection.epoch != epoch {
-            return;
+        if self.connections.get(&id).is_some_and(|connection| connection.blocked && connection.epoch == epoch)
+        {
+            self.break_off(id, effects);
         }
+    }
+
+    pub(super) fn reset(&mut self, node: NodeIndex, effects: &mut Effects) {
+        for id in self.connections_of(node) {
+            self.break_off(id, effects);
+        }
+    }
+
+    fn break_off(&mut self, id: u64, effects: &mut Effects) {
+        let Some(connection) = self.connections.get_mut(&id) else { return };
         let mut broken = Vec::new();
         for end in &mut connection.ends {
             if end.life == Life::Open {
@@ -875,11 +885,16 @@ impl State {
 
     /// Takes up the link for these bytes; how long until the last of them has left.
     fn queue_for_bandwidth(&mut self, from: NodeIndex, to: NodeIndex, bytes: usize) -> Duration {
-        let transmission = self.model(from, to).transmission(bytes);
+        let model = self.model(from, to);
+        let transmission = model.transmission(bytes);
         if transmission.is_zero() {
             return transmission;
         }
-        let link = self.link(from, to);
+        let link = match model.bottleneck {
+            Bottleneck::Link => self.link(from, to),
+            Bottleneck::Sender => self.link(from, NodeIndex::NOBODY),
+            Bottleneck::Receiver => self.link(NodeIndex::NOBODY, to),
+        };
         link.free_at = link.free_at.max(now()).after(transmission);
         link.free_at.since(now())
     }
@@ -940,10 +955,14 @@ impl State {
         channel: Channel,
         message: &Bytes,
     ) {
-        let about = [id.to_le_bytes(), u64::from(other.0).to_le_bytes()].concat();
+        let mut about = [id.to_le_bytes(), u64::from(other.0).to_le_bytes()].concat();
         let tag = [stream(channel).map_or(4, |index| u8::try_from(index).expect("four streams"))];
+        let is_read =
+            kind == Kind::Sent && channel == Channel::Protocol && self.recorder.view() == View::Outside;
+        let fields = if is_read { fields(message) } else { String::new() };
+        about.extend(fields.as_bytes());
         self.recorder.record(now(), node, kind, &[&about, &tag, message], || {
-            format!("c{id} {other} {channel:?} {} {} bytes", name(channel, message), message.len())
+            format!("c{id} {other} {channel:?} {} {} bytes{fields}", name(channel, message), message.len())
         });
     }
 }

@@ -16,11 +16,13 @@ use zipnet_core::machine::Report;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 use zipnet_node::event::Event;
+use zipnet_node::members::ServerState;
 use zipnet_node::metrics::{BuildInfo, Metrics};
+use zipnet_node::status;
 use zipnet_reports::properties::{self, Named, Seen, Subject, Watch};
 
 use crate::cast::NodeId;
-use crate::chain::{Kind, NodeIndex, Recorder};
+use crate::chain::{Kind, NodeIndex, Recorder, View};
 use crate::runtime::{current_node, now};
 use crate::site::Breach;
 
@@ -164,6 +166,23 @@ impl Ear {
         self.state().judge(node, now, seen);
     }
 
+    /// A server says what it holds.
+    pub(super) fn holds(&self, node: NodeId, now: Time, view: &status::View) {
+        let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+        let serves = |state: &&ServerState| matches!(state, ServerState::Registered | ServerState::Leaving);
+        let held = [
+            ("zipnet_client_registry_size", view.clients.into()),
+            ("mosaik_groups_leader_is_local", (view.leader == Some(view.me)).into()),
+        ];
+        // A server leaves an earlier process of its own out of its status.
+        let is_whole = view.servers.contains_key(&view.me);
+        let servers = ("zipnet_server_registry_size", count(view.servers.values().filter(serves).count()));
+        for (name, held) in held.into_iter().chain(is_whole.then_some(servers)) {
+            let Some(shown) = self.metrics(node, |metrics| metrics.total(name)) else { return };
+            self.look(node, now, Seen::Gauge { name, shown, held });
+        }
+    }
+
     /// How many finalized rounds had a crowd of each size.
     pub(super) fn crowds(&self) -> BTreeMap<u64, u64> {
         self.state().watch.crowds()
@@ -224,6 +243,23 @@ impl State {
         let Some(known) = self.nodes.get_mut(node) else { return };
         if let Some(metrics) = &mut known.metrics {
             metrics.observe(now, event);
+            // Whoever looks from outside reads them once in each round.
+            let is_read = matches!(
+                event,
+                Event::Core(
+                    Report::Sealed { .. } | Report::AggregateForwarded { .. } | Report::PartialMade { .. }
+                )
+            );
+            if is_read && self.recorder.view() == View::Outside {
+                let page = metrics.render(now);
+                let values: Vec<_> = page.lines().filter(|line| !line.starts_with('#')).collect();
+                self.recorder.note(
+                    now,
+                    current_node().unwrap_or(NodeIndex::NOBODY),
+                    Kind::Effect,
+                    &values.join(" "),
+                );
+            }
         }
         if let Event::Core(Report::Applied(Transition::RoundOpened { header, .. }))
         | Event::Past(Report::Applied(Transition::RoundOpened { header, .. })) = event

@@ -13,6 +13,7 @@ use super::report::Reporter;
 use super::selection::{self, Selected};
 use super::task::Task;
 use crate::about;
+use crate::one::Extra;
 use crate::say::{Format, warn};
 
 /// What to merge.
@@ -75,7 +76,8 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         check_determinism: Permille(0),
         control: scenarios.iter().any(|scenario| has_control(scenario, &found.runs[&scenario.path])),
         defect: None,
-        strike: found.runs.values().flatten().any(|run| run.strike.is_some()),
+        // Either way, the faults of the files have not struck.
+        extra: Extra { strike: found.runs.values().flatten().any(|run| run.strike.is_some()), swarm: false },
         unlink: false,
         junit: flags.junit.clone(),
         report: flags.report.clone(),

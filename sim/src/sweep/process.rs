@@ -15,6 +15,7 @@ use zipnet_reports::trace::Header;
 use zipnet_reports::{Exit, RunResult, Verdict};
 
 use crate::live::process::own_binary;
+use crate::one::Extra;
 use crate::random::Branch;
 use crate::simulated::Speech;
 use crate::{about, determinism, one};
@@ -36,8 +37,8 @@ pub(crate) struct Job {
     pub(crate) live: Option<PathBuf>,
     /// The defect to plant.
     pub(crate) defect: Option<String>,
-    /// Whether something more goes wrong in it.
-    pub(crate) strike: bool,
+    /// What else goes wrong in it.
+    pub(crate) extra: Extra,
     /// Whether to make the run twice and compare.
     pub(crate) repeat: bool,
     /// Whether to look from outside for what gives away who writes.
@@ -67,7 +68,7 @@ impl Job {
             seed,
             live: None,
             defect,
-            strike: false,
+            extra: Extra::default(),
             repeat: false,
             unlink: false,
             out: None,
@@ -81,8 +82,11 @@ impl Job {
 
     /// The run that a trace is of.
     pub(crate) fn of_trace(header: &Header) -> Self {
-        let Header { scenario, text, seed, defect, strike, .. } = header;
-        Self { strike: *strike, ..Self::alone(scenario.into(), text.as_str().into(), *seed, defect.clone()) }
+        let Header { scenario, text, seed, defect, strike, swarm, .. } = header;
+        Self {
+            extra: Extra { strike: *strike, swarm: *swarm },
+            ..Self::alone(scenario.into(), text.as_str().into(), *seed, defect.clone())
+        }
     }
 }
 
@@ -199,8 +203,8 @@ pub(crate) fn run(job: &Job, fence: &Fence) -> Outcome {
             what,
             said,
             reproduce: match &job.live {
-                None => one::reproduce(&job.scenario, job.seed, job.strike, job.defect.as_deref()),
-                Some(folder) => one::reproduce_live(&job.scenario, job.seed, job.strike, folder),
+                None => one::reproduce(&job.scenario, job.seed, job.extra, job.defect.as_deref()),
+                Some(folder) => one::reproduce_live(&job.scenario, job.seed, job.extra, folder),
             },
         }),
     }
@@ -251,7 +255,7 @@ fn attempt(job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
     if determinism::agree(&first, &second) {
         return unlinked(RunResult { repeated: true, ..first }, job, fence);
     }
-    let reproduce = one::reproduce(&job.scenario, job.seed, job.strike, job.defect.as_deref());
+    let reproduce = one::reproduce(&job.scenario, job.seed, job.extra, job.defect.as_deref());
     determinism::diverged(first, &second, reproduce, |window| {
         let wanted = Wanted { window: Some(&window), ..Wanted::default() };
         Ok((start(job, &wanted, fence)?, start(job, &wanted, fence)?))
@@ -272,7 +276,7 @@ fn unlinked(first: RunResult, job: &Job, fence: &Fence) -> Result<RunResult, Tro
     if determinism::agree(&writes, &silent) {
         return Ok(RunResult { unlinked: silent.unlinked, ..first });
     }
-    let reproduce = one::reproduce(&job.scenario, job.seed, job.strike, job.defect.as_deref());
+    let reproduce = one::reproduce(&job.scenario, job.seed, job.extra, job.defect.as_deref());
     determinism::told_apart(first, (writes, &silent), &reproduce, |window| pair(Some(&window)))
 }
 
@@ -376,9 +380,7 @@ fn arguments(job: &Job, wanted: &Wanted<'_>) -> Vec<OsString> {
     if job.choices {
         arguments.push("--choices".into());
     }
-    if job.strike {
-        arguments.push("--strike".into());
-    }
+    arguments.extend(job.extra.flag().map(OsString::from));
     if let Some(folder) = &job.live {
         arguments.extend(["--live".into(), folder.into()]);
         arguments.extend(["--parent".into(), std::process::id().to_string().into()]);

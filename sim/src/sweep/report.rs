@@ -418,7 +418,7 @@ fn events(tasks: &[Task], options: &Options, alike: &Alike, run: &Example) -> Re
     let text = Arc::clone(&task.scenario.text);
     let alone = Job::alone(PathBuf::from(&run.scenario), text, run.seed, alike.defect.clone());
     let window = 0..run.failure.event.saturating_add(1);
-    let again = process::again(&Job { strike: options.strike, ..alone }, Some(&window), &Fence::default())?;
+    let again = process::again(&Job { extra: options.extra, ..alone }, Some(&window), &Fence::default())?;
     if again.chain != run.chain {
         Err("the run did something else when it was made again".to_owned())
     } else if Alike::of(&again).as_ref() != Some(alike) {

@@ -14,6 +14,7 @@ use super::choice::{Choice, DEFAULT_SEEDS, HUNT_SEEDS, Permille, SEARCH_SEEDS, S
 use super::process::{Broken, Job, Outcome, Part};
 use super::selection::{Planted, Selected};
 use crate::determinism;
+use crate::one::Extra;
 
 /// A scenario and its runs.
 #[derive(Debug)]
@@ -31,7 +32,7 @@ pub(crate) struct Task {
     check_determinism: Permille,
     live: Option<PathBuf>,
     defect: Option<String>,
-    strike: bool,
+    extra: Extra,
     unlink: bool,
     out: Option<PathBuf>,
     traces: Option<PathBuf>,
@@ -113,7 +114,7 @@ impl Task {
         };
         let planted_by_hand = options.defect.is_some();
         // Nothing can be planted in real binaries, and a strike may hide what was.
-        let hunts = !planted_by_hand && options.live.is_none() && !options.strike;
+        let hunts = !planted_by_hand && options.live.is_none() && options.extra == Extra::default();
         let canary = scenario.canary.as_ref().filter(|_| hunts);
         let control = scenario.control.as_ref().filter(|_| options.control);
         let hunt = canary
@@ -137,7 +138,7 @@ impl Task {
             check_determinism: options.check_determinism,
             live: options.live.clone(),
             defect: options.defect.clone(),
-            strike: options.strike,
+            extra: options.extra,
             unlink: options.unlink,
             out: options.out.clone(),
             traces: options.traces.clone(),
@@ -217,10 +218,10 @@ impl Task {
         let trace = traces.map(|traces| trace_path(traces, &self.scenario.name, seed));
         let (scenario, live) = (PathBuf::from(&self.scenario.path), self.live.clone());
         let text = Arc::clone(&self.scenario.text);
-        let (strike, unlink) = (self.strike, (self.unlink || repeat) && self.scenario.only_chats);
+        let (extra, unlink) = (self.extra, (self.unlink || repeat) && self.scenario.only_chats);
         let trace_all = self.trace_all;
         let alone = Job::alone(scenario, text, seed, defect);
-        Job { task, part, live, strike, repeat, unlink, out, trace, trace_all, ..alone }
+        Job { task, part, live, extra, repeat, unlink, out, trace, trace_all, ..alone }
     }
 
     /// Takes in what came of a run. Returns whether it went wrong.

@@ -21,7 +21,7 @@ pub(crate) fn options() -> Options {
         check_determinism: Permille(0),
         control: false,
         defect: None,
-        strike: false,
+        extra: Extra::default(),
         unlink: false,
         junit: None,
         report: None,

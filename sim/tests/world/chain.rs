@@ -69,6 +69,7 @@ fn program(seed: u64, recorder: &Recorder) {
         duplicate_permille: 20,
         reorder_permille: 20,
         bandwidth: Some(1 << 20),
+        ..Model::local()
     };
     let config = NetworkConfig { model, idle_timeout: Duration::from_secs(1), ..NetworkConfig::default() };
     simulate(seed, config, recorder.clone(), Arc::new(|_, _, _| {}), async |simulation| {

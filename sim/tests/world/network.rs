@@ -80,7 +80,7 @@ fn lossy(loss_permille: u32) -> Model {
         loss_permille,
         duplicate_permille: 0,
         reorder_permille: 0,
-        bandwidth: None,
+        ..Model::local()
     }
 }
 

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use futures_channel::mpsc;
-use zipnet_core::checks::Checks;
+use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee::{BadSnapshot, Transition};
 use zipnet_core::id::{PeerId, Round};
 use zipnet_core::machine::{Effect, Outbox, Report};
@@ -74,7 +74,11 @@ impl<W: Observer, C: Checks> Member<W, C> {
     /// the state, and not of the entries of which a process happens to hear.
     fn tell_state(&mut self) {
         let holds = self.holds();
-        if self.told_state.as_ref() != Some(&holds) {
+        if self
+            .told_state
+            .as_ref()
+            .is_none_or(|told| *told != holds && self.server.checks().enforce(Check::GaugesFollow))
+        {
             self.told_state = Some(holds.clone());
             self.world.observe(Event::Holds(holds));
         }

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 
 use super::{Client, Current, LOGS_MAX, Phase, Request, Untrusted, Verdict, send};
 use crate::aggregator::reason;
-use crate::bitmap::index;
+use crate::bitmap::{Bitmap, index};
 use crate::checks::{Check, Checks};
 use crate::id::{Digest, LogId, PeerId};
 use crate::machine::{Effect, Job, Outbox, Report};
@@ -80,7 +80,10 @@ impl<C: Checks> Client<C> {
         if newest.is_some_and(|(newest, known)| *newest == round && known.digest != digest) {
             return Err(Refused::Equivocation);
         }
-        let refused = live.verify(&self.checks).map_err(|invalid| reason(&invalid))?;
+        let refused = match live.verify(&self.checks) {
+            Err(_) if !self.checks.enforce(Check::RosterSigned) => Bitmap::new(header.clients.count),
+            verified => verified.map_err(|invalid| reason(&invalid))?,
+        };
         if header.params != self.config.params {
             return Err(Refused::ParamsMismatch);
         }

@@ -1,0 +1,150 @@
+//! A client seals only for a roster that has signed, and that it has a reason to trust.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::checks::{Mixed, Mixture};
+use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::time::Time;
+use zipnet_facts::Fact;
+
+use super::{Property, Seen, Subject};
+
+/// `anonymity` asks what a round gives away if one server of its roster is honest. This asks whether the client could count on
+/// that: every server has signed, its pins are among them, and a client that was told no floor has lost no server without a
+/// farewell. It also seals in rising rounds only, and writes only where its cadence says.
+#[derive(Debug, Default)]
+pub struct Consent {
+    clients: BTreeMap<usize, Client>,
+    signed: BTreeSet<(Digest, PeerId)>,
+    /// Whoever deviates may sign without saying so.
+    liars: BTreeSet<PeerId>,
+    farewells: BTreeSet<PeerId>,
+    judged: bool,
+}
+
+/// One process of a client.
+#[derive(Debug, Default)]
+struct Client {
+    has_floor: bool,
+    pins: BTreeSet<PeerId>,
+    cadence: u32,
+    /// The last roster that it has sealed for.
+    roster: BTreeSet<PeerId>,
+    sealed: BTreeMap<LogId, Round>,
+}
+
+impl Consent {
+    fn sealed(&mut self, node: usize, mixed: &Mixed<'_>, writes: bool) -> Result<(), String> {
+        let (client, header) = (self.clients.entry(node).or_default(), mixed.header);
+        let roster: BTreeSet<_> = header.servers.iter().map(|server| server.peer).collect();
+        let has_signed = |server: &PeerId| self.signed.contains(&(mixed.digest, *server));
+        if let Some(server) = roster.difference(&self.liars).find(|server| !has_signed(server)) {
+            return Err(format!("under a header that {} has not signed", server.short()));
+        }
+        if let Some(pin) = client.pins.difference(&roster).next() {
+            return Err(format!("for a roster without its pin {}", pin.short()));
+        }
+        let staying = client.roster.difference(&self.farewells).count();
+        if roster.is_empty() || !client.has_floor && roster.len() < staying {
+            return Err(format!(
+                "for {} servers, and {staying} of those before have not said farewell",
+                roster.len()
+            ));
+        }
+        client.roster = roster;
+        if let Some(last) = client.sealed.insert(header.log, header.round).filter(|last| *last > header.round)
+        {
+            return Err(format!("after it has sealed in {last}"));
+        }
+        if writes && !header.round.0.is_multiple_of(client.cadence.max(1).into()) {
+            return Err(format!("a message, although its cadence is {}", client.cadence));
+        }
+        Ok(())
+    }
+}
+
+impl Property for Consent {
+    fn name(&self) -> &'static str {
+        "consent"
+    }
+
+    fn sentence(&self) -> &'static str {
+        "A client seals only for a roster that has signed, and that it has a reason to trust."
+    }
+
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        self.liars.extend(subject.liar.then_some(subject.peer));
+        match (seen, seen.fact()) {
+            (Seen::Started(start), _) => {
+                let has_floor = start.server_floor.is_some();
+                self.clients.insert(subject.node, Client { has_floor, ..Client::default() });
+            }
+            (Seen::Insists { pins, cadence }, _) => {
+                let client = self.clients.entry(subject.node).or_default();
+                (client.pins, client.cadence) = (pins.clone(), cadence);
+            }
+            (Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { payload }, .. }), _) if !subject.liar => {
+                self.judged = true;
+                let judged = self.sealed(subject.node, mixed, payload.is_some());
+                return judged
+                    .map_err(|how| format!("in {}, {} seals {how}", mixed.header.round, subject.name));
+            }
+            (_, Some(Fact::HeaderSigned { header, .. })) => self.signed.extend([(*header, subject.peer)]),
+            (_, Some(Fact::ServerLeaving { server } | Fact::ServerRetired { server, forced: false })) => {
+                self.farewells.insert(*server);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn cannot_tell(&self) -> Option<&'static str> {
+        (!self.judged).then_some("nothing shows under which headers clients seal")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::sample::{Judge, header_digest, peer, subject};
+    use super::*;
+
+    /// These servers have signed the headers of the first rounds.
+    fn signed_by(servers: &[&str]) -> Judge<Consent> {
+        let mut judge = Judge::new(Consent::default());
+        for (server, round) in servers.iter().flat_map(|server| [(server, 1), (server, 2)]) {
+            judge
+                .fact(server, Fact::HeaderSigned { round: Round(round), header: header_digest(round, 1) })
+                .unwrap();
+        }
+        judge
+    }
+
+    #[test]
+    fn every_server_has_signed_and_rounds_rise() {
+        assert!(signed_by(&[]).cannot_tell().is_some());
+        signed_by(&["server-1"]).envelope("client-1", 1, None).expect_err("one has not");
+        let mut judge = signed_by(&["server-1", "server-2"]);
+        judge.envelope("client-1", 2, None).expect("both have");
+        judge.envelope("client-1", 1, None).expect_err("an earlier round");
+    }
+
+    #[test]
+    fn a_client_keeps_to_its_pins_and_its_cadence() {
+        for (pin, round, holds) in [("server-1", 2, true), ("server-3", 2, false), ("server-1", 1, false)] {
+            let mut judge = signed_by(&["server-1", "server-2"]);
+            judge.see("client-1", Seen::Insists { pins: &[peer(pin)].into(), cadence: 2 }).unwrap();
+            assert_eq!(judge.envelope("client-1", round, Some(b"a")).is_ok(), holds, "{pin} {round}");
+        }
+    }
+
+    #[test]
+    fn a_roster_shrinks_by_farewells_alone() {
+        let mut judge = signed_by(&["server-1", "server-2"]);
+        let roster = ["server-1", "server-2", "server-3"].map(peer).into();
+        judge.property.clients.insert(subject("client-1").node, Client { roster, ..Client::default() });
+        judge.fact("server-1", Fact::ServerRetired { server: peer("server-3"), forced: true }).unwrap();
+        judge.envelope("client-1", 1, None).expect_err("others say that it is dead");
+        judge.fact("server-1", Fact::ServerLeaving { server: peer("server-3") }).unwrap();
+        judge.envelope("client-1", 1, None).expect("it has said farewell");
+    }
+}

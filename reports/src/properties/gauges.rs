@@ -1,0 +1,72 @@
+//! The gauges of a server show what it holds.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::time::Time;
+
+use super::{Property, Seen, Subject};
+
+/// A gauge may lag for a moment, but not for this many seconds.
+const LAG_S: u64 = 8;
+
+/// Gauges are made of what a node reports, and a status of what it holds. Alerts go by the one, operators by the other.
+#[derive(Debug, Default)]
+pub struct Gauges {
+    /// What each gauge showed and should have shown when it was read last, and since when.
+    read: BTreeMap<(usize, &'static str), ([u64; 2], Time)>,
+}
+
+impl Property for Gauges {
+    fn name(&self) -> &'static str {
+        "gauges"
+    }
+
+    fn sentence(&self) -> &'static str {
+        "The gauges of a server show what it holds."
+    }
+
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        if seen.begins() {
+            self.read.retain(|(node, _), _| *node != subject.node);
+        }
+        let Seen::Gauge { name, shown, held } = seen else { return Ok(()) };
+        let (last, since) = self.read.entry((subject.node, name)).or_insert(([shown, held], now));
+        if core::mem::replace(last, [shown, held]) != [shown, held] {
+            *since = now;
+        }
+        let seconds = now.since(*since).as_secs();
+        if shown != held && seconds >= LAG_S {
+            return Err(format!(
+                "{} has shown {name} {shown} for {seconds} s, and it is {held}",
+                subject.name
+            ));
+        }
+        Ok(())
+    }
+
+    fn cannot_tell(&self) -> Option<&'static str> {
+        self.read.is_empty().then_some("no gauge was compared")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use core::time::Duration;
+
+    use super::super::sample::Judge;
+    use super::*;
+
+    #[test]
+    fn a_gauge_may_lag_and_may_not_stay_wrong() {
+        let mut judge = Judge::new(Gauges::default());
+        assert!(judge.cannot_tell().is_some());
+        let mut read = |shown, held| {
+            judge.pass(Duration::from_secs(LAG_S));
+            judge.see("server-1", Seen::Gauge { name: "clients", shown, held })
+        };
+        for (shown, held) in [(1, 2), (2, 2), (2, 2), (2, 3)] {
+            read(shown, held).expect("it follows");
+        }
+        read(2, 3).expect_err("it is stuck");
+    }
+}

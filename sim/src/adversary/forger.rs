@@ -1,0 +1,168 @@
+//! Somebody who changes one thing in what others have signed, or signs in their names.
+//!
+//! A forgery is sent right before the true message, so it arrives when its receiver waits for just such a one. None of them
+//! bears the signatures that it needs. So everything has to hold as if they were not there.
+
+use std::collections::BTreeSet;
+
+use zipnet_core::bitmap::Bitmap;
+use zipnet_core::id::{Counter, PeerId};
+use zipnet_core::key::Signature;
+use zipnet_core::message::{
+    Announcement, Command, Disclaimer, LiveHeader, Message, Record, RecordSignature, RosterServer, Standing,
+    Testimony,
+};
+
+use crate::random::Random;
+
+/// Of 1,000 messages, so many are forged.
+const FORGED_PERMILLE: u32 = 400;
+
+/// What a forger knows.
+pub(super) struct Forger {
+    random: Random,
+    /// Itself: what it says in its own name is no forgery.
+    own: PeerId,
+    /// The newest live header that it has passed on.
+    live: Option<LiveHeader>,
+    /// Whom it has proposed something to.
+    servers: BTreeSet<PeerId>,
+}
+
+impl Forger {
+    pub(super) const fn new(random: Random, own: PeerId) -> Self {
+        Self { random, own, live: None, servers: BTreeSet::new() }
+    }
+
+    /// What it sends before this message.
+    pub(super) fn forges(&mut self, to: PeerId, mut message: Message) -> Option<Message> {
+        match &message {
+            Message::Live(live) => self.live = Some(live.clone()),
+            Message::LiveFor { live, .. } => self.live = Some((**live).clone()),
+            Message::Propose(_) => self.servers.extend([to]),
+            _ => {}
+        }
+        if !self.random.permille(FORGED_PERMILLE) {
+            return None;
+        }
+        if self.random.permille(300) {
+            return self.made_up(matches!(message, Message::Propose(_)));
+        }
+        match &mut message {
+            Message::Live(live) => self.header(live)?,
+            Message::LiveFor { place: Some(place), .. } if self.random.permille(200) => place.index ^= 1,
+            Message::LiveFor { live, .. } => self.header(live)?,
+            Message::Record { record, signatures } => self.record(record, signatures)?,
+            Message::RecordSigned { signatures } => signatures.first_mut()?.server = self.other()?.peer,
+            Message::Disclaimed { disclaimers } => {
+                let header = &self.live.as_ref()?.header;
+                for disclaimer in disclaimers {
+                    (disclaimer.round, disclaimer.header) = (header.round, header.digest());
+                }
+            }
+            Message::Bundle(bundle) => bundle.round_key.0.reverse(),
+            Message::Aggregate(aggregate) => aggregate.body.reverse(),
+            Message::Propose(command) => self.command(command)?,
+            _ => return None,
+        }
+        Some(message)
+    }
+
+    fn header(&mut self, LiveHeader { header, signatures }: &mut LiveHeader) -> Option<()> {
+        let place = self.random.index(header.servers.len().max(1));
+        let first = signatures.first()?.clone();
+        match self.random.below(5) {
+            0 => header.nonce.reverse(),
+            1 => header.servers.get_mut(place)?.round_key.0.reverse(),
+            2 => header.round.0 += 1,
+            3 if place < signatures.len() => {
+                header.servers.remove(place);
+                signatures.remove(place);
+            }
+            _ => header.min_participants ^= 1,
+        }
+        match self.random.below(4) {
+            0 => return Some(()),
+            1 => signatures.truncate(place),
+            2 => signatures.fill(first),
+            _ => {}
+        }
+        for signature in signatures {
+            (signature.round, signature.header) = (header.round, header.digest());
+        }
+        Some(())
+    }
+
+    fn record(&mut self, record: &mut Record, signatures: &mut Vec<RecordSignature>) -> Option<()> {
+        match self.random.below(4) {
+            0 => record.participants = Bitmap::new(record.participants.len()),
+            1 => record.broadcast.fill(0xff),
+            2 => record.previous.0[0] ^= 1,
+            // One signature, as often as it takes.
+            _ => *signatures = vec![*signatures.first()?; record.servers.len()],
+        }
+        match self.random.below(3) {
+            0 => signatures.clear(),
+            1 => signatures.iter_mut().for_each(|signature| signature.record = record.digest()),
+            _ => {}
+        }
+        Some(())
+    }
+
+    /// The same in the name of another server.
+    fn command(&mut self, command: &mut Command) -> Option<()> {
+        let name = match command {
+            Command::SignHeader(signature) => &mut signature.server,
+            Command::SubmitPartial(partial) => &mut partial.server,
+            Command::SignRecord(signature) => &mut signature.server,
+            Command::DepartServer(announcement) | Command::RetireServer(announcement) => {
+                &mut announcement.server
+            }
+            Command::TestifyDead(testimony) => &mut testimony.witness,
+            Command::ApproveAggregator(approval) => &mut approval.server,
+            Command::RefuseClient(refusal) => &mut refusal.server,
+            _ => return None,
+        };
+        *name = **self.random.pick(&Vec::from_iter(&self.servers))?;
+        Some(())
+    }
+
+    /// Something that nobody has said, for the log or for anybody else.
+    fn made_up(&mut self, for_the_log: bool) -> Option<Message> {
+        let (RosterServer { peer: server, epoch, .. }, witness) = (self.other()?, self.other()?.peer);
+        let header = &self.live.as_ref()?.header;
+        let (log, round, signature) = (header.log, header.round, Signature::default());
+        let farewell = Announcement {
+            log,
+            server,
+            epoch,
+            counter: Counter(1 << 20),
+            standing: Standing::Leaving,
+            signature,
+        };
+        let disclaimer = |server: &RosterServer| Disclaimer {
+            log,
+            round,
+            header: header.digest(),
+            server: server.peer,
+            signature,
+        };
+        Some(match (for_the_log, self.random.permille(500)) {
+            (true, true) => Message::Propose(Command::RetireServer(farewell)),
+            (true, false) => {
+                Message::Propose(Command::TestifyDead(Testimony { log, server, epoch, witness, signature }))
+            }
+            (false, true) => Message::Retired { announcements: vec![farewell] },
+            (false, false) => {
+                Message::Disclaimed { disclaimers: header.servers.iter().map(disclaimer).collect() }
+            }
+        })
+    }
+
+    fn other(&mut self) -> Option<RosterServer> {
+        self.random
+            .pick(&self.live.as_ref()?.header.servers)
+            .copied()
+            .filter(|server| server.peer != self.own)
+    }
+}

@@ -1,0 +1,90 @@
+//! How fast a machine computes, and how fast its monotonic clock runs.
+
+use core::future::{Future, poll_fn};
+use core::task::ready;
+use core::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures_util::FutureExt as _;
+use madsim::time::{Sleep, TimeHandle};
+use zipnet_core::time::Time;
+
+/// The speed of a clock that is right, in milliseconds a second.
+pub const RIGHT: u64 = 1_000;
+
+/// One core, infinitely fast unless it is told otherwise. Clones are the same one.
+#[derive(Clone, Debug, Default)]
+pub struct Processor(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// How long a task takes each time that it wakes up.
+    takes: Duration,
+    /// When the tasks that have woken up will be done, in virtual time.
+    busy_until: Duration,
+    drift: Option<Drift>,
+}
+
+/// A clock whose speed has changed.
+#[derive(Clone, Copy, Debug)]
+struct Drift {
+    /// When, and what it showed then.
+    since: Time,
+    showed: Time,
+    speed: u64,
+}
+
+impl Processor {
+    /// From now on a task takes this long each time that it wakes up, and the others wait meanwhile.
+    pub fn slow_down(&self, takes: Duration) {
+        self.state().takes = takes;
+    }
+
+    /// From `now` on the clock counts so many milliseconds in a second.
+    pub fn drift(&self, now: Time, speed: u64) {
+        let showed = self.clock(now);
+        self.state().drift = Some(Drift { since: now, showed, speed });
+    }
+
+    /// What the clock shows at this virtual time.
+    #[must_use]
+    pub fn clock(&self, now: Time) -> Time {
+        let Some(Drift { since, showed, speed }) = self.state().drift else { return now };
+        Time(showed.0 + (now.0 - since.0).saturating_mul(speed) / RIGHT)
+    }
+
+    /// After how much virtual time to look whether the clock has counted this much. A slow one may be right again by then.
+    pub(crate) fn soonest(&self, counted: Duration) -> Duration {
+        match self.state().drift.and_then(|drift| u32::try_from(drift.speed).ok()) {
+            Some(speed) if u64::from(speed) > RIGHT => (counted / speed).saturating_mul(1_000),
+            Some(_) | None => counted,
+        }
+    }
+
+    /// A task that waits for its turn on this processor.
+    pub(crate) fn runs<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
+        let (processor, mut task, mut turn) = (self.clone(), Box::pin(task), None);
+        poll_fn(move |context| {
+            turn = turn.take().or_else(|| processor.queue());
+            if let Some(turn) = &mut turn {
+                ready!(turn.poll_unpin(context));
+            }
+            turn = None;
+            task.poll_unpin(context)
+        })
+    }
+
+    fn queue(&self) -> Option<Sleep> {
+        let mut state = self.state();
+        if state.takes.is_zero() {
+            return None;
+        }
+        let time = TimeHandle::current();
+        state.busy_until = state.busy_until.max(time.elapsed()) + state.takes;
+        Some(time.sleep(state.busy_until - time.elapsed()))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
