@@ -101,7 +101,8 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         let defect = body.take("defect", None);
         let nodes = body.take("nodes", None);
         let property = body.take("property", None);
-        Some(Canary { defect: defect?, nodes: nodes?, property: property? })
+        let median_seeds = body.take::<Option<Int<1, 25>>>("median_seeds", None)?.map(Int::get);
+        Some(Canary { defect: defect?, nodes: nodes?, property: property?, median_seeds })
     });
     let control = one(&mut body, "control", |body| {
         let guard = body.take("guard", None);

@@ -372,6 +372,8 @@ pub struct Canary {
     pub nodes: Option<Nodes>,
     /// The property that must be reported as violated.
     pub property: Property,
+    /// How many seeds it took to find the defect, as a median, when that was last measured.
+    pub median_seeds: Option<u64>,
 }
 
 /// The rule without which a scenario must fail.

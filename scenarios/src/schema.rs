@@ -126,6 +126,7 @@ fn schema() -> Json {
                 ("defect", names::<Guard>(), true),
                 ("nodes", nodes(), false),
                 ("property", names::<Property>(), true),
+                ("median_seeds", integer(1, 25), false),
             ]),
             "control": object(&[("guard", names::<Guard>(), true), ("nodes", nodes(), false)]),
         },

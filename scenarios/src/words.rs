@@ -602,7 +602,7 @@ words! {
 words! {
     /// A rule of the core or the node that a defective build could lack.
     ///
-    /// The names are those of the variants of `zipnet_core::checks::Check`.
+    /// The names are those of the variants of `zipnet_core::checks::Check`, and of the rules that openraft once broke.
     Guard {
         /// A round is finalized only with the partial of every rostered server.
         CompleteRoster = "complete-roster",
@@ -628,6 +628,18 @@ words! {
         VoteSynced = "vote-synced",
         /// Log entries are on disk before they are acknowledged.
         AppendSynced = "append-synced",
+        /// Entries are sent with the id of the entry before them.
+        PreviousNamed = "previous-named",
+        /// An entry is committed only when a majority has it.
+        QuorumCounted = "quorum-counted",
+        /// A follower is credited only with entries that it has.
+        ProgressTrue = "progress-true",
+        /// A follower that is behind the purged log gets a snapshot.
+        SnapshotSent = "snapshot-sent",
+        /// Entries of a former leader are applied like any others.
+        BacklogApplied = "backlog-applied",
+        /// A snapshot names all members.
+        MembersKept = "members-kept",
         /// A peer proves that it knows the committee secret before it is treated as a server.
         GroupProof = "group-proof",
         /// Two live nodes with one identity: the newcomer is refused.

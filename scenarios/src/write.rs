@@ -169,6 +169,7 @@ fn written(scenario: &Scenario) -> String {
         page.line(&format!("defect = \"{}\"", canary.defect.name()));
         page.key("nodes", canary.nodes.write());
         page.line(&format!("property = \"{}\"", canary.property.name()));
+        page.key("median_seeds", canary.median_seeds.map(|seeds| seeds.to_string()));
     }
     if let Some(control) = &scenario.control {
         page.table("[control]");

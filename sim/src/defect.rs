@@ -3,6 +3,7 @@
 //! A defect is a rule of the core or the node that is not enforced, on some nodes or all. Two more are defects of the
 //! simulator itself, which the repeat check has to notice. None of them can be built into a shipped node: the core asks
 //! its [`Checks`], and this is the only implementation that ever says no.
+//! Faults that openraft once had are imitated in `historic`.
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -15,11 +16,14 @@ use zipnet_core::key::PublicKey;
 use zipnet_reports::properties::Seen;
 
 use crate::chain::{NodeIndex, Tamper};
+use crate::network::Tap;
 
+mod historic;
 mod leak;
 
-use leak::LEAKS;
-pub(crate) use leak::{Leak, Leaking};
+use self::historic::Historic;
+use self::leak::LEAKS;
+pub(crate) use self::leak::{Leak, Leaking};
 
 /// In front of every name, as it stands in the binary.
 const MARKER: &str = "zipnet-canary:";
@@ -96,6 +100,8 @@ pub(crate) enum Defect {
     Without(Check),
     /// Clients give away whether they write.
     Leaks(Leak),
+    /// A fault that openraft once had is imitated.
+    Historic(Historic),
     /// The simulator reads the wall clock.
     WallClock,
     /// The simulator depends on the order of a hash map.
@@ -109,6 +115,7 @@ impl Defect {
     pub(crate) fn named(name: &str) -> Option<(Self, &'static str)> {
         let others = [(Self::WallClock, WALL_CLOCK), (Self::MapOrder, MAP_ORDER)];
         let rules = RULES.iter().map(|(check, marker)| (Self::Without(*check), *marker));
+        let rules = rules.chain(Historic::ALL.iter().map(|(rule, marker)| (Self::Historic(*rule), *marker)));
         let tampers = TAMPERS.iter().map(|(tamper, marker)| (Self::Tampered(*tamper), *marker));
         let leaks = LEAKS.iter().map(|(leak, marker)| (Self::Leaks(*leak), *marker));
         rules
@@ -132,8 +139,9 @@ impl Defect {
 /// Every marker: what stands in a binary that can be defective on purpose.
 pub fn markers() -> impl Iterator<Item = &'static str> {
     let tampers = TAMPERS.iter().map(|(_, marker)| *marker);
-    let leaks = LEAKS.iter().map(|(_, marker)| *marker);
-    RULES.iter().map(|(_, marker)| *marker).chain(leaks).chain([WALL_CLOCK, MAP_ORDER]).chain(tampers)
+    let others =
+        Historic::ALL.iter().map(|(_, marker)| *marker).chain(LEAKS.iter().map(|(_, marker)| *marker));
+    RULES.iter().map(|(_, marker)| *marker).chain(others).chain([WALL_CLOCK, MAP_ORDER]).chain(tampers)
 }
 
 /// The rules that one node leaves out, which round key it announces, and who watches its keyring.
@@ -277,8 +285,8 @@ impl Checks for Defects {
 /// The defect of a run, and where it is.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Planted {
-    /// The rule that is left out.
-    pub(crate) check: Option<Check>,
+    /// What is broken.
+    pub(crate) defect: Option<Defect>,
     /// On these nodes only; none is everywhere.
     pub(crate) nodes: Option<BTreeSet<NodeIndex>>,
 }
@@ -286,8 +294,18 @@ pub(crate) struct Planted {
 impl Planted {
     /// What a node leaves out.
     pub(crate) fn on(&self, node: NodeIndex) -> Defects {
-        let here = self.nodes.as_ref().is_none_or(|nodes| nodes.contains(&node));
-        self.check.filter(|_| here).map_or_else(Defects::default, |check| Defects::default().without(check))
+        let Some(Defect::Without(check)) = self.at(node) else { return Defects::default() };
+        Defects::default().without(check)
+    }
+
+    /// The tap of a node, with what the defect does to its messages.
+    pub(crate) fn tap(&self, node: NodeIndex, tap: Arc<dyn Tap>) -> Arc<dyn Tap> {
+        let Some(Defect::Historic(rule)) = self.at(node) else { return tap };
+        rule.before(tap)
+    }
+
+    fn at(&self, node: NodeIndex) -> Option<Defect> {
+        self.defect.filter(|_| self.nodes.as_ref().is_none_or(|nodes| nodes.contains(&node)))
     }
 }
 
@@ -304,6 +322,14 @@ mod tests {
     fn every_guard_of_a_scenario_is_a_defect() {
         for (_, name, _) in Guard::ALL {
             assert!(Defect::named(name).is_some(), "{name}");
+        }
+    }
+
+    #[test]
+    fn every_rule_is_a_guard_of_scenarios() {
+        let historic = Historic::ALL.iter().map(|(_, marker)| marker);
+        for marker in RULES.iter().map(|(_, marker)| marker).chain(historic) {
+            assert!(Guard::ALL.iter().any(|(_, name, _)| *name == Defect::name(marker)), "{marker}");
         }
     }
 

@@ -221,7 +221,7 @@ fn disturbance(defect: Defect) -> Vec<String> {
             let map: std::collections::HashMap<usize, ()> = (0..16).map(|number| (number, ())).collect();
             map.into_keys().map(|number| number.to_string()).collect()
         }
-        Defect::Without(_) | Defect::Leaks(_) | Defect::Tampered(_) => Vec::new(),
+        Defect::Without(_) | Defect::Historic(_) | Defect::Leaks(_) | Defect::Tampered(_) => Vec::new(),
     }
 }
 
@@ -359,7 +359,6 @@ impl Machines {
         if let Defect::Leaks(leak) = defect {
             self.leak = Some(leak);
         }
-        let Defect::Without(check) = defect else { return };
         let name = Defect::name(marker);
         let canary = scenario.canary.as_ref().map(|canary| (canary.defect, &canary.nodes));
         let control = scenario.control.as_ref().map(|control| (control.guard, &control.nodes));
@@ -371,7 +370,7 @@ impl Machines {
             });
             meant.map(|node| self.index(node)).collect()
         });
-        self.planted = Planted { check: Some(check), nodes };
+        self.planted = Planted { defect: Some(defect), nodes };
     }
 
     fn get(&self, node: NodeId) -> &Machine {
@@ -610,7 +609,7 @@ impl Site for Machines {
         }
         machine.handle = Some(handle);
         let tap = leaking.clone().map_or_else(|| machine.liar.tap(), |leaking| -> Arc<dyn Tap> { leaking });
-        machine.host.set_tap(Some(tap));
+        machine.host.set_tap(Some(self.planted.tap(machine.host.index(), tap)));
         machine.process = Some(machine.host.start(async move |world| match configured {
             Ok((config, warnings)) => {
                 leaking.inspect(|leaking| leaking.enter(&world));

@@ -4,6 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+#[path = "cli_surface/museum.rs"]
+mod museum;
+
 fn zipnet_sim(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_zipnet-sim"))
         .args(arguments)

@@ -6,6 +6,7 @@ use zipnet_reports::{Exit, Finding, Measured, RunResult, Seen, Verdict};
 use zipnet_scenarios::scenario::Threshold;
 use zipnet_scenarios::words::{Stat, Word as _};
 
+use super::choice::HUNT_SEEDS_MIN;
 use super::selection::{Demand, Selected, bound};
 use super::task::{Before, Hunt, Task};
 
@@ -140,6 +141,7 @@ fn hunted(task: &Task, hunt: &Hunt, unfinished: bool, findings: &mut Vec<Finding
             "{defect} was reported as {seen} at seed {seed}, which is wrong: expected {expected}"
         ));
     }
+    findings.extend(found_late(hunt).filter(|_| !unfinished));
     let mut clause = format!("{defect} found at seed {seed} as {seen}");
     if task.scenario.canary.is_some() {
         let control = task.sweep.results().filter(|result| result.verdict == Verdict::Held).count();
@@ -152,6 +154,21 @@ fn hunted(task: &Task, hunt: &Hunt, unfinished: bool, findings: &mut Vec<Finding
         });
     }
     clause
+}
+
+/// A defect that took far more seeds to find than its canary records.
+fn found_late(hunt: &Hunt) -> Option<Finding> {
+    let (defect, median, seeds) = (&hunt.planted.defect, hunt.median_seeds?, count(hunt.done.len()));
+    let allowed = (2 * median).max(HUNT_SEEDS_MIN);
+    (seeds > allowed).then(|| Finding {
+        verdict: Verdict::Violated,
+        property: "defect-is-found-soon".to_owned(),
+        sentence: "A planted defect is not much harder to find than its canary records.".to_owned(),
+        line: 1,
+        detail: format!(
+            "{defect} took {seeds} seeds to find, expected at most {allowed} for a median of {median}"
+        ),
+    })
 }
 
 fn measured(threshold: &Threshold, results: &[&RunResult]) -> Measured {
@@ -390,6 +407,20 @@ mod tests {
         assert_eq!(missed.exit, Exit::Violated);
         assert!(missed.hunt.unwrap().contains("was not found in 50 seeds"));
         assert_eq!(hunt("agreement", Verdict::Violated).exit, Exit::Violated);
+    }
+
+    #[test]
+    fn a_canary_may_take_twice_its_median_or_the_floor() {
+        for (median, needed, expected) in
+            [(1, 24, Exit::Held), (1, 25, Exit::Violated), (15, 30, Exit::Held), (15, 31, Exit::Violated)]
+        {
+            let scenario = Selected { median_seeds: Some(median), ..canary() };
+            let judgement = drive(scenario, &options(), |job| match job.defect {
+                Some(_) if job.seed + 1 == needed => failed(job.seed, "agreement"),
+                Some(_) | None => result(job.seed, Verdict::Held),
+            });
+            assert_eq!(judgement.exit, expected, "{needed} seeds for a median of {median}");
+        }
     }
 
     #[test]

@@ -31,6 +31,8 @@ pub(crate) struct Selected {
     pub(crate) only_chats: bool,
     /// The defect it must find, if it is a canary.
     pub(crate) canary: Option<Planted>,
+    /// How many seeds that is recorded to take.
+    pub(crate) median_seeds: Option<u64>,
     /// The defect without which it is no misuse, if it has a control.
     pub(crate) control: Option<Planted>,
     /// What must happen in at least one seed.
@@ -163,6 +165,7 @@ impl Selected {
                 defect: canary.defect.name().to_owned(),
                 property: Some(canary.property.name().to_owned()),
             }),
+            median_seeds: scenario.canary.as_ref().and_then(|canary| canary.median_seeds),
             control: scenario
                 .control
                 .as_ref()

@@ -68,6 +68,8 @@ pub(crate) struct Sweep {
 pub(crate) struct Hunt {
     /// What is planted and what must be seen.
     pub(crate) planted: Planted,
+    /// The median that it is held to. None if the seeds were chosen by hand.
+    pub(crate) median_seeds: Option<u64>,
     /// Whether the same seeds are run without the defect once it is found.
     then_without: bool,
     waiting: Schedule,
@@ -104,6 +106,7 @@ impl Task {
             let waiting = schedule(HUNT_SEEDS);
             Hunt {
                 planted: planted.clone(),
+                median_seeds: scenario.median_seeds.filter(|_| options.seeds == Choice::Default),
                 then_without,
                 is_over: waiting.is_empty(),
                 waiting,
