@@ -27,9 +27,9 @@ const NOT_MODELED: [(&str, &str); 5] = [
     ("Network", "single packets, congestion, corruption in transit, the handshake, NAT and DNS."),
     (
         "Time and load",
-        "the time that computing takes, clocks that drift, races within a millisecond, limits of memory, and more than about two dozen clients. The order of tasks is random, so a seed is a sample.",
+        "what a computation really costs, races within a millisecond, limits of memory, and more than 200 clients. The order of tasks is random, so a seed is a sample.",
     ),
-    ("Disk", "bit rot, read errors, writes to the wrong place, and syncs that fail unnoticed."),
+    ("Disk", "damage to small files, torn sectors, and file systems that lose a renaming."),
     (
         "Adversaries",
         "lies other than those of the scenario, the load of a flood, and conclusions from timing or from who takes part when.",

@@ -619,4 +619,25 @@ mod tests {
             assert!(ids.contains(kind), "{kind} is in none: {ids:?}");
         }
     }
+
+    #[test]
+    fn a_swarm_makes_scenarios_of_every_size_and_with_every_fault() {
+        let runbooks =
+            zipnet_scenarios::list(concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/runbooks").as_ref());
+        let read = |text: String| {
+            zipnet_scenarios::read("swarm", &text).unwrap_or_else(|wrong| panic!("{}\n{text}", wrong[0]))
+        };
+        let runbooks =
+            runbooks.unwrap().into_iter().map(|path| (read(std::fs::read_to_string(path).unwrap()), 10));
+        let (mut servers, mut clients, mut verbs) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for (scenario, seeds) in runbooks.chain([(any_order(), 400)]) {
+            for made in (0..seeds).map(|seed| read(swarmed(&scenario, seed).to_toml())) {
+                servers.extend([made.main().first_voters, made.main().servers]);
+                clients.insert(made.main().clients);
+                verbs.extend(made.faults.iter().map(|fault| fault.act.verb()));
+            }
+        }
+        assert_eq!(servers, (2..=9).collect());
+        assert_eq!((clients.first(), clients.last(), verbs.len()), (Some(&1), Some(&200), 13));
+    }
 }

@@ -608,7 +608,8 @@ impl Site for Machines {
             handle.refuse(machine.refused.clone());
         }
         machine.handle = Some(handle);
-        let tap = leaking.clone().map_or_else(|| machine.liar.tap(), |leaking| -> Arc<dyn Tap> { leaking });
+        let tap: Arc<dyn Tap> =
+            if let Some(leaking) = leaking.clone() { leaking } else { machine.liar.tap() };
         machine.host.set_tap(Some(self.planted.tap(machine.host.index(), tap)));
         machine.process = Some(machine.host.start(async move |world| match configured {
             Ok((config, warnings)) => {

@@ -241,11 +241,7 @@ fn the_event_that_decided_a_run_is_found() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let text = std::fs::read_to_string(root.join("scenarios/canaries/fold-once.toml")).unwrap();
     let (text, _) = text.split_once("[canary]").unwrap();
-    let changes = [
-        ("permille = 200", "permille = 0"),
-        ("mean_gap = \"1s\"", "mean_gap = \"30s\""),
-        ("at_once = 3", "at_once = 1"),
-    ];
+    let changes = [("permille = 200", "permille = 0"), ("mean_gap = \"200ms\"", "mean_gap = \"30s\"")];
     let text = changes.into_iter().fold(text.to_owned(), |text, (from, to)| {
         assert!(text.contains(from), "{from}");
         text.replace(from, to)

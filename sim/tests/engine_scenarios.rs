@@ -355,6 +355,42 @@ fn nobody_sees_from_outside_whether_a_client_writes() {
     }
 }
 
+#[test]
+fn every_kind_of_leak_tells_two_runs_apart() {
+    let file = scenario("leaks", "");
+    for (leak, shown) in [
+        ("retry", "envelope"),
+        ("receipt", "records-wanted"),
+        ("size", "records-wanted"),
+        ("field", "Round(32769)"),
+        ("order", "records-wanted"),
+        ("timing", ""),
+        ("log-line", "1 under way"),
+        ("metric", "zipnet_"),
+    ] {
+        let (_, lines) = run(&[&file, "--seed", "1", "--unlink", "--defect", &format!("leak-{leak}")]);
+        assert_eq!(property(&lines[0]), "unlinkable", "{leak}: {lines:?}");
+        assert!(lines[0]["failure"]["detail"].as_str().unwrap().contains(shown), "{leak}: {lines:?}");
+    }
+}
+
+#[test]
+fn a_run_of_a_swarm_is_repeated_by_its_command_its_trace_and_its_resolved_scenario() {
+    let (file, out) = (scenario("swarm", ""), folder("swarm").display().to_string());
+    let planted = ["--seed", "2", "--defect", "chain-records"];
+    let (_, first) = run(&[&[&file, "--swarm", "--traces", &out, "--out", &out], &planted[..]].concat());
+    assert!(first[0]["failure"]["reproduce"].as_str().unwrap().contains(" --swarm "), "{first:?}");
+    assert_eq!(said(&["replay", &format!("{out}/swarm-small-seed-2.trace")]).0, Some(0));
+    let (_, again) = run(&[&[&*format!("{out}/swarm/small/2/scenario.toml")], &planted[..]].concat());
+    assert_eq!(again[0]["chain"], first[0]["chain"]);
+}
+
+#[test]
+fn pads_that_follow_from_the_identity_are_guessed() {
+    let (_, lines) = run(&[&scenario("guessed", ""), "--seed", "1", "--defect", "key-drawn"]);
+    assert!(lines[0]["failure"]["detail"].as_str().unwrap().contains("without the round key"), "{lines:?}");
+}
+
 /// What a command prints, and its exit code.
 fn said(arguments: &[&str]) -> (Option<i32>, String) {
     let output = zipnet_sim(arguments);

@@ -199,4 +199,16 @@ mod tests {
         judge.fact("server-1", appended(6)).expect("another one");
         assert_eq!(judge.cannot_tell(), None);
     }
+
+    #[test]
+    fn a_forgotten_vote_is_a_violation() {
+        let mut judge = Judge::new(Durability::default());
+        judge.fact("server-1", opened(None)).expect("empty");
+        for term in [1, 2] {
+            judge
+                .fact("server-1", Fact::VoteSynced { term, candidate: PeerId::default(), store: StoreId(2) })
+                .expect("a vote");
+            assert_eq!(judge.fact("server-1", opened(None)).is_ok(), term == 1);
+        }
+    }
 }

@@ -101,4 +101,20 @@ mod tests {
         judge.see("server-3", Seen::Repeats).expect("a parrot");
         judge.fact("server-1", refused("malformed", "server-3")).expect("what is old");
     }
+
+    #[test]
+    fn servers_of_one_log_do_not_contradict_each_other() {
+        let mut judge = Judge::new(Manners { simulated: true, ..Manners::default() });
+        let declined = Fact::HeaderDeclined {
+            round: Default::default(),
+            header: Default::default(),
+            reason: Refused::WrongPrevious,
+        };
+        for log in [1, 2] {
+            judge.fact("server-2", log_started(log)).expect("a log");
+            for fact in [refused("contradiction", "server-2"), declined.clone()] {
+                assert_eq!(judge.fact("server-1", fact).is_ok(), log == 2);
+            }
+        }
+    }
 }

@@ -164,6 +164,10 @@ mod tests {
                 let byte = u8::try_from(client * 100 + round % 100).expect("below 200");
                 let payload = [byte; 240];
                 judge.envelope(name, *round, Some(&payload)).expect("a message");
+                let guess = u32::try_from(drawn(7, *round) % slots).expect("below the number of slots");
+                judge
+                    .see("client-1", Seen::SlotGuessed { header: header_digest(*round, 1), slot: guess })
+                    .expect("a guess");
                 let slot = u32::try_from(rule(client, *round) % slots).expect("below the number of slots");
                 let vector = &mut sample.0.broadcast;
                 write_slot(&RoundParams::DEFAULT, &header_digest(*round, 1), slot, &payload, 0xff, vector);
@@ -188,7 +192,8 @@ mod tests {
         let always = rounds(20, |client, _| 7 * client);
         let steps = rounds(20, |client, round| client + 5 * round);
         let apart = rounds(20, |client, round| drawn(0, round) + 9 * client);
-        for found in [always, steps, apart] {
+        let guessed = rounds(20, |client, round| drawn(client + 7, round));
+        for found in [always, steps, apart, guessed] {
             assert!(found.is_some_and(|round| round <= 10), "{found:?}");
         }
     }

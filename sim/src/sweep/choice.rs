@@ -23,8 +23,8 @@ pub(crate) const SEARCH_SEEDS: u64 = 10_000;
 pub(crate) const HUNT_SEEDS: u64 = 50;
 
 /// So many seeds a canary may take, whatever its median. Every change of the code gives other runs, and chance alone
-/// exceeds twice the median in up to one build of four. `docs/museum.md` says where the number comes from.
-pub(crate) const HUNT_SEEDS_MIN: u64 = 24;
+/// exceeds twice the median in up to one build of four.
+pub(crate) const HUNT_SEEDS_MIN: u64 = 10;
 
 /// Consecutive seeds; possibly none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

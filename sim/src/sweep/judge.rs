@@ -412,7 +412,7 @@ mod tests {
     #[test]
     fn a_canary_may_take_twice_its_median_or_the_floor() {
         for (median, needed, expected) in
-            [(1, 24, Exit::Held), (1, 25, Exit::Violated), (15, 30, Exit::Held), (15, 31, Exit::Violated)]
+            [(1, 10, Exit::Held), (1, 11, Exit::Violated), (15, 30, Exit::Held), (15, 31, Exit::Violated)]
         {
             let scenario = Selected { median_seeds: Some(median), ..canary() };
             let judgement = drive(scenario, &options(), |job| match job.defect {

@@ -8,7 +8,7 @@ use zipnet_core::time::Time;
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, World};
 use zipnet_sim::chain::{Kind, NodeIndex};
 use zipnet_sim::disk::Crash;
-use zipnet_sim::network::{Model, SimConnection, Ways};
+use zipnet_sim::network::{Bottleneck, Model, SimConnection, Ways};
 use zipnet_sim::random::Quantiles;
 use zipnet_sim::runtime::{SimRuntime, now};
 use zipnet_sim::world::{Host, Simulation};
@@ -356,4 +356,41 @@ fn observers_see_every_delivery() {
         SimRuntime::sleep(Duration::from_millis(50)).await;
         assert_eq!(*observed.lock().unwrap(), [(A, B, message(5))]);
     });
+}
+
+#[test]
+fn a_reset_loses_what_is_under_way() {
+    run(1, async |simulation| {
+        let (connection, seen, _hosts) = connect(&simulation).await;
+        connection.send(Channel::Protocol, message(1)).unwrap();
+        simulation.network().reset(A);
+        sleep(100).await;
+        assert!(numbers(&seen, Channel::Protocol).is_empty() && end(&seen).is_some());
+        assert_eq!(connection.send(Channel::Protocol, message(2)), Err(LinkError::Closed(0)));
+    });
+}
+
+#[test]
+fn links_with_one_bottleneck_wait_for_each_other() {
+    for (bottleneck, seconds) in [(Bottleneck::Link, 1), (Bottleneck::Receiver, 4)] {
+        run(1, async |simulation| {
+            let (connection, seen, _hosts) = connect(&simulation).await;
+            let mut third = host(&simulation, 2);
+            for from in [A, third.index()] {
+                simulation.network().set_model(
+                    from,
+                    B,
+                    Model { bandwidth: Some(1_000), bottleneck, ..Model::local() },
+                );
+            }
+            let start = now();
+            let sends = third.start(|world| async move {
+                world.link().dial(&address(1)).await.unwrap().send(Channel::Bulk, vec![0; 3_000].into())
+            });
+            sends.await.unwrap();
+            connection.send(Channel::Bulk, vec![0; 1_000].into()).unwrap();
+            sleep(5_000).await;
+            assert_eq!(seen.lock().unwrap()[0].0.since(start).as_secs(), seconds);
+        });
+    }
 }

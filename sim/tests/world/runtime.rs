@@ -1,7 +1,10 @@
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use openraft_rt::watch::{Watch, WatchReceiver, WatchSender};
 use openraft_rt::{AsyncRuntime, Instant};
+use zipnet_sim::processor::RIGHT;
 use zipnet_sim::runtime::{SimInstant, SimRuntime, now};
 use zipnet_sim::watch::SimWatch;
 
@@ -65,5 +68,39 @@ fn blocking_work_on_a_frozen_disk_never_answers() {
         let process = host.start(|_| SimRuntime::spawn_blocking(|| 7));
         assert_eq!(process.await.unwrap(), 7);
         assert!(!host.is_running());
+    });
+}
+
+#[test]
+fn a_sleep_goes_by_the_clock_of_its_machine() {
+    // The clock is right again after four seconds.
+    for (speed, takes) in [(2_000, 500), (500, 2_000), (0, 5_000)] {
+        run(1, async |simulation| {
+            let mut host = host(&simulation, 0);
+            host.processor().drift(now(), speed);
+            let process = host.start(|_| async {
+                let start = SimInstant::now();
+                sleep(1_000).await;
+                (start.elapsed().as_millis(), now().0 / 1_000_000)
+            });
+            sleep(4_000).await;
+            host.processor().drift(now(), RIGHT);
+            let (counted, passed) = process.await;
+            assert!(
+                (1_000..1_005).contains(&counted) && passed.abs_diff(takes) < 5,
+                "{speed}: {counted} {passed}"
+            );
+        });
+    }
+}
+
+#[test]
+fn tasks_of_a_slow_machine_wait_for_each_other() {
+    run(1, async |simulation| {
+        let mut host = host(&simulation, 0);
+        host.processor().slow_down(Duration::from_millis(10));
+        let tasks = || (0..3).map(|_| SimRuntime::spawn(async { now().0 / 1_000_000 }));
+        let ends = host.start(|_| async move { futures_util::future::try_join_all(tasks()).await });
+        assert_eq!(BTreeSet::from_iter(ends.await.unwrap()), [20, 30, 40].into());
     });
 }
