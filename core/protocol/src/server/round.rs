@@ -283,7 +283,9 @@ impl<C: Checks> Server<C> {
             None => self.next_opening() <= self.now,
             Some(open) => {
                 let newcomer = self.newcomer && open.aggregate.is_none();
-                newcomer || self.is_overdue()
+                // The round that it was to end has been finalized while it was on its way, so nobody signs it.
+                let is_stale = open.header.previous.round < self.committee.previous().round;
+                newcomer || is_stale || self.is_overdue()
             }
         };
         due && self.missing_to_open().is_none()

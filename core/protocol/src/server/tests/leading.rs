@@ -79,6 +79,20 @@ fn a_round_past_its_deadline_is_abandoned_by_the_next() {
 }
 
 #[test]
+fn a_round_that_was_opened_just_too_late_to_end_the_last_is_replaced_at_once() {
+    let mut play = Play::at(Step::Aggregated);
+    play.lead(0);
+    play.settle();
+    let late = opened(&play.wait(DEADLINE))[0].clone();
+    play.proposed.clear();
+    while let Some(command) = play.cast.next(play.server.committee(), Step::Finalized) {
+        play.commit(&command);
+    }
+    let effects = play.commit(&Command::OpenRound(late));
+    assert_eq!((opened(&effects)[0].round, opened(&effects)[0].previous.round), (Round(3), Round(1)));
+}
+
+#[test]
 fn a_new_leader_adopts_the_open_round_and_restarts_its_deadline() {
     let mut play = Play::at(Step::Live);
     let live_at = play.now;
