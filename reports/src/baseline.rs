@@ -22,8 +22,8 @@ const SHARE: f64 = 0.15;
 /// and than so many times in a minute: what happens once in a while is rarer or more frequent by chance.
 const TIMES: f64 = 0.5;
 
-/// A count of what there is in the end, however long that took.
-const LEVEL: &str = "bytes kept";
+/// Counts of what there is in the end, however long that took.
+const LEVELS: [&str; 2] = ["bytes kept", "MiB held"];
 
 /// What happened in a minute of simulated time of a scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ pub struct Baseline {
     rates: BTreeMap<String, Rate>,
 }
 
-/// How often something happened in a minute; of [`LEVEL`], how much there was.
+/// How often something happened in a minute; of [`LEVELS`], how much there was.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Rate {
@@ -57,7 +57,7 @@ impl Baseline {
                 let counts = result.counts.caused_by_nodes().map(|(name, count)| (name.to_owned(), count));
                 let sent = result.sent.iter().map(|(kind, count)| (format!("sent {kind}"), *count));
                 let rate = |(name, count): (String, u64)| {
-                    let time = if name == LEVEL { 1.0 } else { minutes };
+                    let time = if LEVELS.contains(&name.as_str()) { 1.0 } else { minutes };
                     (name, number(count) / time)
                 };
                 runs.push(counts.chain(sent).map(rate).collect());
@@ -84,7 +84,7 @@ impl Baseline {
             let deviation = before.deviation.max(rate.deviation);
             let error = deviation * (f64::from(self.runs).recip() + f64::from(now.runs).recip()).sqrt();
             let has_changed = distance > ERRORS * error && distance > SHARE * before.mean && distance > TIMES;
-            let per = if name == LEVEL { "" } else { " a minute" };
+            let per = if LEVELS.contains(&name.as_str()) { "" } else { " a minute" };
             has_changed.then(|| format!("{name}: {:.1}{per}, before {:.1}", rate.mean, before.mean))
         });
         changes.collect()

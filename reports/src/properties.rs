@@ -37,6 +37,8 @@
 //! | `calm` | [`calm`] | facts, and all that happens to nodes |
 //! | `consent` | [`consent`] | facts, what is mixed, and what clients insist on |
 //! | `gauges` | [`gauges`] | metrics, and what servers hold |
+//! | `grounds` | [`grounds`] | facts, and what clients send and receive |
+//! | `pace` | [`pace`] | facts, and all that happens to nodes |
 //! | `no-mixed-groups` | [`no_mixed_groups`] | facts, and who was started in which group |
 //! | `never-unblinded` | [`never_unblinded`] | facts |
 //!
@@ -54,11 +56,13 @@ pub mod disclaimers;
 pub mod durability;
 pub mod fresh_keys;
 pub mod gauges;
+pub mod grounds;
 pub mod keystream_once;
 pub mod manners;
 pub mod never_unblinded;
 pub mod no_mixed_groups;
 pub mod one_leader;
+pub mod pace;
 pub mod participant_floor;
 pub mod participation;
 pub mod receipts;
@@ -79,7 +83,7 @@ use zipnet_core::checks::Mixed;
 use zipnet_core::id::{Digest, GroupId, PeerId, Role};
 use zipnet_core::key::PublicKey;
 use zipnet_core::machine::RequestId;
-use zipnet_core::message::Record;
+use zipnet_core::message::{Message, Record};
 use zipnet_core::params::RoundParams;
 use zipnet_core::slot::{SlotContent, read_slots};
 use zipnet_core::time::Time;
@@ -133,6 +137,22 @@ pub enum Seen<'a> {
         pins: &'a BTreeSet<PeerId>,
         /// Messages go into rounds whose number is a multiple of this.
         cadence: u32,
+    },
+    /// What the operator of a server that has just begun asks of it as a leader.
+    Paces {
+        /// From one opening to the next.
+        period: Duration,
+        /// From an opening until the round is given up.
+        deadline: Duration,
+    },
+    /// A client takes a message of the protocol from the network.
+    Receives(&'a Message),
+    /// It hands one to the network.
+    Sends {
+        /// For whom.
+        to: PeerId,
+        /// What.
+        message: &'a Message,
     },
     /// A gauge of a server was read, and the server was asked at the same time.
     Gauge {
@@ -211,6 +231,9 @@ impl<'a> Seen<'a> {
             | Self::Insists { .. }
             | Self::Gauge { .. }
             | Self::Drifts
+            | Self::Paces { .. }
+            | Self::Receives(_)
+            | Self::Sends { .. }
             | Self::Record(_)
             | Self::Runs { .. }
             | Self::Admits { .. }
@@ -310,6 +333,8 @@ pub fn all() -> Vec<Box<dyn Property>> {
         Box::new(calm::Calm::default()),
         Box::new(consent::Consent::default()),
         Box::new(gauges::Gauges::default()),
+        Box::new(grounds::Grounds::default()),
+        Box::new(pace::Pace::default()),
     ]
 }
 

@@ -137,6 +137,9 @@ pub struct Counts {
     pub written_bytes: u64,
     /// Bytes that the files on simulated disks occupy in the end.
     pub kept_bytes: u64,
+    /// MiB of memory that a simulation holds in the end: nodes, disks and properties together.
+    #[serde(default)]
+    pub held_mib: u64,
     /// Connections that nodes tried to open over simulated links.
     pub dials: u64,
     /// Messages of which a client was told that they landed.
@@ -286,7 +289,7 @@ impl RunResult {
 impl Counts {
     /// The counts with their names, in the order in which they are shown.
     #[must_use]
-    pub const fn named(&self) -> [(&'static str, u64); 16] {
+    pub const fn named(&self) -> [(&'static str, u64); 17] {
         let Self {
             elections,
             syncs,
@@ -301,6 +304,7 @@ impl Counts {
             sent_bytes,
             written_bytes,
             kept_bytes,
+            held_mib,
             dials,
             messages_landed,
             messages_lost,
@@ -319,6 +323,7 @@ impl Counts {
             ("bytes sent", sent_bytes),
             ("bytes written", written_bytes),
             ("bytes kept", kept_bytes),
+            ("MiB held", held_mib),
             ("dials", dials),
             ("landed", messages_landed),
             ("lost", messages_lost),
@@ -347,6 +352,7 @@ impl Counts {
             sent_bytes,
             written_bytes,
             kept_bytes,
+            held_mib,
             dials,
             messages_landed,
             messages_lost,
@@ -364,6 +370,7 @@ impl Counts {
         self.sent_bytes = self.sent_bytes.saturating_add(*sent_bytes);
         self.written_bytes = self.written_bytes.saturating_add(*written_bytes);
         self.kept_bytes = self.kept_bytes.saturating_add(*kept_bytes);
+        self.held_mib = self.held_mib.saturating_add(*held_mib);
         self.dials = self.dials.saturating_add(*dials);
         self.messages_landed = self.messages_landed.saturating_add(*messages_landed);
         self.messages_lost = self.messages_lost.saturating_add(*messages_lost);
@@ -519,6 +526,7 @@ mod tests {
             sent_bytes: 11,
             written_bytes: 12,
             kept_bytes: 16,
+            held_mib: 17,
             dials: 13,
             messages_landed: 14,
             messages_lost: 15,

@@ -282,6 +282,13 @@ verbs! {
             /// What is the matter with it.
             state: Disk,
         }
+        /// Tells one server alone that another server is dead, and does not wait for what comes of it.
+        Suspect = "suspect" {
+            /// The server that seems to be dead.
+            node: NodeRef,
+            /// The server that is told so.
+            by: NodeRef,
+        }
         /// Damages the databases of nodes. One that ends with code 65 later is started again with an empty disk.
         Damage = "damage" {
             /// The nodes, up or down.
@@ -619,6 +626,10 @@ verbs! {
         Consent = "consent" {}
         /// The gauges of a server show what it holds.
         Gauges = "gauges" {}
+        /// A client confirms, gives up and seals again only on the grounds that the protocol names.
+        Grounds = "grounds" {}
+        /// A round gets its time, and does not wait for what is there.
+        Pace = "pace" {}
         /// Each record names the digest of the one before it.
         Chain = "chain" {}
         /// No record is made of contributions of nodes with different group ids or logs.

@@ -596,6 +596,10 @@ words! {
         Consent = "consent",
         /// The gauges of a server show what it holds.
         Gauges = "gauges",
+        /// A client confirms, gives up and seals again only on the grounds that the protocol names.
+        Grounds = "grounds",
+        /// A round gets its time, and does not wait for what is there.
+        Pace = "pace",
     }
 }
 
@@ -688,6 +692,10 @@ words! {
         RosterSigned = "roster-signed",
         /// Gauges follow every change of the registries.
         GaugesFollow = "gauges-follow",
+        /// A client confirms a record only with the signatures of its whole roster.
+        AllConfirm = "all-confirm",
+        /// A leader gives a round until its deadline, counted from its own election at the earliest.
+        DeadlineRestarts = "deadline-restarts",
         /// A client that has nothing to say sends what looks like a message.
         CoverSent = "cover-sent",
         /// A client draws the slot of each message.

@@ -227,10 +227,12 @@ impl Tap for Liar {
 
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
         self.with(|shared| shared.parrot.hears(channel, &message));
+        let echo = self.with(|shared| shared.parrot.echo(to, channel, &message));
         let mut said = Vec::from_iter(self.with(|shared| shared.forges(to, channel, &message)));
         if !self.with(|shared| shared.loses(to, channel, &message)) {
             said.extend(self.says(to, channel, message));
         }
+        said.extend(echo);
         said.extend(self.with(|shared| shared.parrot.says(channel)));
         said
     }
@@ -275,7 +277,7 @@ enum Said {
 impl Shared {
     fn forges(&mut self, to: PeerId, channel: Channel, message: &[u8]) -> Option<(Channel, Bytes)> {
         let forger = self.forger.as_mut().filter(|_| channel == Channel::Protocol)?;
-        let forgery = forger.forges(to, wire::decode(message).ok()?)?;
+        let forgery = forger.forges(to, wire::decode(message).ok()?, self.identity.as_ref()?)?;
         Some((channel, Bytes::from_owner(wire::encode(&forgery))))
     }
 

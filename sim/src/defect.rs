@@ -66,6 +66,8 @@ const RULES: &[(Check, &str)] = &[
     (Check::SlotRead, "zipnet-canary:slot-read"),
     (Check::RosterSigned, "zipnet-canary:roster-signed"),
     (Check::GaugesFollow, "zipnet-canary:gauges-follow"),
+    (Check::AllConfirm, "zipnet-canary:all-confirm"),
+    (Check::DeadlineRestarts, "zipnet-canary:deadline-restarts"),
     (Check::CoverSent, "zipnet-canary:cover-sent"),
     (Check::SlotDrawn, "zipnet-canary:slot-drawn"),
     (Check::KeyDrawn, "zipnet-canary:key-drawn"),

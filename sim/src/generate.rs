@@ -21,7 +21,7 @@ use crate::swarm;
 /// The least committee that an action leaves: with two servers, one that is away stops everything.
 const SERVERS_MIN: usize = 3;
 
-/// The least number of clients that a refusal leaves.
+/// The least number of clients that an action leaves.
 const CLIENTS_MIN: usize = 2;
 
 /// The scenario with the steps that the seed adds to it.
@@ -89,11 +89,15 @@ enum Action {
     Pardon,
     /// Cut the link between a server and the aggregator.
     Sever,
+    /// A client goes for good.
+    Quit,
+    /// A new client comes.
+    Join,
 }
 
 impl Action {
     /// All of them. What is listed twice is done twice as often.
-    const ALL: [Self; 23] = [
+    const ALL: [Self; 25] = [
         Self::Wait,
         Self::Restart,
         Self::Restart,
@@ -117,6 +121,8 @@ impl Action {
         Self::Pardon,
         Self::Pardon,
         Self::Sever,
+        Self::Quit,
+        Self::Join,
     ];
 }
 
@@ -192,6 +198,8 @@ impl Committee {
             Action::Refuse => self.refuse(),
             Action::Pardon => self.pardon(),
             Action::Sever => self.sever(),
+            Action::Quit => self.quit(),
+            Action::Join => self.a_spare(Role::Client).is_some_and(|node| self.join(node)),
         }
     }
 
@@ -443,6 +451,30 @@ impl Committee {
         true
     }
 
+    fn quit(&mut self) -> bool {
+        let clients = self.clients();
+        let node =
+            self.random.pick(&clients).copied().filter(|node| self.up[node] && clients.len() > CLIENTS_MIN);
+        let Some(node) = node else { return false };
+        self.leave(node);
+        let (name, signal) = (name(node), self.signal());
+        self.pausing(
+            "quit",
+            &format!("{name} goes for good."),
+            &format!("{{ stop = {{ node = \"{name}\", signal = \"{signal}\" }} }}"),
+        );
+        true
+    }
+
+    fn join(&mut self, node: (Role, u32)) -> bool {
+        self.settle();
+        let start = self.starts(node, ", identity = \"fresh\", state = \"empty\"");
+        self.up.insert(node, true);
+        self.spare.remove(&node);
+        self.pausing("join", &format!("{} is new.", name(node)), &format!("{{ {start} }}"));
+        true
+    }
+
     /// What a server refused is forgotten with it, or with its disk.
     fn forgive(&mut self, server: (Role, u32)) {
         self.refused.take_if(|(_, by)| *by == server);
@@ -613,7 +645,7 @@ mod tests {
             .collect();
         let kinds = [
             "wait", "restart", "stop", "crash", "blackout", "start", "cut", "heal", "add", "remove", "bury",
-            "new-disk", "replace", "refuse", "pardon", "sever",
+            "new-disk", "replace", "refuse", "pardon", "sever", "quit", "join",
         ];
         for kind in kinds {
             assert!(ids.contains(kind), "{kind} is in none: {ids:?}");

@@ -55,6 +55,7 @@ use crate::chance::Chance;
 use crate::defect::{Defect, Defects, Leak, Leaking, Onlooker, Planted};
 use crate::disk::{Crash, Platter, Trouble};
 use crate::engine;
+use crate::heap;
 use crate::memory::{Remembering, Verdicts};
 use crate::network::{NetworkConfig, Tap};
 use crate::panics;
@@ -76,7 +77,7 @@ mod impostor;
 mod paths;
 mod platforms;
 
-use ear::{Ear, Start};
+use ear::{Ear, Start, Wiretap};
 use impostor::Impostor;
 
 /// How long a node may take to say how it stands.
@@ -428,6 +429,16 @@ impl Machines {
         })
     }
 
+    /// What stands between a process that begins and the network.
+    fn tap(&self, node: NodeId, leaking: Option<Arc<Leaking>>) -> Arc<dyn Tap> {
+        let behind = self.planted.tap(self.index(node), self.get(node).liar.tap());
+        match (leaking, self.cast.get(node).role) {
+            (Some(leaking), _) => leaking,
+            (None, Role::Client) => Arc::new(Wiretap { ear: self.ear.clone(), node, behind }),
+            (None, Role::Server | Role::Aggregator) => behind,
+        }
+    }
+
     /// Has the gauges of every server compared with what it holds, now and then.
     fn read_gauges(&mut self) {
         if self.now() < self.gauged_at.after(GAUGED_EVERY) {
@@ -593,9 +604,16 @@ impl Site for Machines {
         let leak = self.leak.filter(|_| role == Role::Client);
         let leaking = leak.map(|leak| Arc::new(Leaking::new(leak, self.get(node).host.processor().clone())));
         let config = configured.as_ref().ok().map(|(config, _)| config);
-        if let Some(Part::Client(part)) = config.map(|config| &config.part) {
-            self.ear.look(node, now, Seen::Insists { pins: &part.pins, cadence: part.cadence });
+        match config.map(|config| &config.part) {
+            Some(Part::Client(part)) => {
+                self.ear.look(node, now, Seen::Insists { pins: &part.pins, cadence: part.cadence })
+            }
+            Some(Part::Server(part)) => {
+                self.ear.look(node, now, Seen::Paces { period: part.round_period, deadline })
+            }
+            Some(Part::Aggregator(_) | Part::Reader(_)) | None => {}
         }
+        let tap = self.tap(node, leaking.clone());
         let checks = self.checks(node).watched_by(self.onlooker(node, config, leaking.clone()));
         let checks = Remembering::new(checks, self.verdicts.clone());
         let attestation = self.attestation(node, gates_clients);
@@ -608,9 +626,7 @@ impl Site for Machines {
             handle.refuse(machine.refused.clone());
         }
         machine.handle = Some(handle);
-        let tap: Arc<dyn Tap> =
-            if let Some(leaking) = leaking.clone() { leaking } else { machine.liar.tap() };
-        machine.host.set_tap(Some(self.planted.tap(machine.host.index(), tap)));
+        machine.host.set_tap(Some(tap));
         machine.process = Some(machine.host.start(async move |world| match configured {
             Ok((config, warnings)) => {
                 leaking.inspect(|leaking| leaking.enter(&world));
@@ -927,6 +943,7 @@ impl Site for Machines {
             syncs: disks().map(|disk| disk.counts().syncs).sum(),
             written_bytes: disks().map(|disk| disk.counts().bytes).sum(),
             kept_bytes: disks().map(Platter::kept_bytes).sum(),
+            held_mib: heap::held_mib(),
             sent_bytes: network.sent_bytes,
             dials: network.connected + network.unreachable,
             messages: network.delivered,

@@ -95,10 +95,13 @@ pub(crate) fn stormy(whole: &Scenario, seed: u64) -> Scenario {
     scenario.steps.clear();
     for (place, step) in whole.steps.iter().enumerate() {
         let mut step = patient(step);
-        let healed = storms.contains(&place).then(|| {
+        if storms.contains(&place) {
             step.acts.push(wait(&step, one_of(random, &[3_000, 10_000, 25_000, 60_000])));
-            healed(&mut step)
-        });
+        }
+        // After a storm, what a step waits for may be so before it acts.
+        let is_parted =
+            storms.contains(&place) || !(step.acts.is_empty() || step.untils.is_empty() || awaits_end(&step));
+        let healed = is_parted.then(|| healed(&mut step));
         scenario.steps.extend([step].into_iter().chain(healed));
     }
     scenario
@@ -217,8 +220,8 @@ fn patient(step: &Step) -> Step {
 /// Takes from a step what has to be so once its storm is over.
 fn healed(storm: &mut Step) -> Step {
     Step {
-        id: format!("{}-healed", storm.id),
-        say: format!("The storm is over. {}", storm.say),
+        id: format!("{}-then", storm.id),
+        say: storm.say.clone(),
         place: storm.place,
         for_each: None,
         with: storm.for_each.as_ref().map(|_| StepId(storm.id.clone())).or_else(|| storm.with.clone()),

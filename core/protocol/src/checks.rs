@@ -86,6 +86,10 @@ pub enum Check {
     RosterSigned,
     /// Gauges follow every change of the registries.
     GaugesFollow,
+    /// A client confirms a record only with the signatures of its whole roster.
+    AllConfirm,
+    /// A leader gives a round until its deadline, counted from its own election at the earliest.
+    DeadlineRestarts,
     /// A client that has nothing to say sends what looks like a message.
     CoverSent,
     /// A client draws the slot of each message.

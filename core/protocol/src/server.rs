@@ -888,7 +888,9 @@ impl<C: Checks> Server<C> {
         // Whatever was proposed to the last leader may be lost.
         self.tried.clear();
         if self.leads() {
-            self.opened_at = self.now;
+            if self.checks.enforce(Check::DeadlineRestarts) {
+                self.opened_at = self.now;
+            }
             self.published = None;
         }
     }

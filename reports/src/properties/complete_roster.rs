@@ -18,6 +18,7 @@ pub struct CompleteRoster {
     unsigned: BTreeMap<usize, Vec<Unsigned>>,
     /// When each server was last interrupted, if whoever starts it shows when: a log alone may begin late.
     interrupted: BTreeMap<PeerId, Time>,
+    hindered: BTreeSet<PeerId>,
     liars: bool,
     /// A record was told of.
     told: bool,
@@ -106,7 +107,10 @@ impl CompleteRoster {
         let Some(open) = self.open.get(&subject.node).filter(|open| open.header == end.header) else {
             return Ok(());
         };
-        let is_whole = |server: &PeerId| self.interrupted.get(server).is_some_and(|last| *last < open.at);
+        let is_whole = |server: &PeerId| {
+            !self.hindered.contains(server)
+                && self.interrupted.get(server).is_some_and(|last| *last < open.at)
+        };
         if !self.liars && end.servers.iter().all(is_whole) {
             let servers = end.servers.iter().copied().collect();
             unsigned.push(Unsigned { record: end.record, round: end.round, servers, since: 0 });
@@ -147,6 +151,13 @@ impl Property for CompleteRoster {
         }
         if misses || matches!(seen, Seen::Exited { .. } | Seen::Killed | Seen::DiskLost) {
             self.interrupt(now, subject, matches!(seen, Seen::Started(_)));
+        }
+        // Its signatures may not get through for as long as it is hindered.
+        if let Seen::Hindered { over } = seen
+            && (!over || self.hindered.remove(&subject.peer))
+        {
+            self.hindered.extend((!over).then_some(subject.peer));
+            self.interrupt(now, subject, false);
         }
         match seen.fact() {
             Some(Fact::RoundOpened { header, .. }) => {

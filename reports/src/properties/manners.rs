@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::{LogId, PeerId};
+use zipnet_core::id::{LogId, PeerId, Round};
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
@@ -21,6 +21,9 @@ const EXPLAINED: [(&str, &str, &str); 8] = [
     ("peer-entry", "stranger", "the address of a server that has left is passed on for a while"),
 ];
 
+/// A server that catches up on changes of the voters refuses a request now and then, and takes the next one.
+const CONTRADICTIONS_MAX: u32 = 5;
+
 /// A node that refuses what others need in order to go on is rarely noticed: they send it again, or ask somebody else.
 #[derive(Debug, Default)]
 pub struct Manners {
@@ -30,6 +33,10 @@ pub struct Manners {
     logs: BTreeSet<LogId>,
     simulated: bool,
     liars: bool,
+    /// The last round that each server has declined for its past.
+    declined: BTreeMap<PeerId, Round>,
+    /// How often one server has found that another contradicts it.
+    contradictions: BTreeMap<(PeerId, PeerId), u32>,
 }
 
 impl Property for Manners {
@@ -51,14 +58,36 @@ impl Property for Manners {
             self.logs.insert(*log);
         }
         let has_one_past = self.simulated && !self.liars && self.logs.len() == 1;
-        if has_one_past
-            && let Seen::Fact(Fact::HeaderDeclined { round, reason: Refused::WrongPrevious, .. }) = seen
-        {
-            return Err(format!("{} has another state than the server that opened {round}", subject.name));
-        }
-        let Seen::Fact(Fact::Rejected { kind, reason, from }) = seen else { return Ok(()) };
-        let explained = EXPLAINED.iter().any(|(of, why, _)| of == kind && why == reason)
-            && !(has_one_past && reason == "contradiction");
+        let (kind, reason, from, explained) = match seen {
+            // A header that was on its way while a round was finalized has an old past. The next one has not.
+            Seen::Fact(Fact::HeaderDeclined { round, reason: Refused::WrongPrevious, .. })
+                if has_one_past =>
+            {
+                let again =
+                    self.declined.insert(subject.peer, *round).is_some_and(|last| last.next() == *round);
+                return if again {
+                    Err(format!("{} has another state than the server that opened {round}", subject.name))
+                } else {
+                    Ok(())
+                };
+            }
+            Seen::Fact(Fact::Rejected { kind, reason, from })
+                if has_one_past && reason == "contradiction" =>
+            {
+                let times = self.contradictions.entry((subject.peer, *from)).or_default();
+                *times += 1;
+                (kind, &**reason, from, *times <= CONTRADICTIONS_MAX)
+            }
+            Seen::Fact(Fact::Rejected { kind, reason, from }) => {
+                (kind, &**reason, from, EXPLAINED.iter().any(|(of, why, _)| of == kind && why == reason))
+            }
+            Seen::Fact(Fact::Refused {
+                kind,
+                reason: reason @ (Refused::Equivocation | Refused::Malformed),
+                from: Some(from),
+            }) => (kind, reason.name(), from, self.liars || !self.simulated),
+            _ => return Ok(()),
+        };
         match self.peers.get(from) {
             Some((sender, false)) if !subject.liar && !explained => {
                 Err(format!("{} has refused a message of {sender}: {kind}, {reason}", subject.name))
@@ -105,16 +134,18 @@ mod tests {
     #[test]
     fn servers_of_one_log_do_not_contradict_each_other() {
         let mut judge = Judge::new(Manners { simulated: true, ..Manners::default() });
-        let declined = Fact::HeaderDeclined {
-            round: Default::default(),
+        let declined = |round| Fact::HeaderDeclined {
+            round: Round(round),
             header: Default::default(),
             reason: Refused::WrongPrevious,
         };
-        for log in [1, 2] {
-            judge.fact("server-2", log_started(log)).expect("a log");
-            for fact in [refused("contradiction", "server-2"), declined.clone()] {
-                assert_eq!(judge.fact("server-1", fact).is_ok(), log == 2);
-            }
-        }
+        judge.fact("server-2", log_started(1)).expect("a log");
+        judge.fact("server-1", declined(1)).expect("once");
+        judge.fact("server-1", declined(2)).expect_err("twice in a row");
+        let contradicted =
+            (0..9).find(|_| judge.fact("server-1", refused("contradiction", "server-2")).is_err());
+        assert_eq!(contradicted, Some(CONTRADICTIONS_MAX));
+        judge.fact("server-2", log_started(2)).expect("another log");
+        judge.fact("server-1", refused("contradiction", "server-2")).expect("that explains it");
     }
 }

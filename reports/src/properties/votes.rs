@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::{PeerId, Role, StoreId};
+use zipnet_core::id::{Digest, PeerId, Role, StoreId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
-use super::{Property, Seen, Subject};
+use super::{Property, Seen, Subject, hash};
 
 /// Each server is judged by what it applied itself, in order. While anybody deviates nothing is judged: Raft trusts
 /// whoever leads.
@@ -16,6 +16,10 @@ pub struct Votes {
     /// The disk of each server, and how far the log on each disk has ever reached.
     disks: BTreeMap<PeerId, StoreId>,
     kept: BTreeMap<(PeerId, StoreId), u64>,
+    /// By the place and digest of a command: which entry had made the members for the first server that applied it.
+    members: BTreeMap<(u64, Digest), u64>,
+    /// Which one has for each server.
+    members_of: BTreeMap<usize, u64>,
     /// It is shown what keyrings draw. Only a simulation does that, and only there one clock says what came first.
     one_clock: bool,
     liars: bool,
@@ -108,6 +112,7 @@ impl Property for Votes {
         self.one_clock |= matches!(seen, Seen::Drawn(_));
         if seen.begins() || seen.is_gap() {
             self.servers.remove(&subject.node);
+            self.members_of.remove(&subject.node);
         }
         let Some(fact) = seen.fact() else { return Ok(()) };
         let reached = match fact {
@@ -129,6 +134,7 @@ impl Property for Votes {
         match fact {
             Fact::MembersChanged { voters, stores, joint, index, .. } => {
                 self.told = true;
+                self.members_of.insert(subject.node, *index);
                 for new in applied.newcomers(voters, stores) {
                     let kept = self.kept.get(&new).copied().filter(|_| self.one_clock);
                     let behind = kept.map_or(0, |kept| index.saturating_sub(kept));
@@ -141,7 +147,20 @@ impl Property for Votes {
             Fact::ServerTestified { server, witness } => {
                 applied.testified.entry(*server).or_default().insert(*witness);
             }
-            Fact::EntryApplied { index, .. } => applied.last = *index,
+            Fact::EntryApplied { index, digest, .. } => {
+                applied.last = *index;
+                // Blank entries are the same in every log.
+                if let Some(own) = self.members_of.get(&subject.node)
+                    && let first = self.members.entry((*index, *digest)).or_insert(*own)
+                    && first != own
+                    && *digest != hash(&[])
+                {
+                    return Err(format!(
+                        "at entry {index}, {} has the members of entry {own}, and another server those of entry {first}",
+                        subject.name
+                    ));
+                }
+            }
             Fact::ServerRegistered { server, .. } => {
                 // What an entry brings about is told before the entry.
                 applied.staying.entry(*server).or_insert(applied.last + 1);

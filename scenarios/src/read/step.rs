@@ -347,6 +347,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         Do::Approve { node, .. } | Do::Refuse { node, .. } => {
             (wrong_role(&node.0, Role::Server), Role::Server)
         }
+        Do::Suspect { node, by } => (wrong_role(&[node.clone(), by.clone()], Role::Server), Role::Server),
         Do::Publish { node, .. } => (wrong_role(&node.0, Role::Client), Role::Client),
         Do::Start { .. }
         | Do::Stop { .. }

@@ -6,12 +6,13 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::bitmap::Bitmap;
-use zipnet_core::id::{Counter, PeerId};
-use zipnet_core::key::Signature;
+use zipnet_core::id::{Counter, Epoch, PeerId};
+use zipnet_core::key::{Identity, Signature};
 use zipnet_core::message::{
     Announcement, Command, Disclaimer, LiveHeader, Message, Record, RecordSignature, RosterServer, Standing,
     Testimony,
 };
+use zipnet_core::signed::Signed as _;
 
 use crate::random::Random;
 
@@ -35,7 +36,12 @@ impl Forger {
     }
 
     /// What it sends before this message.
-    pub(super) fn forges(&mut self, to: PeerId, mut message: Message) -> Option<Message> {
+    pub(super) fn forges(
+        &mut self,
+        to: PeerId,
+        mut message: Message,
+        identity: &Identity,
+    ) -> Option<Message> {
         match &message {
             Message::Live(live) => self.live = Some(live.clone()),
             Message::LiveFor { live, .. } => self.live = Some((**live).clone()),
@@ -48,7 +54,12 @@ impl Forger {
         if self.random.permille(300) {
             return self.made_up(matches!(message, Message::Propose(_)));
         }
+        if matches!(message, Message::LiveFor { .. }) && self.random.permille(100) {
+            return self.own_farewell(identity);
+        }
         match &mut message {
+            Message::Disclaimed { disclaimers } if self.random.permille(500) => self.thin_out(disclaimers),
+            Message::Record { signatures, .. } if self.random.permille(300) => self.thin_out(signatures),
             Message::Live(live) => self.header(live)?,
             Message::LiveFor { place: Some(place), .. } if self.random.permille(200) => place.index ^= 1,
             Message::LiveFor { live, .. } => self.header(live)?,
@@ -66,6 +77,32 @@ impl Forger {
             _ => return None,
         }
         Some(message)
+    }
+
+    /// All but one.
+    fn thin_out<T>(&mut self, signed: &mut Vec<T>) {
+        if !signed.is_empty() {
+            signed.remove(self.random.index(signed.len()));
+        }
+    }
+
+    /// A true farewell of somebody who never was a server.
+    fn own_farewell(&self, identity: &Identity) -> Option<Message> {
+        let mut farewell = self.farewell(self.own, Epoch(1))?;
+        farewell.signature = identity.sign(&farewell.signed_digest());
+        Some(Message::Retired { announcements: vec![farewell] })
+    }
+
+    fn farewell(&self, server: PeerId, epoch: Epoch) -> Option<Announcement> {
+        let (log, signature) = (self.live.as_ref()?.header.log, Signature::default());
+        Some(Announcement {
+            log,
+            server,
+            epoch,
+            counter: Counter(1 << 20),
+            standing: Standing::Leaving,
+            signature,
+        })
     }
 
     fn header(&mut self, LiveHeader { header, signatures }: &mut LiveHeader) -> Option<()> {
@@ -132,14 +169,7 @@ impl Forger {
         let (RosterServer { peer: server, epoch, .. }, witness) = (self.other()?, self.other()?.peer);
         let header = &self.live.as_ref()?.header;
         let (log, round, signature) = (header.log, header.round, Signature::default());
-        let farewell = Announcement {
-            log,
-            server,
-            epoch,
-            counter: Counter(1 << 20),
-            standing: Standing::Leaving,
-            signature,
-        };
+        let farewell = self.farewell(server, epoch)?;
         let disclaimer = |server: &RosterServer| Disclaimer {
             log,
             round,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use zipnet_core::id::PeerId;
 use zipnet_core::message::Message;
 use zipnet_core::wire;
 use zipnet_node::consensus::codec::{Frame, Request, decode_frame};
@@ -18,6 +19,10 @@ const HEARD_MAX: usize = 16;
 /// After so many of 1,000 messages, an old one is said again.
 const REPEATED_PERMILLE: u32 = 150;
 
+/// How many of its last messages to a peer it may echo, and after how many of 1,000 messages it does.
+const LATELY: usize = 3;
+const ECHOED_PERMILLE: u32 = 400;
+
 /// The kind byte of [`Message::Propose`].
 const PROPOSE: u8 = 0;
 
@@ -28,12 +33,20 @@ pub(super) struct Parrot {
     pub(super) speaks: bool,
     /// By kind: how many there were, and some of them.
     heard: BTreeMap<(u8, u8), (u64, Vec<Bytes>)>,
+    /// What it has said to each peer last, the newest first.
+    lately: BTreeMap<PeerId, Vec<Bytes>>,
 }
 
 impl Parrot {
     /// One that says nothing so far.
     pub(super) fn new(remembers: bool) -> Self {
-        Self { random: Random::new(0), remembers, speaks: false, heard: BTreeMap::new() }
+        Self {
+            random: Random::new(0),
+            remembers,
+            speaks: false,
+            heard: BTreeMap::new(),
+            lately: BTreeMap::new(),
+        }
     }
 
     /// What it draws follows from the secret of its node, and so from the seed of the run.
@@ -75,6 +88,18 @@ impl Parrot {
         {
             *place = message;
         }
+    }
+
+    /// What it says again right behind this message: something so recent that it may still count.
+    pub(super) fn echo(&mut self, to: PeerId, channel: Channel, message: &Bytes) -> Option<(Channel, Bytes)> {
+        if !self.speaks || channel != Channel::Protocol {
+            return None;
+        }
+        let lately = self.lately.entry(to).or_default();
+        lately.insert(0, message.clone());
+        lately.truncate(LATELY);
+        let echo = self.random.pick(lately).filter(|_| self.random.permille(ECHOED_PERMILLE))?;
+        Some((channel, echo.clone()))
     }
 
     /// What it says besides its own, which it says on this channel.

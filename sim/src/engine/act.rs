@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use zipnet_core::time::Time;
 use zipnet_facts::ExitCode;
 use zipnet_reports::Verdict;
 use zipnet_scenarios::env::Env;
@@ -80,6 +81,17 @@ impl<S: Site> Run<'_, S> {
                 Ok(())
             }
             Do::Retire { node, dead, refused } => self.retire(node, *dead, *refused, line).await,
+            Do::Suspect { node, by } => {
+                let (node, by) =
+                    (self.choose_one(node, Purpose::Look).await?, self.choose_one(by, Purpose::Act).await?);
+                let answer = self.site.retire(node, Some(by), true).await;
+                match self.wait_for(answer).await? {
+                    Retired::Agreed => Ok(()),
+                    Retired::Refused { text, .. } | Retired::NotAsked(text) => {
+                        Err(self.failed(Verdict::NotConverged, Some(line), text))
+                    }
+                }
+            }
             Do::Approve { node, aggregator } => {
                 let servers = self.choose(node, Purpose::Act).await?;
                 let aggregator = self.choose_one(aggregator, Purpose::Look).await?;
@@ -400,7 +412,7 @@ impl<S: Site> Run<'_, S> {
         let others =
             self.servers_up(home).into_iter().filter(|node| *node != target && Some(*node) != leader);
         let mut asked = leader.into_iter().chain(others).collect::<Vec<_>>().into_iter();
-        let (first, end) = (asked.next(), self.now().after(RETIRE_WAIT));
+        let (first, since) = (asked.next(), self.now());
         loop {
             let answer = self.site.retire(target, first, dead).await;
             let (verdict, detail) = match (self.wait_for(answer).await?, refused) {
@@ -420,17 +432,17 @@ impl<S: Site> Run<'_, S> {
                 (Retired::NotAsked(why), _) => (Verdict::NotConverged, why),
             };
             // Somebody may be away at the moment, and the operator tries again.
-            if self.now() >= end {
+            if self.has_waited(since) {
                 return Err(self.failed(verdict, Some(line), detail));
             }
             self.pass(self.now().after(S::LOOK)).await?;
         }
         // The word of one server counts only after a while. Who has no vote refuses, and so does who knows it already, or cannot
         // tell because it is cut off: its operator tries again.
-        let others: Vec<_> = asked.filter(|_| dead).collect();
-        let (mut again, end) = (self.now(), self.now().after(RETIRE_WAIT));
+        let mut others: Vec<_> = asked.filter(|_| dead).collect();
+        let (mut again, since) = (self.now(), self.now());
         while !self.witness.left_since(peer, &mark) {
-            if self.now() >= end {
+            if self.has_waited(since) {
                 let detail = format!("the retirement of {} did not get into the log", self.name(target));
                 return Err(self.failed(Verdict::NotConverged, Some(line), detail));
             }
@@ -440,10 +452,17 @@ impl<S: Site> Run<'_, S> {
                     let answer = self.site.retire(target, Some(*other), dead).await;
                     self.wait_for(answer).await?;
                 }
+                // From the second time on, all of them: a server that was restarted has forgotten it.
+                others = self.servers_up(home).into_iter().filter(|node| dead && *node != target).collect();
             }
             self.pass(self.now().after(S::LOOK)).await?;
         }
         Ok(())
+    }
+
+    /// Whether a retirement takes too long. A fault that will pass is waited out.
+    fn has_waited(&self, since: Time) -> bool {
+        self.now().since(since.max(self.faults.passing_until)) >= RETIRE_WAIT
     }
 
     /// Lets time pass until something is there.

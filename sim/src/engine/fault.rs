@@ -27,6 +27,8 @@ const ARMED: Duration = Duration::from_millis(600);
 #[derive(Debug)]
 pub(super) struct Faults {
     active: Vec<Firing<Trouble>>,
+    /// When a fault that strikes only so many times last had somebody in its hold.
+    pub(super) passing_until: Time,
 }
 
 /// A node that a fault has in its hold.
@@ -63,7 +65,10 @@ impl Trouble {
 
 impl Faults {
     pub(super) fn new(scenario: &Scenario, chance: &Chance) -> Self {
-        Self { active: scenario.faults.iter().map(|fault| Firing::new(fault, chance)).collect() }
+        Self {
+            active: scenario.faults.iter().map(|fault| Firing::new(fault, chance)).collect(),
+            passing_until: Time::default(),
+        }
     }
 
     /// When something is due.
@@ -129,6 +134,9 @@ impl<S: Site> Run<'_, S> {
         for place in 0..self.faults.active.len() {
             changed |= self.cut_power(place)?;
             let Some(active) = self.faults.active.get_mut(place) else { continue };
+            if active.fault.times.is_some() && !active.holds.is_empty() {
+                self.faults.passing_until = now;
+            }
             let over = active.over(now);
             let fires = active.fires(now).map(|at| (at, active.strikes.clone()));
             changed |= fires.is_some() || !over.is_empty();

@@ -9,20 +9,24 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bytes::Bytes;
 use zipnet_core::committee::Transition;
 use zipnet_core::id::{GroupId, PeerId};
 use zipnet_core::key::PublicKey;
 use zipnet_core::machine::Report;
 use zipnet_core::time::Time;
+use zipnet_core::wire;
 use zipnet_facts::Fact;
 use zipnet_node::event::Event;
 use zipnet_node::members::ServerState;
 use zipnet_node::metrics::{BuildInfo, Metrics};
 use zipnet_node::status;
+use zipnet_node::world::Channel;
 use zipnet_reports::properties::{self, Named, Seen, Subject, Watch};
 
 use crate::cast::NodeId;
 use crate::chain::{Kind, NodeIndex, Recorder, View};
+use crate::network::Tap;
 use crate::runtime::{current_node, now};
 use crate::site::Breach;
 
@@ -47,7 +51,7 @@ struct State {
     watch: Watch,
     nodes: Vec<Known>,
     told: Vec<(NodeId, Time, Fact)>,
-    /// The round keys that stood in headers, by whose they are.
+    /// The round keys that were drawn, by whose they are.
     announced: BTreeMap<PeerId, BTreeSet<PublicKey>>,
     breach: Option<Breach>,
     waker: Option<Waker>,
@@ -163,7 +167,12 @@ impl Ear {
 
     /// What a node's keyring does.
     pub(super) fn look(&self, node: NodeId, now: Time, seen: Seen<'_>) {
-        self.state().judge(node, now, seen);
+        let mut state = self.state();
+        if let (Seen::Drawn(key), Some(peer)) = (seen, state.nodes.get(node).map(|known| known.subject.peer))
+        {
+            state.announced.entry(peer).or_default().insert(*key);
+        }
+        state.judge(node, now, seen);
     }
 
     /// A server says what it holds.
@@ -228,7 +237,7 @@ impl Ear {
         self.state().nodes.get(node)?.metrics.as_ref().map(read)
     }
 
-    /// The round keys of a peer that stood in headers.
+    /// The round keys that a peer has drawn.
     pub(super) fn announced(&self, peer: PeerId) -> BTreeSet<PublicKey> {
         self.state().announced.get(&peer).cloned().unwrap_or_default()
     }
@@ -261,13 +270,6 @@ impl State {
                 );
             }
         }
-        if let Event::Core(Report::Applied(Transition::RoundOpened { header, .. }))
-        | Event::Past(Report::Applied(Transition::RoundOpened { header, .. })) = event
-        {
-            for server in &header.servers {
-                self.announced.entry(server.peer).or_default().insert(server.round_key);
-            }
-        }
         let fact = event.fact();
         for seen in fact.iter().map(Seen::Fact).chain(beyond_facts(event)) {
             self.judge(node, now, seen);
@@ -289,6 +291,35 @@ impl State {
                 waker.wake();
             }
         }
+    }
+}
+
+/// Shows an ear what the process of a node sends and receives of the protocol, whatever becomes of it behind that.
+pub(super) struct Wiretap {
+    pub(super) ear: Ear,
+    pub(super) node: NodeId,
+    pub(super) behind: Arc<dyn Tap>,
+}
+
+impl Tap for Wiretap {
+    fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
+        if channel == Channel::Protocol
+            && let Ok(message) = &wire::decode(&message)
+        {
+            self.ear.look(self.node, now(), Seen::Sends { to, message });
+        }
+        self.behind.sends(to, channel, message)
+    }
+
+    fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {
+        let arrives = self.behind.receives(from, channel, message);
+        if arrives
+            && channel == Channel::Protocol
+            && let Ok(message) = &wire::decode(message)
+        {
+            self.ear.look(self.node, now(), Seen::Receives(message));
+        }
+        arrives
     }
 }
 

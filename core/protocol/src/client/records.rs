@@ -105,7 +105,11 @@ impl<C: Checks> Client<C> {
     /// Tells what a record means, once the whole roster has signed it.
     fn confirm(&mut self, round: Round, out: &mut Outbox) {
         let Some(kept) = self.records.get_mut(&round) else { return };
-        let Some(confirmed) = kept.unconfirmed.take_if(|signed| signed.confirmed()) else { return };
+        let Some(confirmed) =
+            kept.unconfirmed.take_if(|signed| signed.confirmed() || !self.checks.enforce(Check::AllConfirm))
+        else {
+            return;
+        };
         let note = confirmed.note().into();
         let (record, digest, previous) = (confirmed.record, kept.digest, kept.previous);
         out.report(Report::RecordSeen { record: Arc::clone(&record), digest, confirmed: true, note });

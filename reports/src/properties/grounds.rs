@@ -1,0 +1,179 @@
+//! A client confirms, gives up and seals again only on the grounds that the protocol names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::checks::{Mixed, Mixture};
+use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::machine::{Outcome, RequestId};
+use zipnet_core::message::{Header, Message};
+use zipnet_core::time::Time;
+use zipnet_facts::Fact;
+
+use super::{Property, Seen, Subject};
+
+/// For so many rounds, a client waits for the record of its own.
+const ROUNDS_WAITED: u64 = 16;
+
+/// Among honest servers, a client that is content with half of the signatures is always right: the others come a moment later.
+/// So this property does not ask what is so, but what the client had been shown when it acted.
+#[derive(Debug, Default)]
+pub struct Grounds {
+    clients: BTreeMap<usize, Client>,
+    /// Those under which somebody has sealed.
+    headers: BTreeMap<Digest, Header>,
+    /// The header and the roster of each record.
+    records: BTreeMap<Digest, (Digest, Vec<PeerId>)>,
+    liars: bool,
+}
+
+/// What one process has been shown, and has done.
+#[derive(Debug, Default)]
+struct Client {
+    /// In whose names a record is signed, or a header disclaimed.
+    names: BTreeSet<(Digest, PeerId)>,
+    /// The newest header of each log.
+    newest: BTreeMap<LogId, Round>,
+    /// The headers of the records that it has confirmed.
+    confirmed: BTreeSet<Digest>,
+    /// The header under which each message was sealed last.
+    sealed: BTreeMap<RequestId, Digest>,
+}
+
+impl Client {
+    fn receive(&mut self, message: &Message) {
+        match message {
+            Message::Record { signatures, .. } | Message::RecordSigned { signatures } => {
+                self.names.extend(signatures.iter().map(|signature| (signature.record, signature.server)));
+            }
+            Message::Disclaimed { disclaimers } => {
+                self.names
+                    .extend(disclaimers.iter().map(|disclaimer| (disclaimer.header, disclaimer.server)));
+            }
+            Message::LiveFor { live, .. } => {
+                let newest = self.newest.entry(live.header.log).or_default();
+                *newest = live.header.round.max(*newest);
+            }
+            _ => {}
+        }
+    }
+
+    fn lacks(&self, signed: Digest, mut roster: impl Iterator<Item = PeerId>) -> Option<PeerId> {
+        roster.find(|server| !self.names.contains(&(signed, *server)))
+    }
+}
+
+impl Grounds {
+    /// What a client does without grounds, if it does.
+    fn groundless(&mut self, node: usize, seen: Seen<'_>) -> Option<String> {
+        let client = self.clients.get_mut(&node)?;
+        match seen {
+            Seen::Sends { to, message: Message::Envelope(envelope) } => {
+                let Header { round, aggregator, .. } = self.headers.get(&envelope.header)?;
+                (to != *aggregator).then(|| {
+                    format!("sends its envelope of {round} to somebody whom the header does not name")
+                })
+            }
+            Seen::Sealed { request, header } => {
+                let last =
+                    client.sealed.insert(request, header).filter(|last| !client.confirmed.contains(last))?;
+                let Header { round, servers, .. } = self.headers.get(&last)?;
+                let server = client.lacks(last, servers.iter().map(|server| server.peer))?;
+                Some(format!(
+                    "seals its message of {round} again, without a record or the disclaimer of {}",
+                    server.short()
+                ))
+            }
+            Seen::Fact(Fact::RecordSeen { round, record, confirmed: true, .. }) => {
+                let (header, roster) = self.records.get(record)?;
+                client.confirmed.insert(*header);
+                let server = client.lacks(*record, roster.iter().copied())?;
+                Some(format!("confirms the record of {round} without the signature of {}", server.short()))
+            }
+            Seen::Fact(Fact::Published { request, outcome, round }) => {
+                let header =
+                    client.sealed.remove(request).filter(|_| *outcome == Outcome::Unknown && !self.liars)?;
+                let is_early = client.newest.len() == 1
+                    && client.newest.values().all(|newest| newest.0 <= round.0 + ROUNDS_WAITED);
+                (is_early && self.records.values().any(|(finalized, _)| *finalized == header))
+                    .then(|| format!("gives up its message of {round} early, and that round has a record"))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Property for Grounds {
+    fn name(&self) -> &'static str {
+        "grounds"
+    }
+
+    fn sentence(&self) -> &'static str {
+        "A client confirms, gives up and seals again only on the grounds that the protocol names."
+    }
+
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        self.liars |= subject.liar;
+        match (seen, seen.fact()) {
+            (Seen::Started(_), _) => drop(self.clients.remove(&subject.node)),
+            (Seen::Receives(message), _) => self.clients.entry(subject.node).or_default().receive(message),
+            (Seen::Mixed(Mixed { header, digest, what: Mixture::Envelope { .. }, .. }), _) => {
+                self.headers.entry(*digest).or_insert_with(|| (*header).clone());
+            }
+            (_, Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end })) => {
+                self.records.insert(end.record, (end.header, end.servers.clone()));
+            }
+            _ if subject.liar => {}
+            _ => {
+                return self
+                    .groundless(subject.node, seen)
+                    .map_or(Ok(()), |what| Err(format!("{} {what}", subject.name)));
+            }
+        }
+        Ok(())
+    }
+
+    fn cannot_tell(&self) -> Option<&'static str> {
+        self.clients.is_empty().then_some("nothing shows what clients receive")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::message::Disclaimer;
+
+    use super::super::sample::{Judge, header_digest, peer, record};
+    use super::*;
+
+    fn disclaimed(servers: &[&str]) -> Judge<Grounds> {
+        let mut judge = Judge::new(Grounds::default());
+        assert!(judge.cannot_tell().is_some());
+        let (log, round, header, signature) =
+            (LogId::default(), Round(1), header_digest(1, 1), Default::default());
+        let disclaimers = servers
+            .iter()
+            .map(|server| Disclaimer { log, round, header, server: peer(server), signature })
+            .collect();
+        judge.see("client-1", Seen::Receives(&Message::Disclaimed { disclaimers })).unwrap();
+        judge
+    }
+
+    #[test]
+    fn a_message_is_sealed_again_on_the_word_of_the_whole_roster() {
+        for servers in [&["server-1"][..], &["server-1", "server-2"]] {
+            let mut judge = disclaimed(servers);
+            let mut seal = |round| {
+                judge.envelope("client-1", round, Some(b"a")).unwrap();
+                judge.see("client-1", Seen::Sealed { request: RequestId(1), header: header_digest(round, 1) })
+            };
+            seal(1).expect("for the first time");
+            assert_eq!(seal(2).is_ok(), servers.len() == 2);
+        }
+    }
+
+    #[test]
+    fn a_true_record_is_not_confirmed_without_its_signatures() {
+        let (mut judge, record) = (disclaimed(&[]), record(1, Digest::default()));
+        judge.fact("server-1", record.finalized()).unwrap();
+        judge.fact("client-1", record.seen()).expect_err("it was shown none");
+    }
+}

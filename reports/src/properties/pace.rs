@@ -1,0 +1,189 @@
+//! A round gets its time, and does not wait for what is there.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::id::{Digest, PeerId, Role};
+use zipnet_core::machine::Abandonment;
+use zipnet_core::time::Time;
+use zipnet_facts::Fact;
+
+use super::{Property, Seen, Subject};
+
+/// A proposal that was lost is in the log after so long, unless something else happens.
+const RESENT: Duration = Duration::from_secs(9);
+
+/// How much later a server may tell of something than it takes the time.
+const SLACK: Duration = Duration::from_millis(10);
+
+/// `calm` judges only long after the last trouble. This judges the recovery: a leader keeps period and deadline, also right after
+/// its election, and a signature or a partial that was lost on the way to the log is sent again.
+#[derive(Debug, Default)]
+pub struct Pace {
+    servers: BTreeMap<PeerId, Server>,
+    /// When something last happened to a server or between two, and to whom something still does.
+    troubled_at: Time,
+    hindered: BTreeSet<usize>,
+    liars: bool,
+}
+
+/// One process whose clock and processor have been right so far.
+#[derive(Debug, Default)]
+struct Server {
+    period: Duration,
+    deadline: Duration,
+    /// The last term in which it has led, and since when.
+    led: (u64, Time),
+    /// When the last round was opened, unless there is a reason to open the next one early.
+    opened_at: Option<Time>,
+    /// The entry that has last given up a round.
+    abandoned: u64,
+    /// What is wrong with the entry that is being applied, if this server has made it.
+    early: Option<String>,
+    /// Its last signature under a header, and its last partial.
+    signed: Option<(Digest, Time)>,
+    made: Option<(Digest, Time)>,
+}
+
+impl Server {
+    fn tell(&mut self, now: Time, fact: &Fact) -> Option<String> {
+        match fact {
+            Fact::Leader { term, local: true, .. } if *term > self.led.0 => self.led = (*term, now),
+            Fact::HeaderSigned { header, .. } => self.signed = Some((*header, now)),
+            Fact::PartialMade { header, .. } => self.made = Some((*header, now)),
+            Fact::ServerRegistered { .. }
+            | Fact::HeaderDeclined { .. }
+            | Fact::SnapshotInstalled { .. }
+            | Fact::ReadAgain { .. } => self.opened_at = None,
+            Fact::RoundAbandoned { index, .. } => self.abandoned = *index,
+            Fact::RoundOpened { round, index, .. } => {
+                let last = self.opened_at.replace(now)?;
+                let (since, due) = if self.abandoned == *index {
+                    (last.max(self.led.1), self.deadline)
+                } else {
+                    (last, self.period.min(self.deadline))
+                };
+                let waited = now.since(since);
+                self.early = (waited + SLACK < due).then(|| {
+                    format!("opens {round} after {} ms instead of {}", waited.as_millis(), due.as_millis())
+                });
+            }
+            Fact::EntryApplied { term, .. } => return self.early.take().filter(|_| *term == self.led.0),
+            _ => {}
+        }
+        None
+    }
+}
+
+impl Pace {
+    /// Whether a round was given up for lack of what had been made long before.
+    fn waited_in_vain(&self, now: Time, fact: &Fact) -> Option<String> {
+        let Fact::RoundAbandoned { round, header, reason, missing, .. } = fact else { return None };
+        let had_it = |server: &&PeerId| {
+            let made = self.servers.get(server).and_then(|server| match reason {
+                Abandonment::Unsigned => server.signed,
+                Abandonment::MissingPartial => server.made,
+                _ => None,
+            });
+            made.is_some_and(|(under, at)| under == *header && now.since(at.max(self.troubled_at)) >= RESENT)
+        };
+        let server = missing.iter().find(had_it).filter(|_| self.hindered.is_empty())?;
+        Some(format!("gives up {round} for lack of what {} has made long ago", server.short()))
+    }
+}
+
+impl Property for Pace {
+    fn name(&self) -> &'static str {
+        "pace"
+    }
+
+    fn sentence(&self) -> &'static str {
+        "A round gets its time, and does not wait for what is there."
+    }
+
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        self.liars |= subject.liar;
+        if self.liars || subject.role != Role::Server {
+            return Ok(());
+        }
+        match seen {
+            Seen::Paces { period, deadline } if !self.hindered.contains(&subject.node) => {
+                self.servers.insert(subject.peer, Server { period, deadline, ..Server::default() });
+            }
+            Seen::Started(_) | Seen::Exited { .. } | Seen::Killed | Seen::Drifts => {
+                self.servers.remove(&subject.peer);
+                self.troubled_at = now;
+            }
+            Seen::Hindered { over } => {
+                self.hindered.remove(&subject.node);
+                self.hindered.extend((!over).then_some(subject.node));
+                self.troubled_at = now;
+            }
+            Seen::Fact(fact) => {
+                if matches!(
+                    fact,
+                    Fact::Leader { .. }
+                        | Fact::Linked { role: Role::Server, .. }
+                        | Fact::Unlinked { role: Role::Server, .. }
+                        | Fact::SnapshotInstalled { .. }
+                        | Fact::EvidenceRejected { .. }
+                ) {
+                    self.troubled_at = now;
+                }
+                let early = self.servers.get_mut(&subject.peer).and_then(|server| server.tell(now, fact));
+                if let Some(what) = early.or_else(|| self.waited_in_vain(now, fact)) {
+                    return Err(format!("{} {what}", subject.name));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn cannot_tell(&self) -> Option<&'static str> {
+        self.servers.is_empty().then_some("only a simulation knows all that happens to a node")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::id::Round;
+
+    use super::super::sample::{Judge, header_digest, made, opened, peer};
+    use super::*;
+
+    fn leader() -> Judge<Pace> {
+        let mut judge = Judge::new(Pace::default());
+        assert!(judge.cannot_tell().is_some());
+        let [period, deadline] = [3, 15].map(Duration::from_secs);
+        judge.see("server-1", Seen::Paces { period, deadline }).unwrap();
+        judge.fact("server-1", Fact::Leader { leader: None, store: None, term: 2, local: true }).unwrap();
+        judge.fact("server-1", opened(1, 1)).unwrap();
+        judge
+    }
+
+    #[test]
+    fn a_leader_keeps_the_period_in_its_own_term() {
+        for (seconds, term, holds) in [(3, 2, true), (2, 2, false), (2, 1, true)] {
+            let mut judge = leader();
+            judge.pass(Duration::from_secs(seconds));
+            judge.fact("server-1", opened(2, 1)).unwrap();
+            let applied = Fact::EntryApplied { index: 2, term, digest: Digest::default() };
+            assert_eq!(judge.fact("server-1", applied).is_ok(), holds, "{seconds} {term}");
+        }
+    }
+
+    #[test]
+    fn a_partial_that_was_made_gets_into_the_log() {
+        let mut judge = leader();
+        let (reason, missing) = (Abandonment::MissingPartial, vec![peer("server-1")]);
+        let given_up =
+            Fact::RoundAbandoned { round: Round(1), index: 2, header: header_digest(1, 1), reason, missing };
+        judge.fact("server-1", made(1, 7, 2, 2)).unwrap();
+        judge.fact("server-2", given_up.clone()).expect("it was made too late");
+        judge.pass(RESENT);
+        judge.fact("server-2", given_up.clone()).expect_err("there was time");
+        judge.see("server-2", Seen::Hindered { over: true }).unwrap();
+        judge.fact("server-2", given_up).expect("something was in the way");
+    }
+}
