@@ -229,7 +229,8 @@ impl Tap for Liar {
         self.with(|shared| shared.parrot.hears(channel, &message));
         let echo = self.with(|shared| shared.parrot.echo(to, channel, &message));
         let mut said = Vec::from_iter(self.with(|shared| shared.forges(to, channel, &message)));
-        if !self.with(|shared| shared.loses(to, channel, &message)) {
+        let is_replaced = !said.is_empty() && forger::may_replace(&message);
+        if !is_replaced && !self.with(|shared| shared.loses(to, channel, &message)) {
             said.extend(self.says(to, channel, message));
         }
         said.extend(echo);

@@ -157,7 +157,7 @@ struct RunFlags {
     control: bool,
     #[command(flatten)]
     extra: one::Extra,
-    /// Compare each run that holds with one in which a client writes nothing: whoever sees who sends how much to whom and when,
+    /// Compare each run that holds with one in which no client writes: whoever sees who sends how much to whom and when,
     /// and what nodes log, must see no difference. Only scenarios with a workload are compared, and only if no step publishes.
     #[arg(long, conflicts_with = "live")]
     unlink: bool,

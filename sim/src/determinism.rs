@@ -86,7 +86,7 @@ pub(crate) fn told_apart<E>(
         sentence: "Nobody can tell from outside whether a client writes.".to_owned(),
         file: run.scenario.clone(),
         line: 1,
-        detail: format!("what shows differs with what one client writes\n{shown}"),
+        detail: format!("what shows differs with what clients write\n{shown}"),
         reproduce: format!("{reproduce} --unlink"),
     };
     Ok(RunResult { verdict: Verdict::Violated, failure: Some(failure), ..run })

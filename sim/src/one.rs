@@ -60,7 +60,7 @@ pub(crate) struct Flags {
     /// The events to put into words: from A up to, but without, B.
     #[arg(long, value_name = "A..B", value_parser = window)]
     pub(crate) window: Option<Range<u64>>,
-    /// Record only what shows from outside, while all clients write or all but one.
+    /// Record only what shows from outside, while clients write or do not.
     #[arg(long, value_enum, conflicts_with = "live")]
     pub(crate) outside: Option<Speech>,
     /// Ask every node for its status after this event.

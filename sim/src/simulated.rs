@@ -99,7 +99,7 @@ pub struct Options {
     pub defect: Option<String>,
     /// The events to return in words.
     pub window: Option<Range<u64>>,
-    /// To record only what shows from outside, with or without what one client writes.
+    /// To record only what shows from outside, with or without what clients write.
     pub outside: Option<Speech>,
     /// Where to write every event in words.
     pub event_log: Option<PathBuf>,
@@ -111,13 +111,13 @@ pub struct Options {
     pub choices: bool,
 }
 
-/// Whether all clients write what a scenario has them write.
+/// Whether clients write what a scenario has them write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Speech {
     /// They do.
     All,
-    /// One that the seed decides sends cover traffic instead.
-    AllButOne,
+    /// They send cover traffic instead.
+    Nobody,
 }
 
 /// Runs a scenario with a seed.
@@ -184,9 +184,7 @@ pub fn run(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResul
                 if let Some((defect, marker)) = defect {
                     machines.plant(scenario, defect, marker);
                 }
-                if options.outside == Some(Speech::AllButOne) {
-                    machines.silence(seed);
-                }
+                machines.silent = options.outside == Some(Speech::Nobody);
                 engine::carry_out(scenario, machines, &chance).await
             },
         )
@@ -265,9 +263,9 @@ struct Machines {
     /// Whose paths these are.
     struck: BTreeSet<NodeId>,
     last_request: u64,
-    /// Who writes nothing by itself.
-    silent: Option<NodeId>,
-    /// How many messages it has not written.
+    /// Clients write nothing by themselves.
+    silent: bool,
+    /// How many messages they have not written.
     held_back: u64,
     /// What each node said of itself at the event that was asked for.
     statuses: BTreeMap<String, String>,
@@ -342,7 +340,7 @@ impl Machines {
             paths: Paths::default(),
             struck: BTreeSet::new(),
             last_request: 0,
-            silent: None,
+            silent: false,
             held_back: 0,
             statuses: BTreeMap::new(),
             starts: 0,
@@ -462,14 +460,6 @@ impl Machines {
         machine.process = None;
         machine.exit = None;
         self.ear.killed(node, now);
-    }
-
-    /// One of the clients writes nothing of what it would write by itself.
-    fn silence(&mut self, seed: u64) {
-        let clients = self.cast.of_role(0, Role::Client).filter(|client| !self.cast.reads(*client));
-        let clients: Vec<NodeId> = clients.collect();
-        let chosen = Random::new(seed).fork("silent client").below(u64::try_from(clients.len()).unwrap_or(1));
-        self.silent = usize::try_from(chosen).ok().and_then(|chosen| clients.get(chosen).copied());
     }
 
     /// What a node knows. None if it does not answer.
@@ -811,7 +801,7 @@ impl Site for Machines {
     fn chat(&mut self, node: NodeId, payload: Vec<u8>) {
         let Some(handle) = self.get(node).handle.clone() else { return };
         let request = self.next_request();
-        if self.silent == Some(node) {
+        if self.silent {
             // It is woken as if it had been told to write. Clients take no such order.
             handle.refuse(BTreeSet::new());
             self.held_back += 1;

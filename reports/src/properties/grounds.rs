@@ -37,6 +37,8 @@ struct Client {
     confirmed: BTreeSet<Digest>,
     /// The header under which each message was sealed last.
     sealed: BTreeMap<RequestId, Digest>,
+    /// The last message that was sealed for the first time.
+    latest: Option<RequestId>,
 }
 
 impl Client {
@@ -74,6 +76,9 @@ impl Grounds {
                 })
             }
             Seen::Sealed { request, header } => {
+                if !client.sealed.contains_key(&request) && client.latest.replace(request) > Some(request) {
+                    return Some(format!("seals message {} after one that was published later", request.0));
+                }
                 let last =
                     client.sealed.insert(request, header).filter(|last| !client.confirmed.contains(last))?;
                 let Header { round, servers, .. } = self.headers.get(&last)?;

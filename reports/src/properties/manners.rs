@@ -10,11 +10,12 @@ use zipnet_facts::Fact;
 use super::{Property, Seen, Subject};
 
 /// What may be refused all the same: its kind, the reason, and how it comes about.
-const EXPLAINED: [(&str, &str, &str); 8] = [
+const EXPLAINED: [(&str, &str, &str); 9] = [
     ("consensus", "busy", "a server was away and is asked for more at once than it can do"),
     ("consensus", "not-member", "a server that joins or leaves learns of it later than others"),
     ("consensus", "retired", "a server that was retired learns of it later than others"),
     ("consensus", "contradiction", "by mistake, two committees were founded"),
+    ("peers-wanted", "too-often", "nodes ask on every new connection, and connections keep breaking"),
     ("hello", "overdue", "a connection is so slow that the other end gives up"),
     ("link", "other-peer", "a new node has the address of a former one"),
     ("voter", "not-listed", "the operators of two servers list different ones as allowed"),

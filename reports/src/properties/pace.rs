@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::{Digest, PeerId, Role};
+use zipnet_core::id::{Digest, PeerId, Role, Round};
 use zipnet_core::machine::Abandonment;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
@@ -36,6 +36,8 @@ struct Server {
     led: (u64, Time),
     /// When the last round was opened, unless there is a reason to open the next one early.
     opened_at: Option<Time>,
+    /// The last round whose header it has declined.
+    declined: Round,
     /// The entry that has last given up a round.
     abandoned: u64,
     /// What is wrong with the entry that is being applied, if this server has made it.
@@ -51,13 +53,15 @@ impl Server {
             Fact::Leader { term, local: true, .. } if *term > self.led.0 => self.led = (*term, now),
             Fact::HeaderSigned { header, .. } => self.signed = Some((*header, now)),
             Fact::PartialMade { header, .. } => self.made = Some((*header, now)),
-            Fact::ServerRegistered { .. }
-            | Fact::HeaderDeclined { .. }
-            | Fact::SnapshotInstalled { .. }
-            | Fact::ReadAgain { .. } => self.opened_at = None,
+            Fact::ServerRegistered { .. } | Fact::SnapshotInstalled { .. } | Fact::ReadAgain { .. } => {
+                self.opened_at = None
+            }
+            // Terms begin anew with another log.
+            Fact::Opened { .. } => (self.led, self.opened_at) = Default::default(),
+            Fact::HeaderDeclined { round, .. } => self.declined = *round,
             Fact::RoundAbandoned { index, .. } => self.abandoned = *index,
             Fact::RoundOpened { round, index, .. } => {
-                let last = self.opened_at.replace(now)?;
+                let last = self.opened_at.replace(now).filter(|_| self.declined.next() < *round)?;
                 let (since, due) = if self.abandoned == *index {
                     (last.max(self.led.1), self.deadline)
                 } else {
@@ -147,8 +151,6 @@ impl Property for Pace {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Round;
-
     use super::super::sample::{Judge, header_digest, made, opened, peer};
     use super::*;
 

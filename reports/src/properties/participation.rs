@@ -33,6 +33,8 @@ pub struct Participation {
 struct Node {
     name: String,
     runs: bool,
+    /// Its part is to show records.
+    reads: bool,
     hindered: bool,
     /// When either changed.
     since: Time,
@@ -84,8 +86,8 @@ impl Property for Participation {
         self.liars |= subject.liar;
         let node = self.nodes.entry(subject.peer).or_default();
         match seen {
-            Seen::Started(_) => {
-                (node.runs, node.since) = (true, now);
+            Seen::Started(start) => {
+                (node.runs, node.reads, node.since) = (true, start.reads, now);
                 node.name.clone_from(&subject.name);
                 if let Some((_, missed)) = &mut node.log {
                     *missed = 0;
@@ -96,6 +98,7 @@ impl Property for Participation {
             Seen::Hindered { over } if over == node.hindered => (node.hindered, node.since) = (!over, now),
             Seen::Fact(fact) => match fact {
                 Fact::PartialMade { log, .. } | Fact::Sealed { log, .. } => node.log = Some((*log, 0)),
+                Fact::RecordSeen { log, .. } if node.reads => node.log = Some((*log, 0)),
                 Fact::RoundFinalized { end } if subject.role == Role::Server => {
                     return self.finished(now, end.log, end.round);
                 }

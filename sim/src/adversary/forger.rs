@@ -13,11 +13,18 @@ use zipnet_core::message::{
     Testimony,
 };
 use zipnet_core::signed::Signed as _;
+use zipnet_core::wire;
 
 use crate::random::Random;
 
 /// Of 1,000 messages, so many are forged.
 const FORGED_PERMILLE: u32 = 400;
+
+/// Whether a forgery comes instead of this message. Nobody acts on disclaimers before the next round, so the true ones would
+/// cover up what was made of the false ones.
+pub(super) fn may_replace(message: &[u8]) -> bool {
+    matches!(wire::decode(message), Ok(Message::Disclaimed { .. }))
+}
 
 /// What a forger knows.
 pub(super) struct Forger {

@@ -36,6 +36,7 @@ impl Machines {
                 liar.repeat(begins);
             }
             Ailment::Forges => {
+                hinders("forgeries");
                 self.ear.look(node, now, Seen::Repeats);
                 liar.forge(whims);
             }

@@ -262,7 +262,7 @@ fn attempt(job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
     })
 }
 
-/// Makes a run that held twice more as it shows from outside, in one of them with a client that does not write, and says
+/// Makes a run that held twice more as it shows from outside, in one of them with clients that do not write, and says
 /// whether the two look the same. Does nothing if the job does not ask for that.
 fn unlinked(first: RunResult, job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
     if !job.unlink || first.verdict != Verdict::Held {
@@ -270,7 +270,7 @@ fn unlinked(first: RunResult, job: &Job, fence: &Fence) -> Result<RunResult, Tro
     }
     let pair = |window: Option<&Range<u64>>| {
         let wanted = |speech| Wanted { window, outside: Some(speech), ..Wanted::default() };
-        Ok((start(job, &wanted(Speech::All), fence)?, start(job, &wanted(Speech::AllButOne), fence)?))
+        Ok((start(job, &wanted(Speech::All), fence)?, start(job, &wanted(Speech::Nobody), fence)?))
     };
     let (writes, silent) = pair(None)?;
     if determinism::agree(&writes, &silent) {

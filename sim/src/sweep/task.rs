@@ -131,6 +131,8 @@ impl Task {
         let before = options.baselines.as_ref().map_or(Before::Unasked, |baselines| {
             baselines.get(&scenario.name).cloned().map_or(Before::Missing, Before::Known)
         });
+        let unlink =
+            options.unlink || options.live.is_none() && scenario.tags.iter().any(|tag| tag == "unlink");
         Self {
             scenario,
             before,
@@ -142,7 +144,7 @@ impl Task {
             live: options.live.clone(),
             defect: options.defect.clone(),
             extra: options.extra,
-            unlink: options.unlink,
+            unlink,
             out: options.out.clone(),
             traces: options.traces.clone(),
             trace_all: options.trace_all,
