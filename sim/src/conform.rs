@@ -19,6 +19,7 @@ use zipnet_core::message::Command;
 use zipnet_core::wire;
 use zipnet_node::consensus::recording::{self, Recorded, Recording};
 use zipnet_node::consensus::{LOG_FILE, MACHINE_FILE};
+use zipnet_node::integrity;
 use zipnet_reports::Exit;
 
 use crate::say::{say, warn};
@@ -102,14 +103,12 @@ pub(crate) fn read(folder: &Path) -> Result<Recording, String> {
         .map_err(|reason| format!("failed to {reason} in {}", folder.display()))
 }
 
-/// Opens a database of a server. One that was killed left it as it was: a copy is repaired then, and the server's own is
-/// not touched.
+/// Opens a database of a server. A copy is verified, and repaired if the server was killed; its own is not touched.
 fn open(folder: &Path, name: &str) -> Result<ReadOnlyDatabase, String> {
     let path = folder.join(name);
     let failed = |reason: String| format!("failed to read {}: {reason}", path.display());
     match redb::Builder::new().open_read_only(&path) {
-        Ok(database) => Ok(database),
-        Err(DatabaseError::RepairAborted) => repaired(&path).map_err(failed),
+        Ok(_) | Err(DatabaseError::RepairAborted) => repaired(&path).map_err(failed),
         Err(reason) => Err(failed(format!("{reason}; does the server still run?"))),
     }
 }
@@ -121,12 +120,12 @@ fn repaired(path: &Path) -> Result<ReadOnlyDatabase, String> {
     let open = || {
         let mut from = File::open(path).map_err(|reason| reason.to_string())?;
         // Whoever has put something there is not followed.
-        let to = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&copy);
+        let to = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&copy);
         let mut to = to.map_err(|reason| format!("failed to copy it to {}: {reason}", copy.display()))?;
         io::copy(&mut from, &mut to)
             .map_err(|reason| format!("failed to copy it to {}: {reason}", copy.display()))?;
-        drop(to);
-        let whole = redb::Builder::new().open(&copy).map_err(|reason| reason.to_string())?;
+        let to = redb::backends::FileBackend::new(to).map_err(|reason| reason.to_string())?;
+        let whole = integrity::open(to, 1 << 20).map_err(|reason| reason.to_string())?;
         drop(whole);
         redb::Builder::new().open_read_only(&copy).map_err(|reason| reason.to_string())
     };

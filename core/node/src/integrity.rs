@@ -3,6 +3,8 @@
 //! redb keeps a checksum of every page, but compares them only after a crash. A bit that has rotted in an entry of the log
 //! would be applied, and sent on to followers. So every database is verified when it is opened, and from then on each page that
 //! is read is compared with what was read or written there before.
+//!
+//! One bit has no checksum: the one in the header that says which of the last two commits counts.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -34,7 +36,7 @@ pub fn catches_panics() -> bool {
 ///
 /// # Errors
 /// The disk's, or that the file is damaged.
-pub(crate) fn open(file: impl StorageBackend, cache_bytes: usize) -> Result<Database, redb::Error> {
+pub fn open(file: impl StorageBackend, cache_bytes: usize) -> Result<Database, redb::Error> {
     let file = Checked { file, sums: Mutex::default() };
     VERIFYING.set(true);
     let opened = catch_unwind(AssertUnwindSafe(|| {
@@ -53,7 +55,7 @@ struct Checked<B> {
     sums: Mutex<BTreeMap<u64, u32>>,
 }
 
-/// The checksums of the pages in these bytes. The header is less than a page, and has its own.
+/// The checksums of the pages in these bytes. The header is less than a page, and gets none.
 fn sums(offset: u64, bytes: &[u8]) -> impl Iterator<Item = (u64, u32)> {
     (offset..).step_by(PAGE).zip(bytes.chunks_exact(PAGE).map(crc32fast::hash))
 }

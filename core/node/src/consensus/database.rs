@@ -3,7 +3,7 @@
 use std::fmt;
 use std::future::pending;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use openraft_rt::AsyncRuntime;
 use redb::{
@@ -34,6 +34,8 @@ pub(super) struct Database<W> {
     file: Arc<Mutex<Option<redb::Database>>>,
     /// The first failure; later operations are refused with it, since what they build on may be missing.
     failure: Arc<Mutex<Option<String>>>,
+    /// What redb said first. Afterwards it only says that something went wrong before, and that may be reported sooner.
+    cause: Arc<OnceLock<(Fault, String)>>,
     on_event: OnEvent,
 }
 
@@ -66,7 +68,7 @@ impl<W: World> Database<W> {
         .await
         .unwrap_or_else(|error| Err(OpenError::Disk { file: name, error }))?;
         let file = Arc::new(Mutex::new(Some(file)));
-        Ok((Self { world: world.clone(), name, file, failure, on_event }, loaded))
+        Ok((Self { world: world.clone(), name, file, failure, cause: Arc::default(), on_event }, loaded))
     }
 
     /// Runs one transaction. It is durable when this returns, or nobody asked for that.
@@ -110,6 +112,7 @@ impl<W: World> Database<W> {
         work: impl FnOnce(&redb::Database) -> Result<T, redb::Error> + Send + 'static,
     ) -> io::Result<T> {
         let (file, failure, used) = (Arc::clone(&self.file), Arc::clone(&self.failure), Name(self.name));
+        let cause = Arc::clone(&self.cause);
         let result = unfrozen(&self.world, move || {
             let name = used.get();
             let refused = |reason: String| (Fault::Disk, io::Error::other(reason));
@@ -118,8 +121,11 @@ impl<W: World> Database<W> {
             }
             match lock(&file).as_ref() {
                 None => Err(refused(format!("use {name}: it is closed"))),
-                Some(file) => work(file)
-                    .map_err(|error| (Fault::of(&error), io::Error::other(format!("use {name}: {error}")))),
+                Some(file) => work(file).map_err(|error| {
+                    let (fault, reason) =
+                        cause.get_or_init(|| (Fault::of(&error), format!("use {name}: {error}")));
+                    (*fault, io::Error::other(reason.clone()))
+                }),
             }
         })
         .await
@@ -260,6 +266,7 @@ impl<W: Clone> Clone for Database<W> {
             name: self.name,
             file: Arc::clone(&self.file),
             failure: Arc::clone(&self.failure),
+            cause: Arc::clone(&self.cause),
             on_event: Arc::clone(&self.on_event),
         }
     }

@@ -8,6 +8,7 @@ use zipnet_core::checks::Checks;
 use zipnet_core::id::{PeerId, UniqueId};
 
 use super::{Happening, Machine, Node};
+use crate::consensus::Fault;
 use crate::event::{Event, Observer};
 use crate::integrity;
 use crate::world::{Disk, on_disk};
@@ -73,7 +74,13 @@ fn write(disk: &impl Disk, instance: UniqueId, believed: &Believed) -> Result<()
 
 fn open(disk: &impl Disk) -> Result<Database, String> {
     let backend = disk.open(FILE).map_err(|error| format!("open {FILE}: {error}"))?;
-    integrity::open(backend, 1 << 16).map_err(failed)
+    integrity::open(backend, 1 << 16).map_err(|error| {
+        if Fault::of(&error) == Fault::Data {
+            // Or nothing could ever be kept again. If this fails too, it is tried the next time.
+            drop(disk.set_aside(&[FILE]));
+        }
+        failed(error)
+    })
 }
 
 fn failed(error: impl Into<redb::Error>) -> String {
@@ -132,5 +139,7 @@ mod tests {
         folder.with(|inner| inner.files.insert(FILE.to_owned(), vec![7; 5000]));
         let refused = read(&folder, UniqueId::from_text("an instance")).expect_err("rubbish");
         assert!(refused.contains(FILE), "{refused}");
+        write(&folder, UniqueId::from_text("an instance"), &Believed::default())
+            .expect("it is out of the way");
     }
 }

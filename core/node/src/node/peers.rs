@@ -60,9 +60,9 @@ const _: () = assert!(STRANGERS_MOST < ENTRIES_MOST, "whoever is trusted may tel
 pub(super) struct Remembered {
     /// Where they were, as an earlier process knew. They are dialled, and nothing else follows.
     pub(super) known: BTreeMap<PeerId, Address>,
-    /// Where they were last in the address book, the newest first. Entries expire during a long outage, and whom the operator
+    /// Where they were last in the address book. Entries expire during a long outage, and whom the operator
     /// named may be gone by then.
-    seen: Vec<(PeerId, Address)>,
+    seen: Vec<Sighting>,
     /// What the next process will know.
     pub(super) file: Written<BTreeMap<PeerId, Address>>,
     /// When to look whether that has changed.
@@ -71,21 +71,34 @@ pub(super) struct Remembered {
 
 impl Remembered {
     pub(super) fn new(known: BTreeMap<PeerId, Address>) -> Self {
-        Self { known, ..Self::default() }
+        let mut remembered = Self::default();
+        remembered.see(&known, |_| false);
+        Self { known, ..remembered }
     }
 
-    /// The address book holds these.
-    fn see(&mut self, listed: &BTreeMap<PeerId, Address>) {
-        self.seen.retain(|(peer, place)| {
-            !listed.contains_key(peer) && listed.values().all(|other| other != place)
-        });
-        self.seen.splice(..0, listed.clone());
-        self.seen.truncate(SEEN_MAX);
+    /// The address book holds these. Hearsay takes neither the room nor the address of a peer that this node has met.
+    fn see(&mut self, listed: &BTreeMap<PeerId, Address>, is_linked: impl Fn(&PeerId) -> bool) {
+        for (peer, address) in listed {
+            let met = is_linked(peer) || self.seen.iter().any(|seen| seen.peer == *peer && seen.met);
+            self.seen.retain(|seen| seen.peer != *peer && (seen.address != *address || !is_linked(peer)));
+            let place = self.seen.partition_point(|seen| seen.met && !met);
+            self.seen.insert(place, Sighting { peer: *peer, address: address.clone(), met });
+            self.seen.truncate(SEEN_MAX);
+        }
     }
 
     fn last_places(&self) -> impl Iterator<Item = (PeerId, &Address)> {
-        self.seen.iter().map(|(peer, address)| (*peer, address))
+        self.seen.iter().map(|seen| (seen.peer, &seen.address))
     }
+}
+
+/// Where a peer was.
+#[derive(Debug)]
+struct Sighting {
+    peer: PeerId,
+    address: Address,
+    /// This node has been linked with it.
+    met: bool,
 }
 
 /// Whether a client has an aggregator, or a reader anybody to ask.
@@ -366,9 +379,10 @@ impl<W: Observer, C: Checks> Node<W, C> {
     fn is_adrift(&self) -> bool {
         match self.own.role {
             Role::Server => self.seat.leader.is_none(),
-            Role::Aggregator | Role::Client => {
-                self.links.linked().all(|(_, hello)| hello.role != Role::Server)
-            }
+            Role::Aggregator | Role::Client => !self
+                .links
+                .linked()
+                .any(|(peer, hello)| hello.role == Role::Server && self.vouches(peer, hello.role)),
         }
     }
 
@@ -482,11 +496,11 @@ impl<W: Observer, C: Checks> Node<W, C> {
         }
         self.remembered.look_at = now.after(self.config.announce_interval.min(REMEMBER));
         let mut addresses = self.addresses();
-        self.remembered.see(&addresses);
+        self.remembered.see(&addresses, |peer| self.links.is_linked(peer));
         let knows_a_server =
             self.book.iter().any(|entry| entry.role == Role::Server && addresses.contains_key(&entry.peer));
         if !knows_a_server {
-            addresses.extend(self.remembered.seen.iter().cloned());
+            addresses.extend(self.remembered.last_places().map(|(peer, address)| (peer, address.clone())));
         }
         if addresses.is_empty() || !self.remembered.file.begin(&addresses) {
             return;
@@ -505,5 +519,23 @@ impl<W: Observer, C: Checks> Node<W, C> {
             self.remembered.file.forget();
             self.world.observe(Event::Warned(format!("the address book could not be saved: {reason}")));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hearsay_does_not_push_out_a_peer_that_was_met() {
+        let at = |number: u8| (PeerId([number; 32]), Address("here:1".to_owned()));
+        let peers =
+            |remembered: &Remembered| Vec::from_iter(remembered.last_places().map(|(peer, _)| peer.0[0]));
+        let mut remembered = Remembered::default();
+        remembered.see(&[at(200)].into(), |_| true);
+        remembered.see(&(0..100).map(at).collect(), |_| false);
+        assert_eq!((peers(&remembered)[0], peers(&remembered).len()), (200, SEEN_MAX));
+        remembered.see(&[at(201)].into(), |_| true);
+        assert_eq!(peers(&remembered), [201], "somebody else is really there now");
     }
 }
