@@ -166,7 +166,11 @@ mod tests {
         assert_eq!(before.changes(&sweep(700)), ["messages: 702.0 a minute, before 1002.0"]);
         let sent = |rates: &Baseline, kind: &str| rates.rates[&format!("sent {kind}")].mean;
         assert_eq!((sent(&before, "append"), sent(&before, "vote")), (60.0, 1.0));
-        assert_eq!(before.rates[LEVEL], Rate { mean: 5_000.0, deviation: 0.0 }, "whatever the run took");
+        assert_eq!(
+            before.rates["bytes kept"],
+            Rate { mean: 5_000.0, deviation: 0.0 },
+            "whatever the run took"
+        );
         let mut silent = sweep(1_000);
         silent.rates.remove("sent append");
         assert_eq!(before.changes(&silent), ["sent append: 0.0 a minute, before 60.0"]);

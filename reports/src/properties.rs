@@ -164,7 +164,10 @@ pub enum Seen<'a> {
         held: u64,
     },
     /// The node's monotonic clock changes its speed.
-    Drifts,
+    Drifts {
+        /// It is right again.
+        over: bool,
+    },
     /// A node has this record, and this is the whole of it.
     Record(&'a Record),
     /// A process that has just begun runs this image; `None` if it runs none, or none that evidence could prove.
@@ -230,7 +233,7 @@ impl<'a> Seen<'a> {
             | Self::SlotGuessed { .. }
             | Self::Insists { .. }
             | Self::Gauge { .. }
-            | Self::Drifts
+            | Self::Drifts { .. }
             | Self::Paces { .. }
             | Self::Receives(_)
             | Self::Sends { .. }

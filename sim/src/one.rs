@@ -352,7 +352,7 @@ mod tests {
         assert_eq!(again(false), "zipnet-sim run a/b-1.toml --seed 7");
         assert_eq!(again(true), "zipnet-sim run a/b-1.toml --seed 7 --strike");
         assert_eq!(
-            reproduce(Path::new("it's here.toml"), 7, false, Some("floor-ignored")),
+            reproduce(Path::new("it's here.toml"), 7, Extra::default(), Some("floor-ignored")),
             r"zipnet-sim run 'it'\''s here.toml' --seed 7 --defect floor-ignored"
         );
     }

@@ -25,6 +25,12 @@ const STORMS: usize = 3;
 
 /// The scenario in a size that the seed decides. One that counts its servers keeps them.
 pub(crate) fn resized(scenario: &Scenario, seed: u64) -> Scenario {
+    // It may name nodes, or ask for floors, that do not fit that size.
+    let fits = |resized: &Scenario| zipnet_scenarios::read("resized", &resized.to_toml()).is_ok();
+    Some(in_any_size(scenario, seed)).filter(fits).unwrap_or_else(|| scenario.clone())
+}
+
+fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
     let (mut scenario, random) = (scenario.clone(), &mut Random::new(seed).fork("size"));
     let acts = || scenario.steps.iter().flat_map(|step| &step.acts).map(|act| &act.verb);
     let needs_shape =

@@ -1,7 +1,7 @@
 //! Every round key is drawn once, and used no longer than it may be.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use zipnet_core::checks::Mixed;
 use zipnet_core::key::PublicKey;
@@ -21,7 +21,8 @@ pub struct FreshKeys {
     drawn: BTreeMap<PublicKey, String>,
     /// When the present key of each node was drawn, and how long it may be used.
     ages: BTreeMap<usize, (Time, Option<Duration>)>,
-    drifting: BTreeSet<usize>,
+    /// Whose clock has drifted since then, and whether that is over.
+    drifting: BTreeMap<usize, bool>,
     /// What the pads of the last vector began with.
     pads: Vec<[u8; Mixed::HEAD]>,
 }
@@ -41,6 +42,7 @@ impl Property for FreshKeys {
                 self.ages.insert(subject.node, (now, start.key_age_max));
             }
             Seen::Drawn(key) => {
+                self.drifting.retain(|node, over| *node != subject.node || !*over);
                 if let Some((drawn, _)) = self.ages.get_mut(&subject.node) {
                     *drawn = now;
                 }
@@ -50,7 +52,7 @@ impl Property for FreshKeys {
                 }
             }
             // The age of a key is told by that clock.
-            Seen::Drifts => self.drifting.extend([subject.node]),
+            Seen::Drifts { over } => self.drifting.extend([(subject.node, over)]),
             Seen::PadsGuessed(guess) if guess.pads.iter().any(|(_, pad)| self.pads.contains(pad)) => {
                 return Err(format!(
                     "a pad of {} can be made without the round key that it drew",
@@ -60,7 +62,7 @@ impl Property for FreshKeys {
             Seen::Mixed(mixed) => {
                 self.pads = mixed.pads.iter().map(|(_, pad)| *pad).collect();
                 if let Some((drawn, Some(most))) = self.ages.get(&subject.node)
-                    && !self.drifting.contains(&subject.node)
+                    && !self.drifting.contains_key(&subject.node)
                     && now.since(*drawn) > *most + WORK
                 {
                     let (name, age) = (&subject.name, now.since(*drawn).as_secs());

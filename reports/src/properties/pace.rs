@@ -24,10 +24,13 @@ pub struct Pace {
     /// When something last happened to a server or between two, and to whom something still does.
     troubled_at: Time,
     hindered: BTreeSet<usize>,
+    /// Until when the clock of a server was wrong.
+    drifted: BTreeMap<usize, Time>,
+    simulated: bool,
     liars: bool,
 }
 
-/// One process whose clock and processor have been right so far.
+/// One process.
 #[derive(Debug, Default)]
 struct Server {
     period: Duration,
@@ -111,12 +114,16 @@ impl Property for Pace {
             return Ok(());
         }
         match seen {
-            Seen::Paces { period, deadline } if !self.hindered.contains(&subject.node) => {
+            Seen::Paces { period, deadline } => {
+                self.simulated = true;
                 self.servers.insert(subject.peer, Server { period, deadline, ..Server::default() });
             }
-            Seen::Started(_) | Seen::Exited { .. } | Seen::Killed | Seen::Drifts => {
+            Seen::Started(_) | Seen::Exited { .. } | Seen::Killed => {
                 self.servers.remove(&subject.peer);
                 self.troubled_at = now;
+            }
+            Seen::Drifts { over } => {
+                self.drifted.extend([(subject.node, if over { now } else { Time::NEVER })])
             }
             Seen::Hindered { over } => {
                 self.hindered.remove(&subject.node);
@@ -134,7 +141,10 @@ impl Property for Pace {
                 ) {
                     self.troubled_at = now;
                 }
-                let early = self.servers.get_mut(&subject.peer).and_then(|server| server.tell(now, fact));
+                let early = self.servers.get_mut(&subject.peer).and_then(|server| {
+                    server.opened_at.take_if(|at| self.drifted.get(&subject.node) >= Some(at));
+                    server.tell(now, fact)
+                });
                 if let Some(what) = early.or_else(|| self.waited_in_vain(now, fact)) {
                     return Err(format!("{} {what}", subject.name));
                 }
@@ -145,7 +155,7 @@ impl Property for Pace {
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {
-        self.servers.is_empty().then_some("only a simulation knows all that happens to a node")
+        (!self.simulated).then_some("only a simulation knows all that happens to a node")
     }
 }
 

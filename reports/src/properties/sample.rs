@@ -19,7 +19,7 @@ const LOG: LogId = LogId([1; 32]);
 /// Shows things to one property.
 #[derive(Debug)]
 pub(super) struct Judge<P> {
-    property: P,
+    pub(super) property: P,
     now: Time,
 }
 

@@ -28,7 +28,7 @@ impl Machines {
             }
             Ailment::Drift(speed) => {
                 hinders("a drifting clock");
-                self.ear.look(node, now, Seen::Drifts);
+                self.ear.look(node, now, Seen::Drifts { over: !begins });
                 host.processor().drift(now, if begins { speed } else { RIGHT });
             }
             Ailment::Repeats => {
@@ -43,7 +43,7 @@ impl Machines {
             Ailment::Omits => {
                 // Whoever does not get what it needs keeps others waiting.
                 for other in 0..self.machines.len() {
-                    self.ear.hindered(other, now, "lost messages", !begins);
+                    self.ear.hindered(other, now, &format!("what node {node} loses"), !begins);
                 }
                 liar.omit(whims);
                 // A connection that lasts has lost nothing, and nodes may count on that.

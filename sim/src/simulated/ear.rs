@@ -42,7 +42,7 @@ struct Known {
     group: Option<GroupId>,
     metrics: Option<Metrics>,
     /// What is the matter with it.
-    hindrances: BTreeSet<&'static str>,
+    hindrances: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -131,13 +131,13 @@ impl Ear {
     }
 
     /// Something hinders a node, or does no longer.
-    pub(super) fn hindered(&self, node: NodeId, now: Time, what: &'static str, over: bool) {
+    pub(super) fn hindered(&self, node: NodeId, now: Time, what: &str, over: bool) {
         let mut state = self.state();
         let Some(known) = state.nodes.get_mut(node) else { return };
         if over {
             known.hindrances.remove(what);
         } else {
-            known.hindrances.insert(what);
+            known.hindrances.insert(what.to_owned());
         }
         let over = known.hindrances.is_empty();
         state.judge(node, now, Seen::Hindered { over });
