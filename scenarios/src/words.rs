@@ -263,6 +263,8 @@ words! {
         ReflectEvidence = "reflect-evidence",
         /// An aggregator loses every envelope of the first client that sends one.
         ExcludeClient = "exclude-client",
+        /// An aggregator also shows clients headers whose roster is itself.
+        InventCommittee = "invent-committee",
         /// A server keeps its word in consensus, and says nothing else to anybody.
         SayNothing = "say-nothing",
     }
@@ -499,6 +501,7 @@ impl Deviation {
             | Self::ReplayEvidence
             | Self::ReflectEvidence
             | Self::ExcludeClient
+            | Self::InventCommittee
             | Self::SayNothing => &[],
         }
     }

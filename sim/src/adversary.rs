@@ -337,7 +337,10 @@ impl Shared {
             {
                 Said::Instead(Vec::new())
             }
-            Deviation::ForgeParticipants | Deviation::StalePartial | Deviation::SignTwoRecords
+            Deviation::ForgeParticipants
+            | Deviation::InventCommittee
+            | Deviation::StalePartial
+            | Deviation::SignTwoRecords
                 if channel == Channel::Protocol =>
             {
                 let Ok(decoded) = wire::decode(message) else { return Said::AsItIs };
@@ -358,6 +361,10 @@ impl Shared {
         match (self.deviation, message) {
             (Deviation::ForgeParticipants, Message::Aggregate(aggregate)) => {
                 vec![Message::Aggregate(forged(aggregate, identity))]
+            }
+            (Deviation::InventCommittee, Message::LiveFor { live, place }) => {
+                let own = Box::new(forger::own_committee((*live).clone(), identity));
+                [own, live].map(|live| Message::LiveFor { live, place: place.clone() }).into()
             }
             (Deviation::StalePartial, Message::Propose(Command::SubmitPartial(partial))) => {
                 let stale = self.remember(partial);

@@ -93,11 +93,13 @@ enum Action {
     Quit,
     /// A new client comes.
     Join,
+    /// Change the committee secret.
+    Rotate,
 }
 
 impl Action {
     /// All of them. What is listed twice is done twice as often.
-    const ALL: [Self; 25] = [
+    const ALL: [Self; 26] = [
         Self::Wait,
         Self::Restart,
         Self::Restart,
@@ -123,6 +125,7 @@ impl Action {
         Self::Sever,
         Self::Quit,
         Self::Join,
+        Self::Rotate,
     ];
 }
 
@@ -198,6 +201,7 @@ impl Committee {
             Action::Refuse => self.refuse(),
             Action::Pardon => self.pardon(),
             Action::Sever => self.sever(),
+            Action::Rotate => self.rotate(),
             Action::Quit => self.quit(),
             Action::Join => self.a_spare(Role::Client).is_some_and(|node| self.join(node)),
         }
@@ -273,7 +277,14 @@ impl Committee {
     fn add(&mut self) -> bool {
         let Some(node) = self.a_spare(Role::Server) else { return false };
         self.settle();
-        let (name, voters) = (name(node), self.servers().len() + 1);
+        let servers = self.servers();
+        // The others are still a majority, before and after.
+        if let Some(away) =
+            self.random.pick(&servers).filter(|_| servers.len() >= SERVERS_MIN && self.random.permille(300))
+        {
+            self.crash(*away);
+        }
+        let (name, voters) = (name(node), servers.len() + 1);
         let start = self.starts(node, ", identity = \"fresh\", state = \"empty\"");
         self.up.insert(node, true);
         self.spare.remove(&node);
@@ -448,6 +459,22 @@ impl Committee {
             ),
         );
         self.is_cut = true;
+        true
+    }
+
+    fn rotate(&mut self) -> bool {
+        self.settle();
+        let (servers, label) = (names(&self.servers()), self.steps);
+        self.up.iter_mut().for_each(|((role, _), is_up)| *is_up &= *role != Role::Server);
+        let secret = format!(
+            "{{ node = \"server:all\", env = {{ ZIPNET_COMMITTEE_SECRET = \"secret:committee-{label}\" }} }}"
+        );
+        self.pausing(
+            "rotate",
+            "Stop all servers, and give them a new committee secret.",
+            &format!("{{ stop = {{ node = {servers} }} }}, {{ set-env = {secret} }}"),
+        );
+        self.settle();
         true
     }
 
@@ -645,7 +672,7 @@ mod tests {
             .collect();
         let kinds = [
             "wait", "restart", "stop", "crash", "blackout", "start", "cut", "heal", "add", "remove", "bury",
-            "new-disk", "replace", "refuse", "pardon", "sever", "quit", "join",
+            "new-disk", "replace", "refuse", "pardon", "sever", "quit", "join", "rotate",
         ];
         for kind in kinds {
             assert!(ids.contains(kind), "{kind} is in none: {ids:?}");

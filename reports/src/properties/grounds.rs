@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::checks::{Mixed, Mixture};
+use zipnet_core::checks::{Mixed, Mixture, Strict};
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::key::Signature;
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_core::message::{Header, Message};
+use zipnet_core::signed::Attributed as _;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
@@ -24,13 +26,25 @@ pub struct Grounds {
     /// The header and the roster of each record.
     records: BTreeMap<Digest, (Digest, Vec<PeerId>)>,
     liars: bool,
+    verdicts: Verdicts,
 }
+
+/// What a server says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Word {
+    Signs,
+    Disclaims,
+}
+
+/// Which signatures are valid. All clients are shown the same ones.
+#[derive(Debug, Default)]
+struct Verdicts(BTreeMap<(Word, Digest, PeerId, [u8; 64]), bool>);
 
 /// What one process has been shown, and has done.
 #[derive(Debug, Default)]
 struct Client {
-    /// In whose names a record is signed, or a header disclaimed.
-    names: BTreeSet<(Digest, PeerId)>,
+    /// Who has said what of which record or header.
+    words: BTreeSet<(Word, Digest, PeerId)>,
     /// The newest header of each log.
     newest: BTreeMap<LogId, Round>,
     /// The headers of the records that it has confirmed.
@@ -42,16 +56,34 @@ struct Client {
 }
 
 impl Client {
-    fn receive(&mut self, message: &Message) {
+    fn receive(&mut self, message: &Message, verdicts: &mut Verdicts) {
+        let mut hear = |word, about, server, signature: Signature, verifies: &dyn Fn() -> bool| {
+            let is_valid = verdicts.0.entry((word, about, server, signature.0)).or_default();
+            // It may have been shown with other fields before.
+            *is_valid = *is_valid || verifies();
+            self.words.extend(is_valid.then_some((word, about, server)));
+        };
         match message {
             Message::Record { signatures, .. } | Message::RecordSigned { signatures } => {
-                self.names.extend(signatures.iter().map(|signature| (signature.record, signature.server)));
+                for one in signatures {
+                    hear(Word::Signs, one.record, one.server, one.signature, &|| {
+                        one.verified(&Strict).is_ok()
+                    });
+                }
             }
             Message::Disclaimed { disclaimers } => {
-                self.names
-                    .extend(disclaimers.iter().map(|disclaimer| (disclaimer.header, disclaimer.server)));
+                for one in disclaimers {
+                    hear(Word::Disclaims, one.header, one.server, one.signature, &|| {
+                        one.verified(&Strict).is_ok()
+                    });
+                }
             }
             Message::LiveFor { live, .. } => {
+                for one in &live.signatures {
+                    hear(Word::Signs, one.header, one.server, one.signature, &|| {
+                        one.verified(&Strict).is_ok()
+                    });
+                }
                 let newest = self.newest.entry(live.header.log).or_default();
                 *newest = live.header.round.max(*newest);
             }
@@ -59,8 +91,8 @@ impl Client {
         }
     }
 
-    fn lacks(&self, signed: Digest, mut roster: impl Iterator<Item = PeerId>) -> Option<PeerId> {
-        roster.find(|server| !self.names.contains(&(signed, *server)))
+    fn lacks(&self, word: Word, signed: Digest, mut roster: impl Iterator<Item = PeerId>) -> Option<PeerId> {
+        roster.find(|server| !self.words.contains(&(word, signed, *server)))
     }
 }
 
@@ -75,6 +107,10 @@ impl Grounds {
                     format!("sends its envelope of {round} to somebody whom the header does not name")
                 })
             }
+            Seen::Fact(Fact::Sealed { round, header, servers, .. }) => {
+                let server = client.lacks(Word::Signs, *header, servers.iter().copied())?;
+                Some(format!("seals in {round} without the signature of {}", server.short()))
+            }
             Seen::Sealed { request, header } => {
                 if !client.sealed.contains_key(&request) && client.latest.replace(request) > Some(request) {
                     return Some(format!("seals message {} after one that was published later", request.0));
@@ -82,7 +118,7 @@ impl Grounds {
                 let last =
                     client.sealed.insert(request, header).filter(|last| !client.confirmed.contains(last))?;
                 let Header { round, servers, .. } = self.headers.get(&last)?;
-                let server = client.lacks(last, servers.iter().map(|server| server.peer))?;
+                let server = client.lacks(Word::Disclaims, last, servers.iter().map(|server| server.peer))?;
                 Some(format!(
                     "seals its message of {round} again, without a record or the disclaimer of {}",
                     server.short()
@@ -91,7 +127,7 @@ impl Grounds {
             Seen::Fact(Fact::RecordSeen { round, record, confirmed: true, .. }) => {
                 let (header, roster) = self.records.get(record)?;
                 client.confirmed.insert(*header);
-                let server = client.lacks(*record, roster.iter().copied())?;
+                let server = client.lacks(Word::Signs, *record, roster.iter().copied())?;
                 Some(format!("confirms the record of {round} without the signature of {}", server.short()))
             }
             Seen::Fact(Fact::Published { request, outcome, round }) => {
@@ -120,7 +156,9 @@ impl Property for Grounds {
         self.liars |= subject.liar;
         match (seen, seen.fact()) {
             (Seen::Started(_), _) => drop(self.clients.remove(&subject.node)),
-            (Seen::Receives(message), _) => self.clients.entry(subject.node).or_default().receive(message),
+            (Seen::Receives(message), _) => {
+                self.clients.entry(subject.node).or_default().receive(message, &mut self.verdicts)
+            }
             (Seen::Mixed(Mixed { header, digest, what: Mixture::Envelope { .. }, .. }), _) => {
                 self.headers.entry(*digest).or_insert_with(|| (*header).clone());
             }
@@ -149,15 +187,20 @@ mod tests {
     use super::super::sample::{Judge, header_digest, peer, record};
     use super::*;
 
-    fn disclaimed(servers: &[&str]) -> Judge<Grounds> {
+    /// A client is shown disclaimers in the names of both servers. Those of these are valid.
+    fn disclaimed(valid: &[&str]) -> Judge<Grounds> {
         let mut judge = Judge::new(Grounds::default());
         assert!(judge.cannot_tell().is_some());
         let (log, round, header, signature) =
-            (LogId::default(), Round(1), header_digest(1, 1), Default::default());
-        let disclaimers = servers
-            .iter()
+            (LogId::default(), Round(1), header_digest(1, 1), Signature::default());
+        judge
+            .property
+            .verdicts
+            .0
+            .extend(valid.iter().map(|server| ((Word::Disclaims, header, peer(server), signature.0), true)));
+        let disclaimers = ["server-1", "server-2"]
             .map(|server| Disclaimer { log, round, header, server: peer(server), signature })
-            .collect();
+            .into();
         judge.see("client-1", Seen::Receives(&Message::Disclaimed { disclaimers })).unwrap();
         judge
     }

@@ -65,8 +65,15 @@ impl Forger {
             return self.own_farewell(identity);
         }
         match &mut message {
-            Message::Disclaimed { disclaimers } if self.random.permille(500) => self.thin_out(disclaimers),
-            Message::Record { signatures, .. } if self.random.permille(300) => self.thin_out(signatures),
+            Message::Disclaimed { disclaimers } if self.random.permille(700) => {
+                self.spoil(disclaimers, |one| &mut one.signature)
+            }
+            Message::Record { signatures, .. } if self.random.permille(300) => {
+                self.spoil(signatures, |one| &mut one.signature)
+            }
+            Message::LiveFor { live, .. } if self.random.permille(200) => {
+                self.spoil(&mut live.signatures, |one| &mut one.signature)
+            }
             Message::Live(live) => self.header(live)?,
             Message::LiveFor { place: Some(place), .. } if self.random.permille(200) => place.index ^= 1,
             Message::LiveFor { live, .. } => self.header(live)?,
@@ -86,10 +93,13 @@ impl Forger {
         Some(message)
     }
 
-    /// All but one.
-    fn thin_out<T>(&mut self, signed: &mut Vec<T>) {
-        if !signed.is_empty() {
-            signed.remove(self.random.index(signed.len()));
+    /// One of these is missing, or not signed.
+    fn spoil<T>(&mut self, signed: &mut Vec<T>, signature: fn(&mut T) -> &mut Signature) {
+        let place = self.random.index(signed.len().max(1));
+        match signed.get_mut(place) {
+            Some(one) if self.random.permille(500) => signature(one).0[0] ^= 1,
+            Some(_) => drop(signed.remove(place)),
+            None => {}
         }
     }
 
@@ -202,4 +212,18 @@ impl Forger {
             .copied()
             .filter(|server| server.peer != self.own)
     }
+}
+
+/// The same round with a roster of one, who signs it: in the same log, or every other time in one that nobody has.
+pub(super) fn own_committee(mut live: LiveHeader, identity: &Identity) -> LiveHeader {
+    let LiveHeader { header, signatures } = &mut live;
+    header.log.0[0] ^= u8::from(header.round.0.is_multiple_of(2));
+    header.servers.truncate(1);
+    header.servers.iter_mut().for_each(|server| server.peer = identity.peer());
+    signatures.truncate(1);
+    for own in signatures {
+        (own.log, own.header, own.server) = (header.log, header.digest(), identity.peer());
+        own.signature = identity.sign(&own.signed_digest());
+    }
+    live
 }
