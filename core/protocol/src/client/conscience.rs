@@ -114,7 +114,15 @@ impl<C: Checks> Client<C> {
         if !same_log {
             self.start_log(log, out);
         }
-        self.named = Some(header.aggregator);
+        let is_successor =
+            self.named.replace(header.aggregator).is_some_and(|last| last != header.aggregator);
+        // It may know this client from the registry alone, which another log would not have.
+        if is_successor
+            && self.aggregators.contains(&header.aggregator)
+            && let Some(bundle) = self.bundle.clone()
+        {
+            send(out, header.aggregator, &Message::Bundle(bundle));
+        }
         self.learn_header(header, digest, out);
         let place = match own {
             Ok(place) => place,
