@@ -9,7 +9,7 @@
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::env::Setting;
 use zipnet_scenarios::node::{NodeRef, Role, Which};
-use zipnet_scenarios::scenario::{Deployment, Fault, Latency, Placed, Step, StepId};
+use zipnet_scenarios::scenario::{Deployment, Expectation, Fault, Latency, Placed, Step, StepId};
 use zipnet_scenarios::value::{Draw, Drawn, Int, Span};
 use zipnet_scenarios::verbs::{Check, Condition, Do, FaultDo, WorkloadDo};
 use zipnet_scenarios::words::{DiskFate, LogEvent, Since};
@@ -98,6 +98,12 @@ pub(crate) fn stormy(whole: &Scenario, seed: u64) -> Scenario {
     let mut scenario = with_faults(whole, faults, PATIENCE);
     (scenario.limits.time_limit, scenario.limits.max_events) =
         (Span::MAX, whole.limits.max_events.max(50_000_000));
+    for expect in &mut scenario.expects {
+        // Its time begins when the last storm is over.
+        if let Expectation::Eventually { after, .. } = &mut expect.what {
+            *after = None;
+        }
+    }
     scenario.steps.clear();
     for (place, step) in whole.steps.iter().enumerate() {
         let mut step = patient(step);

@@ -26,6 +26,9 @@ const BLAMES: [&str; 10] = [
 /// How long a node that has just been started may be what others wait for.
 const SETTLED: Duration = Duration::from_secs(60);
 
+/// How long a node that was frozen takes to read what has come meanwhile.
+const DAZED: Duration = Duration::from_secs(1);
+
 /// An operator who reads a status goes to the machine that it names. Where nothing ever happened to a node, nor to what
 /// connects it, there is nothing to find.
 ///
@@ -34,6 +37,8 @@ const SETTLED: Duration = Duration::from_secs(60);
 pub struct Blame {
     /// Since when each node runs; `None` once something has happened to it.
     well: BTreeMap<PeerId, Option<Time>>,
+    /// Until when a node is no judge of others, because something is the matter with itself.
+    dazed: BTreeMap<PeerId, Time>,
     simulated: bool,
     /// Somebody deviates, and may keep others waiting.
     liars: bool,
@@ -51,6 +56,10 @@ impl Property for Blame {
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         self.simulated |= matches!(seen, Seen::Drawn(_));
         self.liars |= subject.liar;
+        if let Seen::Hindered { over } = seen {
+            self.dazed.insert(subject.peer, if over { now.after(DAZED) } else { Time::NEVER });
+        }
+        let is_dazed = self.dazed.get(&subject.peer).is_some_and(|until| now < *until);
         match seen {
             Seen::Started(_) => {
                 self.well.entry(subject.peer).or_insert(Some(now));
@@ -58,7 +67,7 @@ impl Property for Blame {
             Seen::Exited { .. } | Seen::Killed | Seen::DiskLost | Seen::Hindered { .. } => {
                 self.well.insert(subject.peer, None);
             }
-            Seen::Fact(Fact::Stalled { causes }) if self.simulated && !self.liars => {
+            Seen::Fact(Fact::Stalled { causes }) if self.simulated && !self.liars && !is_dazed => {
                 let blamed = causes.iter().filter(|stall| BLAMES.contains(&&*stall.cause));
                 for (cause, peer) in
                     blamed.flat_map(|stall| stall.peers.iter().map(move |peer| (&stall.cause, peer)))

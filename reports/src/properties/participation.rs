@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn who_has_a_reason_is_not_missed() {
         let mut judge = judge(SETTLED);
-        judge.fact("client-1", Fact::Departing).expect("it leaves");
+        judge.fact("client-1", Fact::ClientBarred { from: PeerId::default() }).expect("it is refused");
         assert_eq!(noticed(&mut judge), None);
         let mut never = Judge::new(Participation::default());
         never.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).expect("a key");

@@ -234,9 +234,7 @@ impl<'o> Reporter<'o> {
             None if tally.unlinked > 0 || self.options.unlink => {
                 let (repeated, unlinked) = (tally.repeated, tally.unlinked);
                 (
-                    format!(
-                        "{repeated} made twice and compared, {unlinked} with a client that does not write"
-                    ),
+                    format!("{repeated} made twice and compared, {unlinked} with clients that do not write"),
                     "simulated",
                 )
             }
