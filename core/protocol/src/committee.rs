@@ -328,6 +328,12 @@ impl<C: Checks> Committee<C> {
                 .is_some_and(|candidate| candidate.bundle == *bundle && candidate.approvals.contains(server))
     }
 
+    /// The bundle of a peer that some servers approve as the aggregator, but not enough of them.
+    #[must_use]
+    pub fn candidate(&self, peer: &PeerId) -> Option<&Bundle> {
+        self.state.candidates.get(peer).map(|candidate| &candidate.bundle)
+    }
+
     /// The client registry.
     #[must_use]
     pub fn clients(&self) -> &ClientRegistry {

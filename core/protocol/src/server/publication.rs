@@ -41,7 +41,9 @@ impl<C: Checks> Server<C> {
             return;
         }
         let registered = self.committee.aggregator();
-        let last = self.committee.last_aggregator(&from);
+        // An earlier process may have got some approvals, and the log takes none of a lower epoch after them.
+        let ahead = self.committee.candidate(&from).filter(|candidate| candidate.epoch > bundle.epoch);
+        let last = ahead.or_else(|| self.committee.last_aggregator(&from));
         let other = |known: &Bundle| known.peer != from;
         let verdict = if bundle.peer != from || bundle.role != Role::Aggregator {
             Err(Refused::WrongRole)
