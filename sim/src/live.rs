@@ -613,8 +613,9 @@ impl Site for Machines<'_> {
         }
     }
 
-    fn afflict(&mut self, _: NodeId, _: Ailment) -> bool {
-        false
+    /// A slow disk is left out too, but counts as struck, so that later draws are those of a simulation.
+    fn afflict(&mut self, _: NodeId, ailment: Ailment) -> bool {
+        matches!(ailment, Ailment::SlowDisk(_))
     }
 
     fn cure(&mut self, _: NodeId, _: Ailment) {}
