@@ -22,6 +22,7 @@ mod exit;
 /// A JUnit file for CI.
 mod junit;
 pub mod properties;
+pub mod remembered;
 /// A page about a sweep, for people.
 pub mod report;
 /// One run: its verdict, its counts, what it did and where it failed.

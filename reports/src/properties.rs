@@ -37,7 +37,7 @@
 //! | `calm` | [`calm`] | facts, and all that happens to nodes |
 //! | `consent` | [`consent`] | facts, what is mixed, and what clients insist on |
 //! | `gauges` | [`gauges`] | metrics, and what servers hold |
-//! | `grounds` | [`grounds`] | facts, and what clients send and receive |
+//! | `model` | [`model`] | each step of a machine, and what disks hold |
 //! | `pace` | [`pace`] | facts, and all that happens to nodes |
 //! | `no-mixed-groups` | [`no_mixed_groups`] | facts, and who was started in which group |
 //! | `never-unblinded` | [`never_unblinded`] | facts |
@@ -56,9 +56,9 @@ pub mod disclaimers;
 pub mod durability;
 pub mod fresh_keys;
 pub mod gauges;
-pub mod grounds;
 pub mod keystream_once;
 pub mod manners;
+pub mod model;
 pub mod never_unblinded;
 pub mod no_mixed_groups;
 pub mod one_leader;
@@ -83,9 +83,10 @@ use zipnet_core::checks::Mixed;
 use zipnet_core::id::{Digest, GroupId, PeerId, Role};
 use zipnet_core::key::PublicKey;
 use zipnet_core::machine::RequestId;
-use zipnet_core::message::{Message, Record};
+use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
 use zipnet_core::slot::{SlotContent, read_slots};
+use zipnet_core::step::Step;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
@@ -145,15 +146,20 @@ pub enum Seen<'a> {
         /// From an opening until the round is given up.
         deadline: Duration,
     },
-    /// A client takes a message of the protocol from the network.
-    Receives(&'a Message),
-    /// It hands one to the network.
-    Sends {
-        /// For whom.
-        to: PeerId,
-        /// What.
-        message: &'a Message,
+    /// Something was done with the node's machine.
+    Step(Step<'a>),
+    /// A server tells its leader that it has the log.
+    Acknowledges {
+        /// Up to this entry.
+        index: u64,
     },
+    /// A server sends its signature of a record.
+    Vouches {
+        /// The digest.
+        record: Digest,
+    },
+    /// What is on a server's disk at this moment.
+    Stored(&'a model::Stored),
     /// A gauge of a server was read, and the server was asked at the same time.
     Gauge {
         /// Which.
@@ -235,8 +241,10 @@ impl<'a> Seen<'a> {
             | Self::Gauge { .. }
             | Self::Drifts { .. }
             | Self::Paces { .. }
-            | Self::Receives(_)
-            | Self::Sends { .. }
+            | Self::Step(_)
+            | Self::Acknowledges { .. }
+            | Self::Vouches { .. }
+            | Self::Stored(_)
             | Self::Record(_)
             | Self::Runs { .. }
             | Self::Admits { .. }
@@ -285,6 +293,11 @@ pub trait Property: std::fmt::Debug + Send {
     /// # Errors
     /// What is wrong, if this breaks the property.
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String>;
+
+    /// Whether it is shown each step of a machine, and each acknowledgement.
+    fn follows_steps(&self) -> bool {
+        false
+    }
 
     /// Why nothing can be said so far, if that is so.
     fn cannot_tell(&self) -> Option<&'static str>;
@@ -336,7 +349,7 @@ pub fn all() -> Vec<Box<dyn Property>> {
         Box::new(calm::Calm::default()),
         Box::new(consent::Consent::default()),
         Box::new(gauges::Gauges::default()),
-        Box::new(grounds::Grounds::default()),
+        Box::new(model::Model::default()),
         Box::new(pace::Pace::default()),
     ]
 }
@@ -400,7 +413,9 @@ impl Watch {
     /// # Errors
     /// The first violation.
     pub fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), Violation> {
-        for property in &mut self.properties {
+        // Steps are most of what there is to see.
+        let is_step = matches!(seen, Seen::Step(_) | Seen::Acknowledges { .. });
+        for property in self.properties.iter_mut().filter(|property| !is_step || property.follows_steps()) {
             if let Err(detail) = property.see(now, subject, seen) {
                 return Err(Violation { property: property.name(), detail });
             }

@@ -137,9 +137,15 @@ pub struct Counts {
     pub written_bytes: u64,
     /// Bytes that the files on simulated disks occupy in the end.
     pub kept_bytes: u64,
-    /// MiB of memory that a simulation holds in the end: nodes, disks and properties together.
+    /// KiB of memory that simulated servers hold in the end.
     #[serde(default)]
-    pub held_mib: u64,
+    pub server_kib: u64,
+    /// KiB of memory that simulated aggregators hold in the end.
+    #[serde(default)]
+    pub aggregator_kib: u64,
+    /// KiB of memory that simulated clients hold in the end.
+    #[serde(default)]
+    pub client_kib: u64,
     /// Connections that nodes tried to open over simulated links.
     pub dials: u64,
     /// Messages of which a client was told that they landed.
@@ -289,7 +295,7 @@ impl RunResult {
 impl Counts {
     /// The counts with their names, in the order in which they are shown.
     #[must_use]
-    pub const fn named(&self) -> [(&'static str, u64); 17] {
+    pub const fn named(&self) -> [(&'static str, u64); 19] {
         let Self {
             elections,
             syncs,
@@ -304,7 +310,9 @@ impl Counts {
             sent_bytes,
             written_bytes,
             kept_bytes,
-            held_mib,
+            server_kib,
+            aggregator_kib,
+            client_kib,
             dials,
             messages_landed,
             messages_lost,
@@ -323,7 +331,9 @@ impl Counts {
             ("bytes sent", sent_bytes),
             ("bytes written", written_bytes),
             ("bytes kept", kept_bytes),
-            ("MiB held", held_mib),
+            ("KiB in servers", server_kib),
+            ("KiB in aggregators", aggregator_kib),
+            ("KiB in clients", client_kib),
             ("dials", dials),
             ("landed", messages_landed),
             ("lost", messages_lost),
@@ -352,7 +362,9 @@ impl Counts {
             sent_bytes,
             written_bytes,
             kept_bytes,
-            held_mib,
+            server_kib,
+            aggregator_kib,
+            client_kib,
             dials,
             messages_landed,
             messages_lost,
@@ -370,7 +382,9 @@ impl Counts {
         self.sent_bytes = self.sent_bytes.saturating_add(*sent_bytes);
         self.written_bytes = self.written_bytes.saturating_add(*written_bytes);
         self.kept_bytes = self.kept_bytes.saturating_add(*kept_bytes);
-        self.held_mib = self.held_mib.saturating_add(*held_mib);
+        self.server_kib = self.server_kib.saturating_add(*server_kib);
+        self.aggregator_kib = self.aggregator_kib.saturating_add(*aggregator_kib);
+        self.client_kib = self.client_kib.saturating_add(*client_kib);
         self.dials = self.dials.saturating_add(*dials);
         self.messages_landed = self.messages_landed.saturating_add(*messages_landed);
         self.messages_lost = self.messages_lost.saturating_add(*messages_lost);
@@ -526,7 +540,9 @@ mod tests {
             sent_bytes: 11,
             written_bytes: 12,
             kept_bytes: 16,
-            held_mib: 17,
+            server_kib: 17,
+            aggregator_kib: 18,
+            client_kib: 19,
             dials: 13,
             messages_landed: 14,
             messages_lost: 15,

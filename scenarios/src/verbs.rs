@@ -626,8 +626,8 @@ verbs! {
         Consent = "consent" {}
         /// The gauges of a server show what it holds.
         Gauges = "gauges" {}
-        /// A client confirms, gives up and seals again only on the grounds that the protocol names.
-        Grounds = "grounds" {}
+        /// Each node does what a model of its role requires, and nothing that the model forbids.
+        Model = "model" {}
         /// A round gets its time, and does not wait for what is there.
         Pace = "pace" {}
         /// Each record names the digest of the one before it.

@@ -267,6 +267,10 @@ words! {
         InventCommittee = "invent-committee",
         /// A server keeps its word in consensus, and says nothing else to anybody.
         SayNothing = "say-nothing",
+        /// It also signs its messages with one thing changed, and commands that nobody has asked for.
+        SignAnything = "sign-anything",
+        /// An aggregator stages rounds for each client, with the keys of the servers that deviate in the same way.
+        StageRounds = "stage-rounds",
     }
 }
 
@@ -502,6 +506,8 @@ impl Deviation {
             | Self::ReflectEvidence
             | Self::ExcludeClient
             | Self::InventCommittee
+            | Self::SignAnything
+            | Self::StageRounds
             | Self::SayNothing => &[],
         }
     }
@@ -599,8 +605,8 @@ words! {
         Consent = "consent",
         /// The gauges of a server show what it holds.
         Gauges = "gauges",
-        /// A client confirms, gives up and seals again only on the grounds that the protocol names.
-        Grounds = "grounds",
+        /// Each node does what a model of its role requires, and nothing that the model forbids.
+        Model = "model",
         /// A round gets its time, and does not wait for what is there.
         Pace = "pace",
     }
@@ -725,6 +731,8 @@ words! {
         LateForgiven = "late-forgiven",
         /// A server whose round key has ended registers another one.
         KeysRenewed = "keys-renewed",
+        /// A leader lets no other server open a round.
+        ProposalsJudged = "proposals-judged",
     }
 }
 

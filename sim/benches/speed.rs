@@ -16,7 +16,6 @@ use madsim::net::Endpoint;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
 use openraft_rt::AsyncRuntime;
-use zipnet_core::checks::Strict;
 use zipnet_core::committee::Transition;
 use zipnet_core::id::{Role, UniqueId};
 use zipnet_core::key::{Identity, NodeSecret};
@@ -28,8 +27,8 @@ use zipnet_node::event::Event;
 use zipnet_node::node;
 use zipnet_node::world::Address;
 use zipnet_reports::properties::{Seen, Subject, Watch};
+use zipnet_reports::remembered::Remembering;
 use zipnet_sim::chain::{Kind, Log, NodeIndex, Recorder};
-use zipnet_sim::memory::{Remembering, Verdicts};
 use zipnet_sim::network::{Delivery, NetworkConfig, Observer};
 use zipnet_sim::runtime::SimRuntime;
 use zipnet_sim::world::{Simulation, Sink, simulate};
@@ -200,7 +199,6 @@ async fn run_cluster(
         _ => Role::Client,
     });
     let (mut hosts, mut handles, mut bootstrap) = (Vec::new(), Vec::new(), None);
-    let verdicts = Verdicts::default();
     for (place, role) in roles.enumerate() {
         let name = format!("{}-{place}", role.name());
         let secret = UniqueId::from_text(&format!("the secret of {name}"));
@@ -225,7 +223,7 @@ async fn run_cluster(
         let mut host = simulation.host(&name, address, peer);
         lock(subjects).insert(host.index(), Subject { node: place, name, peer, role, liar: false });
         let (handle, controls) = node::control();
-        let checks = Remembering::new(Strict, verdicts.clone());
+        let checks = Remembering;
         drop(host.start(move |world| node::run(world, checks, config, controls)));
         hosts.push(host);
         handles.push((role, handle));

@@ -8,6 +8,7 @@
 //! - `coup`: what a lying server makes of that
 //! - `parrot`: what was said long ago, said again
 //! - `forger`: what was signed, a little changed
+//! - `perjurer`, `theatre`: lies with valid signatures, for servers and for clients; `mutation` and `ring` make them
 //! - `censor`: what is left unsaid
 //! - `replay`: what nodes have shown of what they run on, shown again
 //! - `stranger`: those that belong to nobody, and a server that sends anything
@@ -36,20 +37,27 @@ use crate::runtime::now;
 mod censor;
 mod coup;
 mod forger;
+mod mutation;
 mod overheard;
 mod parrot;
+mod perjurer;
 mod replay;
+mod ring;
 mod stranger;
+mod theatre;
 
 pub(crate) use self::overheard::Overheard;
 pub(crate) use self::replay::Shown;
+pub(crate) use self::ring::Ring;
 pub(crate) use self::stranger::Hearsay;
 
 use self::censor::Censor;
 use self::coup::{Coup, Plot, Way};
 use self::forger::Forger;
 use self::parrot::Parrot;
+use self::perjurer::Perjurer;
 use self::stranger::Stranger;
+use self::theatre::Theatre;
 
 /// How many headers are remembered.
 const HEADERS_MAX: usize = 16;
@@ -79,10 +87,12 @@ pub(crate) struct Liar {
     announced: Announced,
     overheard: Overheard,
     shown: Shown,
+    ring: Ring,
 }
 
 struct Shared {
     deviation: Deviation,
+    secret: [u8; 32],
     identity: Option<Identity>,
     /// By header: the one client whose envelope is let in.
     chosen: BTreeMap<Digest, PeerId>,
@@ -95,14 +105,23 @@ struct Shared {
     parrot: Parrot,
     forger: Option<Forger>,
     censor: Option<Censor>,
+    perjurer: Option<Perjurer>,
+    theatre: Option<Theatre>,
 }
 
 impl Liar {
     /// One that is honest so far, with what its kind shares: what servers tell each other, what strangers do, and what nodes
     /// have shown of their platforms. If it `remembers` what is said, it can be made to repeat it.
-    pub(crate) fn new(overheard: Overheard, hearsay: Hearsay, shown: Shown, remembers: bool) -> Self {
+    pub(crate) fn new(
+        overheard: Overheard,
+        hearsay: Hearsay,
+        shown: Shown,
+        ring: Ring,
+        remembers: bool,
+    ) -> Self {
         let shared = Shared {
             deviation: Deviation::Honest,
+            secret: [0; 32],
             identity: None,
             chosen: BTreeMap::new(),
             excluded: None,
@@ -112,18 +131,32 @@ impl Liar {
             parrot: Parrot::new(remembers),
             forger: None,
             censor: None,
+            perjurer: None,
+            theatre: None,
         };
         let (left_out, announced) = (Arc::default(), Announced::default());
-        Self { shared: Arc::new(Mutex::new(shared)), left_out, announced, overheard, shown }
+        Self { shared: Arc::new(Mutex::new(shared)), left_out, announced, overheard, shown, ring }
     }
 
     /// From now on it deviates in this way. `other` is whose round key it copies, if it copies one.
-    pub(crate) fn deviate(&self, deviation: Deviation, other: Option<&Self>) {
-        self.with(|shared| shared.deviation = deviation);
+    pub(crate) fn deviate(&self, deviation: Deviation, other: Option<&Self>, random: &Random) {
+        self.with(|shared| {
+            let ring = || {
+                self.ring.join(shared.secret);
+                self.ring.clone()
+            };
+            let own = shared.identity.as_ref().map(Identity::peer).unwrap_or_default();
+            shared.perjurer = (deviation == Deviation::SignAnything)
+                .then(|| Perjurer::new(random.fork("perjurer"), own, ring()));
+            shared.theatre =
+                (deviation == Deviation::StageRounds).then(|| Theatre::new(random.fork("theatre"), ring()));
+            shared.deviation = deviation;
+        });
         let left_out = match deviation {
             Deviation::SingleParticipant | Deviation::ForgeParticipants => {
                 Switch::bit(Check::ParticipantFloor)
             }
+            Deviation::SignAnything => Switch::bit(Check::ProposalsJudged),
             _ => 0,
         };
         self.left_out.store(left_out, Ordering::SeqCst);
@@ -159,7 +192,7 @@ impl Liar {
         let secret = UniqueId::from_text(secret).0;
         let identity = || Identity::from_secret(&NodeSecret::from_bytes(secret));
         self.with(|shared| {
-            shared.identity = Some(identity());
+            (shared.secret, shared.identity) = (secret, Some(identity()));
             shared.coup = Coup::default();
             shared.stranger.is_called(identity(), &secret);
             shared.parrot.is_called(&secret);
@@ -202,6 +235,13 @@ impl Tap for Liar {
         self.with(|shared| shared.parrot.hears(channel, message));
         self.with(|shared| match (shared.deviation, channel) {
             _ if shared.loses(from, channel, message) => false,
+            (Deviation::SignAnything, _) => {
+                shared.perjurer.iter_mut().for_each(|perjurer| perjurer.hears(channel, message));
+                true
+            }
+            (Deviation::StageRounds, Channel::Protocol) => {
+                shared.theatre.as_mut().is_none_or(|theatre| theatre.hears(from, message))
+            }
             // It learns nothing, and so is never given a vote.
             (Deviation::LeadUninvited, Channel::Consensus | Channel::Bulk) => false,
             (deviation, Channel::Consensus | Channel::Bulk) if plot(deviation).is_some() => {
@@ -252,6 +292,15 @@ impl Liar {
                 && let Some(hello) = self.shown.pass(own, shared.borrows(own, to), &message)
             {
                 return vec![(channel, hello)];
+            }
+            if let Some(lie) = shared.perjurer.as_mut().and_then(|perjurer| perjurer.says(channel, &message))
+            {
+                return vec![lie, (channel, message)];
+            }
+            if channel == Channel::Protocol
+                && let Some(play) = shared.theatre.as_mut().and_then(|theatre| theatre.says(to, &message))
+            {
+                return play;
             }
             if stranger::is_one(shared.deviation) {
                 return shared.stranger.says(shared.deviation, to, channel, &message);

@@ -11,9 +11,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use zipnet_core::checks::{Check, Checks, Mixed};
-use zipnet_core::id::Digest;
-use zipnet_core::key::PublicKey;
+use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::key::{PublicKey, Signature};
 use zipnet_reports::properties::Seen;
+use zipnet_reports::remembered::Remembering;
 
 use crate::chain::{NodeIndex, Tamper};
 use crate::network::Tap;
@@ -81,6 +82,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::TurnoutTold, "zipnet-canary:turnout-told"),
     (Check::LateForgiven, "zipnet-canary:late-forgiven"),
     (Check::KeysRenewed, "zipnet-canary:keys-renewed"),
+    (Check::ProposalsJudged, "zipnet-canary:proposals-judged"),
 ];
 
 /// The engine reads the clock of the machine that it runs on.
@@ -277,6 +279,10 @@ impl Checks for Defects {
         let announced = self.announced.instead_of(own);
         self.onlooker.show(Seen::Drawn(&own));
         announced
+    }
+
+    fn verify(&self, peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {
+        Remembering.verify(peer, signed, signature)
     }
 
     fn enforce(&self, check: Check) -> bool {

@@ -96,6 +96,7 @@ impl Platter {
             off: false,
             fails_at: None,
             lies: false,
+            is_spoilt: false,
             trouble: None,
             delay_max: DISK_DELAY_MAX,
             history: None,
@@ -148,7 +149,9 @@ impl Platter {
 
     /// The disk reports every sync as done and keeps nothing (a drive that lies about its cache), or stops doing so.
     pub fn lie_about_syncs(&self, lies: bool) {
-        self.state().lies = lies;
+        let mut state = self.state();
+        state.lies = lies;
+        state.is_spoilt |= lies;
     }
 
     /// From now on something is the matter with the disk, or nothing any more.
@@ -167,6 +170,7 @@ impl Platter {
     /// Damages so many pages of the databases, of those that were ever written.
     pub fn damage(&self, how: Damage, pages: u64) {
         let mut state = self.state();
+        state.is_spoilt = true;
         let mut random = state.pattern();
         let databases = state.files.iter().filter(|(name, _)| name.ends_with(".redb"));
         let written: Vec<_> =
@@ -184,7 +188,7 @@ impl Platter {
         state.files.clear();
         state.generation += 1;
         state.trouble = None;
-        state.lies = false;
+        (state.lies, state.is_spoilt) = (false, false);
         let text = "the disk was replaced by an empty one";
         state.recorder.note(crate::runtime::now(), state.node, Kind::DiskCrash, text);
     }
@@ -212,6 +216,19 @@ impl Platter {
     pub fn delay(&self) -> Duration {
         let state = self.state();
         state.delay_max * u32::try_from(state.delays.decide(Occasion::takes)).unwrap_or(1_000) / 1_000
+    }
+
+    /// Whether it is slower than a healthy one.
+    #[must_use]
+    pub fn is_slow(&self) -> bool {
+        self.state().delay_max > DISK_DELAY_MAX
+    }
+
+    /// A copy of what a power failure would leave of a database at the least. `None` if the disk has lied or was damaged.
+    #[must_use]
+    pub fn remains(&self, name: &str) -> Option<redb::Database> {
+        let state = self.state();
+        state.files.get(name).filter(|_| !state.is_spoilt)?.remains()
     }
 
     /// What the disk did so far.
@@ -431,6 +448,8 @@ struct State {
     /// The count of operations at which the power fails.
     fails_at: Option<u64>,
     lies: bool,
+    /// It has lied, or was damaged.
+    is_spoilt: bool,
     trouble: Option<Trouble>,
     delay_max: Duration,
     /// Every byte ever written, one write behind the other, if somebody wants to search it.

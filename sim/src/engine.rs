@@ -112,7 +112,9 @@ pub(crate) async fn carry_out<S: Site>(
         Err(End::Found(found)) => Some(*found),
         Ok(()) => run.unseen(),
     };
-    Ok(Some(run.finish(found)))
+    let mut result = run.finish(found);
+    run.site.weigh(&mut result.counts).await;
+    Ok(Some(result))
 }
 
 /// The scenario with everything decided that the seed decides beforehand.
@@ -367,8 +369,11 @@ impl<'a, S: Site> Run<'a, S> {
     fn judge_end(&self, node: NodeId, asked: bool) -> Going {
         let Some(ended) = self.site.exit(node) else { return Ok(()) };
         let mut allowed = self.allowed_exits.iter();
+        let has_lied_itself_out =
+            self.witness.of(node).liar && ended.is(zipnet_facts::ExitCode::Refused.number().into());
         if asked && ended.is(0)
             || self.has_noticed_damage(node)
+            || has_lied_itself_out
             || allowed.any(|(other, code)| *other == node && ended.is(*code))
         {
             return Ok(());
@@ -545,7 +550,7 @@ impl<'a, S: Site> Run<'a, S> {
     }
 
     /// What the run came to.
-    fn finish(mut self, found: Option<Found>) -> RunResult {
+    fn finish(&mut self, found: Option<Found>) -> RunResult {
         self.sample();
         self.note_situations();
         let now = self.now();

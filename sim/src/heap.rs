@@ -1,4 +1,4 @@
-//! How much memory a run holds.
+//! How much memory nodes hold.
 
 use std::alloc::System;
 
@@ -8,7 +8,9 @@ use cap::Cap;
 #[global_allocator]
 static HEAP: Cap<System> = Cap::new(System, usize::MAX);
 
-/// How many MiB this process has allocated and not freed: nodes, disks and properties together.
-pub(crate) fn held_mib() -> u64 {
-    u64::try_from(HEAP.allocated() >> 20).unwrap_or(u64::MAX)
+/// How many KiB are freed by this.
+pub(crate) async fn freed_kib(by: impl Future<Output = ()>) -> u64 {
+    let before = HEAP.allocated();
+    by.await;
+    u64::try_from(before.saturating_sub(HEAP.allocated()) >> 10).unwrap_or(u64::MAX)
 }

@@ -24,7 +24,7 @@
 //! - `shrink`: the shortest procedure that fails in the same way.
 //! - `tuning`: which values nodes have that no operator sets.
 //! - `defect`, `adversary`: what is broken on purpose, and who lies.
-//! - [`memory`]: signatures that were verified before; `heap`: how much memory a run holds.
+//! - `heap`: how much memory nodes hold.
 //! - `one`: one scenario, one seed, one process, one result line.
 //! - `trace`: a run in one file, and its repetition.
 //! - `export`, `query`, `explore`: a trace for other tools, many traces at once, and one in the terminal.
@@ -81,8 +81,6 @@ pub mod generate;
 mod heap;
 #[cfg(madsim)]
 mod live;
-#[cfg(madsim)]
-pub mod memory;
 #[cfg(madsim)]
 pub mod network;
 #[cfg(madsim)]

@@ -8,6 +8,7 @@
 //! - `paths`: the network as steps and faults want it
 //! - `ailments`: what is the matter with nodes that go on
 //! - `impostor`: what can be guessed without the memory of a client
+//! - `inspector`, `remains`: what a server promises about its disk, and what is on it
 //! - `burglar`: what a disk gives away
 
 use core::ops::Range;
@@ -48,15 +49,14 @@ use zipnet_scenarios::value::Span;
 use zipnet_scenarios::verbs::{Always, Do, FaultDo};
 use zipnet_scenarios::words::{self, Apply, Deviation, DiskFate, Metric, Word as _};
 
-use crate::adversary::{self, Hearsay, Liar, Overheard, Shown};
+use crate::adversary::{self, Hearsay, Liar, Overheard, Ring, Shown};
 use crate::cast::{Cast, Hint, NodeId};
 use crate::chain::{Log, NodeIndex, Recorder, View};
 use crate::chance::Chance;
-use crate::defect::{Defect, Defects, Leak, Leaking, Onlooker, Planted};
+use crate::defect::{Defect, Defects, Leaking, Onlooker, Planted};
 use crate::disk::{Crash, Platter, Trouble};
 use crate::engine;
 use crate::heap;
-use crate::memory::{Remembering, Verdicts};
 use crate::network::{NetworkConfig, Tap};
 use crate::panics;
 use crate::platforms::Platforms;
@@ -74,11 +74,15 @@ mod ailments;
 mod burglar;
 mod ear;
 mod impostor;
+mod inspector;
 mod paths;
 mod platforms;
+mod remains;
 
-use ear::{Ear, Start, Wiretap};
+use ear::{Ear, Start};
 use impostor::Impostor;
+use inspector::Inspector;
+use remains::Remains;
 
 /// How long a node may take to say how it stands.
 const VIEW_WAIT: Duration = Duration::from_secs(1);
@@ -253,11 +257,8 @@ struct Machines {
     /// What they run on, if they run in TDX guests.
     platforms: Option<Platforms>,
     planted: Planted,
-    leak: Option<Leak>,
     /// When gauges were last compared with what servers hold.
     gauged_at: Time,
-    /// Which signatures were found to be right or wrong, by any node.
-    verdicts: Verdicts,
     /// What the network was told last.
     paths: Paths,
     /// Whose paths these are.
@@ -294,6 +295,7 @@ impl Machines {
         let remembers = scenario.faults.iter().any(|fault| matches!(fault.act, FaultDo::Repeat { .. }));
         // What strangers tell each other.
         let hearsay = Hearsay::default();
+        let ring = Ring::default();
         let borrows = |one: &Deviation| matches!(one, Deviation::ReplayEvidence | Deviation::ReflectEvidence);
         let replays = deviations.iter().any(borrows);
         let shown = if replays { Shown::noted() } else { Shown::default() };
@@ -302,15 +304,19 @@ impl Machines {
         let slow = wires::model(scenario);
         let slow = slow.bandwidth.is_some() || slow.latency.median() > Duration::from_millis(300);
         for (node, member) in cast.all() {
-            let host = simulation.host(&member.name, Address(format!("{}:7000", member.name)), member.peer);
+            let mut host =
+                simulation.host(&member.name, Address(format!("{}:7000", member.name)), member.peer);
             let heard = overheard.get(member.home).cloned().unwrap_or_default();
-            ear.enrol(Subject {
+            let follower = ear.clone();
+            host.set_follower(Arc::new(move |step| follower.look(node, now(), Seen::Step(step))));
+            let subject = Subject {
                 node,
                 name: member.name.clone(),
                 peer: member.peer,
                 role: member.role,
                 liar: false,
-            });
+            };
+            ear.enrol(subject, Remains::new(host.platter().clone()));
             if slow {
                 ear.hindered(node, simulation.now(), "a slow network", false);
             }
@@ -323,7 +329,7 @@ impl Machines {
                 exit: None,
                 refused: BTreeSet::new(),
                 told_to_stop: false,
-                liar: Liar::new(heard, hearsay.clone(), shown.clone(), remembers),
+                liar: Liar::new(heard, hearsay.clone(), shown.clone(), ring.clone(), remembers),
             });
         }
         Self {
@@ -334,9 +340,7 @@ impl Machines {
             tuning: scenario.tuning.as_ref().map(tuning::of).unwrap_or_default(),
             machines,
             planted: Planted::default(),
-            leak: None,
             gauged_at: Time::default(),
-            verdicts: Verdicts::default(),
             paths: Paths::default(),
             struck: BTreeSet::new(),
             last_request: 0,
@@ -355,8 +359,16 @@ impl Machines {
             return;
         }
         self.simulation.note(marker);
-        if let Defect::Leaks(leak) = defect {
-            self.leak = Some(leak);
+        // A model objects to most defects at once. They are planted to see who notices the harm.
+        let model = words::Property::Model;
+        if !scenario
+            .canary
+            .iter()
+            .map(|canary| &canary.property)
+            .chain(scenario.judged_by.iter().flatten())
+            .any(|named| *named == model)
+        {
+            self.ear.waive(model.name());
         }
         let name = Defect::name(marker);
         let canary = scenario.canary.as_ref().map(|canary| (canary.defect, &canary.nodes));
@@ -432,8 +444,8 @@ impl Machines {
         let behind = self.planted.tap(self.index(node), self.get(node).liar.tap());
         match (leaking, self.cast.get(node).role) {
             (Some(leaking), _) => leaking,
-            (None, Role::Client) => Arc::new(Wiretap { ear: self.ear.clone(), node, behind }),
-            (None, Role::Server | Role::Aggregator) => behind,
+            (None, Role::Server) => Arc::new(Inspector::new(self.ear.clone(), node, behind)),
+            (None, Role::Client | Role::Aggregator) => behind,
         }
     }
 
@@ -591,8 +603,12 @@ impl Site for Machines {
         let server_floor = configured.as_ref().ok().and_then(|(config, _)| config.server_floor());
         let start = Start { instance, build: info, floor, group, key_age_max, reads, server_floor };
         self.ear.started(node, now, peer, start);
-        let leak = self.leak.filter(|_| role == Role::Client);
-        let leaking = leak.map(|leak| Arc::new(Leaking::new(leak, self.get(node).host.processor().clone())));
+        let leaking = match (self.planted.defect, role) {
+            (Some(Defect::Leaks(leak)), Role::Client) => {
+                Some(Arc::new(Leaking::new(leak, self.get(node).host.processor().clone())))
+            }
+            _ => None,
+        };
         let config = configured.as_ref().ok().map(|(config, _)| config);
         match config.map(|config| &config.part) {
             Some(Part::Client(part)) => {
@@ -605,7 +621,6 @@ impl Site for Machines {
         }
         let tap = self.tap(node, leaking.clone());
         let checks = self.checks(node).watched_by(self.onlooker(node, config, leaking.clone()));
-        let checks = Remembering::new(checks, self.verdicts.clone());
         let attestation = self.attestation(node, gates_clients);
         if let Ok((config, _)) = &mut configured {
             config.attestation = attestation;
@@ -764,7 +779,8 @@ impl Site for Machines {
         let member = self.cast.get(node);
         let mut others = self.cast.of_role(member.home, member.role).filter(|other| *other != node);
         let other = others.find(|other| !self.get(*other).liar.is_lying());
-        self.get(node).liar.deviate(deviation, other.map(|other| &self.get(other).liar));
+        let random = self.simulation.random(&format!("lies {node}"));
+        self.get(node).liar.deviate(deviation, other.map(|other| &self.get(other).liar), &random);
         let lies = deviation != Deviation::Honest;
         self.ear.lies(node, self.simulation.now(), lies);
         Ok(lies)
@@ -933,7 +949,6 @@ impl Site for Machines {
             syncs: disks().map(|disk| disk.counts().syncs).sum(),
             written_bytes: disks().map(|disk| disk.counts().bytes).sum(),
             kept_bytes: disks().map(Platter::kept_bytes).sum(),
-            held_mib: heap::held_mib(),
             sent_bytes: network.sent_bytes,
             dials: network.connected + network.unreachable,
             messages: network.delivered,
@@ -944,6 +959,24 @@ impl Site for Machines {
             ..Counts::default()
         };
         (counts, self.simulation.network().sent())
+    }
+
+    /// What a process holds is what its end sets free.
+    async fn weigh(&mut self, counts: &mut Counts) {
+        let settle = || SimRuntime::sleep(Duration::from_millis(1));
+        self.machines.iter().for_each(|machine| machine.host.pause());
+        self.machines.iter().for_each(|machine| machine.host.unplug());
+        settle().await;
+        let Counts { server_kib, aggregator_kib, client_kib, .. } = counts;
+        for (role, kib) in
+            [(Role::Server, server_kib), (Role::Aggregator, aggregator_kib), (Role::Client, client_kib)]
+        {
+            let end = async {
+                self.cast.of_role(0, role).for_each(|node| self.get(node).host.end_tasks());
+                settle().await;
+            };
+            *kib = heap::freed_kib(end).await;
+        }
     }
 
     fn outcome(&self) -> Outcome {

@@ -249,6 +249,9 @@ pub(crate) trait Site {
 
     /// What the run came to, beside what was counted.
     fn outcome(&self) -> Outcome;
+
+    /// Adds how much memory nodes hold, where that can be known. This ends them, so nothing else is asked afterwards.
+    async fn weigh(&mut self, _: &mut Counts) {}
 }
 
 /// What is the matter with a node that goes on.

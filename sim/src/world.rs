@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft_rt::AsyncRuntime;
 use zipnet_core::id::PeerId;
+use zipnet_core::step::Step;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 use zipnet_node::event::{Event, Observer};
@@ -27,6 +28,9 @@ use crate::runtime::{Local, SimRuntime, enrol, now};
 
 /// Is told everything that nodes observe, in order: which node, when by virtual time, what.
 pub type Sink = Arc<dyn Fn(NodeIndex, Time, &Event) + Send + Sync>;
+
+/// Is shown each step of the machine of one process.
+pub type Follower = Arc<dyn Fn(Step<'_>) + Send + Sync>;
 
 /// Midnight of 2026-01-01 UTC in seconds since the Unix epoch: what right clocks show when a simulation begins.
 pub const WALL_CLOCK_START: u64 = 1_767_225_600;
@@ -99,6 +103,7 @@ impl Simulation {
             id,
             incarnation: 0,
             tap: None,
+            follower: None,
             running: None,
         }
     }
@@ -162,6 +167,7 @@ pub struct Host {
     incarnation: u64,
     /// Between the process of the next start and the network.
     tap: Option<Arc<dyn Tap>>,
+    follower: Option<Follower>,
     /// Whether the process of this incarnation lives; none if it was killed or none was started.
     running: Option<Arc<Mutex<Life>>>,
 }
@@ -202,6 +208,7 @@ impl Host {
             entropy: Arc::clone(&self.entropy),
             recorder: self.simulation.recorder.clone(),
             sink: Arc::clone(&self.simulation.sink),
+            follower: self.follower.clone(),
         }));
         let life = Arc::new(Mutex::new(Life::Running));
         let output = Arc::new(Mutex::new(Output { value: None, waker: None }));
@@ -234,15 +241,26 @@ impl Host {
     /// Ends the process without a word, as SIGKILL or a power failure does, and decides what its disk kept. Peers
     /// notice by the idle timeout. Does the same to the disk if no process runs.
     pub fn kill(&mut self, crash: Crash) {
-        // Disk and network first: what the futures of the process do while they are dropped reaches nobody.
-        self.platter.power_off();
-        self.simulation.network.kill(self.index);
+        self.unplug();
         if self.is_running() {
             self.note(&format!("kill {} {}", self.name, crash.name()));
-            madsim::runtime::Handle::current().kill(self.id);
+            self.end_tasks();
         }
         self.platter.crash(crash);
         self.running = None;
+    }
+
+    /// Takes disk and network away: what the futures of the process do while they are dropped reaches nobody.
+    pub(crate) fn unplug(&self) {
+        self.platter.power_off();
+        self.simulation.network.kill(self.index);
+    }
+
+    /// Has the futures of the process dropped.
+    pub(crate) fn end_tasks(&self) {
+        let runtime = madsim::runtime::Handle::current();
+        runtime.resume(self.id);
+        runtime.kill(self.id);
     }
 
     /// Stops the process without killing it (SIGSTOP): it does nothing, its peers' messages pile up, and connections
@@ -308,6 +326,11 @@ impl Host {
     /// What stands between the process of the next start and the network.
     pub fn set_tap(&mut self, tap: Option<Arc<dyn Tap>>) {
         self.tap = tap;
+    }
+
+    /// Who follows the processes from the next start on.
+    pub fn set_follower(&mut self, follower: Follower) {
+        self.follower = Some(follower);
     }
 
     /// All secret randomness that processes on this machine have drawn.
@@ -466,6 +489,7 @@ struct Inner {
     entropy: Arc<Mutex<Entropy>>,
     recorder: Recorder,
     sink: Sink,
+    follower: Option<Follower>,
 }
 
 impl SimWorld {
@@ -506,6 +530,14 @@ impl World for SimWorld {
 }
 
 impl Observer for SimWorld {
+    const FOLLOWS: bool = true;
+
+    fn follow(&self, step: Step<'_>) {
+        if let Some(follower) = &self.0.follower {
+            follower(step);
+        }
+    }
+
     fn observe(&self, event: Event) {
         let shown = match self.0.recorder.view() {
             View::Whole => Some(format!("{event:?}")),

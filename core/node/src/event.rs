@@ -8,6 +8,7 @@ use zipnet_core::evidence::Contradiction;
 use zipnet_core::id::{LogId, PeerId, RaftId, Role, StoreId};
 use zipnet_core::machine::Report;
 use zipnet_core::refused::Refused;
+use zipnet_core::step::Step;
 use zipnet_facts::{Change, ExitCode, Fact, Line, RoundEnd, Stall};
 
 use crate::consensus;
@@ -164,6 +165,12 @@ pub struct Holds {
 pub trait Observer: World {
     /// Something worth telling happened; called in the order in which it happened. Must not block.
     fn observe(&self, event: Event);
+
+    /// Whether [`Observer::follow`] is shown inputs, which are copied for that.
+    const FOLLOWS: bool = false;
+
+    /// Something was done with the node's machine.
+    fn follow(&self, _: Step<'_>) {}
 }
 
 impl Event {

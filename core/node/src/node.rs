@@ -7,7 +7,7 @@
 //! - `start`: how a node of each role begins
 //! - `check`: what holds between any two happenings
 //! - `control`: how the node's owner talks to it
-//! - `inbox`: what waits for the loop
+//! - `inbox`: what waits for the loop; `step`: how it gets into the machine
 //! - `connections`: from a fresh connection to a link, and what arrives
 //! - `links`: which connections are links
 //! - `evidence`: what this node shows of its platform, and what others show
@@ -49,6 +49,7 @@ mod peers;
 mod reach;
 mod seat;
 mod start;
+mod step;
 mod view;
 mod witness;
 mod written;
@@ -90,6 +91,7 @@ use self::member::Member;
 use self::own_rounds::OwnRounds;
 use self::peers::{Bond, Remembered};
 use self::seat::Seat;
+use self::step::Stepping as _;
 use self::view::Stalls;
 use self::written::Written;
 use crate::admit::duplicates::CHALLENGE;
@@ -424,7 +426,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
             Machine::Server { member, .. } => lock(member).handle(input),
             Machine::Aggregator(machine) => {
                 let before = machine.registry().map(|registry| registry.version());
-                machine.handle(now, input, &mut self.outbox);
+                machine.step(&self.world, input, &mut self.outbox);
                 // The registry's size is a metric of the aggregator as well.
                 if let Some(registry) = machine.registry()
                     && before != Some(registry.version())
@@ -436,8 +438,8 @@ impl<W: Observer, C: Checks> Node<W, C> {
                     self.own_rounds.saw(now, false, record.round, record.participants.count_ones());
                 }
             }
-            Machine::Client(machine) => machine.handle(now, input.into(), &mut self.outbox),
-            Machine::Reader(machine) => machine.handle(now, input, &mut self.outbox),
+            Machine::Client(machine) => machine.step(&self.world, input.into(), &mut self.outbox),
+            Machine::Reader(machine) => machine.step(&self.world, input, &mut self.outbox),
         }
         self.effects();
     }
@@ -454,13 +456,12 @@ impl<W: Observer, C: Checks> Node<W, C> {
                 (Some(effect), _) => self.carry_out(effect, &mut done),
                 (None, machine) => {
                     let Some(result) = done.pop_front() else { break };
-                    let now = self.world.now();
                     let input = Input::Done(result);
                     match machine {
                         Machine::Server { member, .. } => lock(member).handle(input),
-                        Machine::Aggregator(machine) => machine.handle(now, input, &mut self.outbox),
-                        Machine::Client(machine) => machine.handle(now, input.into(), &mut self.outbox),
-                        Machine::Reader(machine) => machine.handle(now, input, &mut self.outbox),
+                        Machine::Aggregator(machine) => machine.step(&self.world, input, &mut self.outbox),
+                        Machine::Client(machine) => machine.step(&self.world, input.into(), &mut self.outbox),
+                        Machine::Reader(machine) => machine.step(&self.world, input, &mut self.outbox),
                     }
                 }
             }

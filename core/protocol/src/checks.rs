@@ -116,6 +116,8 @@ pub enum Check {
     LateForgiven,
     /// A server whose round key has ended registers another one.
     KeysRenewed,
+    /// A leader lets no other server open a round, or fill the log with vectors of another length.
+    ProposalsJudged,
 }
 
 /// A vector that a keyring has made, and what it made it of: for whoever judges from outside what a run gives away.

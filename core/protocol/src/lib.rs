@@ -7,6 +7,7 @@
 //! is signed stands in [`signing`], who has signed it is asked in [`signed`], what travels stands in [`wire`], and what convicts a
 //! server in [`evidence`]. What records were made of is kept in [`parts`]. What a process shows of its platform is
 //! [`attestation`]'s. Outsiders check the [`inclusion`] of a message in a [`tree`] against a [`checkpoint`].
+//! A simulation follows each [`step`] of a machine.
 #![no_std]
 #![forbid(unsafe_code)]
 // No bytes from a peer may panic, wrap or be cut, and a new variant must break every place that has not thought of it.
@@ -54,6 +55,7 @@ pub mod server;
 pub mod signed;
 pub mod signing;
 pub mod slot;
+pub mod step;
 pub mod time;
 pub mod tree;
 pub mod wire;

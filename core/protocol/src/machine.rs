@@ -138,6 +138,11 @@ impl Outbox {
         self.0.pop_front()
     }
 
+    /// The effects that wait, oldest first.
+    pub fn iter(&self) -> impl Iterator<Item = &Effect> {
+        self.0.iter()
+    }
+
     /// Whether everything was carried out.
     #[must_use]
     pub fn is_empty(&self) -> bool {

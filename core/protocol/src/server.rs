@@ -816,8 +816,10 @@ impl<C: Checks> Server<C> {
                 self.entrust(from, &command);
                 if self.leads() {
                     match self.judge_proposal(&command) {
-                        Ok(()) => out.push(Effect::Propose(command)),
-                        Err(reason) => refuse(out, "propose", reason, from),
+                        Err(reason) if self.checks.enforce(Check::ProposalsJudged) => {
+                            refuse(out, "propose", reason, from)
+                        }
+                        Ok(()) | Err(_) => out.push(Effect::Propose(command)),
                     }
                 }
             }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::{Digest, PeerId, Role, StoreId};
+use zipnet_core::id::{Digest, LogId, PeerId, Role, StoreId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
@@ -16,8 +16,8 @@ pub struct Votes {
     /// The disk of each server, and how far the log on each disk has ever reached.
     disks: BTreeMap<PeerId, StoreId>,
     kept: BTreeMap<(PeerId, StoreId), u64>,
-    /// By the place and digest of a command: which entry had made the members for the first server that applied it.
-    members: BTreeMap<(u64, Digest), u64>,
+    /// By the log, place and digest of a command: which entry had made the members for the first server that applied it.
+    members: BTreeMap<(Option<LogId>, u64, Digest), u64>,
     /// Which one has for each server.
     members_of: BTreeMap<usize, u64>,
     /// It is shown what keyrings draw. Only a simulation does that, and only there one clock says what came first.
@@ -35,6 +35,8 @@ const BEHIND_MAX: u64 = 16 + ON_THE_WAY;
 /// What one server has applied of its log.
 #[derive(Debug, Default)]
 struct Applied {
+    /// Which. A command of one log may be repeated in another, and at the same place.
+    log: Option<LogId>,
     /// Who votes.
     voters: BTreeSet<PeerId>,
     /// Who takes part and has not announced that it leaves for good, and since which entry.
@@ -144,6 +146,7 @@ impl Property for Votes {
                 }
                 return applied.members(voters, *joint, *index, &subject.name);
             }
+            Fact::LogStarted { log } | Fact::RoundOpened { log, .. } => applied.log = Some(*log),
             Fact::ServerTestified { server, witness } => {
                 applied.testified.entry(*server).or_default().insert(*witness);
             }
@@ -151,7 +154,7 @@ impl Property for Votes {
                 applied.last = *index;
                 // Blank entries are the same in every log.
                 if let Some(own) = self.members_of.get(&subject.node)
-                    && let first = self.members.entry((*index, *digest)).or_insert(*own)
+                    && let first = self.members.entry((applied.log, *index, *digest)).or_insert(*own)
                     && first != own
                     && *digest != hash(&[])
                 {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use zipnet_core::id::PeerId;
-use zipnet_core::message::Message;
+use zipnet_core::message::{Command, Message};
 use zipnet_core::wire;
 use zipnet_node::consensus::codec::{Frame, Request, decode_frame};
 use zipnet_node::consensus::types::Payload;
@@ -60,21 +60,11 @@ impl Parrot {
         if !self.remembers {
             return;
         }
-        match channel {
-            Channel::Protocol => self.remember(message.clone()),
-            Channel::Bulk => {
-                let Ok(Frame::Request(_, Request::Append { entries, .. })) = decode_frame(message) else {
-                    return;
-                };
-                for entry in entries {
-                    if let Payload::Normal(command) = &entry.payload
-                        && let Ok(command) = wire::decode_command(&command.0)
-                    {
-                        self.remember(Bytes::from_owner(wire::encode(&Message::Propose(command))));
-                    }
-                }
-            }
-            Channel::Control | Channel::Consensus | Channel::Datagram => {}
+        if channel == Channel::Protocol {
+            self.remember(message.clone());
+        }
+        for command in commands(channel, message) {
+            self.remember(Bytes::from_owner(wire::encode(&Message::Propose(command))));
         }
     }
 
@@ -113,6 +103,17 @@ impl Parrot {
         let kind = self.random.pick(&kinds).filter(|_| now)?;
         Some((Channel::Protocol, self.random.pick(kind)?.clone()))
     }
+}
+
+/// The commands in the entries of the log that a message carries.
+pub(super) fn commands(channel: Channel, message: &[u8]) -> Vec<Command> {
+    let frame = (channel == Channel::Bulk).then(|| decode_frame(message));
+    let Some(Ok(Frame::Request(_, Request::Append { entries, .. }))) = frame else { return Vec::new() };
+    let commands = entries.into_iter().filter_map(|entry| match entry.payload {
+        Payload::Normal(command) => wire::decode_command(&command.0).ok(),
+        Payload::Blank | Payload::Membership(_) => None,
+    });
+    commands.collect()
 }
 
 /// The kind of a message of the protocol, which stands behind the version, and of a proposal also that of the command.

@@ -176,6 +176,13 @@ impl File {
         lost
     }
 
+    /// The database in a copy of what is durable.
+    pub(super) fn remains(&self) -> Option<redb::Database> {
+        let len = self.durable.len;
+        let copy = Self { durable: self.durable.clone(), len, visible: len, ..Self::default() };
+        redb::Builder::new().create_with_backend(Scratch(Arc::new(Mutex::new(copy)))).ok()
+    }
+
     /// The durable pages that somebody has written to.
     pub(super) fn written(&self) -> impl Iterator<Item = u64> {
         (0..).zip(&self.durable.pages).filter_map(|(index, page)| page.as_ref().map(|_| index))
@@ -223,7 +230,7 @@ impl fmt::Debug for File {
 }
 
 /// The durable bytes of a file.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Image {
     /// None is a page of zeros; also whatever is beyond the end.
     pages: Vec<Option<Page>>,
@@ -329,7 +336,7 @@ pub(super) fn empty_database() -> io::Result<File> {
     Ok(file)
 }
 
-/// The temporary file in which a database is made.
+/// A file that no node sees.
 #[derive(Clone, Debug, Default)]
 struct Scratch(Arc<Mutex<File>>);
 

@@ -31,7 +31,7 @@ pub(super) struct Known {
     /// The group of the latest process, as far as it is known beforehand; servers only.
     group: Option<GroupId>,
     /// It deviates on purpose: what it says about rounds proves nothing.
-    liar: bool,
+    pub(super) liar: bool,
     /// Its disk, as consensus knows it; `None` while that is lost, or before it was first used.
     pub(super) store: Option<StoreId>,
     /// Who leads, as the latest process says: the term, the leader, whether it is this node.

@@ -9,24 +9,21 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bytes::Bytes;
 use zipnet_core::committee::Transition;
 use zipnet_core::id::{GroupId, PeerId};
 use zipnet_core::key::PublicKey;
 use zipnet_core::machine::Report;
 use zipnet_core::time::Time;
-use zipnet_core::wire;
 use zipnet_facts::Fact;
 use zipnet_node::event::Event;
 use zipnet_node::members::ServerState;
 use zipnet_node::metrics::{BuildInfo, Metrics};
 use zipnet_node::status;
-use zipnet_node::world::Channel;
 use zipnet_reports::properties::{self, Named, Seen, Subject, Watch};
 
+use super::remains::Remains;
 use crate::cast::NodeId;
 use crate::chain::{Kind, NodeIndex, Recorder, View};
-use crate::network::Tap;
 use crate::runtime::{current_node, now};
 use crate::site::Breach;
 
@@ -43,6 +40,7 @@ struct Known {
     metrics: Option<Metrics>,
     /// What is the matter with it.
     hindrances: BTreeSet<String>,
+    remains: Remains,
 }
 
 #[derive(Debug)]
@@ -83,8 +81,14 @@ impl Ear {
     }
 
     /// A node is part of the run. Called in the order of their places.
-    pub(super) fn enrol(&self, subject: Subject) {
-        self.state().nodes.push(Known { subject, group: None, metrics: None, hindrances: BTreeSet::new() });
+    pub(super) fn enrol(&self, subject: Subject, remains: Remains) {
+        self.state().nodes.push(Known {
+            subject,
+            group: None,
+            metrics: None,
+            hindrances: BTreeSet::new(),
+            remains,
+        });
     }
 
     /// A process of a node begins.
@@ -281,8 +285,10 @@ impl State {
         if self.breach.is_some() {
             return;
         }
-        let Some(known) = self.nodes.get(node) else { return };
-        if let Err(violation) = self.watch.see(now, &known.subject, seen) {
+        let Some(known) = self.nodes.get_mut(node) else { return };
+        let stored = known.remains.after(seen);
+        let mut all = [seen].into_iter().chain(stored.iter().map(Seen::Stored));
+        if let Err(violation) = all.try_for_each(|seen| self.watch.see(now, &known.subject, seen)) {
             // The event itself was recorded before it was shown.
             let event = self.recorder.events().saturating_sub(1);
             let breach = Breach::of(violation, &known.subject.name);
@@ -291,35 +297,6 @@ impl State {
                 waker.wake();
             }
         }
-    }
-}
-
-/// Shows an ear what the process of a node sends and receives of the protocol, whatever becomes of it behind that.
-pub(super) struct Wiretap {
-    pub(super) ear: Ear,
-    pub(super) node: NodeId,
-    pub(super) behind: Arc<dyn Tap>,
-}
-
-impl Tap for Wiretap {
-    fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
-        if channel == Channel::Protocol
-            && let Ok(message) = &wire::decode(&message)
-        {
-            self.ear.look(self.node, now(), Seen::Sends { to, message });
-        }
-        self.behind.sends(to, channel, message)
-    }
-
-    fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {
-        let arrives = self.behind.receives(from, channel, message);
-        if arrives
-            && channel == Channel::Protocol
-            && let Ok(message) = &wire::decode(message)
-        {
-            self.ear.look(self.node, now(), Seen::Receives(message));
-        }
-        arrives
     }
 }
 

@@ -21,6 +21,7 @@ use zipnet_core::server;
 use zipnet_core::signed::SignedRecord;
 use zipnet_facts::ExitCode;
 
+use super::step::Stepping as _;
 use super::{Machine, Node};
 use crate::admit::edition::Older;
 use crate::consensus::{Fault, OpenError, lock};
@@ -317,7 +318,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
         let Machine::Client(machine) = &mut self.machine else { return Ok(()) };
         machine.accepts(&payload)?;
         let input = client::Input::Publish { request, payload };
-        machine.handle(self.world.now(), input, &mut self.outbox);
+        machine.step(&self.world, input, &mut self.outbox);
         Ok(())
     }
 }

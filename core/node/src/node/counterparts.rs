@@ -12,6 +12,7 @@ use zipnet_core::time::Time;
 use zipnet_core::{client, server};
 
 use super::links::Entry;
+use super::step::Stepping as _;
 use super::{Machine, Node, lock};
 use crate::admit::ConnectionId;
 use crate::admit::evidence::{Flaw, Judged, Question, Subject, process};
@@ -182,7 +183,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
             }
             Machine::Client(machine) => {
                 let input = client::Input::ServerJudged { server: end, admitted };
-                machine.handle(self.world.now(), input, &mut self.outbox);
+                machine.step(&self.world, input, &mut self.outbox);
                 self.effects();
             }
             Machine::Aggregator(_) | Machine::Reader(_) => {}

@@ -12,8 +12,10 @@ use zipnet_core::committee::{BadSnapshot, Transition};
 use zipnet_core::id::{PeerId, Round};
 use zipnet_core::machine::{Effect, Outbox, Report};
 use zipnet_core::server::{Input, Server};
+use zipnet_core::step::Step;
 
 use super::Happening;
+use super::step::Stepping as _;
 use crate::consensus::{CorruptSnapshot, Machine, Members, Source};
 use crate::event::{Event, Holds, Observer};
 use crate::world::Link;
@@ -104,7 +106,7 @@ impl<W: Observer, C: Checks> Member<W, C> {
     }
 
     pub(super) fn handle(&mut self, input: impl Into<Input>) {
-        self.server.handle(self.world.now(), input.into(), &mut self.outbox);
+        self.server.step(&self.world, input.into(), &mut self.outbox);
         self.drain();
     }
 
@@ -180,14 +182,20 @@ impl<W: Observer, C: Checks> Machine for Member<W, C> {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        self.server.committee().snapshot()
+        let snapshot = self.server.committee().snapshot();
+        self.world.follow(Step::Saved(&snapshot));
+        snapshot
     }
 
     fn restore(&mut self, snapshot: &[u8], source: Source) -> Result<(), CorruptSnapshot> {
         let restored = match source {
-            Source::Own => self.server.restore(snapshot),
-            Source::Peer => self.server.install(snapshot, &mut self.outbox),
+            Source::Own => self.server.restore(snapshot).map(|()| Step::Restored(snapshot)),
+            Source::Peer => self
+                .server
+                .install(snapshot, &mut self.outbox)
+                .map(|()| Step::Installed(snapshot, &self.outbox)),
         };
+        let restored = restored.map(|step| self.world.follow(step));
         self.drain();
         self.tell_state();
         restored.map_err(corrupt)
@@ -203,6 +211,7 @@ impl<W: Observer, C: Checks> Machine for Member<W, C> {
 
     fn follow(&mut self, followed: Option<u64>) {
         self.server.follow(followed.map(Round));
+        self.world.follow(Step::Follows(self.server.followed()));
     }
 }
 

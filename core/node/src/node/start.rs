@@ -17,6 +17,7 @@ use zipnet_core::machine::Outbox;
 use zipnet_core::random::Random;
 use zipnet_core::reader::{self, Reader};
 use zipnet_core::server::{self, Server};
+use zipnet_core::step::Step;
 
 use super::astray::Founding;
 use super::control::Exit;
@@ -112,10 +113,20 @@ impl<W: Observer, C: Checks> Node<W, C> {
             Part::Aggregator(part) => {
                 let kept = believed::load(world, own.instance).await;
                 believed = Written::new(kept.clone());
-                Machine::Aggregator(Box::new(Aggregator::new(start.aggregator(part, kept), checks.clone())))
+                let settings = start.aggregator(part, kept);
+                world.follow(Step::Aggregator(&settings));
+                Machine::Aggregator(Box::new(Aggregator::new(settings, checks.clone())))
             }
-            Part::Client(part) => Machine::Client(Box::new(Client::new(start.client(part), checks.clone()))),
-            Part::Reader(part) => Machine::Reader(Box::new(Reader::new(start.reader(part), checks.clone()))),
+            Part::Client(part) => {
+                let settings = start.client(part);
+                world.follow(Step::Client(&settings));
+                Machine::Client(Box::new(Client::new(settings, checks.clone())))
+            }
+            Part::Reader(part) => {
+                let settings = start.reader(part);
+                world.follow(Step::Reader(&settings));
+                Machine::Reader(Box::new(Reader::new(settings, checks.clone())))
+            }
         };
 
         let gossips = role != Role::Client;
@@ -214,6 +225,7 @@ impl<W: Observer, C: Checks> Start<'_, W, C> {
         }
 
         let settings = self.server_config(part, committee, first_voters);
+        world.follow(Step::Server(&settings));
         let server = Server::new(settings, checks.clone(), world.entropy());
         let member = Arc::new(Mutex::new(Member::new(world.clone(), me, server, inbox.sender.clone())));
         let opened = Consensus::open(

@@ -1,0 +1,115 @@
+//! Each node does what a model of its role requires, and nothing that the model forbids.
+//!
+//! The other properties wait for harm. A mistake often does none in a run: the signature that nobody checked was good, or
+//! another server sent what this one forgot. A model knows only what its node was told, and by which clock. So it judges every
+//! single step, under any fault, and whoever else lies.
+//!
+//! The models state the rules of `docs/protocol.md` a second time, without regard to memory or speed. They share the types,
+//! digests and signatures of the core, and none of its decisions.
+//!
+//! - `log`: which commands count, and what follows from them
+//! - `server`, `aggregator`, `client`, `reader`: the roles
+//! - `disk`: what a server has stored when it says so
+//! - `turn`: one step of a machine; `words`: who has signed what
+
+mod aggregator;
+mod client;
+mod disk;
+mod log;
+mod reader;
+mod server;
+mod turn;
+mod words;
+
+use std::collections::BTreeMap;
+
+use zipnet_core::step::Step;
+use zipnet_core::time::Time;
+
+use self::aggregator::Aggregator;
+use self::client::Client;
+use self::disk::Disk;
+pub use self::disk::Stored;
+use self::reader::Reader;
+use self::server::{Server, Snapshots};
+use self::turn::{Turn, Verdict};
+use super::{Property, Seen, Subject};
+
+/// The models of all nodes.
+#[derive(Debug, Default)]
+pub struct Model {
+    machines: BTreeMap<usize, Machine>,
+    disks: BTreeMap<usize, Disk>,
+    snapshots: Snapshots,
+}
+
+#[derive(Debug)]
+enum Machine {
+    Server(Box<Server>),
+    Aggregator(Box<Aggregator>),
+    Client(Box<Client>),
+    Reader(Box<Reader>),
+    /// It has broken a rule on purpose, or has taken a state that a liar made up.
+    Unknown,
+}
+
+impl Model {
+    fn follow(&mut self, node: usize, step: Step<'_>) -> Verdict {
+        let machine = self.machines.entry(node).or_insert(Machine::Unknown);
+        match (step, &mut *machine) {
+            (Step::Server(config), _) => *machine = Machine::Server(Server::new(config).into()),
+            (Step::Aggregator(config), _) => *machine = Machine::Aggregator(Aggregator::new(config).into()),
+            (Step::Client(config), _) => *machine = Machine::Client(Client::new(config).into()),
+            (Step::Reader(config), _) => *machine = Machine::Reader(Reader::new(config).into()),
+            (Step::Took { now, input, effects, wakes }, machine) => {
+                let turn = &Turn::new(now, input, effects, wakes);
+                match machine {
+                    Machine::Server(server) => server.judge(turn)?,
+                    Machine::Aggregator(aggregator) => aggregator.judge(turn)?,
+                    Machine::Client(client) => client.judge(turn)?,
+                    Machine::Reader(reader) => reader.judge(turn)?,
+                    Machine::Unknown => {}
+                }
+            }
+            (Step::Serves(log, registry), Machine::Aggregator(aggregator)) => aggregator.serve(log, registry),
+            (_, Machine::Server(server)) => {
+                let is_known = server.resume(step, node, &mut self.snapshots)?;
+                if !is_known {
+                    *machine = Machine::Unknown;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+impl Property for Model {
+    fn name(&self) -> &'static str {
+        "model"
+    }
+
+    fn sentence(&self) -> &'static str {
+        "Each node does what a model of its role requires, and nothing that the model forbids."
+    }
+
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        let mut verdict = self.disks.entry(subject.node).or_default().see(now, seen);
+        if let Seen::Step(step) = seen {
+            verdict = verdict.and(self.follow(subject.node, step));
+        }
+        if verdict.is_err() && subject.liar {
+            self.machines.insert(subject.node, Machine::Unknown);
+            return Ok(());
+        }
+        verdict.map_err(|what| format!("{} {what}", subject.name))
+    }
+
+    fn follows_steps(&self) -> bool {
+        true
+    }
+
+    fn cannot_tell(&self) -> Option<&'static str> {
+        self.machines.is_empty().then_some("only a simulation shows each step of a node")
+    }
+}

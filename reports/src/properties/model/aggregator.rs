@@ -1,0 +1,449 @@
+//! What an aggregator folds, passes on and registers. Which servers it believes is taken at its word.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::aggregator::Config;
+use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::machine::{Done, Input, Job};
+use zipnet_core::message::{Bundle, Envelope, LiveHeader, Message, Record, RecordSignature};
+use zipnet_core::refused::Refused;
+use zipnet_core::registry::ClientRegistry;
+use zipnet_core::time::Time;
+
+use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
+use super::words::{are_most, is_farewell, is_live, is_signed, roster, signatures, signers};
+
+const REGISTRIES_KEPT: usize = 8;
+/// Of so many rounds back, it surely remembers everything.
+const ROUNDS_KEPT: u64 = 32;
+
+#[derive(Debug)]
+pub(super) struct Aggregator {
+    config: Config,
+    /// Linked servers, and whether each has spoken of the log.
+    servers: BTreeMap<PeerId, bool>,
+    clients: BTreeMap<PeerId, Client>,
+    newest: BTreeMap<LogId, Round>,
+    log: Log,
+    stopped: bool,
+}
+
+#[derive(Debug, Default)]
+struct Client {
+    bundle: Option<Bundle>,
+    asked_at: Option<Time>,
+}
+
+/// What it knows of the log that it serves.
+#[derive(Debug, Default)]
+struct Log {
+    id: Option<LogId>,
+    registries: Vec<ClientRegistry>,
+    /// Who is registered or linked has changed.
+    is_stirred: bool,
+    /// Since when registered clients are not linked, and whether a linked one is not registered.
+    absent: BTreeMap<PeerId, Time>,
+    lacks_client: bool,
+    /// When it last worked on the registry, or had a reason to wait.
+    busy_at: Time,
+    fold: Option<Fold>,
+    /// Who has not yet disclaimed each header.
+    undisclaimed: BTreeMap<(Round, Digest), Vec<PeerId>>,
+    records: BTreeMap<Round, (Record, Digest, BTreeSet<PeerId>)>,
+    farewells: BTreeSet<PeerId>,
+}
+
+#[derive(Debug)]
+struct Fold {
+    live: LiveHeader,
+    digest: Digest,
+    since: Time,
+    clients: Option<ClientRegistry>,
+    refused: BTreeSet<u32>,
+    heard: BTreeSet<u32>,
+    stage: Stage,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Stage {
+    Folding,
+    Signing,
+    /// By when each server that has not acknowledged the aggregate is sent it.
+    Forwarding(BTreeMap<PeerId, Time>),
+    Over,
+}
+
+impl Aggregator {
+    pub(super) fn new(config: &Config) -> Self {
+        let (servers, clients, newest, log) = Default::default();
+        Self { config: config.clone(), servers, clients, newest, log, stopped: false }
+    }
+
+    pub(super) fn serve(&mut self, id: Option<LogId>, registry: Option<&ClientRegistry>) {
+        if self.log.id != id {
+            self.log = Log { id, ..Log::default() };
+            self.servers.values_mut().for_each(|speaks| *speaks = false);
+        }
+        let known = &mut self.log.registries;
+        if known.last() != registry {
+            known.retain(|old| registry.is_some_and(|new| old.version() < new.version()));
+            known.extend(registry.cloned());
+            known.drain(..known.len().saturating_sub(REGISTRIES_KEPT));
+            self.log.is_stirred = true;
+        }
+    }
+
+    pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
+        self.stopped |= matches!(turn.common, Some(Input::Stop));
+        match (turn.common, &turn.received) {
+            _ if self.stopped => return Ok(()),
+            (Some(Input::Linked { peer, role: Role::Server }), _) => _ = self.servers.insert(*peer, false),
+            (Some(Input::Linked { peer, role: Role::Client }), _) => self.greet(*peer, turn)?,
+            (Some(Input::Unlinked { peer }), _) => {
+                self.servers.remove(peer);
+                self.log.is_stirred |= self.clients.remove(peer).is_some();
+            }
+            (Some(Input::Done(Done::BundleMade(_))), _) => {
+                self.servers.values_mut().for_each(|speaks| *speaks = false)
+            }
+            (Some(Input::Done(Done::AggregateSigned(_))), _) => {
+                if let Some(fold) = &mut self.log.fold {
+                    fold.stage = Stage::Forwarding(
+                        roster(&fold.live.header).into_iter().map(|server| (server, turn.now)).collect(),
+                    );
+                }
+            }
+            (_, Some((from, message))) if self.clients.contains_key(from) => {
+                self.hear_client(*from, message, turn)?
+            }
+            (_, Some((from, message))) if self.servers.contains_key(from) => {
+                self.hear_server(*from, message, turn)?
+            }
+            _ => {}
+        }
+        self.judge_fold(turn)?;
+        self.judge_registry(turn)
+    }
+
+    fn greet(&mut self, client: PeerId, turn: &Turn<'_>) -> Verdict {
+        self.clients.entry(client).or_default().asked_at = None;
+        self.log.is_stirred = true;
+        let is_told = turn.tells(&client, |told| matches!(told, Message::Retired { .. }));
+        need(is_told || self.log.farewells.is_empty(), "fails to tell a new client of farewells")?;
+        self.tells_disclaimers(client, Round(0), turn)
+    }
+
+    fn tells_disclaimers(&self, client: PeerId, first: Round, turn: &Turn<'_>) -> Verdict {
+        let newest =
+            self.log.undisclaimed.iter().rfind(|((round, _), missing)| *round >= first && missing.is_empty());
+        let is_told =
+            newest.is_none_or(|((_, header), _)| turn.tells(&client, |told| disclaims(told, *header)));
+        need(is_told, "fails to tell a client of the newest disclaimers")
+    }
+
+    fn tells_all(&self, turn: &Turn<'_>, what: &str, is_it: impl Fn(&Message) -> bool) -> Verdict {
+        exactly(true, self.clients.keys().all(|client| turn.tells(client, &is_it)), what)
+    }
+
+    fn hear_client(&mut self, from: PeerId, message: &Message, turn: &Turn<'_>) -> Verdict {
+        let client = self.clients.entry(from).or_default();
+        match message {
+            Message::Envelope(envelope) => {
+                if let Some(fold) = self.log.fold.as_mut().filter(|fold| fold.stage == Stage::Folding) {
+                    fold.heard.extend(fold.place_of(&from, envelope));
+                }
+            }
+            Message::Bundle(bundle) => {
+                let is_sound = (bundle.peer, bundle.role, bundle.instance)
+                    == (from, Role::Client, self.config.instance)
+                    && bundle.round_key.is_contributory()
+                    && is_signed(bundle);
+                let registered = self.log.registries.last().and_then(|registry| registry.get(&from));
+                let is_stale = |last: &Bundle| last != bundle && last.epoch >= bundle.epoch;
+                if turn.refusal().is_some() {
+                    let is_told = turn.tells(&from, |told| matches!(told, Message::BundleRefused { last: Some(last), .. } if is_stale(last)));
+                    return need(!is_sound || is_told, "refuses a bundle without naming a later one");
+                }
+                need(
+                    is_sound && !client.bundle.iter().chain(registered).any(is_stale),
+                    "takes a bundle that is false or old",
+                )?;
+                if client.bundle.replace(bundle.clone()).as_ref() != Some(bundle) {
+                    self.log.is_stirred = true;
+                    let folds = self
+                        .log
+                        .fold
+                        .as_ref()
+                        .is_some_and(|fold| fold.stage == Stage::Folding && fold.clients.is_some());
+                    let shows = turn.tells(&from, |told| matches!(told, Message::LiveFor { .. }));
+                    need(
+                        shows || !folds || registered != Some(bundle),
+                        "fails to show the live round to a client that is back",
+                    )?;
+                }
+            }
+            Message::RecordsWanted { from: first }
+                if client.asked_at.is_none_or(|at| at.after(self.config.resend) <= turn.now) =>
+            {
+                client.asked_at = Some(turn.now);
+                let is_sent = turn.tells(
+                    &from,
+                    |told| matches!(told, Message::Record { record, .. } if record.round == *first),
+                );
+                need(
+                    is_sent || !self.log.records.contains_key(first),
+                    "fails to send a record that a client asks for",
+                )?;
+                self.tells_disclaimers(from, *first, turn)?;
+            }
+            Message::RecordsWanted { .. } => {
+                need(!turn.tells(&from, |told| !signatures(told).is_empty()), "answers a client too often")?
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn hear_server(&mut self, from: PeerId, message: &Message, turn: &Turn<'_>) -> Verdict {
+        let spoken = match message {
+            Message::Live(live) => Some(live.header.log),
+            Message::Registry { log, .. } => Some(*log),
+            Message::RegistryChanged { batch, .. } => Some(batch.log),
+            _ => None,
+        };
+        self.servers.extend(spoken.map(|_| (from, spoken == self.log.id && turn.refusal().is_none())));
+        match (message, turn.refusal()) {
+            (Message::Live(live), None) => self.open(live, turn)?,
+            (Message::Live(LiveHeader { header, .. }), Some(Refused::WrongRound | Refused::Equivocation)) => {
+                need(
+                    self.newest.get(&header.log) >= Some(&header.round),
+                    "refuses a header that is newer than all others",
+                )?;
+            }
+            // Of a list that it refuses, it may have taken the beginning.
+            (Message::Disclaimed { disclaimers }, Some(_)) => {
+                self.log
+                    .undisclaimed
+                    .retain(|(_, header), _| disclaimers.iter().all(|one| one.header != *header));
+            }
+            (_, Some(_)) => {}
+            (Message::AggregateApplied { round, header }, None) => {
+                if let Some(Fold { stage: Stage::Forwarding(missing), live, digest, .. }) = &mut self.log.fold
+                    && (live.header.round, *digest) == (*round, *header)
+                {
+                    missing.remove(&from);
+                }
+            }
+            (Message::Record { record, signatures }, None) => self.record(record, signatures, turn)?,
+            (Message::RecordSigned { signatures }, None) => self.sign(signatures, turn)?,
+            (Message::Retired { announcements }, None) => {
+                for said in announcements {
+                    if Some(said.log) == self.log.id
+                        && is_farewell(said)
+                        && self.log.farewells.insert(said.server)
+                    {
+                        self.tells_all(turn, "pass on a farewell", |told| {
+                            matches!(told, Message::Retired { .. })
+                        })?;
+                    }
+                }
+            }
+            (Message::Disclaimed { disclaimers }, None) => {
+                for one in disclaimers.iter().filter(|one| Some(one.log) == self.log.id && is_signed(*one)) {
+                    let Some(missing) = self.log.undisclaimed.get_mut(&(one.round, one.header)) else {
+                        continue;
+                    };
+                    if missing.extract_if(.., |server| *server == one.server).count() > 0
+                        && missing.is_empty()
+                    {
+                        self.tells_all(turn, "pass on disclaimers", |told| disclaims(told, one.header))?;
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn open(&mut self, live: &LiveHeader, turn: &Turn<'_>) -> Verdict {
+        if self.log.fold.as_ref().is_some_and(|fold| fold.live.header == live.header) {
+            return Ok(());
+        }
+        let (log, header, digest) = (&mut self.log, &live.header, live.header.digest());
+        let is_own = (Some(header.log), header.aggregator, header.params)
+            == (log.id, self.config.me, self.config.params);
+        need(is_own && is_live(live, digest), "takes a header that is not live, or not its own")?;
+        need(
+            self.newest.insert(header.log, header.round) < Some(header.round),
+            "goes back to an earlier round",
+        )?;
+        let oldest = Round(header.round.0.saturating_sub(ROUNDS_KEPT));
+        log.records.retain(|round, _| *round >= oldest);
+        log.undisclaimed.retain(|(round, _), _| *round >= oldest);
+        log.undisclaimed.insert((header.round, digest), roster(header));
+        let refused = live.signatures.iter().flat_map(|one| one.refused.iter_ones()).collect();
+        log.fold = Some(Fold {
+            live: live.clone(),
+            digest,
+            since: turn.now,
+            clients: None,
+            refused,
+            heard: BTreeSet::new(),
+            stage: Stage::Folding,
+        });
+        let last = header.previous.round;
+        let has_last = last <= oldest
+            || log.records.get(&last).is_some_and(|(record, _, signed)| signed.len() == record.servers.len());
+        need(
+            has_last || turn.says(|sent| *sent == Message::RecordsWanted { from: last }),
+            "fails to ask for the last record",
+        )
+    }
+
+    fn record(&mut self, record: &Record, signatures: &[RecordSignature], turn: &Turn<'_>) -> Verdict {
+        if self
+            .newest
+            .get(&record.log)
+            .is_some_and(|newest| record.round.0 < newest.0.saturating_sub(ROUNDS_KEPT))
+        {
+            return Ok(());
+        }
+        if let Some((known, ..)) = self.log.records.get(&record.round) {
+            need(known == record, "takes a second record of a round")?;
+            return self.sign(signatures, turn);
+        }
+        let digest = record.digest();
+        let signed = signers(signatures, record, digest);
+        need(
+            Some(record.log) == self.log.id && are_most(signed.len(), record.servers.len()),
+            "takes a record without the signatures for that",
+        )?;
+        self.log.records.insert(record.round, (record.clone(), digest, signed));
+        if let Some(fold) = self.log.fold.as_mut().filter(|fold| fold.digest == record.header) {
+            fold.stage = Stage::Over;
+        }
+        self.tells_all(turn, "pass on a record", |told| matches!(told, Message::Record { .. }))
+    }
+
+    fn sign(&mut self, more: &[RecordSignature], turn: &Turn<'_>) -> Verdict {
+        let known = more.first().and_then(|first| {
+            self.log.records.get_mut(&first.round).filter(|(_, digest, _)| *digest == first.record)
+        });
+        let Some((record, digest, signed)) = known else { return Ok(()) };
+        let (before, all) = (signed.len(), record.servers.len());
+        signed.extend(signers(more, record, *digest));
+        if before < all && signed.len() == all {
+            self.tells_all(turn, "pass on the last signatures of a record", |told| {
+                signatures(told).len() == all
+            })?;
+        }
+        Ok(())
+    }
+
+    fn judge_fold(&mut self, turn: &Turn<'_>) -> Verdict {
+        let Some(fold) = &mut self.log.fold else { return Ok(()) };
+        let header = &fold.live.header;
+        match &mut fold.stage {
+            Stage::Folding => {
+                if fold.clients.is_none()
+                    && let Some(pinned) =
+                        self.log.registries.iter().find(|registry| registry.set() == header.clients)
+                {
+                    fold.clients = Some(pinned.clone());
+                    let shows = |client| {
+                        turn.tells(client, |told| matches!(told, Message::LiveFor { place, .. } if *place == pinned.proof(client)))
+                    };
+                    need(self.clients.keys().all(shows), "fails to show a client its place in a live round")?;
+                }
+                let due = match fold.heard.len() {
+                    heard if heard < header.min_participants.max(1) as usize => Time::NEVER,
+                    heard if heard + fold.refused.len() == header.clients.count as usize => turn.now,
+                    _ => fold.since.after(self.config.fold_deadline),
+                };
+                let folded = turn.jobs().find_map(|job| {
+                    if let Job::SignAggregate { participants, .. } = job { Some(participants) } else { None }
+                });
+                if let Some(participants) = folded {
+                    need(
+                        participants.iter_ones().eq(fold.heard.iter().copied()),
+                        "folds other envelopes than the valid ones",
+                    )?;
+                    fold.stage = Stage::Signing;
+                }
+                turn.at(due, folded.is_some(), "end the fold")
+            }
+            Stage::Forwarding(missing)
+                if !are_most(header.servers.len() - missing.len(), header.servers.len()) =>
+            {
+                missing.iter_mut().filter(|(server, _)| self.servers.contains_key(server)).try_for_each(
+                    |(server, due)| {
+                        if turn.tells(server, |told| matches!(told, Message::Aggregate(_))) {
+                            *due = turn.now.after(self.config.resend * PAUSE_MAX);
+                        }
+                        turn.by(*due, "send the aggregate")
+                    },
+                )
+            }
+            Stage::Forwarding(_) | Stage::Signing | Stage::Over => need(
+                !turn.says(|sent| matches!(sent, Message::Aggregate(_))),
+                "sends an aggregate that nobody waits for",
+            ),
+        }
+    }
+
+    fn judge_registry(&mut self, turn: &Turn<'_>) -> Verdict {
+        let Self { config, clients, servers, log, .. } = self;
+        let Some(registry) = log.registries.last() else { return Ok(()) };
+        if core::mem::take(&mut log.is_stirred) {
+            let absent = registry.iter().filter(|(peer, _)| !clients.contains_key(peer));
+            log.absent =
+                absent.map(|(peer, _)| (*peer, log.absent.get(peer).copied().unwrap_or(turn.now))).collect();
+            let mut bundles = clients.values().filter_map(|client| client.bundle.as_ref());
+            log.lacks_client =
+                bundles.any(|new| registry.get(&new.peer).is_none_or(|old| old.epoch < new.epoch));
+            log.busy_at = turn.now;
+        }
+        let expiry = |since: &Time| since.after(config.expire_after);
+        for job in turn.jobs() {
+            let Job::SignBatch { expire, .. } = job else { continue };
+            let is_due = |client| log.absent.get(client).is_some_and(|since| expiry(since) <= turn.now);
+            return need(
+                expire.iter().all(|(client, _)| is_due(client)),
+                "expires a client that is linked, or has only just gone",
+            );
+        }
+        // It asks for the registry when it gives up a batch, and a client that is barred has to wait.
+        let works = turn.says(|sent| {
+            matches!(sent, Message::Propose(_) | Message::RegistryWanted | Message::BundleRefused { .. })
+        });
+        if works || matches!(turn.received, Some((_, Message::Registry { .. }))) {
+            log.busy_at = turn.now;
+        }
+        if !servers.values().any(|speaks| *speaks) {
+            log.busy_at = Time::NEVER;
+            return Ok(());
+        }
+        log.busy_at = log.busy_at.min(turn.now);
+        let due = if log.lacks_client {
+            log.busy_at
+        } else {
+            log.absent.values().min().map_or(Time::NEVER, expiry)
+        };
+        turn.by(due.max(log.busy_at).after(config.resend * 2 * PAUSE_MAX), "bring the registry up to date")
+    }
+}
+
+impl Fold {
+    /// The place of a client, if this envelope of it is valid.
+    fn place_of(&self, client: &PeerId, envelope: &Envelope) -> Option<u32> {
+        let (header, clients) = (&self.live.header, self.clients.as_ref()?);
+        let fits = (envelope.log, envelope.round, envelope.header) == (header.log, header.round, self.digest)
+            && (envelope.epoch, envelope.body.len())
+                == (clients.get(client)?.epoch, header.params.vector_bytes());
+        clients.index_of(client).filter(|place| fits && !self.refused.contains(place))
+    }
+}
+
+fn disclaims(message: &Message, header: Digest) -> bool {
+    matches!(message, Message::Disclaimed { disclaimers } if disclaimers.iter().all(|one| one.header == header))
+}

@@ -1,0 +1,512 @@
+//! Under which headers a client seals what, and what it tells its publisher.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use zipnet_core::client::{Config, Input};
+use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::machine::{self, Done, Job, Outcome, Report, RequestId};
+use zipnet_core::message::{Bundle, Disclaimer, Header, LiveHeader, Message, Proof, Record};
+use zipnet_core::pad::End;
+use zipnet_core::refused::Refused;
+use zipnet_core::slot::{SlotContent, read_slots, trimmed};
+use zipnet_core::step;
+use zipnet_core::time::Time;
+
+use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
+use super::words::{Shown, disclaim, fits, is_farewell, is_live, is_signed, roster, signatures, signers};
+
+const ATTEMPTS_MAX: u32 = 3;
+const ROUNDS_WAITED: u64 = 16;
+const ROUNDS_KEPT: usize = 32;
+/// In times `resend`: how long disclaimers are waited for, and the longest pause between two requests for a record.
+const DISCLAIMERS_WAITED: u32 = 5;
+const ASKING_PAUSE: u32 = 8;
+
+#[derive(Debug)]
+pub(super) struct Client {
+    config: Config,
+    told: Told,
+    own: Own,
+    /// In the order in which they were published.
+    letters: Vec<Letter>,
+    /// What the publisher has to be told in this step.
+    outcomes: Vec<(RequestId, Outcome)>,
+}
+
+#[derive(Debug, Default)]
+struct Told {
+    aggregators: BTreeSet<PeerId>,
+    farewells: BTreeSet<(LogId, PeerId)>,
+    verdicts: BTreeMap<End, bool>,
+    signatures: Shown,
+    /// A header that a farewell or a verdict may still justify.
+    held: Option<(LiveHeader, Option<Proof>)>,
+    /// The log, with the headers and records that it trusts.
+    log: Option<LogId>,
+    headers: BTreeMap<Round, (Header, Digest)>,
+    records: BTreeMap<Round, (Digest, Option<Arc<Record>>)>,
+    stop: bool,
+}
+
+#[derive(Debug, Default)]
+struct Own {
+    bundle: Option<Bundle>,
+    key_drawn: Time,
+    awaits_bundle: bool,
+    enrolled: bool,
+    sealed: BTreeMap<LogId, Round>,
+    largest: Vec<PeerId>,
+    current: Option<Envelope>,
+    /// Whether its round may still need it, and whether it has to be sent in this step.
+    is_needed: bool,
+    is_asked_for: bool,
+    introduced_at: Time,
+    asked_at: Option<Time>,
+}
+
+#[derive(Clone, Debug)]
+struct Envelope {
+    header: Header,
+    digest: Digest,
+    place: u32,
+    /// Once it is made.
+    slot: Option<u32>,
+    message: Option<RequestId>,
+    /// From when on it may be given up, and by when it must be.
+    may_end: Time,
+    must_end: Time,
+}
+
+/// A message of the publisher.
+#[derive(Debug)]
+struct Letter {
+    request: RequestId,
+    text: Vec<u8>,
+    attempts: u32,
+    envelope: Option<Envelope>,
+}
+
+impl Client {
+    pub(super) fn new(config: &Config) -> Self {
+        Self {
+            config: config.clone(),
+            told: Told::default(),
+            own: Own::default(),
+            letters: Vec::new(),
+            outcomes: Vec::new(),
+        }
+    }
+
+    pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
+        self.told.stop |= matches!(turn.common, Some(machine::Input::Stop));
+        let (step::Input::Client(input), false) = (turn.input, self.told.stop) else { return Ok(()) };
+        let seals = turn.jobs().find(|job| matches!(job, Job::Seal { .. }));
+        let shown = self.hear(input, turn)?.ok_or_else(|| "it was shown no new header".to_owned());
+        match (shown.and_then(|(live, place)| self.consider(live, place, turn)), seals) {
+            (Ok(envelope), Some(job)) => self.seal(envelope, job)?,
+            (Ok(_), None) => return Err("fails to seal under a header that it has to trust".to_owned()),
+            (Err(why), Some(_)) => return Err(format!("seals, although {why}")),
+            (Err(_), None) => {}
+        }
+        for report in turn.reports() {
+            if let Report::RecordSeen { record, digest, confirmed, .. } = report {
+                self.believe(record, *digest, *confirmed, turn.now)?;
+            }
+        }
+        self.judge_envelopes(turn)?;
+        self.judge_outcomes(turn)?;
+        self.judge_key(turn)?;
+        self.judge_requests(turn)
+    }
+
+    /// Returns the header that is to be decided on now, if there is one.
+    fn hear(
+        &mut self,
+        input: &Input,
+        turn: &Turn<'_>,
+    ) -> Result<Option<(LiveHeader, Option<Proof>)>, String> {
+        let (told, own) = (&mut self.told, &mut self.own);
+        let named = own.current.as_ref().map(|current| current.header.aggregator);
+        match input {
+            Input::Publish { request, payload } if turn.refusal().is_none() => {
+                let waiting = self.letters.iter().filter(|letter| letter.envelope.is_none()).count();
+                // One of them may be on its way into an envelope.
+                need(waiting <= self.config.queue_max, "takes a message into a full queue")?;
+                self.letters.push(Letter {
+                    request: *request,
+                    text: trimmed(payload).to_vec(),
+                    attempts: 0,
+                    envelope: None,
+                });
+            }
+            Input::ServerJudged { server, admitted } => {
+                told.verdicts.insert(*server, *admitted);
+                return Ok(told.held.take());
+            }
+            Input::Common(machine::Input::Linked { peer, role: Role::Aggregator }) => {
+                told.aggregators.insert(*peer);
+                own.is_asked_for = named == Some(*peer);
+                let introduces = turn.tells(peer, |sent| matches!(sent, Message::Bundle(_)));
+                let may_wait =
+                    own.awaits_bundle || turn.jobs().next().is_some() || told.aggregators.len() > 1;
+                need(introduces || may_wait, "fails to show its bundle on a new link")?;
+            }
+            Input::Common(machine::Input::Unlinked { peer }) => _ = told.aggregators.remove(peer),
+            Input::Common(machine::Input::Done(done)) => self.finish(done, turn.now),
+            _ => {}
+        }
+        let Some((from, message)) =
+            turn.received.as_ref().filter(|(from, _)| self.told.aggregators.contains(from))
+        else {
+            return Ok(None);
+        };
+        match message {
+            Message::LiveFor { live, .. }
+                if self.own.current.as_ref().is_some_and(|current| current.header == live.header) =>
+            {
+                self.own.is_asked_for = named == Some(*from);
+            }
+            Message::LiveFor { live, place } => return Ok(Some(((**live).clone(), place.clone()))),
+            Message::Retired { announcements } => {
+                let farewells = &mut self.told.farewells;
+                let are_true = announcements.iter().all(|said| {
+                    farewells.contains(&(said.log, said.server))
+                        || is_farewell(said) && farewells.insert((said.log, said.server))
+                });
+                return Ok(self.told.held.take_if(|_| are_true));
+            }
+            Message::Disclaimed { disclaimers } => self.disclaimed(disclaimers),
+            Message::Record { .. } | Message::RecordSigned { .. } => {
+                self.told.signatures.add(message);
+                let confirms =
+                    turn.reports().any(|report| matches!(report, Report::RecordSeen { confirmed: true, .. }));
+                need(
+                    confirms || !self.is_confirmation(message),
+                    "fails to confirm a record that has all signatures",
+                )?;
+            }
+            _ => {}
+        }
+        Ok(None)
+    }
+
+    fn finish(&mut self, done: &Done, now: Time) {
+        let own = &mut self.own;
+        match (done, &mut own.current) {
+            (Done::BundleMade(bundle), _) => {
+                if own.bundle.replace(bundle.clone()).is_none_or(|last| last.round_key != bundle.round_key) {
+                    own.key_drawn = now;
+                }
+                (own.awaits_bundle, own.enrolled) = (false, false);
+            }
+            (Done::Sealed { slot, .. }, Some(current)) if own.is_needed => {
+                (current.slot, own.is_asked_for) = (Some(*slot), true);
+                for letter in self.letters.iter_mut().filter(|letter| Some(letter.request) == current.message)
+                {
+                    (letter.attempts, letter.envelope) = (letter.attempts + 1, Some(current.clone()));
+                }
+            }
+            (Done::Withheld { .. }, _) => (own.current, own.is_needed) = (None, false),
+            _ => {}
+        }
+    }
+
+    /// The envelope that is due under a header, or why none is.
+    fn consider(
+        &mut self,
+        live: LiveHeader,
+        place: Option<Proof>,
+        turn: &Turn<'_>,
+    ) -> Result<Envelope, String> {
+        let (header, digest, servers) = (live.header.clone(), live.header.digest(), roster(&live.header));
+        self.told.held = None;
+        let is_same_log = self.told.log == Some(header.log);
+        let newest = self.told.headers.last_key_value().filter(|_| is_same_log);
+        need(
+            newest.is_none_or(|(round, (_, known))| *round < header.round || *known == digest),
+            "the header is not the newest",
+        )?;
+        need(is_live(&live, digest), "not the whole roster has signed")?;
+        need(header.params == self.config.params, "the vector has another shape")?;
+        need(self.has_pins(&servers), "a pinned server is missing")?;
+        let is_own =
+            |proof: &&Proof| Some(&proof.bundle) == self.own.bundle.as_ref() && proof.verify(&header.clients);
+        let own = place.as_ref().filter(is_own).map(|proof| proof.index);
+        let is_refused = own.is_some_and(|own| live.signatures.iter().any(|one| one.refused.get(own)));
+        let is_enough = servers.len() >= self.floor(header.log);
+        need(!is_enough || is_same_log || own.is_some(), "the header may be of a former log")?;
+        if !is_enough || !self.has_evidence(&header, turn) {
+            self.told.held = Some((live, place));
+            return Err("the roster is too small, or has not shown what it runs".to_owned());
+        }
+        self.trust(&header, digest, turn.now);
+        self.own.enrolled = own.is_some();
+        let place = own.filter(|_| !is_refused).ok_or("its present key has no place in the round")?;
+        need(
+            self.own.sealed.get(&header.log).map_or(0, |last| last.0) < header.round.0,
+            "it has sealed in that round or a later one",
+        )?;
+        need(self.told.aggregators.contains(&header.aggregator), "the aggregator is not linked")?;
+        Ok(Envelope {
+            header,
+            digest,
+            place,
+            slot: None,
+            message: None,
+            may_end: Time::NEVER,
+            must_end: Time::NEVER,
+        })
+    }
+
+    fn has_pins(&self, roster: &[PeerId]) -> bool {
+        self.config.pins.iter().all(|pin| roster.contains(pin))
+    }
+
+    fn floor(&self, log: LogId) -> usize {
+        match self.config.min_servers {
+            Some(floor) => floor as usize,
+            None if self.config.pins.is_empty() => self.staying(log, &self.own.largest),
+            None => self.config.pins.len(),
+        }
+    }
+
+    fn staying(&self, log: LogId, roster: &[PeerId]) -> usize {
+        roster.iter().filter(|server| !self.told.farewells.contains(&(log, **server))).count()
+    }
+
+    /// A client may forget a verdict, and then waits for another one without a word.
+    fn has_evidence(&self, header: &Header, turn: &Turn<'_>) -> bool {
+        let goes_on = turn.jobs().any(|job| matches!(job, Job::Seal { .. }))
+            || turn.says(
+                |sent| matches!(sent, Message::Declined { reason, .. } if *reason != Refused::UnfitServer),
+            );
+        let is_admitted = |server| self.told.verdicts.get(&End::from(server)) == Some(&true);
+        !self.config.gates_servers || goes_on && header.servers.iter().all(is_admitted)
+    }
+
+    /// A header is the newest. It says which rounds before it were abandoned.
+    fn trust(&mut self, header: &Header, digest: Digest, now: Time) {
+        if self.told.log.replace(header.log) != Some(header.log) {
+            (self.told.headers, self.told.records) = Default::default();
+        }
+        keep(&mut self.told.headers, header.round, (header.clone(), digest));
+        (self.own.current, self.own.is_needed) = (None, false);
+        let patience = now.after(self.config.resend * DISCLAIMERS_WAITED);
+        for envelope in self.letters.iter_mut().filter_map(|letter| letter.envelope.as_mut()) {
+            let round = envelope.header.round;
+            let (may, must) = if envelope.header.log != header.log {
+                (now, now)
+            } else if round.0 + ROUNDS_WAITED < header.round.0 {
+                (now, patience)
+            } else if header.previous.round < round && round < header.round {
+                (patience, patience)
+            } else {
+                continue;
+            };
+            (envelope.may_end, envelope.must_end) = (envelope.may_end.min(may), envelope.must_end.min(must));
+        }
+    }
+
+    fn seal(&mut self, mut envelope: Envelope, job: &Job) -> Verdict {
+        let Job::Seal { header, payload, cover, .. } = job else { return Ok(()) };
+        need(**header == envelope.header, "seals under another header than it was shown")?;
+        let may_write = header.round.0.is_multiple_of(self.config.cadence.max(1).into());
+        let letter = self.letters.iter().find(|letter| may_write && letter.envelope.is_none());
+        exactly(letter.is_some(), !cover, "write in this round")?;
+        let text = letter.map(|letter| &*letter.text).unwrap_or_default();
+        need(
+            trimmed(payload.as_bytes()) == text,
+            "seals something else than the oldest message that nobody can have read",
+        )?;
+        envelope.message = letter.map(|letter| letter.request);
+        if self.staying(header.log, &roster(header)) >= self.staying(header.log, &self.own.largest) {
+            self.own.largest = roster(header);
+        }
+        self.own.sealed.insert(header.log, header.round);
+        (self.own.current, self.own.is_needed) = (Some(envelope), true);
+        Ok(())
+    }
+
+    fn disclaimed(&mut self, disclaimers: &[Disclaimer]) {
+        let is_meant = |envelope: &Envelope| disclaim(disclaimers, &envelope.header, envelope.digest);
+        self.own.is_needed &= !self.own.current.as_ref().is_some_and(is_meant);
+        for letter in &mut self.letters {
+            if letter.envelope.take_if(|envelope| is_meant(envelope)).is_some()
+                && letter.attempts == ATTEMPTS_MAX
+            {
+                self.outcomes.push((letter.request, Outcome::Dropped));
+            }
+        }
+    }
+
+    /// Why a record that is new to it does not fit what it knows, if it does not.
+    fn may_believe(&self, record: &Record) -> Verdict {
+        let Told { headers, records, log, .. } = &self.told;
+        need(
+            *log == Some(record.log) && !records.contains_key(&record.round),
+            "of another log, or a second one of its round",
+        )?;
+        let before = record.round.0.checked_sub(1).and_then(|round| records.get(&Round(round)));
+        need(
+            before.is_none_or(|(digest, _)| *digest == record.previous),
+            "that does not name the one before",
+        )?;
+        if let Some((header, digest)) = headers.get(&record.round) {
+            return need(fits(record, header, *digest), "that does not fit its header");
+        }
+        let is_known = |server| headers.values().any(|(header, _)| roster(header).contains(server));
+        let servers = &record.servers;
+        need(record.broadcast.len() == self.config.params.vector_bytes(), "of another length")?;
+        need(
+            servers.iter().all(is_known) && self.has_pins(servers) && servers.len() >= self.floor(record.log),
+            "of servers that it has no reason to trust",
+        )
+    }
+
+    /// Whether this message by itself confirms a record that the client does not have confirmed.
+    fn is_confirmation(&self, message: &Message) -> bool {
+        let all = signatures(message);
+        let Some(first) = all.first() else { return false };
+        let record = match (message, self.told.records.get(&first.round)) {
+            (Message::Record { record, .. }, None) if self.may_believe(record).is_ok() => record,
+            (Message::Record { record, .. }, Some((_, Some(provisional)))) if **provisional == *record => {
+                record
+            }
+            (Message::RecordSigned { .. }, Some((_, Some(provisional)))) => provisional,
+            _ => return false,
+        };
+        all.len() == record.servers.len() && signers(all, record, record.digest()).len() == all.len()
+    }
+
+    fn believe(&mut self, record: &Arc<Record>, digest: Digest, confirmed: bool, now: Time) -> Verdict {
+        need(
+            self.told.signatures.suffice(record, digest, confirmed),
+            "believes a record without the signatures for that",
+        )?;
+        if !matches!(self.told.records.get(&record.round), Some((known, Some(_))) if *known == digest) {
+            self.may_believe(record).map_err(|what| format!("believes a record {what}"))?;
+            self.own.is_needed &=
+                self.own.current.as_ref().is_some_and(|current| current.header.round != record.round);
+        }
+        let Told { headers, records, .. } = &mut self.told;
+        keep(records, record.round, (digest, (!confirmed).then(|| Arc::clone(record))));
+        let before = records
+            .range(..record.round)
+            .find(|(_, (known, _))| *known == record.previous)
+            .map(|(round, _)| *round);
+        let before = before.or_else(|| Some(headers.get(&record.round)?.0.previous.round));
+        for letter in self.letters.iter_mut().filter(|_| confirmed) {
+            let Some(envelope) = &mut letter.envelope else { continue };
+            if before
+                .is_some_and(|before| before < envelope.header.round && envelope.header.round < record.round)
+            {
+                envelope.may_end = envelope.may_end.min(now.after(self.config.resend * DISCLAIMERS_WAITED));
+            }
+            if (envelope.header.round, envelope.digest) != (record.round, record.header) {
+                continue;
+            }
+            let slot = envelope.slot.and_then(|slot| {
+                read_slots(&self.config.params, &record.header, &record.broadcast).nth(slot as usize)
+            });
+            let outcome = match slot {
+                _ if !record.participants.get(envelope.place) => {
+                    (letter.attempts == ATTEMPTS_MAX).then_some(Outcome::Dropped)
+                }
+                Some(SlotContent::Message(text)) if trimmed(text) == letter.text => Some(Outcome::Landed),
+                _ => Some(Outcome::Collided),
+            };
+            self.outcomes.extend(Some(letter.request).zip(outcome));
+            letter.envelope = None;
+        }
+        Ok(())
+    }
+
+    fn judge_envelopes(&mut self, turn: &Turn<'_>) -> Verdict {
+        let is_due = core::mem::take(&mut self.own.is_asked_for) && self.own.is_needed;
+        let due = self
+            .own
+            .current
+            .iter()
+            .filter(|_| is_due)
+            .map(|current| (current.header.aggregator, current.digest));
+        let sent = turn.sent.iter().filter_map(|(to, sent)| {
+            if let Message::Envelope(one) = &**sent { Some((*to, one.header)) } else { None }
+        });
+        exactly(is_due, sent.clone().next().is_some(), "send its envelope")?;
+        need(sent.eq(due), "sends an envelope to somebody whom the header does not name, or an old one")
+    }
+
+    fn judge_outcomes(&mut self, turn: &Turn<'_>) -> Verdict {
+        for report in turn.reports() {
+            let Report::Published { request, outcome, .. } = *report else { continue };
+            let letter = self.letters.extract_if(.., |letter| letter.request == request).next();
+            let has_grounds = match letter.and_then(|letter| letter.envelope) {
+                Some(envelope) => outcome == Outcome::Unknown && envelope.may_end <= turn.now,
+                None => self.outcomes.extract_if(.., |due| *due == (request, outcome)).count() == 1,
+            };
+            if !has_grounds {
+                return Err(format!("calls message {} {} without a reason", request.0, outcome.name()));
+            }
+        }
+        need(self.outcomes.is_empty(), "fails to tell what became of a message")?;
+        let mut envelopes = self.letters.iter().filter_map(|letter| letter.envelope.as_ref());
+        envelopes.try_for_each(|envelope| turn.by(envelope.must_end, "give up a message"))
+    }
+
+    fn judge_key(&mut self, turn: &Turn<'_>) -> Verdict {
+        let own = &mut self.own;
+        let makes = turn.jobs().find_map(|job| {
+            if let Job::MakeBundle { fresh_key, .. } = job { Some(*fresh_key) } else { None }
+        });
+        let has_no_key =
+            own.bundle.is_none() || matches!(turn.common, Some(machine::Input::Done(Done::Withheld { .. })));
+        if makes == Some(false) {
+            let Some((_, Message::BundleRefused { last: Some(last), .. })) = &turn.received else {
+                return Err("announces its old round key again".to_owned());
+            };
+            need(
+                last.peer == self.config.me && is_signed(last),
+                "takes its epoch from a bundle that is not its own",
+            )?;
+        } else if !has_no_key && !own.awaits_bundle {
+            let age = if own.is_needed { self.config.key_age_max } else { self.config.rekey_after };
+            turn.at(own.key_drawn.after(age), makes.is_some(), "replace its round key")?;
+            own.is_needed &= makes.is_none();
+        }
+        own.awaits_bundle |= makes.is_some();
+        Ok(())
+    }
+
+    /// It keeps asking for a place in the registry, and for records that are late.
+    fn judge_requests(&mut self, turn: &Turn<'_>) -> Verdict {
+        let Self { config, told, own, letters, .. } = self;
+        let is_linked = !told.aggregators.is_empty();
+        if turn.says(|sent| matches!(sent, Message::Bundle(_))) {
+            own.introduced_at = turn.now;
+        }
+        if is_linked && !own.enrolled && !own.awaits_bundle {
+            turn.by(own.introduced_at.after(config.resend * PAUSE_MAX), "ask for a place in the registry")?;
+        }
+        let is_late = |envelope: &Envelope| {
+            envelope.may_end == Time::NEVER && told.headers.keys().next_back() > Some(&envelope.header.round)
+        };
+        let waits = is_linked && letters.iter().filter_map(|letter| letter.envelope.as_ref()).any(is_late);
+        own.asked_at.take_if(|_| !waits || turn.says(|sent| matches!(sent, Message::RecordsWanted { .. })));
+        if waits {
+            turn.by(
+                own.asked_at.get_or_insert(turn.now).after(config.resend * ASKING_PAUSE),
+                "ask for a record",
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Adds to what is remembered of the newest rounds.
+fn keep<T>(kept: &mut BTreeMap<Round, T>, round: Round, new: T) {
+    if kept.len() == ROUNDS_KEPT && !kept.contains_key(&round) {
+        kept.pop_first();
+    }
+    kept.insert(round, new);
+}

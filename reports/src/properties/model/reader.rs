@@ -1,0 +1,93 @@
+//! Which records a reader shows.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::machine::Report;
+use zipnet_core::message::{Message, Record, RecordSignature};
+use zipnet_core::reader::Config;
+use zipnet_core::slot::message_tree;
+
+use super::turn::{Turn, Verdict, need};
+use super::words::{Shown, are_most, is_roster, signers};
+
+#[derive(Debug)]
+pub(super) struct Reader {
+    config: Config,
+    signatures: Shown,
+    /// The records that it had a reason to believe, and their rosters.
+    credible: BTreeSet<Digest>,
+    rosters: BTreeSet<Vec<PeerId>>,
+    shown: BTreeMap<LogId, BTreeMap<Round, Digest>>,
+    /// The rounds before which it has reported a gap.
+    gaps: BTreeSet<(LogId, Round)>,
+}
+
+impl Reader {
+    pub(super) fn new(config: &Config) -> Self {
+        let (signatures, credible, rosters, shown, gaps) = Default::default();
+        Self { config: config.clone(), signatures, credible, rosters, shown, gaps }
+    }
+
+    pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
+        if let Some((_, message)) = &turn.received {
+            self.signatures.add(message);
+            if let Message::Record { record, signatures } = message {
+                self.examine(record, signatures);
+            }
+        }
+        for report in turn.reports() {
+            match report {
+                Report::RecordsMissing { log, oldest, .. } => _ = self.gaps.insert((*log, *oldest)),
+                Report::RecordSeen { record, digest, confirmed, .. } => {
+                    self.show(record, *digest, *confirmed)?
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn examine(&mut self, record: &Record, signatures: &[RecordSignature]) {
+        let (Config { pins, min_servers, params, .. }, digest) = (&self.config, record.digest());
+        let signed = signers(signatures, record, digest);
+        let vouch = |trusted: &Vec<PeerId>| {
+            are_most(trusted.iter().filter(|server| signed.contains(server)).count(), trusted.len())
+        };
+        let is_vouched = if pins.is_empty() {
+            self.rosters.is_empty() || self.rosters.iter().any(vouch)
+        } else {
+            vouch(pins)
+        };
+        if is_vouched
+            && vouch(&record.servers)
+            && signed.len() == signatures.len()
+            && record.round.0 > 0
+            && is_roster(&record.servers)
+            && pins.iter().all(|pin| record.servers.contains(pin))
+            && min_servers.is_none_or(|floor| record.servers.len() >= floor as usize)
+            && record.broadcast.len() == params.vector_bytes()
+            && record.messages == message_tree(params, &record.header, &record.broadcast)
+        {
+            self.credible.insert(digest);
+            self.rosters.insert(record.servers.clone());
+        }
+    }
+
+    fn show(&mut self, record: &Record, digest: Digest, confirmed: bool) -> Verdict {
+        need(self.credible.contains(&digest), "shows a record that it has no reason to believe")?;
+        need(
+            self.signatures.suffice(record, digest, confirmed),
+            "shows a record without the signatures for that",
+        )?;
+        let shown = self.shown.entry(record.log).or_default();
+        let follows = shown.last_key_value().is_none_or(|(round, last)| {
+            *round < record.round
+                && (*last == record.previous || self.gaps.contains(&(record.log, record.round)))
+        });
+        match shown.insert(record.round, digest) {
+            Some(before) => need(before == digest && confirmed, "shows a round twice"),
+            None => need(follows, "shows a record that does not follow the last one, and reports no gap"),
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! One step of a machine, and the three things that a model says about it: may, must, and by when.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use zipnet_core::id::PeerId;
+use zipnet_core::machine::{self, Effect, Job, Outbox, Report};
+use zipnet_core::message::Message;
+use zipnet_core::refused::Refused;
+use zipnet_core::step::Input;
+use zipnet_core::time::Time;
+use zipnet_core::{client, server, wire};
+
+/// What is wrong, as words that follow the name of the node.
+pub(super) type Verdict = Result<(), String>;
+
+/// Whatever is repeated is repeated within so many times `resend`.
+pub(super) const PAUSE_MAX: u32 = 5;
+
+/// Fails with these words unless something holds.
+pub(super) fn need(holds: bool, otherwise: &str) -> Verdict {
+    if holds { Ok(()) } else { Err(otherwise.to_owned()) }
+}
+
+/// Something is done if it is due, and only then.
+pub(super) fn exactly(is_due: bool, is_done: bool, what: &str) -> Verdict {
+    match (is_due, is_done) {
+        (true, false) => Err(format!("fails to {what}")),
+        (false, true) => Err(format!("has no reason to {what}, and does")),
+        _ => Ok(()),
+    }
+}
+
+/// An input and what came of it.
+pub(super) struct Turn<'a> {
+    pub(super) now: Time,
+    pub(super) input: &'a Input,
+    /// The input, if any role could have it.
+    pub(super) common: Option<&'a machine::Input>,
+    pub(super) received: Option<(PeerId, Message)>,
+    pub(super) effects: &'a Outbox,
+    pub(super) sent: Vec<(PeerId, Rc<Message>)>,
+    wakes: Time,
+}
+
+impl<'a> Turn<'a> {
+    pub(super) fn new(now: Time, input: &'a Input, effects: &'a Outbox, wakes: Time) -> Self {
+        let common = match input {
+            Input::Server(server::Input::Common(common))
+            | Input::Client(client::Input::Common(common))
+            | Input::Common(common) => Some(common),
+            Input::Server(_) | Input::Client(_) => None,
+        };
+        let received = match common {
+            Some(machine::Input::Received { from, bytes }) => Some(*from).zip(wire::decode(bytes).ok()),
+            _ => None,
+        };
+        let (mut sent, mut last) = (Vec::new(), None);
+        for effect in effects.iter() {
+            let Effect::Send { to, bytes } = effect else { continue };
+            // A record goes to all clients.
+            last.take_if(|(same, _): &mut (&Arc<[u8]>, _)| !Arc::ptr_eq(same, bytes));
+            let (_, message) = last.get_or_insert_with(|| (bytes, wire::decode(bytes).ok().map(Rc::new)));
+            sent.extend(Some(*to).zip(message.clone()));
+        }
+        Self { now, input, common, received, effects, sent, wakes }
+    }
+
+    /// Something is still to be done after this step. It must not be due yet, and the machine must wake up for it.
+    pub(super) fn by(&self, due: Time, what: &str) -> Verdict {
+        exactly(due <= self.now, false, what)?;
+        if self.wakes <= due { Ok(()) } else { Err(format!("sets no timer to {what}")) }
+    }
+
+    /// Something is done as soon as it is due, and no sooner.
+    pub(super) fn at(&self, due: Time, is_done: bool, what: &str) -> Verdict {
+        if is_done { exactly(due <= self.now, true, what) } else { self.by(due, what) }
+    }
+
+    pub(super) fn jobs(&self) -> impl Iterator<Item = &'a Job> {
+        self.effects.iter().filter_map(|effect| if let Effect::Work(job) = effect { Some(job) } else { None })
+    }
+
+    pub(super) fn reports(&self) -> impl Iterator<Item = &'a Report> {
+        self.effects.iter().filter_map(|effect| match effect {
+            Effect::Report(report) | Effect::Past(report) => Some(report),
+            _ => None,
+        })
+    }
+
+    /// Why the machine has refused its input, if it has.
+    pub(super) fn refusal(&self) -> Option<Refused> {
+        self.reports()
+            .find_map(|report| if let Report::Refused { reason, .. } = report { Some(*reason) } else { None })
+    }
+
+    /// Whether it sends such a message to this peer.
+    pub(super) fn tells(&self, peer: &PeerId, is_it: impl Fn(&Message) -> bool) -> bool {
+        self.sent.iter().any(|(to, message)| to == peer && is_it(message))
+    }
+
+    /// Whether it sends one to anybody.
+    pub(super) fn says(&self, is_it: impl Fn(&Message) -> bool) -> bool {
+        self.sent.iter().any(|(_, message)| is_it(message))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duty_is_done_neither_early_nor_late_and_is_not_overslept() {
+        let (input, effects) = (Input::Common(machine::Input::Tick), Outbox::new());
+        let turn = Turn::new(Time(10), &input, &effects, Time(20));
+        let verdict = |due, is_done| turn.at(Time(due), is_done, "act").err();
+        assert_eq!([verdict(10, true), verdict(20, false)], [None, None]);
+        assert_eq!(verdict(10, false).unwrap(), "fails to act");
+        assert_eq!(verdict(11, true).unwrap(), "has no reason to act, and does");
+        assert_eq!(verdict(19, false).unwrap(), "sets no timer to act");
+    }
+}

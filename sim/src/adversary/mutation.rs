@@ -1,0 +1,88 @@
+//! Small-scope mutation (Winter et al., OOPSLA 2023): one field of a message gets a value close to its own, or one that it had
+//! in another message. That is where the checks of a receiver have their edges.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::random::Random;
+
+/// How many values of each field are remembered.
+const VALUES_MAX: usize = 8;
+
+/// The values that fields have had, by their names.
+#[derive(Default)]
+pub(super) struct Mutator(BTreeMap<String, Vec<Value>>);
+
+impl Mutator {
+    /// Changes one field, unless the result is nothing of this type.
+    pub(super) fn mutate<T: Serialize + DeserializeOwned>(&mut self, thing: &mut T, random: &mut Random) {
+        let Ok(mut whole) = serde_json::to_value(&*thing) else { return };
+        self.change("", &mut whole, random);
+        if let Ok(changed) = serde_json::from_value(whole) {
+            *thing = changed;
+        }
+    }
+
+    fn change(&mut self, name: &str, value: &mut Value, random: &mut Random) {
+        let known = self.0.entry(name.to_owned()).or_default();
+        let other =
+            random.pick(known).filter(|_| random.permille(if value.is_object() { 50 } else { 300 })).cloned();
+        known.insert(0, value.clone());
+        known.truncate(VALUES_MAX);
+        match (value, other) {
+            (value, Some(other)) => *value = other,
+            (Value::Object(fields), None) => {
+                let place = random.index(fields.len().max(1));
+                if let Some((name, field)) = fields.iter_mut().nth(place) {
+                    self.change(name, field, random);
+                }
+            }
+            (Value::Array(items), None) if !items.is_empty() => {
+                let place = random.index(items.len());
+                match random.below(8) {
+                    0 | 1 => _ = items.remove(place),
+                    2 if items[0].is_number() => items.fill(0.into()),
+                    2 => items.insert(place, items[place].clone()),
+                    3 => items[place] = items[0].clone(),
+                    4 => items.reverse(),
+                    _ => self.change(&format!("one of {name}"), &mut items[place], random),
+                }
+            }
+            (Value::Number(number), None) => {
+                let own = number.as_u64().unwrap_or_default();
+                *number = [0, own.saturating_sub(1), own.saturating_sub(1), own.saturating_add(1)]
+                    [random.index(4)]
+                .into();
+            }
+            (Value::String(digits), None) => *digits = digits.chars().rev().collect(),
+            (Value::Bool(is_so), None) => *is_so = !*is_so,
+            (Value::Array(_) | Value::Null, None) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use zipnet_core::message::Floors;
+
+    use super::*;
+
+    #[test]
+    fn one_field_changes_by_a_little() {
+        let (mut mutator, mut random) = (Mutator::default(), Random::new(1));
+        let mutants = (0..200).map(|_| {
+            let mut floors = Floors { participants: 5, servers: Some(3) };
+            mutator.mutate(&mut floors, &mut random);
+            (floors.participants, floors.servers.unwrap())
+        });
+        assert_eq!(
+            mutants.collect::<BTreeSet<_>>(),
+            [(5, 3), (0, 3), (4, 3), (6, 3), (5, 0), (5, 2), (5, 4)].into()
+        );
+    }
+}
