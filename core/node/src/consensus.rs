@@ -191,6 +191,15 @@ pub struct Follower {
     pub acked: Option<Duration>,
 }
 
+impl Follower {
+    /// Whether it has answered within the lease of a leader that reports this often. A link outlives its peer by seconds, and a
+    /// leader that has asked a dead one to take over writes nothing any more.
+    #[must_use]
+    pub fn answers(&self, tuning: &Tuning) -> bool {
+        self.acked.is_some_and(|ago| ago <= Duration::from_millis(tuning.heartbeat_ms) * timing::LEASE)
+    }
+}
+
 /// Consensus of one node. Clones are the same node; it goes on until [`Consensus::shutdown`], also without any of them.
 pub struct Consensus<W: World, M: Machine, T>(Arc<Inner<W, M, T>>);
 

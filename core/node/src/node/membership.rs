@@ -47,15 +47,20 @@ impl Strangers {
 }
 
 impl<W: Observer, C: Checks> Node<W, C> {
-    /// Asks the voter that is furthest to take over.
+    /// Asks the voter that is furthest to take over, of those that answer.
     pub(super) fn hand_over(&self) {
         let Machine::Server { group, .. } = &self.machine else { return };
         let state = group.state();
         let me = self.own.peer;
         let others =
             state.members.voters.iter().filter(|voter| voter.peer != me && self.links.is_linked(&voter.peer));
-        let matched = |voter: &&RaftId| state.followers.get(voter).and_then(|follower| follower.matched);
-        let Some(best) = others.max_by_key(matched).copied() else { return };
+        let fitness = |voter: &&RaftId| {
+            state
+                .followers
+                .get(voter)
+                .map(|follower| (follower.answers(&self.config.tuning), follower.matched))
+        };
+        let Some(best) = others.max_by_key(fitness).copied() else { return };
         let group = group.clone();
         drop(W::Runtime::spawn(async move {
             // A hand-over that fails leaves the group to its election timeout.

@@ -94,12 +94,14 @@ impl<W: Observer, C: Checks> Node<W, C> {
             self.seat.reach.outreached = None;
             return;
         }
-        // Only who can take over: with the disk that has the vote, and with the log.
+        // Only who can take over: with the disk that has the vote, with the log, and alive.
         let committed = state.committed.unwrap_or(0);
         let can_lead = |peer: &PeerId| {
             let store = self.links.hello(peer).and_then(|hello| hello.store);
-            let matched =
-                store.and_then(|store| state.followers.get(&RaftId { peer: *peer, store })?.matched);
+            let follower = store.and_then(|store| state.followers.get(&RaftId { peer: *peer, store }));
+            let matched = follower
+                .filter(|follower| follower.answers(&self.config.tuning))
+                .and_then(|follower| follower.matched);
             matched.is_some_and(|matched| matched.saturating_add(CAUGHT_UP_LAG) >= committed)
         };
         reach.retain(|peer, _| can_lead(peer));
