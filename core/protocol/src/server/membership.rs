@@ -73,10 +73,9 @@ impl<C: Checks> Server<C> {
         let reported = self.reported_dead.get(server);
         let declared = self.dead.contains(server)
             || reported.is_some_and(|since| since.after(REPORTED_DEAD_MIN) <= self.now);
-        // Who leaves and has lost its vote gets no more entries, and does not get the vote back.
+        // Who leaves and has lost its vote gets no more entries, even if it is linked, and does not get the vote back.
         let left = known.standing == Standing::Leaving
-            && !linked
-            && (unreachable || !self.committee.voters().contains(server));
+            && (!linked && unreachable || !self.committee.voters().contains(server));
         left || (declared && (unreachable || !self.checks.enforce(Check::ProbedDead)))
     }
 

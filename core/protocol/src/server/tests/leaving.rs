@@ -254,10 +254,10 @@ fn a_server_that_announced_its_leave_and_is_out_of_reach_is_retired_without_an_o
         if vote_ended {
             let voters = [0, 1].map(|server| play.cast.server(server)).into();
             play.feed(Input::Voters { voters });
-            assert!(play.proposed.is_empty(), "it is still linked");
+            assert!(!play.proposed.is_empty(), "its link brings it no entries any more");
         }
-        let effects = play.feed(machine::Input::Unlinked { peer: left });
-        assert_eq!(kinds(&effects).is_empty(), !vote_ended, "a server with a vote is probed first");
+        play.feed(machine::Input::Unlinked { peer: left });
+        assert_eq!(play.proposed.is_empty(), !vote_ended, "a server with a vote is probed first");
         for failures in 1..PROBES_MIN {
             play.feed(Input::ProbesFailed { peer: left, failures });
             assert_eq!(play.proposed.is_empty(), !vote_ended);

@@ -155,7 +155,7 @@ impl Server {
             let is_silent =
                 told.failures.get(peer) >= Some(&PROBES) || is_away && standing == Standing::Departed;
             let has_left =
-                is_away && standing == Standing::Leaving && (is_silent || !log.voters.contains(peer));
+                standing == Standing::Leaving && (is_away && is_silent || !log.voters.contains(peer));
             owes(has_left || is_silent && told.dead.contains(peer), Deed::Testify(*peer), AT_ONCE);
             if let Some(since) = told.reported.get(peer) {
                 owes(is_silent, Deed::Testify(*peer), since.after(HEARSAY));
