@@ -19,8 +19,8 @@ pub const RUNS_MIN: usize = 5;
 const ERRORS: f64 = 5.0;
 /// and than this share of what it was,
 const SHARE: f64 = 0.15;
-/// or this one if it is memory, most of which is there from the start,
-const SHARE_OF_MEMORY: f64 = 0.05;
+/// or than so many KiB if it is memory, most of which is there from the start,
+const KIB: f64 = 32.0;
 /// and than so many times in a minute: what happens once in a while is rarer or more frequent by chance.
 const TIMES: f64 = 0.5;
 
@@ -85,8 +85,8 @@ impl Baseline {
             // What was always the same may have a first exception.
             let deviation = before.deviation.max(rate.deviation);
             let error = deviation * (f64::from(self.runs).recip() + f64::from(now.runs).recip()).sqrt();
-            let share = if name.starts_with("KiB") { SHARE_OF_MEMORY } else { SHARE };
-            let has_changed = distance > ERRORS * error && distance > share * before.mean && distance > TIMES;
+            let notable = if name.starts_with("KiB") { KIB } else { SHARE * before.mean };
+            let has_changed = distance > ERRORS * error && distance > notable && distance > TIMES;
             let per = if LEVELS.contains(&name.as_str()) { "" } else { " a minute" };
             has_changed.then(|| format!("{name}: {:.1}{per}, before {:.1}", rate.mean, before.mean))
         });

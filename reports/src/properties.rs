@@ -148,10 +148,12 @@ pub enum Seen<'a> {
     },
     /// Something was done with the node's machine.
     Step(Step<'a>),
-    /// A server tells its leader that it has the log.
+    /// A server gives its vote, or follows a leader.
     Acknowledges {
-        /// Up to this entry.
-        index: u64,
+        /// In this term.
+        term: u64,
+        /// It has the log up to this entry.
+        index: Option<u64>,
     },
     /// A server sends its signature of a record.
     Vouches {

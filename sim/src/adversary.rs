@@ -26,6 +26,7 @@ use zipnet_core::id::{Digest, PeerId, UniqueId};
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_core::message::{Aggregate, Command, Message, Partial, RecordSignature};
 use zipnet_core::wire;
+use zipnet_node::consensus::codec::{decode_frame, encode_frame};
 use zipnet_node::world::Channel;
 use zipnet_scenarios::words::Deviation;
 
@@ -269,7 +270,7 @@ impl Tap for Liar {
         self.with(|shared| shared.parrot.hears(channel, &message));
         let echo = self.with(|shared| shared.parrot.echo(to, channel, &message));
         let mut said = Vec::from_iter(self.with(|shared| shared.forges(to, channel, &message)));
-        let is_replaced = !said.is_empty() && forger::may_replace(&message);
+        let is_replaced = !said.is_empty() && forger::may_replace(channel, &message);
         if !is_replaced && !self.with(|shared| shared.loses(to, channel, &message)) {
             said.extend(self.says(to, channel, message));
         }
@@ -326,6 +327,10 @@ enum Said {
 
 impl Shared {
     fn forges(&mut self, to: PeerId, channel: Channel, message: &[u8]) -> Option<(Channel, Bytes)> {
+        if channel == Channel::Consensus {
+            let forgery = self.forger.as_mut()?.forges_frame(&decode_frame(message).ok()?)?;
+            return Some((channel, encode_frame(&forgery).into()));
+        }
         let forger = self.forger.as_mut().filter(|_| channel == Channel::Protocol)?;
         let forgery = forger.forges(to, wire::decode(message).ok()?, self.identity.as_ref()?)?;
         Some((channel, Bytes::from_owner(wire::encode(&forgery))))

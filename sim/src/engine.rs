@@ -369,11 +369,11 @@ impl<'a, S: Site> Run<'a, S> {
     fn judge_end(&self, node: NodeId, asked: bool) -> Going {
         let Some(ended) = self.site.exit(node) else { return Ok(()) };
         let mut allowed = self.allowed_exits.iter();
-        let has_lied_itself_out =
-            self.witness.of(node).liar && ended.is(zipnet_facts::ExitCode::Refused.number().into());
+        let is_retired = self.witness.of(node).may_be_retired()
+            && ended.is(zipnet_facts::ExitCode::Refused.number().into());
         if asked && ended.is(0)
             || self.has_noticed_damage(node)
-            || has_lied_itself_out
+            || is_retired
             || allowed.any(|(other, code)| *other == node && ended.is(*code))
         {
             return Ok(());

@@ -14,6 +14,9 @@ use zipnet_core::message::{
 };
 use zipnet_core::signed::Signed as _;
 use zipnet_core::wire;
+use zipnet_node::consensus::codec::{Frame, Request};
+use zipnet_node::consensus::types::{LogId, Membership, SnapshotMeta, StoredMembership};
+use zipnet_node::world::Channel;
 
 use crate::random::Random;
 
@@ -22,8 +25,8 @@ const FORGED_PERMILLE: u32 = 400;
 
 /// Whether a forgery comes instead of this message. Nobody acts on disclaimers before the next round, so the true ones would
 /// cover up what was made of the false ones.
-pub(super) fn may_replace(message: &[u8]) -> bool {
-    matches!(wire::decode(message), Ok(Message::Disclaimed { .. }))
+pub(super) fn may_replace(channel: Channel, message: &[u8]) -> bool {
+    channel == Channel::Protocol && matches!(wire::decode(message), Ok(Message::Disclaimed { .. }))
 }
 
 /// What a forger knows.
@@ -65,15 +68,9 @@ impl Forger {
             return self.own_farewell(identity);
         }
         match &mut message {
-            Message::Disclaimed { disclaimers } if self.random.permille(700) => {
-                self.spoil(disclaimers, |one| &mut one.signature)
-            }
-            Message::Record { signatures, .. } if self.random.permille(300) => {
-                self.spoil(signatures, |one| &mut one.signature)
-            }
-            Message::LiveFor { live, .. } if self.random.permille(200) => {
-                self.spoil(&mut live.signatures, |one| &mut one.signature)
-            }
+            Message::Disclaimed { .. } if self.random.permille(700) => spoil(&mut message, &mut self.random),
+            Message::Record { .. } if self.random.permille(300) => spoil(&mut message, &mut self.random),
+            Message::LiveFor { .. } if self.random.permille(200) => spoil(&mut message, &mut self.random),
             Message::Live(live) => self.header(live)?,
             Message::LiveFor { place: Some(place), .. } if self.random.permille(200) => place.index ^= 1,
             Message::LiveFor { live, .. } => self.header(live)?,
@@ -93,14 +90,30 @@ impl Forger {
         Some(message)
     }
 
-    /// One of these is missing, or not signed.
-    fn spoil<T>(&mut self, signed: &mut Vec<T>, signature: fn(&mut T) -> &mut Signature) {
-        let place = self.random.index(signed.len().max(1));
-        match signed.get_mut(place) {
-            Some(one) if self.random.permille(500) => signature(one).0[0] ^= 1,
-            Some(_) => drop(signed.remove(place)),
-            None => {}
+    /// What a leader sends before this frame of consensus: something that no follower may take.
+    pub(super) fn forges_frame(&mut self, frame: &Frame) -> Option<Frame> {
+        let Frame::Request(number, Request::Append { vote, prev: Some(prev), .. }) = frame else {
+            return None;
+        };
+        let mut vote = *vote;
+        let ahead = Some(LogId::new_term_index(vote.leader_id.term, prev.index + 1_000));
+        let mut commit = None;
+        match self.random.below(60) {
+            0..3 => {
+                let alone = Membership::new_with_defaults(vec![[vote.leader_id.voted_for].into()], []);
+                let meta =
+                    SnapshotMeta { last_log_id: ahead, last_membership: StoredMembership::new(ahead, alone) };
+                return Some(Frame::Request(!number, Request::Snapshot(vote, meta, "no state".into())));
+            }
+            3 => vote.leader_id.voted_for.0.store.0 ^= 1,
+            4 => vote.committed = false,
+            5 => commit = Some(LogId::new_term_index(vote.leader_id.term + 1, prev.index)),
+            _ => return None,
         }
+        Some(Frame::Request(
+            !number,
+            Request::Append { vote, prev: Some(*prev), entries: Vec::new(), commit },
+        ))
     }
 
     /// A true farewell of somebody who never was a server.
@@ -211,6 +224,27 @@ impl Forger {
             .pick(&self.live.as_ref()?.header.servers)
             .copied()
             .filter(|server| server.peer != self.own)
+    }
+}
+
+/// Of a list of signatures in a message, one is missing or false.
+pub(super) fn spoil(message: &mut Message, random: &mut Random) {
+    fn one_of<T>(signed: &mut Vec<T>, random: &mut Random, signature: fn(&mut T) -> &mut Signature) {
+        let place = random.index(signed.len().max(1));
+        match signed.get_mut(place) {
+            Some(one) if random.permille(500) => signature(one).0[0] ^= 1,
+            Some(_) => drop(signed.remove(place)),
+            None => {}
+        }
+    }
+    match message {
+        Message::Disclaimed { disclaimers } => one_of(disclaimers, random, |one| &mut one.signature),
+        Message::Record { signatures, .. } | Message::RecordSigned { signatures } => {
+            one_of(signatures, random, |one| &mut one.signature)
+        }
+        Message::LiveFor { live, .. } => one_of(&mut live.signatures, random, |one| &mut one.signature),
+        Message::Retired { announcements } => one_of(announcements, random, |one| &mut one.signature),
+        _ => {}
     }
 }
 

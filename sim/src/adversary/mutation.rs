@@ -42,12 +42,14 @@ impl Mutator {
             }
             (Value::Array(items), None) if !items.is_empty() => {
                 let place = random.index(items.len());
-                match random.below(8) {
-                    0 | 1 => _ = items.remove(place),
-                    2 if items[0].is_number() => items.fill(0.into()),
-                    2 => items.insert(place, items[place].clone()),
-                    3 => items[place] = items[0].clone(),
-                    4 => items.reverse(),
+                match (random.below(8), items[place].as_u64()) {
+                    (0 | 1, _) => _ = items.remove(place),
+                    (2, Some(_)) => items.fill(0.into()),
+                    // Whatever a byte was, it is another one afterwards.
+                    (_, Some(byte)) => items[place] = (byte ^ 1 << random.below(3)).into(),
+                    (2, None) => items.insert(place, items[place].clone()),
+                    (3, None) => items[place] = items[0].clone(),
+                    (4, None) => items.reverse(),
                     _ => self.change(&format!("one of {name}"), &mut items[place], random),
                 }
             }

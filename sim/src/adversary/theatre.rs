@@ -1,7 +1,7 @@
 //! An aggregator that has the keys of servers, and stages rounds for each client that never took place.
 //!
 //! A real committee needs a rare fault to skip a round, shrink its roster or begin another log. This one does all of it within
-//! seconds, in any order, and gets every fourth message a little wrong.
+//! seconds, in any order, and gets every third message a little wrong.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +19,7 @@ use zipnet_core::slot::message_tree;
 use zipnet_core::wire;
 use zipnet_node::world::Channel;
 
+use super::forger::spoil;
 use super::mutation::Mutator;
 use super::ring::Ring;
 use crate::random::Random;
@@ -157,6 +158,9 @@ impl Play {
         self.slip(&mut message);
         ring.sign(&mut message, &self.real.aggregator);
         self.slip(&mut message);
+        if self.random.permille(100) {
+            spoil(&mut message, &mut self.random);
+        }
         remember(&mut self.said, message.clone());
         Some(message)
     }

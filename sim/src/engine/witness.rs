@@ -31,7 +31,9 @@ pub(super) struct Known {
     /// The group of the latest process, as far as it is known beforehand; servers only.
     group: Option<GroupId>,
     /// It deviates on purpose: what it says about rounds proves nothing.
-    pub(super) liar: bool,
+    liar: bool,
+    /// The latest process began after its farewell.
+    had_left: bool,
     /// Its disk, as consensus knows it; `None` while that is lost, or before it was first used.
     pub(super) store: Option<StoreId>,
     /// Who leads, as the latest process says: the term, the leader, whether it is this node.
@@ -143,6 +145,7 @@ impl Witness {
             peer: member.peer,
             group: None,
             liar: false,
+            had_left: false,
             store: None,
             leader: None,
             members: None,
@@ -185,6 +188,7 @@ impl Witness {
         known.peer = peer;
         known.group = start.group;
         known.liar = start.liar;
+        known.had_left = self.left.iter().any(|left| left.peer == peer);
         known.up = true;
         known.process += 1;
         known.leader = None;
@@ -426,6 +430,11 @@ impl Witness {
 }
 
 impl Known {
+    /// Whether the committee may turn it away: it had said farewell, or may have lied itself out.
+    pub(super) const fn may_be_retired(&self) -> bool {
+        self.had_left || self.liar
+    }
+
     /// What it is, and how far it has got: `leader after round-opened`.
     pub(super) fn situation(&self) -> String {
         let role = if self.leads() { "leader".to_owned() } else { self.role.to_string() };

@@ -21,8 +21,8 @@ pub(super) struct Inspector {
     ear: Ear,
     node: NodeId,
     behind: Arc<dyn Tap>,
-    /// The last entry that each unanswered request speaks of.
-    asked: Mutex<BTreeMap<(PeerId, u64), u64>>,
+    /// What it would mean to agree to each unanswered request.
+    asked: Mutex<BTreeMap<(PeerId, u64), Seen<'static>>>,
 }
 
 impl Inspector {
@@ -43,11 +43,11 @@ impl Tap for Inspector {
             }
             Channel::Consensus | Channel::Bulk if message.len() < SHORT => {
                 if let Ok(Frame::Reply(number, reply)) = decode_frame(&message)
-                    && let Some(index) =
+                    && let Some(claim) =
                         self.asked.lock().unwrap_or_else(PoisonError::into_inner).remove(&(to, number))
-                    && reply == Reply::Appended
+                    && matches!(reply, Reply::Appended | Reply::Voted { granted: true, .. })
                 {
-                    self.ear.look(self.node, now(), Seen::Acknowledges { index });
+                    self.ear.look(self.node, now(), claim);
                 }
             }
             _ => {}
@@ -59,14 +59,18 @@ impl Tap for Inspector {
         if matches!(channel, Channel::Consensus | Channel::Bulk)
             && let Ok(Frame::Request(number, request)) = decode_frame(message)
         {
-            let last = match request {
-                Request::Append { prev, entries, .. } => entries.last().map(|entry| entry.log_id).or(prev),
+            let claim = match request {
+                Request::Append { vote, prev, entries, .. } => Some((
+                    vote.leader_id.term,
+                    entries.last().map(|entry| entry.log_id).or(prev).map(|id| id.index),
+                )),
+                Request::Vote(ballot) => Some((ballot.vote.leader_id.term, None)),
                 _ => None,
             };
             let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
             // A liar may use a number twice, and then nobody knows which request is answered.
             if asked.remove(&(from, number)).is_none() {
-                asked.extend(last.map(|last| ((from, number), last.index)));
+                asked.extend(claim.map(|(term, index)| ((from, number), Seen::Acknowledges { term, index })));
             }
         }
         self.behind.receives(from, channel, message)

@@ -19,11 +19,13 @@ const WORTH_A_LOOK: u32 = 64;
 pub(super) struct Remains {
     platter: Platter,
     worth: u32,
+    /// The last one that it has acknowledged.
+    term: u64,
 }
 
 impl Remains {
     pub(super) const fn new(platter: Platter) -> Self {
-        Self { platter, worth: 0 }
+        Self { platter, worth: 0, term: 0 }
     }
 
     /// What is stored after this, if it is worth a look. `None` also if the disk is not to be trusted.
@@ -32,7 +34,10 @@ impl Remains {
         let races = || if self.platter.is_slow() { 16 } else { 1 };
         self.worth += match seen {
             Seen::Fact(Fact::Truncated { .. } | Fact::SnapshotInstalled { .. }) => WORTH_A_LOOK,
-            Seen::Fact(Fact::VoteSynced { .. }) => 16 * races(),
+            Seen::Acknowledges { term, .. } if core::mem::replace(&mut self.term, term) < term => {
+                32 * races()
+            }
+            Seen::Fact(Fact::VoteSynced { .. }) => 8 * races(),
             Seen::Fact(Fact::SnapshotTaken { .. }) => 4 * races(),
             Seen::Vouches { .. } => races(),
             _ => return None,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use zipnet_reports::Exit;
 use zipnet_scenarios::scenario::{Amount, Expectation, Threshold};
 use zipnet_scenarios::verbs::Do;
+use zipnet_scenarios::words::Deviation;
 use zipnet_scenarios::words::Word as _;
 use zipnet_scenarios::{Diagnostic, Scenario};
 
@@ -152,7 +153,10 @@ impl Selected {
             Expectation::Always(_) | Expectation::Eventually { .. } => false,
         });
         let mut acts = scenario.steps.iter().flat_map(|step| &step.acts);
-        let publishes = acts.any(|act| matches!(act.verb, Do::Publish { .. }));
+        // What such a liar makes of a record depends on the broadcast.
+        let depends_on_messages = acts.any(|act| {
+            matches!(act.verb, Do::Publish { .. } | Do::Lie { deviation: Deviation::SignAnything, .. })
+        });
         Self {
             path: path.display().to_string(),
             text,
@@ -160,7 +164,7 @@ impl Selected {
             title: scenario.title.clone(),
             tags: scenario.tags.clone(),
             seeds: scenario.seeds.clone(),
-            only_chats: !scenario.workloads.is_empty() && !publishes,
+            only_chats: !scenario.workloads.is_empty() && !depends_on_messages,
             canary: scenario.canary.as_ref().map(|canary| Planted {
                 defect: canary.defect.name().to_owned(),
                 property: Some(canary.property.name().to_owned()),

@@ -51,12 +51,16 @@ impl Disk {
     pub(super) fn see(&mut self, now: Time, seen: Seen<'_>) -> Verdict {
         match seen {
             Seen::Fact(fact) => self.tell(now, fact),
-            Seen::Acknowledges { index } => {
-                need(Some(index) <= self.reached, "acknowledges an entry that it has not stored")?
+            Seen::Acknowledges { term, index } => {
+                self.term = self.term.max(term);
+                need(index <= self.reached, "acknowledges an entry that it has not stored")?;
             }
             Seen::Vouches { record } => self.signed = self.signed.max(self.records.get(&record).copied()),
             Seen::Stored(stored) => self.compare(stored)?,
-            Seen::Hindered { over } => (self.is_hindered, self.believed) = (!over, None),
+            Seen::Hindered { over } => {
+                self.is_hindered = !over;
+                self.believed.take_if(|(_, written)| !over && now < *written);
+            }
             Seen::DiskLost => self.believed = None,
             Seen::Killed | Seen::Exited { .. } => _ = self.believed.take_if(|(_, written)| now < *written),
             // It keeps nothing of another instance.
@@ -84,9 +88,8 @@ impl Disk {
                 self.reached = self.reached.max(self.snapshot);
             }
             Fact::RoundFinalized { end } => _ = self.records.insert(end.record, end.index),
-            Fact::ServersBelieved { servers } if !self.is_hindered => {
-                self.believed = Some((servers.clone(), now.after(WRITTEN)))
-            }
+            Fact::ServersBelieved { .. } if self.is_hindered => self.believed = None,
+            Fact::ServersBelieved { servers } => self.believed = Some((servers.clone(), now.after(WRITTEN))),
             _ => {}
         }
     }
