@@ -817,7 +817,8 @@ impl<C: Checks> Aggregator<C> {
 
     /// Servers say that they leave for good. Clients are told once of each, and when they link.
     fn farewell(&mut self, announcements: &[Announcement], out: &mut Outbox) -> Verdict {
-        let mut fresh = false;
+        // All or none: one that was kept and not passed on would be no news when an honest server tells it.
+        let mut news = Vec::new();
         for announcement in announcements {
             let known = self.farewells.get(&announcement.server);
             if Some(announcement.log) != self.log
@@ -828,11 +829,19 @@ impl<C: Checks> Aggregator<C> {
             if announcement.standing != Standing::Leaving {
                 return Err(("retired", Refused::Malformed));
             }
-            let verified = announcement.verified(&self.checks).map_err(|reason| ("retired", reason))?;
-            if known.is_none() && self.farewells.len() >= FAREWELLS_KEPT {
-                self.farewells.pop_first();
+            news.push(announcement.verified(&self.checks).map_err(|reason| ("retired", reason))?.cloned());
+        }
+        let mut fresh = false;
+        for farewell in news {
+            if self.farewells.len() >= FAREWELLS_KEPT && !self.farewells.contains_key(&farewell.server) {
+                // Anybody can make a key and say farewell with it.
+                if !self.belief.believes(&farewell.server) {
+                    continue;
+                }
+                let least = self.farewells.keys().min_by_key(|server| self.belief.believes(server)).copied();
+                self.farewells.retain(|server, _| Some(*server) != least);
             }
-            self.farewells.insert(announcement.server, verified.cloned());
+            self.farewells.insert(farewell.server, farewell);
             fresh = true;
         }
         if fresh {

@@ -673,8 +673,10 @@ impl<C: Checks> Client<C> {
             }
             announcement.verified(&self.checks).map_err(|reason| ("retired", reason))?;
             if self.farewells.len() >= FAREWELLS_MAX {
-                let stranger =
-                    self.farewells.iter().find(|(_, server)| !self.basis.contains(server)).copied();
+                // A server can say farewell to as many logs as it makes up.
+                let is_idle =
+                    |(log, server): &&(LogId, PeerId)| !self.basis.contains(server) || Some(*log) != self.log;
+                let stranger = self.farewells.iter().find(is_idle).copied();
                 let Some(stranger) = stranger else { return Err(("retired", Refused::TooMany)) };
                 self.farewells.remove(&stranger);
             }

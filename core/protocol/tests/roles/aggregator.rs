@@ -3,12 +3,14 @@ use std::time::Duration;
 use zipnet_core::aggregator::{Aggregator, Believed, Config};
 use zipnet_core::checks::{Check, Checks, Strict};
 use zipnet_core::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round};
+use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_core::machine::{Done, Effect, Input, Job, Report};
 use zipnet_core::message::{
-    Aggregate, Bundle, ClientBatch, Command, Disclaimer, Envelope, LiveHeader, Message, Record, Standing,
-    Turnout,
+    Aggregate, Announcement, Bundle, ClientBatch, Command, Disclaimer, Envelope, LiveHeader, Message, Record,
+    Standing, Turnout,
 };
 use zipnet_core::refused::Refused;
+use zipnet_core::signed::Signed as _;
 
 use crate::cast::{Cast, LOG, Machine, Plan, Play, RESEND, made, sent};
 
@@ -1040,4 +1042,34 @@ fn an_honest_server_is_heard_again_when_nobody_else_helps() {
     }
     let shown = |(_, message): &(PeerId, Message)| matches!(message, Message::LiveFor { .. });
     assert!(sent(&effects).iter().any(shown), "the round is shown to nobody");
+}
+
+#[test]
+fn a_lying_server_keeps_no_farewell_from_clients() {
+    let mut play = registered(Strict);
+    live(&mut play, &Plan::round(1));
+    let (liar, honest, client) = (play.cast.server(0), play.cast.server(1), PeerId([7; 32]));
+    play.feed(Input::Linked { peer: client, role: Role::Client });
+    let farewell = play.cast.announce(2, Standing::Leaving);
+    let tells = |effects: Vec<Effect>| {
+        sent(&effects).iter().any(
+            |(_, told)| matches!(told, Message::Retired { announcements } if announcements.contains(&farewell)),
+        )
+    };
+    let forged = Announcement { server: honest, ..farewell };
+    play.hear(liar, &Message::Retired { announcements: vec![farewell, forged] });
+    assert!(
+        tells(play.hear(honest, &Message::Retired { announcements: vec![farewell] })),
+        "it is still news"
+    );
+    for secret in 0..=u8::MAX {
+        let key = Identity::from_secret(&NodeSecret::from_bytes([secret; 32]));
+        let mut made_up = Announcement { server: key.peer(), ..farewell };
+        made_up.signature = key.sign(&made_up.signed_digest());
+        play.hear(liar, &Message::Retired { announcements: vec![made_up] });
+    }
+    assert!(
+        tells(play.feed(Input::Linked { peer: client, role: Role::Client })),
+        "strangers do not push it out"
+    );
 }

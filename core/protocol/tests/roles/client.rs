@@ -881,3 +881,21 @@ fn a_record_takes_no_longer_for_whoever_has_written() {
     // It was thirty times as long when the slots were read one after the other.
     assert!(message < cover * 4 && cover < message * 4, "{cover:?} under cover, {message:?} with a message");
 }
+
+#[test]
+fn farewells_to_made_up_logs_leave_room_for_a_true_one() {
+    let mut play = plain();
+    let from = aggregator(&play);
+    join(&mut play, &Plan { roster: vec![0, 1, 2], ..Plan::round(1) });
+    let farewell = play.cast.announce(2, Standing::Leaving);
+    for number in 100..200 {
+        let (epoch, counter, standing) = (farewell.epoch, farewell.counter, farewell.standing);
+        let job = Job::Announce { log: LogId([number; 32]), epoch, counter, standing };
+        let Done::Announced(made_up) = play.cast.servers[0].keyring.perform(&job, || [0; 32]) else {
+            unreachable!()
+        };
+        play.hear(from, &Message::Retired { announcements: vec![made_up] });
+    }
+    play.hear(from, &Message::Retired { announcements: vec![farewell] });
+    assert_eq!(play.machine.roster_floor(), 2);
+}
