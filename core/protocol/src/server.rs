@@ -812,6 +812,8 @@ impl<C: Checks> Server<C> {
     /// registry.
     fn proposed(&mut self, from: PeerId, role: Option<Role>, command: Command, out: &mut Outbox) {
         match role {
+            // Its links last until it is stopped.
+            Some(Role::Server) if self.is_retired(&from) => refuse(out, "propose", Refused::Retired, from),
             Some(Role::Server) => {
                 self.entrust(from, &command);
                 if self.leads() {
@@ -996,7 +998,11 @@ impl<C: Checks> Server<C> {
 
     /// Whether this server was retired: nothing that it says counts.
     fn is_barred(&self) -> bool {
-        self.committee.retired().contains(&self.config.me) && self.checks.enforce(Check::RetiredBarred)
+        self.is_retired(&self.config.me)
+    }
+
+    fn is_retired(&self, server: &PeerId) -> bool {
+        self.committee.retired().contains(server) && self.checks.enforce(Check::RetiredBarred)
     }
 
     /// Everything that this server wants to see in the log and does not see there, most urgent first.

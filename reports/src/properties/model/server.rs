@@ -220,6 +220,7 @@ impl Server {
         let is_server = told.links.get(from) == Some(&Role::Server);
         match message {
             Message::Propose(command) => {
+                let is_server = is_server && !log.retired.contains(from);
                 let is_valid = || log.allows(&self.config.committee, command).is_ok();
                 if let Command::DepartServer(said) | Command::RetireServer(said) = command {
                     told.entrusted

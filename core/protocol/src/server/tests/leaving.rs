@@ -273,6 +273,12 @@ fn a_server_that_announced_its_leave_and_is_out_of_reach_is_retired_without_an_o
         assert_eq!(reports(&effects).into_iter().filter(retired).count(), 1, "it said so itself");
         assert!(play.server.committee().open().is_none(), "the round that waited for it is over");
         assert_eq!(play.server.committee().farewells().back(), Some(&farewell), "floors follow its word");
+        play.feed(machine::Input::Linked { peer: left, role: Role::Server });
+        let effects = play.hear(left, &Message::Propose(Command::RetireServer(farewell)));
+        assert!(
+            matches!(reports(&effects)[..], [Report::Refused { reason: Refused::Retired, .. }]),
+            "it has no say"
+        );
     }
 }
 
