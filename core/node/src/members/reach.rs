@@ -10,7 +10,8 @@ use crate::consensus::Members;
 /// with more; of these the one with the most. A leader that a voter cannot be reached from gives it no entries, and rounds
 /// wait for it.
 ///
-/// What servers say of themselves is taken as it is: whoever lies about it becomes leader, which every voter may.
+/// What servers say of themselves is taken as it is: whoever lies about it becomes leader or brings about an election,
+/// which every voter can.
 #[must_use]
 pub fn farther_reaching(
     leader: PeerId,

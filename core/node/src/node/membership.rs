@@ -47,18 +47,18 @@ impl Strangers {
 }
 
 impl<W: Observer, C: Checks> Node<W, C> {
-    /// Asks the voter that is furthest to take over, of those that answer.
+    /// Asks a linked voter to take over: if possible one that answers and has not departed, and of these the furthest.
     pub(super) fn hand_over(&self) {
-        let Machine::Server { group, .. } = &self.machine else { return };
+        let Machine::Server { member, group } = &self.machine else { return };
+        let present = lock(member).server.committee().roster();
         let state = group.state();
         let me = self.own.peer;
         let others =
             state.members.voters.iter().filter(|voter| voter.peer != me && self.links.is_linked(&voter.peer));
         let fitness = |voter: &&RaftId| {
-            state
-                .followers
-                .get(voter)
-                .map(|follower| (follower.answers(&self.config.tuning), follower.matched))
+            let follower = state.followers.get(voter)?;
+            let stays = present.iter().any(|server| server.peer == voter.peer);
+            Some((follower.answers(&self.config.tuning), stays, follower.matched))
         };
         let Some(best) = others.max_by_key(fitness).copied() else { return };
         let group = group.clone();
