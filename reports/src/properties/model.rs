@@ -21,9 +21,10 @@ mod server;
 mod turn;
 mod words;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::step::Step;
+use zipnet_core::server::Input::Committed;
+use zipnet_core::step::{Input, Step};
 use zipnet_core::time::Time;
 
 use self::aggregator::Aggregator;
@@ -41,6 +42,8 @@ pub struct Model {
     machines: BTreeMap<usize, Machine>,
     disks: BTreeMap<usize, Disk>,
     snapshots: Snapshots,
+    /// Those whose process has broken a rule on purpose.
+    excused: BTreeSet<usize>,
 }
 
 #[derive(Debug)]
@@ -49,7 +52,7 @@ enum Machine {
     Aggregator(Box<Aggregator>),
     Client(Box<Client>),
     Reader(Box<Reader>),
-    /// It has broken a rule on purpose, or has taken a state that a liar made up.
+    /// It applies the log wrongly on purpose, or has taken a state that no model knows.
     Unknown,
 }
 
@@ -98,8 +101,15 @@ impl Property for Model {
         if let Seen::Step(step) = seen {
             verdict = verdict.and(self.follow(subject.node, step));
         }
-        if verdict.is_err() && subject.liar {
-            self.machines.insert(subject.node, Machine::Unknown);
+        if seen.begins() {
+            self.excused.remove(&subject.node);
+        }
+        if verdict.is_err() && (subject.liar || self.excused.contains(&subject.node)) {
+            self.excused.insert(subject.node);
+            // As long as it applies the log as others do, its snapshots tell what those know who take them.
+            if let Seen::Step(Step::Took { input: Input::Server(Committed { .. }), .. }) = seen {
+                self.machines.insert(subject.node, Machine::Unknown);
+            }
             return Ok(());
         }
         verdict.map_err(|what| format!("{} {what}", subject.name))

@@ -130,7 +130,9 @@ pub(super) struct Witness {
     leader_changed: u64,
     refused: Vec<About>,
     goodbyes: Vec<About>,
-    /// Servers that have announced that they leave for good, or were retired.
+    /// Servers that have announced that they leave for good.
+    farewells: BTreeSet<PeerId>,
+    /// These, and those that were retired.
     left: Vec<About>,
 }
 
@@ -174,6 +176,7 @@ impl Witness {
             leader_changed: 0,
             refused: Vec::new(),
             goodbyes: Vec::new(),
+            farewells: BTreeSet::new(),
             left: Vec::new(),
         }
     }
@@ -188,7 +191,7 @@ impl Witness {
         known.peer = peer;
         known.group = start.group;
         known.liar = start.liar;
-        known.had_left = self.left.iter().any(|left| left.peer == peer);
+        known.had_left = self.farewells.contains(&peer);
         known.up = true;
         known.process += 1;
         known.leader = None;
@@ -420,6 +423,7 @@ impl Witness {
             }
             Fact::ServerDeparted { server } => self.goodbyes.push(about(*server, "")),
             Fact::ServerLeaving { server } => {
+                self.farewells.insert(*server);
                 self.goodbyes.push(about(*server, ""));
                 self.left.push(about(*server, ""));
             }

@@ -243,7 +243,7 @@ impl Aggregator {
                         && self.log.farewells.insert(said.server)
                     {
                         self.tells_all(turn, "pass on a farewell", |told| {
-                            matches!(told, Message::Retired { .. })
+matches!(told, Message::Retired { announcements } if announcements.iter().any(|one| one.server == said.server))
                         })?;
                     }
                 }

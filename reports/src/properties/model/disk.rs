@@ -4,7 +4,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::id::{Digest, PeerId, UniqueId};
 use zipnet_core::step::Step;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
@@ -44,6 +44,7 @@ pub(super) struct Disk {
     signed: Option<u64>,
     /// Whom an aggregator believes, and from when on that is written down.
     believed: Option<(Vec<PeerId>, Time)>,
+    instance: Option<UniqueId>,
     is_hindered: bool,
 }
 
@@ -64,7 +65,12 @@ impl Disk {
             Seen::DiskLost => self.believed = None,
             Seen::Killed | Seen::Exited { .. } => _ = self.believed.take_if(|(_, written)| now < *written),
             // It keeps nothing of another instance.
-            Seen::Step(Step::Aggregator(config)) if !config.believed.servers.is_empty() => {
+            Seen::Step(Step::Aggregator(config))
+                if self.instance.replace(config.instance) != Some(config.instance) =>
+            {
+                self.believed = None
+            }
+            Seen::Step(Step::Aggregator(config)) => {
                 need(
                     self.believed.take().is_none_or(|(servers, _)| servers == config.believed.servers),
                     "has forgotten whom it believed",
@@ -80,6 +86,7 @@ impl Disk {
         match fact {
             Fact::Opened { last_log, .. } => *self = Self { reached: *last_log, ..Self::default() },
             Fact::Spawning { .. } => (self.term, self.snapshot, self.signed) = Default::default(),
+            Fact::Warning { text } if text.starts_with("failed to") => self.believed = None,
             Fact::VoteSynced { term, .. } => self.term = *term,
             Fact::Appended { index, .. } => self.reached = self.reached.max(Some(*index)),
             Fact::Truncated { after } => self.cut = Some(*after),
