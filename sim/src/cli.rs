@@ -17,7 +17,7 @@ use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
 use crate::sweep::merge;
 use crate::sweep::report::annotate;
 use crate::sweep::selection::{self, Unreadable};
-use crate::{conform, crash, doctor, explain, explore, export, one, query, shrink, sweep, trace};
+use crate::{branch, conform, crash, doctor, explain, explore, export, one, query, shrink, sweep, trace};
 
 const EXIT_CODES: &str = "\
 Exit codes, gravest first where several apply: 1 an expectation was violated, 70 a bug in the simulator, 65 a scenario
@@ -48,6 +48,10 @@ enum Command {
     /// Each such moment takes three runs: the writes are lost, torn and reordered, or kept. For example: zipnet-sim crash
     /// scenarios/runbooks/03-add-server.toml --wall-budget 10m
     Crash(crash::Flags),
+    /// Go on in many ways from the moments that a scenario expects only sometimes.
+    ///
+    /// For example: zipnet-sim branch scenarios/faults/soak.toml --branches 100
+    Branch(branch::Flags),
     /// Say what a trace is of, and which events led to the end.
     ///
     /// For example, after `run --traces out/traces` of something that failed: zipnet-sim show out/traces/….trace
@@ -222,6 +226,7 @@ pub fn main() -> Exit {
     };
     finish(match cli.command {
         Command::Run(flags) => run(flags),
+        Command::Branch(flags) => branch::run(&flags),
         Command::Crash(flags) => crash::run(&flags),
         Command::Show(flags) => trace::show(&flags),
         Command::Replay(flags) => trace::replay(&flags),

@@ -521,6 +521,7 @@ impl<'a, S: Site> Run<'a, S> {
                 Sometimes::FaultFired { fault } => self.faults.fired(&fault.0) > 0,
             };
             if happened {
+                self.site.note(&format!("sometimes {}", expect.id));
                 self.sometimes.insert(expect.id.clone(), true);
             }
         }

@@ -20,6 +20,7 @@
 //! - `platforms`: the TDX machines of both, none of which exists.
 //! - [`generate`]: procedures that the seed makes up.
 //! - [`strike`]: a procedure in which one more thing goes wrong; `swarm`: one in which many do.
+//! - `branch`: many futures of one rare moment.
 //! - `crash`: a power failure at every moment at which something becomes durable.
 //! - `shrink`: the shortest procedure that fails in the same way.
 //! - `tuning`: which values nodes have that no operator sets.
@@ -45,6 +46,8 @@ compile_error!(
 mod about;
 #[cfg(madsim)]
 mod adversary;
+#[cfg(madsim)]
+mod branch;
 #[cfg(madsim)]
 mod cast;
 #[cfg(madsim)]

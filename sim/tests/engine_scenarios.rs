@@ -488,3 +488,66 @@ fn the_trace_of_a_long_run_has_its_end_and_a_replay_brings_back_the_rest() {
     assert!(events(&short) < 66_000 && events(&whole) > 70_000);
     assert_eq!(said(&["diff", &short, &whole]).0, Some(0));
 }
+
+#[test]
+fn runs_branch_where_something_rare_has_happened() {
+    assert_eq!(said(&["branch", &scenario("no-branch", "")]).0, Some(4));
+    let file = scenario(
+        "branches",
+        r#"
+[[fault]]
+id = "reset"
+say = "Connections break."
+times = 1
+do.reset = { target = "client-1", mean_gap = "1s" }
+
+[[fault]]
+id = "crash"
+say = "Rarely, a server loses its power."
+do.crash = { target = "server-1", mean_gap = "60s", down = "1s", disk = "lose-all" }
+during = ["more"]
+
+[[step]]
+id = "more"
+say = "Some more."
+until.rounds-finalized = { count = 3, within = "90s" }
+
+[[expect]]
+id = "broken"
+say = "A connection breaks."
+sometimes.fault-fired = { fault = "reset" }
+"#,
+    );
+    let (code, text) = said(&["branch", &file, "--branches", "4"]);
+    assert!(code == Some(0) && text.contains("4 of 4 runs held from there, 4 of them different"), "{text}");
+
+    // The run itself holds, and one of its branches does not.
+    let (code, text) = said(&["branch", &file, "--defect", "append-synced"]);
+    let again: Vec<_> = text.lines().last().unwrap().split_whitespace().skip(1).collect();
+    assert!(code == Some(1) && again.contains(&"--branches"), "{text}");
+    assert_eq!(said(&again), (code, text.clone()));
+}
+
+#[test]
+fn the_models_object_to_a_broken_rule() {
+    for (file, defect, words) in [
+        ("canaries/complete-roster", "complete-roster", "makes [Finalized] of submit-partial"),
+        ("canaries/keys-renewed", "keys-renewed", "fails to register"),
+        ("canaries/deadline-restarts", "deadline-restarts", "has no reason to open a round"),
+        ("canaries/vote-synced", "vote-synced", "has not stored its vote"),
+        ("canaries/slot-read", "slot-read", "landed without a reason"),
+        ("faults/staged-rounds", "roster-signed", "seals, although not the whole roster has signed"),
+        ("faults/staged-rounds", "client-floor", "seals, although"),
+    ] {
+        let text =
+            std::fs::read_to_string(format!("{}/../scenarios/{file}.toml", env!("CARGO_MANIFEST_DIR")))
+                .unwrap();
+        let mut scenario = zipnet_scenarios::read(file, &text).unwrap();
+        (scenario.canary, scenario.expects) = (None, Vec::new());
+        scenario.judged_by = Some([zipnet_scenarios::words::Property::Model].into());
+        let path = folder("model").join("judged.toml");
+        std::fs::write(&path, scenario.to_toml()).unwrap();
+        let (_, text) = said(&["run", path.to_str().unwrap(), "--seeds", "2", "--defect", defect]);
+        assert!(text.contains(words), "{defect}: {text}");
+    }
+}
