@@ -345,10 +345,8 @@ impl<C: Checks> Client<C> {
             Input::Publish { request, mut payload } => {
                 self.publish(request, &payload, out);
                 payload.zeroize();
-                // The first round key is not drawn now: the moment of its replacement would show that there was a message.
-                if self.bundle.is_none() {
-                    return self.check();
-                }
+                // Nothing else happens now: a key that is drawn or a timer that is set would show later that there was a message.
+                return self.check();
             }
             Input::ServerJudged { server, admitted } => {
                 if self.to_be_judged().any(|listed| End::from(listed) == server) {

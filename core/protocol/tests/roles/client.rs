@@ -899,3 +899,22 @@ fn farewells_to_made_up_logs_leave_room_for_a_true_one() {
     play.hear(from, &Message::Retired { announcements: vec![farewell] });
     assert_eq!(play.machine.roster_floor(), 2);
 }
+
+#[test]
+fn the_moment_of_a_message_moves_no_request() {
+    // It asks three times for a record that it has no part in, and then rests until another one is late.
+    let requests = |writes: bool| {
+        let mut play = plain();
+        let mut effects = Vec::new();
+        for round in 1..=3 {
+            let previous = (round - 1, Digest::default());
+            join(&mut play, &Plan { previous, refused: vec![0, 1, 2], ..Plan::round(round) });
+            effects.extend((0..4).map(|_| sent(&play.wait(RESEND))));
+            if writes {
+                publish(&mut play, round, "hello");
+            }
+        }
+        effects
+    };
+    assert_eq!(requests(true), requests(false));
+}

@@ -103,6 +103,12 @@ impl Client {
         let (step::Input::Client(input), false) = (turn.input, self.told.stop) else { return Ok(()) };
         let seals = turn.jobs().find(|job| matches!(job, Job::Seal { .. }));
         let shown = self.hear(input, turn)?.ok_or_else(|| "it was shown no new header".to_owned());
+        if let Input::Publish { .. } = input {
+            return need(
+                turn.sent.is_empty() && turn.jobs().next().is_none(),
+                "acts when it is given a message",
+            );
+        }
         match (shown.and_then(|(live, place)| self.consider(live, place, turn)), seals) {
             (Ok(envelope), Some(job)) => self.seal(envelope, job)?,
             (Ok(_), None) => return Err("fails to seal under a header that it has to trust".to_owned()),
