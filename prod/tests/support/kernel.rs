@@ -38,7 +38,9 @@ impl Kernel {
                 for entry in fs::read_dir(&reports).unwrap() {
                     let entry = entry.unwrap().path();
                     if met.insert(entry.clone()) {
-                        fs::write(entry.join("provider"), format!("{provider}\n")).unwrap();
+                        // A real kernel never shows an empty one.
+                        fs::write(entry.join("new"), format!("{provider}\n")).unwrap();
+                        fs::rename(entry.join("new"), entry.join("provider")).unwrap();
                     }
                     let asked = fs::read(entry.join("inblob")).ok().and_then(|asked| asked.try_into().ok());
                     if let Some(asked) = asked
