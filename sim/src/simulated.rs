@@ -935,7 +935,8 @@ impl Site for Machines {
     }
 
     fn cannot_tell(&self, always: &Always) -> Option<&'static str> {
-        self.ear.cannot_tell(always.verb())
+        // Without messages there is less to judge by, which must not tell the two runs apart.
+        self.ear.cannot_tell(always.verb()).filter(|_| !self.silent)
     }
 
     fn more(&self) -> Option<String> {
