@@ -204,39 +204,44 @@ impl<T: Transport> Calls<T> {
             }
             Frame::Request(number, request) => {
                 let Some(request) = self.admit(taker, from, request)? else {
-                    let message = codec::encode_frame(&Frame::Reply(number, Reply::Conflict));
-                    // A lost reply is a lost message; the peer asks again.
-                    self.0.transport.send(from, Channel::Consensus, message.into()).ok();
+                    self.reply(from, Channel::Consensus, number, Reply::Conflict);
                     return Ok(());
+                };
+                // Without an answer, the leader would take the path for narrow, and wait for minutes.
+                let has_entries = matches!(&request, Request::Append { entries, .. } if !entries.is_empty());
+                let busy = || {
+                    if has_entries {
+                        self.reply(from, Channel::Bulk, number, Reply::Failed);
+                    }
+                    Refusal::Busy
                 };
                 let installing = match &request {
                     Request::Snapshot(..) => Some(Installing::begin(self).ok_or(Refusal::Busy)?),
-                    Request::Append { entries, .. } if !entries.is_empty() && self.is_installing() => {
-                        return Err(Refusal::Busy);
-                    }
+                    Request::Append { .. } if has_entries && self.is_installing() => return Err(busy()),
                     Request::Append { .. }
                     | Request::Vote(_)
                     | Request::PreVote(_)
                     | Request::Transfer { .. } => None,
                 };
-                let serving = Serving::begin(self, from).ok_or(Refusal::Busy)?;
+                let serving = Serving::begin(self, from).ok_or_else(busy)?;
                 let taker = taker.clone();
                 drop(W::Runtime::spawn(async move {
                     let channel = channel(&request);
                     let answer = serving.calls.answer(&taker, request).await;
                     drop(installing);
                     match answer {
-                        // A lost reply is a lost message; the peer asks again.
-                        Ok(reply) => {
-                            let message = codec::encode_frame(&Frame::Reply(number, reply));
-                            serving.calls.0.transport.send(from, channel, message.into()).ok();
-                        }
+                        Ok(reply) => serving.calls.reply(from, channel, number, reply),
                         Err(refusal) => (taker.on_event)(Event::Refused { from, refusal }),
                     }
                 }));
                 Ok(())
             }
         }
+    }
+
+    /// A lost reply is a lost message; the peer asks again.
+    fn reply(&self, to: RaftId, channel: Channel, number: u64, reply: Reply) {
+        self.0.transport.send(to, channel, codec::encode_frame(&Frame::Reply(number, reply)).into()).ok();
     }
 
     fn is_installing(&self) -> bool {
