@@ -426,12 +426,24 @@ fn late(view: &View) -> Option<&OpenRound> {
 
 /// What an open round waits for, as a server sees it.
 fn awaited(view: &View, round: Round, awaits: &Awaits) -> Vec<Cause> {
-    let linked =
-        |missing: &[PeerId]| missing.iter().map(|peer| (*peer, view.answers(peer))).collect::<Vec<_>>();
+    // If the log has a word of none of those who answer, it is the log that waits: a majority is gone, and that shows only later.
+    let is_stuck = |missing: &[PeerId]| {
+        missing.len() > 1 && view.voters.iter().all(|voter| missing.contains(voter) || !view.answers(voter))
+    };
+    let linked = |missing: &[PeerId]| {
+        let spares = is_stuck(missing) && !missing.iter().all(|peer| view.answers(peer));
+        let named = missing.iter().map(|peer| (*peer, view.answers(peer)));
+        named.filter(|(_, answers)| !(spares && *answers)).collect::<Vec<_>>()
+    };
     // Whoever misses a server that others reach sees half of the matter.
     let cut = |missing: &[PeerId]| missing.iter().find_map(|peer| cut_to(view, *peer));
     let servers = |cause: Cause, missing: &[PeerId]| [cause].into_iter().chain(cut(missing)).collect();
     match awaits {
+        Awaits::HeaderSignatures(missing)
+            if is_stuck(missing) && missing.iter().all(|peer| view.answers(peer)) =>
+        {
+            vec![Cause::NoRounds]
+        }
         Awaits::HeaderSignatures(missing) => {
             servers(Cause::Unsigned { round, missing: linked(missing) }, missing)
         }
