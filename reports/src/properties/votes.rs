@@ -17,7 +17,7 @@ pub struct Votes {
     disks: BTreeMap<PeerId, StoreId>,
     kept: BTreeMap<(PeerId, StoreId), u64>,
     /// By the log, place and digest of a command: which entry had made the members for the first server that applied it.
-    members: BTreeMap<(Option<LogId>, u64, Digest), u64>,
+    members: BTreeMap<(LogId, u64, Digest), u64>,
     /// Which one has for each server.
     members_of: BTreeMap<usize, u64>,
     /// It is shown what keyrings draw. Only a simulation does that, and only there one clock says what came first.
@@ -154,7 +154,8 @@ impl Property for Votes {
                 applied.last = *index;
                 // Blank entries are the same in every log.
                 if let Some(own) = self.members_of.get(&subject.node)
-                    && let first = self.members.entry((applied.log, *index, *digest)).or_insert(*own)
+                    && let Some(log) = applied.log
+                    && let first = self.members.entry((log, *index, *digest)).or_insert(*own)
                     && first != own
                     && *digest != hash(&[])
                 {
