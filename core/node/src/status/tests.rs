@@ -186,10 +186,10 @@ fn nobody_who_answers_is_named_if_no_signature_gets_into_the_log() {
     let finalized = Some(Finalized { round: Round(17), participants: 4, age: Duration::from_secs(60) });
     let mut view =
         View { finalized, open: open(Awaits::HeaderSignatures([1, 2, 3].map(peer).into())), ..healthy() };
-    assert_eq!(Status::of(&view).causes, [Cause::NoRounds]);
+    assert_eq!(cause::causes(&view), [Cause::NoRounds]);
     view.linked.remove(&peer(3));
     let named = Cause::Unsigned { round: Round(18), missing: vec![(peer(3), false)] };
-    assert!(Status::of(&view).causes.contains(&named));
+    assert!(cause::causes(&view).contains(&named));
 }
 
 #[test]
