@@ -15,9 +15,12 @@ use crate::event::{Event, Observer};
 use crate::frame::{FRAME_BYTES_MAX, Frame, VOTERS_LEN_MAX};
 use crate::members::{CAUGHT_UP_LAG, cut_links, farther_reaching};
 
-/// How long another server has reached more voters than the leader before it is asked to lead; and after how long a link
-/// that is down counts as cut, since links come up and break one after the other.
+/// How long another server has reached more voters than the leader before it is asked to lead.
 const LASTS: Duration = Duration::from_secs(5);
+
+/// After how long a link that is down counts as cut. The server that says it reaches both ends may have died since, and its
+/// own link outlives it by ten seconds.
+const CUT_AFTER: Duration = Duration::from_secs(11);
 
 const _: () = assert!(VOTERS_LEN_MAX * (32 + 10) < FRAME_BYTES_MAX, "voters with their disks fit a frame");
 const _: () =
@@ -52,7 +55,7 @@ impl Reach {
 
     /// The links that are cut.
     pub(super) fn cut(&self, now: Time) -> BTreeSet<(PeerId, PeerId)> {
-        let lasts = self.cut.iter().filter(|(_, since)| now.since(**since) >= LASTS);
+        let lasts = self.cut.iter().filter(|(_, since)| now.since(**since) >= CUT_AFTER);
         lasts.map(|(link, _)| *link).collect()
     }
 
@@ -143,9 +146,9 @@ mod tests {
         let (now, later) = (Time(1), Time(1).after(LASTS));
         let link = (peer(1), peer(2));
         reach.miss(now, [link].into());
-        assert_eq!((reach.cut(now), reach.cut(later)), (BTreeSet::new(), [link].into()));
+        assert_eq!((reach.cut(later), reach.cut(now.after(CUT_AFTER))), (BTreeSet::new(), [link].into()));
         reach.miss(later, BTreeSet::new());
-        assert_eq!(reach.cut(later.after(LASTS)), BTreeSet::new());
+        assert_eq!(reach.cut(later.after(CUT_AFTER)), BTreeSet::new());
         assert!(!reach.is_outreached(now) && reach.is_outreached(later));
         assert!(!reach.is_outreached(later), "it is asked again after as long");
     }

@@ -510,11 +510,15 @@ fn of_client(view: &View) -> Vec<Cause> {
         (Some(_), _) if view.barred => causes.push(Cause::Barred),
         // Its place in the client set is named in other words.
         (Some(_), Some(declined)) if declined.reason != Refused::NotInRegistry => {
+            let is_about_servers = matches!(
+                declined.reason,
+                Refused::RosterTooSmall | Refused::PinMissing | Refused::UnfitServer
+            );
             causes.push(Cause::Declines {
                 reason: declined.reason,
                 servers: declined.servers,
                 floor: declined.floor,
-                missing: declined.missing.clone(),
+                missing: if is_about_servers { declined.missing.clone() } else { Vec::new() },
             });
         }
         (Some(_), _) if !view.enrolled => causes.push(Cause::NotEnrolled),
