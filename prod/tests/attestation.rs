@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use attacker::{Attacker, address, hear};
-use kernel::Kernel;
+use crate::support::attacker::{Attacker, address, hear};
+use crate::support::kernel::Kernel;
+use crate::support::{COMMITTEE_SECRET, Instance, Line, NAME, Node, run, secret_of, until, variables};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-use support::{COMMITTEE_SECRET, Instance, Line, NAME, Node, run, secret_of, until, variables};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -33,16 +33,6 @@ use zipnet_tdx_mock::vendor::{Bulletin, Vendor};
 use zipnet_world::attestation::{Trust, now};
 use zipnet_world::network::QuicConnection;
 
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "support/attacker.rs"]
-mod attacker;
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "support/kernel.rs"]
-mod kernel;
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "support/processes.rs"]
-mod support;
-
 const OLD: Measurement = Measurement([0x11; 48]);
 const NEW: Measurement = Measurement([0x22; 48]);
 
@@ -52,7 +42,7 @@ const KERNEL: &str = "TEST_KERNEL";
 const ROLE: &str = "TEST_ROLE";
 
 /// The test that the nodes are processes of.
-const NODE: &str = "an_instance_that_is_gated_throughout_follows_its_manifest";
+const NODE: &str = "attestation::an_instance_that_is_gated_throughout_follows_its_manifest";
 
 /// Where a process was started as a node, it is one that trusts a simulated vendor, and does not return.
 fn be_a_node() {
@@ -443,7 +433,7 @@ async fn show_quotes(machine: Arc<Machine>, number: u8, to: Address, stop: Arc<A
     }
 }
 
-/// Prints how long: `cargo test --test attestation moments -- --nocapture`.
+/// Prints how long: `cargo test moments -- --nocapture`.
 #[test]
 #[expect(clippy::print_stderr, reason = "whoever measures wants to read it")]
 fn whoever_shows_a_quote_is_welcome_within_moments() {

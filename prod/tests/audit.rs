@@ -15,11 +15,7 @@ use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_reports::audit_log::{AuditLog, Entry, Writer};
 
-use support::{Ended, Instance, NAME, run, secret_of, until};
-
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "support/processes.rs"]
-mod support;
+use crate::support::{Ended, Instance, NAME, run, secret_of, until};
 
 /// Whose log is changed. It has one file.
 const CULPRIT: &str = "server-1";

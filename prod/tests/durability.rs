@@ -2,20 +2,13 @@
 //!
 //! Three servers run on disks whose syncs take their time and are recorded. For every message that leaves, the disk is
 //! looked at as a power failure at this moment would leave it: what the message claims has to be there.
-//!
-//! `gated` has servers that ask each other for evidence. It is here because whole nodes take long to compile.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use redb::backends::{FileBackend, InMemoryBackend};
-use redb::{ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
 use zipnet_core::committee::Transition;
 use zipnet_core::id::{PeerId, Role};
 use zipnet_core::machine::Report;
@@ -25,217 +18,13 @@ use zipnet_facts::ExitCode;
 use zipnet_node::consensus::codec::{self, Frame, Reply, Request};
 use zipnet_node::consensus::types::{Payload, Vote};
 use zipnet_node::event::Event;
-use zipnet_node::world::{Channel, Disk};
-use zipnet_world::disk::Folder;
+use zipnet_node::world::Channel;
 
-#[path = "support/gated.rs"]
-mod gated;
-#[path = "support/world.rs"]
-mod world;
-
-use world::{Task, Watch, variables};
+use crate::support::disk::{Kept, Syncs, TestDisk, lock};
+use crate::support::world::{Task, Watch, variables};
 
 /// How long anything may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(90);
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Whether a disk does what it says.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Syncs {
-    /// A sync returns once what was written is safe.
-    Wait,
-    /// A sync returns at once, and what was written is safe some time later.
-    Lie,
-}
-
-/// A file as it was written, and as a power failure would leave it.
-#[derive(Debug, Default)]
-struct Image {
-    safe: Vec<u8>,
-    /// Written, but not safe yet.
-    pending: Vec<Write>,
-    /// How often something became safe.
-    syncs: u64,
-}
-
-#[derive(Debug)]
-enum Write {
-    Len(u64),
-    Bytes(u64, Vec<u8>),
-}
-
-impl Image {
-    /// The oldest writes become safe.
-    fn settle(&mut self, count: usize) {
-        for write in self.pending.drain(..count) {
-            let place = |at: u64| usize::try_from(at).expect("files of tests are small");
-            match write {
-                Write::Len(len) => self.safe.resize(place(len), 0),
-                Write::Bytes(at, bytes) => {
-                    let (from, to) = (place(at), place(at) + bytes.len());
-                    if self.safe.len() < to {
-                        self.safe.resize(to, 0);
-                    }
-                    self.safe[from..to].copy_from_slice(&bytes);
-                }
-            }
-        }
-        self.syncs += 1;
-    }
-}
-
-/// A state folder whose syncs are slow and recorded.
-#[derive(Clone)]
-struct SlowDisk {
-    folder: Folder,
-    syncs: Syncs,
-    images: Arc<Mutex<BTreeMap<String, Image>>>,
-    /// What was read of the log, and after how many syncs.
-    read: Arc<Mutex<(u64, Kept)>>,
-}
-
-/// What the log on a disk holds.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-struct Kept {
-    vote: Option<Vote>,
-    last: Option<u64>,
-    committed: Option<u64>,
-}
-
-impl SlowDisk {
-    fn new(folder: &Path, syncs: Syncs) -> Self {
-        let folder = Folder::open(folder).expect("it is a temporary folder");
-        Self { folder, syncs, images: Arc::default(), read: Arc::default() }
-    }
-
-    /// What the log would hold after a power failure.
-    fn kept(&self) -> Kept {
-        let mut read = lock(&self.read);
-        let (syncs, image) = {
-            let images = lock(&self.images);
-            let Some(image) = images.get("log.redb") else { return Kept::default() };
-            if image.syncs == read.0 {
-                return read.1;
-            }
-            (image.syncs, image.safe.clone())
-        };
-        *read = (syncs, look(&image));
-        read.1
-    }
-}
-
-/// Reads a log as a node does that starts after a power failure.
-fn look(image: &[u8]) -> Kept {
-    const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
-    const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
-    let memory = InMemoryBackend::new();
-    memory.set_len(image.len().try_into().expect("it fits")).expect("memory does not fail");
-    memory.write(0, image).expect("memory does not fail");
-    let database = redb::Builder::new().create_with_backend(memory).expect("a power failure damages nothing");
-    let reading = database.begin_read().expect("it can be read");
-    let meta = reading.open_table(META).ok();
-    let meta = |name| meta.as_ref().and_then(|meta| meta.get(name).expect("it can be read"));
-    let vote = meta("vote").map(|it| codec::decode_vote(it.value()).expect("it was written by a node"));
-    let committed =
-        meta("committed").map(|it| codec::decode_log_id(it.value()).expect("it was written by a node").index);
-    let last = reading.open_table(LOG).ok().and_then(|log| {
-        let last = log.last().expect("it can be read")?;
-        Some(last.0.value())
-    });
-    Kept { vote, last, committed }
-}
-
-impl Disk for SlowDisk {
-    type Backend = SlowFile;
-
-    fn open(&self, name: &str) -> io::Result<SlowFile> {
-        let file = self.folder.open(name)?;
-        let safe = std::fs::read(self.folder.path().join(name))?;
-        lock(&self.images).insert(name.to_owned(), Image { safe, pending: Vec::new(), syncs: 1 });
-        Ok(SlowFile { file, name: name.to_owned(), syncs: self.syncs, images: Arc::clone(&self.images) })
-    }
-
-    fn exists(&self, name: &str) -> io::Result<bool> {
-        self.folder.exists(name)
-    }
-
-    fn set_aside(&self, names: &[&str]) -> io::Result<()> {
-        self.folder.set_aside(names)
-    }
-
-    fn read(&self, name: &str) -> io::Result<Option<String>> {
-        self.folder.read(name)
-    }
-
-    fn write(&self, name: &str, text: &str) -> io::Result<()> {
-        self.folder.write(name, text)
-    }
-}
-
-#[derive(Debug)]
-struct SlowFile {
-    file: FileBackend,
-    name: String,
-    syncs: Syncs,
-    images: Arc<Mutex<BTreeMap<String, Image>>>,
-}
-
-impl SlowFile {
-    fn image<T>(&self, act: impl FnOnce(&mut Image) -> T) -> T {
-        act(lock(&self.images).get_mut(&self.name).expect("it was opened"))
-    }
-}
-
-impl StorageBackend for SlowFile {
-    fn len(&self) -> io::Result<u64> {
-        self.file.len()
-    }
-
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.file.read(offset, out)
-    }
-
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.image(|image| image.pending.push(Write::Len(len)));
-        self.file.set_len(len)
-    }
-
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.image(|image| image.pending.push(Write::Bytes(offset, data.to_vec())));
-        self.file.write(offset, data)
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        let count = self.image(|image| image.pending.len());
-        // Between 4 and 20 ms, never the same twice in a row.
-        let delay = Duration::from_millis(4 + self.image(|image| image.syncs * 7 % 17));
-        match self.syncs {
-            Syncs::Wait => {
-                thread::sleep(delay);
-                self.file.sync_data()?;
-                self.image(|image| image.settle(count));
-            }
-            Syncs::Lie => {
-                let (images, name) = (Arc::clone(&self.images), self.name.clone());
-                drop(thread::spawn(move || {
-                    thread::sleep(delay * 8);
-                    if let Some(image) = lock(&images).get_mut(&name) {
-                        // Another one may have been quicker.
-                        image.settle(count.min(image.pending.len()));
-                    }
-                }));
-            }
-        }
-        Ok(())
-    }
-
-    fn close(&self) -> io::Result<()> {
-        self.file.close()
-    }
-}
+pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
 
 /// What is claimed by messages, and looked for on disks.
 const CLAIMS: [&str; 5] = ["vote", "append", "commit", "partial", "record"];
@@ -243,7 +32,7 @@ const CLAIMS: [&str; 5] = ["vote", "append", "commit", "partial", "record"];
 /// What is known of all servers together.
 #[derive(Default)]
 struct Court {
-    disks: BTreeMap<PeerId, SlowDisk>,
+    disks: BTreeMap<PeerId, TestDisk>,
     /// By who asks whom under which number: the last entry that is offered, or the vote that is asked for.
     offered: BTreeMap<(PeerId, PeerId, u64), u64>,
     asked: BTreeMap<(PeerId, PeerId, u64), Vote>,
@@ -259,7 +48,7 @@ struct Court {
 
 impl Court {
     fn kept(&self, server: PeerId) -> Kept {
-        self.disks.get(&server).map(SlowDisk::kept).unwrap_or_default()
+        self.disks.get(&server).map(TestDisk::kept).unwrap_or_default()
     }
 
     fn judge(&mut self, what: &'static str, holds: bool, detail: impl FnOnce() -> String) {
@@ -414,7 +203,7 @@ async fn rounds(syncs: Syncs, count: u64, middle: Middle) -> Court {
         let folder = scratch.path().join(&name);
         let variables = variables(role, &name, &folder, bootstrap.as_deref());
         let task = if role == Role::Server {
-            let disk = SlowDisk::new(&folder, syncs);
+            let disk = TestDisk::new(&folder, syncs);
             let secret = zipnet_core::key::NodeSecret::from_bytes(
                 zipnet_core::id::UniqueId::from_text(&variables["ZIPNET_SECRET"]).0,
             );
@@ -445,7 +234,7 @@ async fn rounds(syncs: Syncs, count: u64, middle: Middle) -> Court {
             });
             Task::start(role, &variables, disk, watch, sink)
         } else {
-            let disk = Folder::open(&folder).expect("it is a temporary folder");
+            let disk = TestDisk::new(&folder, Syncs::Prompt);
             Task::start(role, &variables, disk, nothing(), Arc::new(|_| {}))
         };
         bootstrap.get_or_insert_with(|| task.peer.clone());

@@ -27,10 +27,10 @@ use zipnet_tdx::verifier::Verifier;
 use zipnet_tdx_mock::platform::{self, FMSPC, Guest, Machine};
 use zipnet_tdx_mock::vendor::{Bulletin, Vendor};
 use zipnet_world::attestation::{Criteria, Trust};
-use zipnet_world::disk::Folder;
 
-use crate::world::{Task, variables};
-use crate::{PATIENCE, lock};
+use crate::durability::PATIENCE;
+use crate::support::disk::{Syncs, TestDisk, lock};
+use crate::support::world::{Task, variables};
 
 const OLD: Measurement = Measurement([0x11; 48]);
 const NEW: Measurement = Measurement([0x22; 48]);
@@ -155,7 +155,7 @@ impl Server {
                 _ => {}
             }
         });
-        let disk = Folder::open(folder.path()).unwrap();
+        let disk = TestDisk::new(folder.path(), Syncs::Prompt);
         let task = Task::run(config, disk, Arc::new(|_, _, _| None), sink);
         let peer = zipnet_node::config::parse_peer(&task.peer[..64]).unwrap();
         if let Some((criteria, _)) = criteria {

@@ -34,21 +34,12 @@ use zipnet_node::consensus::{self, NodeId};
 use zipnet_node::frame::{FRAME_BYTES_MAX, Frame, Refusal};
 use zipnet_node::gossip::book::PeerEntry;
 use zipnet_node::world::{Address, Channel, Connection, Link};
-use zipnet_world::disk::Folder;
 use zipnet_world::network::QuicConnection;
 
-use attacker::{Attacker, address, hear, identity, say, shown_out};
-use support::{COMMITTEE_SECRET, Instance, NAME, Node, PATIENCE, run, until, variables};
-use world::{Task, Watch};
-
-#[path = "support/attacker.rs"]
-mod attacker;
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "support/processes.rs"]
-mod support;
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "../world/tests/support/world.rs"]
-mod world;
+use crate::support::attacker::{Attacker, address, hear, identity, say, shown_out};
+use crate::support::disk::{Syncs, TestDisk};
+use crate::support::world::{Task, Watch};
+use crate::support::{COMMITTEE_SECRET, Instance, NAME, Node, PATIENCE, run, until, variables};
 
 /// Bytes that mean nothing, the same in every run.
 fn rubbish(len: usize, seed: u32) -> Bytes {
@@ -386,7 +377,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
             Some(vec![message.clone(), second.into()])
         })
     };
-    let disk = Folder::open(&instance.folder().join("liar")).unwrap();
+    let disk = TestDisk::new(&instance.folder().join("liar"), Syncs::Prompt);
     let liar = Task::start(Role::Client, &variables_of(&liar, &instance), disk, watch, Arc::new(|_| {}));
     wait_counted(&instance.aggregator, "envelope", "equivocation", 3);
     let opened = instance.servers[0].metric("zipnet_rounds_finalized_total", "");
@@ -432,7 +423,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
             }
         })
     };
-    let disk = Folder::open(&instance.folder().join("lying-aggregator")).unwrap();
+    let disk = TestDisk::new(&instance.folder().join("lying-aggregator"), Syncs::Prompt);
     let variables = variables_of(&instance.aggregator, &instance);
     let aggregator = Task::start(Role::Aggregator, &variables, disk, watch, Arc::new(|_| {}));
     let sum = |reason: &str| {
@@ -450,7 +441,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
         line.event == "round-finalized" && line.field("round") == Some(&*format!("r{round}"))
     });
     assert_eq!(line.1.field("participants"), Some("3"), "{}", line.1.raw);
-    let landed = |line: &support::Line| {
+    let landed = |line: &crate::support::Line| {
         line.event == "published"
             && line.message.contains("landed")
             && line.field("round") == Some(&*format!("r{round}"))
@@ -522,7 +513,7 @@ fn strangers_that_speak_of_a_log_end_no_server_without_a_leader() {
         task.abort();
     }
     for server in &instance.servers {
-        let odd = |line: &&support::Line| ["log-yielded", "exiting"].contains(&line.event.as_str());
+        let odd = |line: &&crate::support::Line| ["log-yielded", "exiting"].contains(&line.event.as_str());
         assert!(server.process().lines().iter().find(odd).is_none(), "{}", server.process().tail());
     }
 }
@@ -1008,7 +999,7 @@ fn whoever_calls_himself_an_aggregator_gets_no_envelope() {
     let mut variables = third.variables;
     let both = format!("{},{}@{}", instance.aggregator.peer, stranger.own.peer, stranger.link.address());
     variables.insert("ZIPNET_BOOTSTRAP".to_owned(), both);
-    let disk = Folder::open(&instance.folder().join("third")).unwrap();
+    let disk = TestDisk::new(&instance.folder().join("third"), Syncs::Prompt);
     let sealed = Arc::new(AtomicU64::new(0));
     let watch: Watch = {
         let sealed = Arc::clone(&sealed);
@@ -1292,7 +1283,7 @@ fn a_server_without_a_vote_gives_the_committee_no_state() {
 /// A fourth server in this process, once it has a vote.
 fn join_as_member(instance: &Instance, watch: Watch) -> Task {
     let variables = variables_of(&instance.servers[0].sibling("server-4"), instance);
-    let disk = Folder::open(&instance.folder().join("member")).unwrap();
+    let disk = TestDisk::new(&instance.folder().join("member"), Syncs::Prompt);
     let member = Task::start(Role::Server, &variables, disk, watch, Arc::new(|_| {}));
     until("the fourth server to get a vote", || {
         let status = instance.servers[0].data("/status");

@@ -12,13 +12,9 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
-use support::{
+use crate::support::{
     COMMITTEE_SECRET, Instance, Line, NAME, Node, Process, binary, run, secret_of, until, variables,
 };
-
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "support/processes.rs"]
-mod support;
 
 /// As the operators' document has it.
 const ONE_SHOT: &str = r#"ZIPNET_INSTANCE="acme.mainnet" \
@@ -677,7 +673,7 @@ fn a_reader_that_is_stuck_keeps_no_node_from_ending() {
         ("ZIPNET_LISTEN", "127.0.0.1:0"),
         ("RUST_LOG", "debug"),
     ]);
-    let (reader, writer) = support::full_pipe();
+    let (reader, writer) = crate::support::full_pipe();
     let mut node = Command::new(binary("server"))
         .env_clear()
         .envs(&environment)
@@ -686,7 +682,7 @@ fn a_reader_that_is_stuck_keeps_no_node_from_ending() {
         .stderr(writer)
         .spawn()
         .unwrap();
-    until("the node answers", || support::page(&folder, "/livez"));
+    until("the node answers", || crate::support::page(&folder, "/livez"));
     let begun = Instant::now();
     let id = nix::unistd::Pid::from_raw(i32::try_from(node.id()).unwrap());
     nix::sys::signal::kill(id, Signal::SIGTERM).unwrap();
@@ -783,16 +779,16 @@ fn a_broken_invariant_ends_with_70() {
         unreachable!("a panic in any thread ends the process");
     }
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "a_broken_invariant_ends_with_70", "--nocapture"]);
+    command.args(["--exact", "process::a_broken_invariant_ends_with_70", "--nocapture"]);
     let mut process = Process::start("broken", &mut command, &variables([("ZIPNET_TEST_BREAKS", "1")]));
     assert_eq!(process.code(), 70, "{}", process.tail());
     assert!(process.wait_event("fatal").message.contains("the rounds of this test went backwards"));
     assert!(process.wait_event("exiting").message.starts_with("exiting code=70: "));
 
     // Nor does a reader that is stuck keep it from ending.
-    let (reader, writer) = support::full_pipe();
+    let (reader, writer) = crate::support::full_pipe();
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "a_broken_invariant_ends_with_70", "--nocapture"]);
+    command.args(["--exact", "process::a_broken_invariant_ends_with_70", "--nocapture"]);
     command.env("ZIPNET_TEST_BREAKS", "1").stdout(std::process::Stdio::null()).stderr(writer);
     let (begun, mut stuck) = (Instant::now(), command.spawn().unwrap());
     let ended = until("the process ends", || stuck.try_wait().unwrap());

@@ -11,11 +11,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use support::{Instance, NAME, Process, binary, page, run, variables};
-
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "support/processes.rs"]
-mod support;
+use crate::support::{Instance, NAME, Process, binary, page, run, variables};
 
 /// What every secret has in it: nothing of it is a word of ours.
 const MARK: &str = "zq7Kx9";

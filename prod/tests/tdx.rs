@@ -10,7 +10,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use kernel::Kernel;
+use crate::support::kernel::Kernel;
 use serde_json::Value;
 use tempfile::TempDir;
 use zipnet_prod::attestation::platform::service::Service;
@@ -27,9 +27,6 @@ const MR_TD: &str =
     "91eb2b44d141d4ece09f0c75c2c53d247a3c68edd7fafe8a3520c942a604a407de03ae6dc5f87f27428b2538873118b7";
 const REPORT_DATA: &str = "9a9d48e7f6799642d3d1b34e1e5e1742d4bb02dd6ddd551862c1211d35c304f9\
     eca3efdbb481601c163cf52493d6e44aed55d51ec39b7e518fadb92c2b523f20";
-
-#[path = "support/kernel.rs"]
-mod kernel;
 
 /// What the tool said, and its exit code.
 struct Said {

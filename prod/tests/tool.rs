@@ -13,11 +13,7 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use support::{Ended, Instance, NAME, Node, Process, binary, exchange, run, until, variables};
-
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "support/processes.rs"]
-mod support;
+use crate::support::{Ended, Instance, NAME, Node, Process, binary, exchange, run, until, variables};
 
 /// Asks the tool about a node.
 fn ask(node: &Node, arguments: &[&str]) -> Ended {
@@ -124,7 +120,7 @@ fn tail(server: &Node, instance: &Instance) {
             .unwrap()
     };
     // Nobody reads what it prints, and it ends all the same.
-    let (reader, writer) = support::full_pipe();
+    let (reader, writer) = crate::support::full_pipe();
     let mut stuck = begin(&server.peer, &pins, writer);
     assert_eq!(ask(server, &["wait", "rounds", "--count", "3"]).code, 0);
     kill(Pid::from_raw(i32::try_from(stuck.id()).unwrap()), Signal::SIGTERM).unwrap();
@@ -395,7 +391,7 @@ fn retire(instance: &mut Instance) {
     assert_eq!(asked.code, 0, "{}", asked.stderr);
     assert!(asked.stderr.contains("advice: two servers remain"), "{}", asked.stderr);
     assert!(asked.stderr.contains("announced: stop the server one gossip cycle"), "{}", asked.stderr);
-    let told = |line: &support::Line| {
+    let told = |line: &crate::support::Line| {
         ["server-leaving", "server-retired"].contains(&&*line.event)
             && line.field("server") == Some(&ids[1][..10])
     };
@@ -566,7 +562,7 @@ fn a_node_is_found_by_who_it_says_it_is() {
         let environment = variables([
             ("HOME", &*home),
             ("ZIPNET_INSTANCE", instance),
-            ("ZIPNET_SECRET", &support::secret_of(secret)),
+            ("ZIPNET_SECRET", &crate::support::secret_of(secret)),
             ("ZIPNET_LISTEN", "127.0.0.1:0"),
         ]);
         let node =
@@ -678,7 +674,7 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
         server.process().wait_event("refusal-withdrawn");
         registered(server, 3);
     }
-    let enrolled = |line: &support::Line| line.event == "enrolled";
+    let enrolled = |line: &crate::support::Line| line.event == "enrolled";
     let client = instance.clients[2].process();
     let (first, _) = client.wait_for(0, "its first registration", enrolled);
     client.wait_for(first + 1, "its second registration", enrolled);

@@ -120,6 +120,8 @@ impl AsyncRuntime for SimRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
+        // With its type erased, madsim's task code is compiled once per output type instead of once per future.
+        let future: Pin<Box<dyn Future<Output = T::Output> + Send>> = Box::pin(future);
         if let Some(processor) = processor() {
             madsim::task::spawn(processor.runs(panics::contained(future)))
         } else {

@@ -4,7 +4,6 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-#[path = "cli_surface/museum.rs"]
 mod museum;
 
 fn zipnet_sim(arguments: &[&str]) -> Output {

@@ -9,11 +9,8 @@ use std::process::{Child, Command, Output, Stdio};
 use zipnet_reports::trace::{Header, Trace, Writer};
 use zipnet_reports::{Line, RunResult, Verdict};
 
-#[path = "cli_sweep/action.rs"]
 mod action;
-#[path = "cli_sweep/tutorials.rs"]
 mod tutorials;
-#[path = "cli_sweep/viewing.rs"]
 mod viewing;
 
 fn command(arguments: &[&str]) -> Command {

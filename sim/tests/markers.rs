@@ -10,7 +10,6 @@ use std::process::Command;
 use aho_corasick::AhoCorasick;
 use zipnet_sim::defect::markers;
 
-#[path = "markers/circles.rs"]
 mod circles;
 
 /// What a build of the whole workspace makes: executables and libraries of our packages, with their names. It is

@@ -3,7 +3,7 @@
 //!
 //! Two of three cases are run once. With `ZIPNET_STRUCK_SEEDS` every step is run over so many seeds, with another one struck in
 //! each, and `ZIPNET_STRUCK_ONLY` takes the cases with this text in them:
-//! `ZIPNET_STRUCK_SEEDS=100 ZIPNET_STRUCK_ONLY=03-add cargo test -p zipnet-sim --test struck_steps`.
+//! `ZIPNET_STRUCK_SEEDS=100 ZIPNET_STRUCK_ONLY=03-add cargo test struck_steps::`.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::{BTreeMap, BTreeSet};

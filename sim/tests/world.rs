@@ -5,17 +5,11 @@
     reason = "a test fails by panicking, and its child reports by printing"
 )]
 
-#[path = "world/chain.rs"]
 mod chain;
-#[path = "world/disk.rs"]
 mod disk;
-#[path = "world/host.rs"]
 mod host;
-#[path = "world/network.rs"]
 mod network;
-#[path = "world/random.rs"]
 mod random;
-#[path = "world/runtime.rs"]
 mod runtime;
 
 use std::future::Future;

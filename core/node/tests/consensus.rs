@@ -25,7 +25,7 @@ use zipnet_node::consensus::{
 use zipnet_node::tuning::Tuning;
 use zipnet_node::world::{Channel, LinkError};
 
-use crate::world::{Memory, lock};
+use self::world::{Memory, lock};
 
 type C = Types<TokioRuntime>;
 

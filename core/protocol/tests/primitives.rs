@@ -9,7 +9,7 @@ mod keys;
 mod overhead;
 mod randomness;
 mod registries;
-mod sample;
+pub(crate) mod sample;
 mod signatures;
 mod slots;
 mod wires;

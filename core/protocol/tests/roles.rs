@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod aggregator;
-mod cast;
+pub(crate) mod cast;
 mod client;
 mod noise;
 mod reader;

@@ -1,7 +1,7 @@
 //! The published test vectors: computed here, compared with the files in `vectors/`, and computed again by the
 //! reference in Python, which was written from `docs/protocol.md` and shares no code with this crate.
 //!
-//! `UPDATE=1 cargo test -p zipnet-core --test vectors` writes the files anew. A change of a value is a change of the
+//! `UPDATE=1 cargo test -p zipnet-core vectors::` writes the files anew. A change of a value is a change of the
 //! protocol: it needs another `WIRE_VERSION`, or has a reason in the commit.
 
 use std::path::{Path, PathBuf};
@@ -31,12 +31,10 @@ use zipnet_core::slot::tag;
 use zipnet_core::tree::Tree;
 use zipnet_core::wire::{WIRE_VERSION, encode};
 
-#[path = "vectors/machine.rs"]
 mod machine;
-#[path = "vectors/messages.rs"]
 mod messages;
-#[path = "primitives/sample.rs"]
-mod sample;
+
+use crate::primitives::sample;
 
 const GROUP: GroupId = GroupId([0x47; 32]);
 const LOG: LogId = LogId([0x4c; 32]);

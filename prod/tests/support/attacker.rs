@@ -14,7 +14,7 @@ use zipnet_node::frame::{Frame, Hello};
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError};
 use zipnet_world::network::{Limits, QuicConnection, QuicLink};
 
-use super::support::{NAME, Node, PATIENCE, secret_of};
+use super::{NAME, Node, PATIENCE, secret_of};
 
 /// What a node of [`Instance`] holds strangers to.
 pub(crate) const LIMITS: Limits = Limits { vector_bytes: 16 << 10 };

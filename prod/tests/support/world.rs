@@ -15,44 +15,42 @@ use zipnet_node::config::{Build, Config};
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::node::{self, Exit, Handle};
 use zipnet_node::slots::Origin;
-use zipnet_node::world::{Address, Channel, Connection, Disk, Link, LinkError, World};
+use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, World};
 use zipnet_world::network::{Limits, QuicConnection, QuicLink};
 use zipnet_world::runtime::Runtime;
 use zipnet_world::world::{RealWorld, Sink};
 
+use super::disk::TestDisk;
+
 /// Sees a message before it leaves, and says what leaves instead; `None` leaves it as it is.
 pub(crate) type Watch = Arc<dyn Fn(PeerId, Channel, &Bytes) -> Option<Vec<Bytes>> + Send + Sync>;
 
-/// The real world, seen on its way out, with a wall clock that can be set.
-pub(crate) struct Seen<D> {
-    real: RealWorld<D>,
+/// The real world, seen on its way out, with a wall clock that can be set. It is not generic, because each
+/// instantiation compiles the node and consensus again.
+#[derive(Clone)]
+pub(crate) struct Seen {
+    real: RealWorld<TestDisk>,
     link: SeenLink,
     /// Seconds by which the wall clock is ahead.
     pub(crate) ahead: Arc<AtomicU64>,
 }
 
-impl<D: Clone> Clone for Seen<D> {
-    fn clone(&self) -> Self {
-        Self { real: self.real.clone(), link: self.link.clone(), ahead: Arc::clone(&self.ahead) }
-    }
-}
-
-impl<D> std::fmt::Debug for Seen<D> {
+impl std::fmt::Debug for Seen {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Seen")
     }
 }
 
-impl<D: Disk> World for Seen<D> {
+impl World for Seen {
     type Runtime = Runtime;
     type Link = SeenLink;
-    type Disk = D;
+    type Disk = TestDisk;
 
     fn link(&self) -> &SeenLink {
         &self.link
     }
 
-    fn disk(&self) -> &D {
+    fn disk(&self) -> &TestDisk {
         self.real.disk()
     }
 
@@ -69,7 +67,7 @@ impl<D: Disk> World for Seen<D> {
     }
 }
 
-impl<D: Disk> Observer for Seen<D> {
+impl Observer for Seen {
     fn observe(&self, event: Event) {
         self.real.observe(event);
     }
@@ -154,10 +152,10 @@ pub(crate) struct Task {
 
 impl Task {
     /// Starts a node with these variables, on this disk. Call it within a runtime.
-    pub(crate) fn start<D: Disk>(
+    pub(crate) fn start(
         role: Role,
         variables: &BTreeMap<String, String>,
-        disk: D,
+        disk: TestDisk,
         watch: Watch,
         sink: Sink,
     ) -> Self {
@@ -166,7 +164,7 @@ impl Task {
     }
 
     /// The same for a configuration that holds more than variables do.
-    pub(crate) fn run<D: Disk>(config: Config, disk: D, watch: Watch, sink: Sink) -> Self {
+    pub(crate) fn run(config: Config, disk: TestDisk, watch: Watch, sink: Sink) -> Self {
         let secret = config.secret.clone().unwrap_or_else(|| Arc::new(NodeSecret::from_bytes([0x0b; 32])));
         let identity = Identity::from_secret(&secret);
         let limits = Limits { vector_bytes: config.build.params.vector_bytes() };

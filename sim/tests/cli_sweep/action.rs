@@ -8,7 +8,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::{COLD_START, folder};
+use super::{COLD_START, folder};
 
 #[test]
 fn shards_pass_only_together() {

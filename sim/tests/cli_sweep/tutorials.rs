@@ -5,7 +5,7 @@ use std::process::Command;
 
 use regex_lite::Regex;
 
-use crate::folder;
+use super::folder;
 
 #[test]
 fn a_red_run_is_followed_to_its_cause() {

@@ -11,7 +11,7 @@ use zipnet_reports::events::Events;
 use zipnet_reports::timeline::spans;
 use zipnet_reports::trace::{Trace, Writer};
 
-use crate::{COLD_START, command, folder, run};
+use super::{COLD_START, command, folder, run};
 
 const FAILING: &str = "traces/runbooks-01-cold-start-seed-0.trace";
 

@@ -13,7 +13,7 @@ use zipnet_sim::random::Quantiles;
 use zipnet_sim::runtime::SimRuntime;
 use zipnet_sim::world::{SimWorld, simulate};
 
-use crate::{address, host, sleep};
+use super::{address, host, sleep};
 
 /// Dials its neighbour, talks on every kind of channel, commits what it hears, and answers who dials it.
 async fn node(world: SimWorld, n: u8) {

@@ -6,7 +6,7 @@ use zipnet_sim::chain::{Log, NodeIndex, Recorder};
 use zipnet_sim::disk::{Crash, Platter, SimBackend, Trouble};
 use zipnet_sim::random::Random;
 
-use crate::{host, run, sleep};
+use super::{host, run, sleep};
 
 const TABLE: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("entries");
 

@@ -5,7 +5,7 @@ use zipnet_node::world::World;
 use zipnet_sim::disk::Crash;
 use zipnet_sim::world::{Skew, WALL_CLOCK_START, WallClock};
 
-use crate::{host, run, sleep};
+use super::{host, run, sleep};
 
 #[test]
 fn entropy_never_repeats_over_restarts() {

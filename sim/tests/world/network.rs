@@ -13,7 +13,7 @@ use zipnet_sim::random::Quantiles;
 use zipnet_sim::runtime::{SimRuntime, now};
 use zipnet_sim::world::{Host, Simulation};
 
-use crate::{address, host, run, sleep};
+use super::{address, host, run, sleep};
 
 const A: NodeIndex = NodeIndex(0);
 const B: NodeIndex = NodeIndex(1);

@@ -8,7 +8,7 @@ use zipnet_sim::processor::RIGHT;
 use zipnet_sim::runtime::{SimInstant, SimRuntime, now};
 use zipnet_sim::watch::SimWatch;
 
-use crate::{host, run, sleep};
+use super::{host, run, sleep};
 
 #[test]
 fn the_runtime_passes_the_suite_of_openraft() {

@@ -15,8 +15,8 @@ use zipnet_node::consensus::types::{
 };
 use zipnet_node::consensus::{Believed, ChangeError, Command, Consensus, Event, NodeId, Refusal, Role};
 
-use crate::world::{Memory, lock};
-use crate::{FOLLOW, Group, Journal, Wire, block_on, change, eventually, id};
+use super::world::{Memory, lock};
+use super::{FOLLOW, Group, Journal, Wire, block_on, change, eventually, id};
 
 type Node = Consensus<Memory, Journal, Wire>;
 

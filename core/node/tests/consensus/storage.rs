@@ -10,9 +10,9 @@ use zipnet_node::consensus::types::{Entry, LogId, Payload};
 use zipnet_node::consensus::{Command, LogStore};
 use zipnet_node::tuning::Tuning;
 
-use crate::hostile::Random;
-use crate::world::Memory;
-use crate::{block_on, deaf, id};
+use super::hostile::Random;
+use super::world::Memory;
+use super::{block_on, deaf, id};
 
 /// What a log must be, whatever it was asked for.
 #[derive(Default)]

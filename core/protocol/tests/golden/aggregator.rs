@@ -12,9 +12,9 @@ use zipnet_core::message::{ClientBatch, Command, LiveHeader, Message, Record, St
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 
-use crate::cast::{Cast, LOG, Plan, Play, made, sent};
-use crate::golden;
-use crate::words::{effects, list, number, waits};
+use super::runner;
+use super::words::{effects, list, number, waits};
+use crate::roles::cast::{Cast, LOG, Plan, Play, made, sent};
 
 pub(crate) struct Stage {
     play: Play<Aggregator<Strict>>,
@@ -160,7 +160,7 @@ impl Stage {
     }
 }
 
-impl golden::Stage for Stage {
+impl runner::Stage for Stage {
     fn act(&mut self, now: Duration, words: &[&str]) -> Vec<String> {
         self.play.now = Time(u64::try_from(now.as_nanos()).unwrap());
         let done = self.act(words);

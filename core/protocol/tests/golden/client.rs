@@ -11,9 +11,9 @@ use zipnet_core::message::{LiveHeader, Message, Record, Standing};
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 
-use crate::cast::{Cast, Plan, Play, made, sent};
-use crate::golden;
-use crate::words::{effects, list, number, option, waits};
+use super::runner;
+use super::words::{effects, list, number, option, waits};
+use crate::roles::cast::{Cast, Plan, Play, made, sent};
 
 pub(crate) struct Stage {
     play: Play<Client<Strict>>,
@@ -130,7 +130,7 @@ impl Stage {
     }
 }
 
-impl golden::Stage for Stage {
+impl runner::Stage for Stage {
     fn act(&mut self, now: Duration, words: &[&str]) -> Vec<String> {
         self.play.now = Time(u64::try_from(now.as_nanos()).unwrap());
         let done = self.act(words);

@@ -10,9 +10,9 @@ use zipnet_core::message::{Message, Record};
 use zipnet_core::reader::Reader;
 use zipnet_core::time::Time;
 
-use crate::cast::{Cast, Plan, Play};
-use crate::golden;
-use crate::words::{effects, list, number, option, waits};
+use super::runner;
+use super::words::{effects, list, number, option, waits};
+use crate::roles::cast::{Cast, Plan, Play};
 
 pub(crate) struct Stage {
     play: Play<Reader<Strict>>,
@@ -99,7 +99,7 @@ impl Stage {
     }
 }
 
-impl golden::Stage for Stage {
+impl runner::Stage for Stage {
     fn act(&mut self, now: Duration, words: &[&str]) -> Vec<String> {
         self.play.now = Time(u64::try_from(now.as_nanos()).unwrap());
         let done = self.act(words);

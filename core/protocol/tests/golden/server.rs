@@ -14,9 +14,9 @@ use zipnet_core::server::{Config, Input, Server, kind};
 use zipnet_core::time::Time;
 use zipnet_core::{committee, wire};
 
-use crate::cast::{Cast, LOG, Play, RESEND, made};
-use crate::golden;
-use crate::words::{effects, list, number, waits};
+use super::runner;
+use super::words::{effects, list, number, waits};
+use crate::roles::cast::{Cast, LOG, Play, RESEND, made};
 
 pub(crate) struct Stage {
     play: Play<Server<Strict>>,
@@ -377,7 +377,7 @@ impl Stage {
     }
 }
 
-impl golden::Stage for Stage {
+impl runner::Stage for Stage {
     fn act(&mut self, now: Duration, words: &[&str]) -> Vec<String> {
         self.play.now = Time(u64::try_from(now.as_nanos()).unwrap());
         let done = self.act(words);

@@ -8,7 +8,7 @@ use zipnet_core::message::{Command, Message, Turnout};
 use zipnet_core::time::Time;
 use zipnet_core::wire;
 
-use crate::cast::Cast;
+use crate::roles::cast::Cast;
 
 /// The value of `key=value` among the words.
 pub(crate) fn option<'a>(words: &[&'a str], key: &str) -> Option<&'a str> {

@@ -13,7 +13,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::signed::SignedRecord;
 use zipnet_core::tree::{Tree, paths};
 
-use crate::sample::{self, identity};
+use super::sample::{self, identity};
 
 const LOG: LogId = LogId([0xab; 32]);
 const ROUND: Origin = Origin::Round { log: LOG, round: Round(7), record: Digest([0xcd; 32]) };

@@ -17,8 +17,8 @@ use zipnet_core::registry::ClientRegistry;
 use zipnet_core::slot::{Payload, SlotContent, read_slots};
 use zipnet_core::tree::Tree;
 
-use crate::sample::{self, LOG, ROUND};
-use crate::signatures::{is_signed, is_signed_by};
+use super::sample::{self, LOG, ROUND};
+use super::signatures::{is_signed, is_signed_by};
 
 const GROUP: GroupId = GroupId([0x30; 32]);
 

@@ -5,7 +5,7 @@ use zipnet_core::message::{Command, Message};
 use zipnet_core::params::RoundParams;
 use zipnet_core::wire::{encode, encode_command};
 
-use crate::sample;
+use super::sample;
 
 const CLIENTS: u32 = 1000;
 

@@ -5,7 +5,7 @@ use zipnet_core::id::{Counter, Epoch, RegistryVersion, Role};
 use zipnet_core::message::Bundle;
 use zipnet_core::registry::{ClientRegistry, Disordered};
 
-use crate::sample::{bundle, identities, registry};
+use super::sample::{bundle, identities, registry};
 
 #[test]
 fn every_client_of_every_size_has_a_proof() {

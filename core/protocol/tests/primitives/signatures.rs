@@ -14,7 +14,7 @@ use zipnet_core::signing::Invalid;
 use zipnet_core::tree::Tree;
 use zipnet_core::wire::{decode, decode_command, encode, encode_command};
 
-use crate::sample::{self, bundle, header_signature, identity, live};
+use super::sample::{self, bundle, header_signature, identity, live};
 
 /// Whether the peer that the message names has signed it.
 pub(crate) fn is_signed(message: &impl Attributed) -> bool {

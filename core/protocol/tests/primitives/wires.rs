@@ -9,7 +9,7 @@ use zipnet_core::wire::{
     decode_command, decode_envelope, encode, encode_command, kind,
 };
 
-use crate::sample;
+use super::sample;
 
 #[test]
 fn every_kind_survives_the_wire_and_stands_at_its_place() {

@@ -12,7 +12,7 @@ use zipnet_core::message::{
 use zipnet_core::refused::Refused;
 use zipnet_core::signed::Signed as _;
 
-use crate::cast::{Cast, LOG, Machine, Plan, Play, RESEND, made, sent};
+use super::cast::{Cast, LOG, Machine, Plan, Play, RESEND, made, sent};
 
 /// Skips one rule.
 #[derive(Clone, Debug)]

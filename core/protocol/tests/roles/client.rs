@@ -12,7 +12,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_core::wire;
 
-use crate::cast::{Cast, Plan, Play, RESEND, made, sent};
+use super::cast::{Cast, Plan, Play, RESEND, made, sent};
 
 /// Skips one rule.
 #[derive(Clone, Debug)]

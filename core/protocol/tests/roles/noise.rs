@@ -11,7 +11,7 @@ use zipnet_core::reader::{Config, Reader};
 use zipnet_core::refused::Refused;
 use zipnet_core::wire;
 
-use crate::cast::{Cast, LOG, Machine, Plan, Play};
+use super::cast::{Cast, LOG, Machine, Plan, Play};
 
 /// One of everything that the machines know what to do with, signed by whom it must be.
 fn valid(cast: &mut Cast) -> Vec<Vec<u8>> {

@@ -13,7 +13,7 @@ use zipnet_core::reader::{CONFIRM_PATIENCE, Config, GAP_PATIENCE, Reader, START_
 use zipnet_core::refused::Refused;
 use zipnet_core::wire;
 
-use crate::cast::{Cast, LOG, Plan, Play, RESEND, sent};
+use super::cast::{Cast, LOG, Plan, Play, RESEND, sent};
 
 type Stage = Play<Reader<Strict>>;
 

@@ -1,0 +1,10 @@
+//! What the tests share: processes, nodes within the test process, and stand-ins for peers, disks and the kernel.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+pub(crate) mod attacker;
+pub(crate) mod disk;
+pub(crate) mod kernel;
+mod processes;
+pub(crate) mod world;
+
+pub(crate) use processes::*;

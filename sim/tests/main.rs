@@ -1,0 +1,11 @@
+//! The integration tests of this package. They are one binary, so that shared code is compiled and linked once.
+
+mod cli_surface;
+mod cli_sweep;
+mod cold_start;
+mod consensus;
+mod engine_scenarios;
+mod live;
+mod markers;
+mod struck_steps;
+mod world;
