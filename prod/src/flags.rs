@@ -100,6 +100,7 @@ pub fn command(role: Role) -> Command {
         command = command.arg(match variable.holds {
             Holds::Format => argument.value_parser(PossibleValuesParser::new(["human", "json"])),
             Holds::Platform => argument.value_parser(PossibleValuesParser::new(["tdx", "none"])),
+            Holds::Derivation => argument.value_parser(PossibleValuesParser::new(["standard", "legacy"])),
             Holds::Flag => argument.num_args(0..=1).require_equals(true).default_missing_value("true"),
             _ => argument,
         });
@@ -210,8 +211,11 @@ fn is_confidential(argument: &std::ffi::OsStr) -> bool {
     let upper = name.to_ascii_uppercase();
     let holds = upper.contains("SECRET") || upper.contains("MESSAGE");
     // What looks like a variable belongs in front of the command.
-    let is_named =
-        if name.starts_with("--") { !name.ends_with("-file") } else { has_value || is_plain_name(name) };
+    let is_named = if name.starts_with("--") {
+        !name.ends_with("-file") && !name.ends_with("-derivation")
+    } else {
+        has_value || is_plain_name(name)
+    };
     holds && is_named
 }
 

@@ -22,12 +22,12 @@ use zipnet_node::event::Event;
 use zipnet_node::metrics::{BuildInfo, Metrics};
 use zipnet_node::node::{self, Fate, Handle, Receipt};
 use zipnet_node::world::{Address, Link};
-use zipnet_world::addresses;
 use zipnet_world::attestation::Trust;
-use zipnet_world::environment;
 use zipnet_world::ground::{Ground, GroundError};
+use zipnet_world::migration::{KEPT, MigrationError, Plan};
 use zipnet_world::network::{FAREWELL, QuicLink};
 use zipnet_world::world::{RealWorld, run as run_node};
+use zipnet_world::{addresses, derivation, environment};
 
 use crate::about::About;
 use crate::attestation::platform;
@@ -97,19 +97,25 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust) -> Result<ExitCode, B
         flags::print(&settings.show(role, matches.get_flag("origin")));
         return Ok(ExitCode::Stopped);
     }
-    let (config, warnings) = match settings.config(role) {
+    let (mut config, warnings) = match settings.config(role) {
         Ok(config) => config,
         Err(mistakes) => return Ok(refuse(&mistakes)),
     };
     let stdin = role == Role::Client && matches.get_flag("stdin");
     Ok(match matches.subcommand() {
-        Some(("keys", _)) => match &config.secret {
-            Some(secret) => {
-                flags::print(&format!("{}\n", Identity::from_secret(secret).peer()));
-                ExitCode::Stopped
+        Some(("keys", _)) => {
+            // The identity that a start would have. Its warnings are left to `check`.
+            derivation::choose(&mut config, &environment);
+            match &config.secret {
+                Some(secret) => {
+                    flags::print(&format!("{}\n", Identity::from_secret(secret).peer()));
+                    ExitCode::Stopped
+                }
+                None => {
+                    refuse(&["ZIPNET_SECRET is not set: this client draws another identity at every start"])
+                }
             }
-            None => refuse(&["ZIPNET_SECRET is not set: this client draws another identity at every start"]),
-        },
+        }
         Some(("check", _)) => check(config, &warnings, &environment, trust),
         _ => return Err(Box::new(Task { config, warnings, environment, stdin })),
     })
@@ -153,6 +159,12 @@ impl From<GroundError> for NoStart {
     }
 }
 
+impl From<MigrationError> for NoStart {
+    fn from(error: MigrationError) -> Self {
+        Self::new(error.code, error.to_string())
+    }
+}
+
 /// Says whether the node could start.
 fn check(
     config: Config,
@@ -172,8 +184,16 @@ fn check(
     let _entered = runtime.enter();
     match Ground::take(config, environment, trust.clone()) {
         Ok(ground) => {
-            if let Some(warning) = ground.warning() {
+            for warning in ground.derivation_warnings.iter().chain(&ground.warning()) {
                 flags::say(&format!("warning: {warning}"));
+            }
+            match Plan::of(ground.folder.path(), &ground.config, ground.me) {
+                Ok(plan) if plan.migrates() => flags::say(
+                    "warning: the state folder is of format 1: the next start migrates it. All nodes of the instance \
+                     must be upgraded together; see docs/upgrading.md",
+                ),
+                Ok(_) => {}
+                Err(error) => return fail(&error.into()),
             }
             if let (Role::Server, Err(sentence)) = (ground.config.role(), Refusals::check(&ground.folder)) {
                 return refuse(&[sentence]);
@@ -251,15 +271,24 @@ async fn serve(
     stdin: bool,
 ) -> Result<ExitCode, NoStart> {
     journal.identify(ground.me);
+    let plan = Plan::of(ground.folder.path(), &ground.config, ground.me)?;
+    plan.apply(&ground.folder, &ground.config)?;
+    let migrated = plan.migrates().then(|| {
+        format!(
+            "migrated the state folder from format 1: the voters of the old log start a new one, from r1. The old files \
+             are in {}; zipnet rounds --legacy prints their records",
+            ground.folder.path().join(KEPT).display()
+        )
+    });
     let (handle, controls) = node::control();
     if let (Some(folder), Some(secret)) = (&ground.config.audit_log, &ground.config.secret) {
         journal.keep(Path::new(folder), &ground.config, Identity::from_secret(secret), handle.clone());
     }
-    let warned = warnings.iter().cloned().chain(ground.warning());
-    for text in warned {
+    let warned = warnings.iter().chain(&ground.derivation_warnings).cloned();
+    for text in warned.chain(ground.warning()).chain(migrated) {
         journal.tell(Fact::Warning { text });
     }
-    let Ground { config, folder, link, me, passing, criteria } = ground;
+    let Ground { config, folder, link, me, passing, criteria, .. } = ground;
     let failed = |what: &str, reason: std::io::Error| {
         NoStart::new(ExitCode::Failed, format!("failed to {what}: {reason}"))
     };

@@ -2,6 +2,7 @@
 //!
 //! - `node`: which node is meant
 //! - `standing`: status, members, rounds, plan, waiting
+//! - `legacy`: rounds of state format 1
 //! - `keeping`: backup, restore
 //! - `leaving`: stop, retire, wipe
 //! - `approving`: approve another aggregator; `refusing`: refuse clients
@@ -31,6 +32,7 @@ mod compat;
 mod evidence;
 mod keeping;
 mod leaving;
+mod legacy;
 mod local;
 mod node;
 mod processes;
@@ -93,6 +95,9 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         }
         Some(("members", matches)) => {
             standing::members(&node::find(matches, environment).await?, matches).await
+        }
+        Some(("rounds", matches)) if matches.get_flag("legacy") => {
+            legacy::rounds(&node::folder(matches, environment)?, standing::is_json(matches))
         }
         Some(("rounds", matches)) => {
             standing::rounds(&node::find(matches, environment).await?, matches).await
@@ -166,7 +171,11 @@ fn command() -> Command {
         .subcommand(asks(Command::new("members").about(
             "List the servers of the committee as this node sees them",
         )))
-        .subcommand(asks(Command::new("rounds").about("List the newest rounds that this server holds")))
+        .subcommand(asks(Command::new("rounds").about("List the newest rounds that this server holds")).arg(
+            Arg::new("legacy").long("legacy").action(ArgAction::SetTrue).help(
+                "Print the rounds and messages that release d345382 stored, unverified; the server need not run",
+            ),
+        ))
         .subcommand(
             node(Command::new("parts").about("Export what the record of a round was made of, for auditors"))
                 .arg(Arg::new("round").required(true).value_name("ROUND").value_parser(tail::round).help(

@@ -22,6 +22,7 @@ pub(crate) const fn is_set_by_engine(variable: &Variable) -> bool {
         | Holds::Key
         | Holds::Address
         | Holds::Format
+        | Holds::Derivation
         | Holds::Platform => true,
         Holds::Name
         | Holds::Message
@@ -255,6 +256,7 @@ fn holds(reader: &mut Reader<'_>, variable: &Variable, setting: &Setting, value:
             | Holds::Key
             | Holds::Address
             | Holds::Format
+            | Holds::Derivation
             | Holds::Platform => unreachable!("set by the engine"),
         }
     }

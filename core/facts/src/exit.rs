@@ -53,6 +53,19 @@ impl From<ExitCode> for u8 {
     }
 }
 
+// `Ended::code` of the library was a `u8` in release d345382. These keep `code == 77` and `exit(code.into())` compiling.
+impl PartialEq<u8> for ExitCode {
+    fn eq(&self, number: &u8) -> bool {
+        self.number() == *number
+    }
+}
+
+impl From<ExitCode> for i32 {
+    fn from(code: ExitCode) -> Self {
+        code.number().into()
+    }
+}
+
 impl TryFrom<u8> for ExitCode {
     type Error = NoExitCode;
 

@@ -41,6 +41,8 @@ pub enum Holds {
     Format,
     /// `tdx` or `none`.
     Platform,
+    /// `standard` or `legacy`.
+    Derivation,
     /// Which lines are printed, in the syntax of `RUST_LOG`.
     Filter,
 }
@@ -69,6 +71,7 @@ impl Holds {
             Self::Flag => "true|false",
             Self::Format => "human|json",
             Self::Platform => "tdx|none",
+            Self::Derivation => "standard|legacy",
             Self::Filter => "FILTER",
         }
     }
@@ -155,6 +158,11 @@ variables! {
         "What the servers of the instance share. Prefer a file, as for the secret";
     COMMITTEE_SECRET_FILE = "ZIPNET_COMMITTEE_SECRET_FILE", SERVER, Holds::SecretFile, Unset::Required,
         "File that holds what the servers of the instance share";
+    SECRET_DERIVATION = "ZIPNET_SECRET_DERIVATION", ALL, Holds::Derivation, Unset::Words("that of the state folder"),
+        "How a text secret becomes a key; legacy keeps an identity of release d345382";
+    COMMITTEE_SECRET_DERIVATION = "ZIPNET_COMMITTEE_SECRET_DERIVATION", SERVER, Holds::Derivation,
+        Unset::Words("that of the state folder"),
+        "The same for a text committee secret; legacy joins a committee that was created by release d345382";
     BOOTSTRAP = "ZIPNET_BOOTSTRAP", ALL, Holds::Peers, Unset::Nothing,
         "Nodes to contact first: the peer= value that another node prints at its start";
     LISTEN = "ZIPNET_LISTEN", ALL, Holds::Address, Unset::Value("0.0.0.0:0"),

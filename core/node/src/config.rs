@@ -7,12 +7,14 @@
 //!
 //! - `reader`: reads the values of variables
 //! - `attesting`: what belongs together to ask for evidence
+//! - `derivation`: how text secrets become keys
 //! - `value`: durations, peers and addresses as operators write them
 //! - `plain`: which texts are what they look like, and may be repeated
 //! - `secret_file`: files that hold a secret
 //! - `mistake`: what is wrong, in words
 
 mod attesting;
+mod derivation;
 mod mistake;
 mod plain;
 mod reader;
@@ -36,6 +38,7 @@ use zipnet_facts::variable::{
 };
 
 pub use self::attesting::{GateFiles, Wanted};
+pub use self::derivation::{Derivation, Derivations};
 pub use self::mistake::{ConfigError, Warning};
 pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
 use self::reader::Reader;
@@ -88,6 +91,8 @@ pub struct Config {
     pub universe: UniqueId,
     /// `ZIPNET_SECRET`. `None` only for a client: a fresh identity is drawn at every start.
     pub secret: Option<Arc<NodeSecret>>,
+    /// How `secret` and the committee secret were derived.
+    pub derivations: Derivations,
     /// `ZIPNET_BOOTSTRAP`, in the order given.
     pub bootstrap: Vec<PeerAddress>,
     /// `ZIPNET_LISTEN`; port 0 means that the system chooses.
@@ -207,7 +212,8 @@ impl Config {
         env: &BTreeMap<String, String>,
         build: Build,
     ) -> Result<(Self, Vec<Warning>), Vec<ConfigError>> {
-        let mut reader = Reader { role, env, errors: Vec::new(), warnings: Vec::new() };
+        let derivations = Derivations::default();
+        let mut reader = Reader { role, env, errors: Vec::new(), warnings: Vec::new(), derivations };
         reader.names();
 
         let instance = reader.required(INSTANCE).and_then(|name| match Instance::new(name) {
@@ -275,7 +281,7 @@ impl Config {
             Role::Client => Some(Part::Client(reader.client(&build.params))),
         };
 
-        let Reader { errors, warnings, .. } = reader;
+        let Reader { errors, warnings, derivations, .. } = reader;
         match (instance, part, listen) {
             (Some(instance), Some(part), Some(listen)) if errors.is_empty() => Ok((
                 Self {
@@ -284,6 +290,7 @@ impl Config {
                     universe_name,
                     universe,
                     secret,
+                    derivations,
                     bootstrap,
                     listen,
                     advertise,

@@ -12,6 +12,7 @@
 //! - `network`, `pace`: requests and replies between nodes, and how much one carries
 //! - `timing`: when a leader reports, and when a voter stands for election
 //! - [`recording`]: what a stopped node has on its disk
+//! - `stored`: what a migration reads from the files, and the first snapshot that it writes
 
 pub mod codec;
 mod database;
@@ -21,6 +22,7 @@ mod network;
 mod pace;
 pub mod recording;
 mod storage;
+pub(crate) mod stored;
 mod timing;
 pub mod types;
 
@@ -584,7 +586,9 @@ impl OpenError {
         }
     }
 
-    fn from_redb(file: &'static str, error: redb::Error) -> Self {
+    /// The error of a database in this file.
+    #[must_use]
+    pub fn from_redb(file: &'static str, error: redb::Error) -> Self {
         match (Fault::of(&error), error) {
             (Fault::Disk, redb::Error::Io(error)) => Self::Disk { file, error },
             (Fault::Disk, error) => Self::Disk { file, error: io::Error::other(error.to_string()) },

@@ -36,6 +36,11 @@ pub const FILE: &str = "former-voters";
 /// The line that says that the place was taken.
 const TAKEN: &str = "taken";
 
+/// The line that marks a migration, and the prefixes of the lines that follow it.
+const MIGRATED: &str = "migrated";
+const AGGREGATOR: &str = "aggregator ";
+const RETIRED: &str = "retired ";
+
 /// After so long without a log a server says what it waits for.
 pub const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -48,6 +53,17 @@ pub struct Former {
     pub voters: BTreeSet<RaftId>,
     /// Whether this server has taken its place among them. Whoever loses what it has promised there does not take it again.
     pub taken: bool,
+    /// Set if the old log was [migrated](crate::migration).
+    pub inherited: Option<Inherited>,
+}
+
+/// What a new log takes over from a migrated one, besides the voters.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Inherited {
+    /// The retired servers. All founders agree on them, and the first snapshot lists them.
+    pub retired: BTreeSet<PeerId>,
+    /// The aggregator. Founders need not agree on it: it has to be approved by a majority again.
+    pub aggregator: Option<PeerId>,
 }
 
 impl Former {
@@ -69,7 +85,14 @@ impl Former {
             for voter in &self.voters {
                 fields.bytes(&voter.peer.0).u64(voter.store.0);
             }
-            let digest = fields.bytes(&id.peer.0).u64(id.store.0).digest();
+            fields.bytes(&id.peer.0).u64(id.store.0);
+            if let Some(Inherited { retired, .. }) = &self.inherited {
+                fields.count(retired.len());
+                for server in retired {
+                    fields.bytes(&server.0);
+                }
+            }
+            let digest = fields.digest();
             u64::from_le_bytes(*digest.0.first_chunk().expect("a digest has 32 bytes"))
         };
         let founders: BTreeSet<RaftId> =
@@ -78,13 +101,18 @@ impl Former {
         founders
     }
 
-    /// The text of the file: the group, then whether the place was taken, then a voter on each line.
+    /// The text of the file: the group, then whether the place was taken, what is inherited, then a voter on each line.
     #[must_use]
     pub fn text(&self) -> String {
         let mut text = format!("group {}\n", self.group);
         if self.taken {
             text.push_str(TAKEN);
             text.push('\n');
+        }
+        if let Some(Inherited { retired, aggregator }) = &self.inherited {
+            text.extend([MIGRATED, "\n"]);
+            text.extend(aggregator.map(|peer| format!("{AGGREGATOR}{peer}\n")));
+            text.extend(retired.iter().map(|peer| format!("{RETIRED}{peer}\n")));
         }
         for RaftId { peer, store } in &self.voters {
             writeln!(text, "{peer} {}", store.0).expect("writing to a string does not fail");
@@ -98,11 +126,21 @@ impl Former {
         let mut lines = text.lines().peekable();
         let group = GroupId(parse_peer(lines.next()?.strip_prefix("group ")?)?.0);
         let taken = lines.next_if_eq(&TAKEN).is_some();
+        let mut inherited = lines.next_if_eq(&MIGRATED).map(|_| Inherited::default());
+        if let Some(inherited) = &mut inherited {
+            let mut next = |prefix| lines.next_if(|line| line.starts_with(prefix))?.strip_prefix(prefix);
+            if let Some(peer) = next(AGGREGATOR) {
+                inherited.aggregator = Some(parse_peer(peer)?);
+            }
+            while let Some(peer) = next(RETIRED) {
+                inherited.retired.insert(parse_peer(peer)?);
+            }
+        }
         let voter = |line: &str| {
             let (peer, store) = line.split_once(' ')?;
             Some(RaftId { peer: parse_peer(peer)?, store: StoreId(store.parse().ok()?) })
         };
-        Some(Self { group, voters: lines.map(voter).collect::<Option<_>>()?, taken })
+        Some(Self { group, voters: lines.map(voter).collect::<Option<_>>()?, taken, inherited })
     }
 }
 
@@ -206,7 +244,12 @@ mod tests {
     }
 
     fn former(group: u8, voters: &[RaftId]) -> Former {
-        Former { group: GroupId([group; 32]), voters: voters.iter().copied().collect(), taken: false }
+        Former {
+            group: GroupId([group; 32]),
+            voters: voters.iter().copied().collect(),
+            taken: false,
+            inherited: None,
+        }
     }
 
     #[test]
@@ -247,6 +290,27 @@ mod tests {
             assert!(other.founders().is_disjoint(&founders), "{other:?}");
         }
         assert_eq!(former(7, &voters).store_of(&PeerId([4; 32])), None);
+    }
+
+    #[test]
+    fn founders_of_a_migrated_log_agree_on_the_retired_servers() {
+        let migrated = |retired: &[u8], aggregator: Option<u8>| {
+            let retired = retired.iter().map(|number| PeerId([*number; 32])).collect();
+            let inherited = Inherited { retired, aggregator: aggregator.map(|number| PeerId([number; 32])) };
+            Former { inherited: Some(inherited), ..former(7, &[raft(1, 10), raft(2, 20)]) }
+        };
+        for noted in [migrated(&[], None), Former { taken: true, ..migrated(&[4, 5], Some(9)) }] {
+            assert_eq!(Former::from_text(&noted.text()), Some(noted));
+        }
+        assert_eq!(Former::from_text(&migrated(&[4], None).text().replace("retired 04", "retired ")), None);
+
+        let founders = migrated(&[4], Some(9)).founders();
+        assert_eq!(migrated(&[4], Some(8)).founders(), founders);
+        for other in [migrated(&[], Some(9)), migrated(&[5], Some(9)), migrated(&[4, 5], Some(9))] {
+            assert!(other.founders().is_disjoint(&founders), "{other:?}");
+        }
+        let rotated = Former { inherited: None, ..migrated(&[], None) };
+        assert!(rotated.founders().is_disjoint(&migrated(&[], None).founders()));
     }
 
     #[test]

@@ -19,6 +19,7 @@
 //! - [`remembered`]: where they were, for the next process.
 //! - [`succession`]: how a process shows that the one before it is gone.
 //! - [`founding`]: how a committee whose log was set aside begins another one.
+//! - [`migration`]: how it does so with state of format 1.
 //! - [`integrity`]: databases that notice a damaged disk.
 //! - [`config`]: what an operator sets.
 //! - [`tuning`]: what nobody has to set: how often, how much at once.
@@ -44,6 +45,7 @@ pub mod members;
 #[cfg(test)]
 mod memory;
 pub mod metrics;
+pub mod migration;
 pub mod node;
 pub mod plan;
 pub mod remembered;

@@ -35,7 +35,7 @@ mod control;
 mod counterparts;
 mod dial;
 mod evidence;
-mod identity;
+pub(crate) mod identity;
 mod inbox;
 mod links;
 mod member;
@@ -70,7 +70,7 @@ use zipnet_core::attestation::Gate;
 use zipnet_core::checks::Checks;
 use zipnet_core::client::Client;
 use zipnet_core::committee::Transition;
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::id::{PeerId, RaftId, Role};
 use zipnet_core::key::Identity;
 use zipnet_core::keyring::{Begun, Keyring, Worked};
 use zipnet_core::machine::{Deadline, Done, Effect, Input, Job, Outbox, Report, RequestId};
@@ -172,6 +172,13 @@ enum End {
         to: Vec<PeerAddress>,
         gate: Option<Arc<dyn Gate>>,
     },
+    /// Store the first snapshot of the log that follows a migrated one, and start again with this gate.
+    Found {
+        me: RaftId,
+        voters: BTreeSet<RaftId>,
+        retired: BTreeSet<PeerId>,
+        gate: Option<Arc<dyn Gate>>,
+    },
 }
 
 /// Runs a node until it is stopped, refused or broken.
@@ -187,14 +194,14 @@ pub async fn run<W: Observer, C: Checks>(
     let mut bootstrap = config.bootstrap.clone();
     let mut yields = 0_u32;
     loop {
-        let end = match Node::start(&world, &checks, &config, bootstrap, yields).await {
+        let end = match Node::start(&world, &checks, &config, bootstrap.clone(), yields).await {
             Ok(node) => node.run(&mut controls).await,
             Err(exit) => End::Exit(exit),
         };
         let exit = match end {
             End::Exit(exit) => exit,
             End::Yield { to: peers, gate } => match identity::set_aside(&world).await {
-                Ok(()) => {
+                Ok(_) => {
                     config.attestation.gate = gate;
                     // Whom the operator named is not forgotten for whoever has the other log.
                     let others = config.bootstrap.iter().filter(|named| !peers.contains(named));
@@ -204,6 +211,15 @@ pub async fn run<W: Observer, C: Checks>(
                 }
                 Err(error) => error.into(),
             },
+            End::Found { me, voters, retired, gate } => {
+                match identity::found(&world, me, voters, retired).await {
+                    Ok(()) => {
+                        config.attestation.gate = gate;
+                        continue;
+                    }
+                    Err(exit) => exit,
+                }
+            }
         };
         world.observe(Event::Exiting { code: exit.code, reason: exit.reason.clone() });
         return exit;
@@ -605,7 +621,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
         }
         self.gossip(gossip::Input::Leave);
         let farewell = match end {
-            End::Yield { .. } => Farewell::Yielding,
+            End::Yield { .. } | End::Found { .. } => Farewell::Yielding,
             End::Exit(_) => Farewell::Departing,
         };
         self.links.close_all(farewell);

@@ -178,7 +178,12 @@ fn rumour() -> Vec<u8> {
 
 /// Former voters, and with which stores they found a group.
 fn founders() -> Value {
-    let former = Former { group: GroupId([0x67; 32]), voters: [node(1), node(2)].into(), taken: false };
+    let former = Former {
+        group: GroupId([0x67; 32]),
+        voters: [node(1), node(2)].into(),
+        taken: false,
+        inherited: None,
+    };
     let with_both = |id: &RaftId| {
         let founder = former.store_of(&id.peer).expect("it is a former voter");
         json!({ "peer": id.peer.to_string(), "store": id.store.0, "founder": founder.0 })

@@ -38,7 +38,7 @@ use crate::slot::message_tree;
 mod snapshot;
 mod transition;
 
-pub use snapshot::BadSnapshot;
+pub use snapshot::{BadSnapshot, first_snapshot};
 pub use transition::Transition;
 
 /// What every server of a committee has in common.

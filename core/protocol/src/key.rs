@@ -161,20 +161,19 @@ impl Stretch {
     pub const LANES: u32 = 1;
 
     fn of(context: Context, text: &str, instance: &Instance) -> Zeroizing<[u8; 32]> {
-        let params = argon2::Params::new(Self::MEMORY_KIB, Self::PASSES, Self::LANES, Some(32))
-            .expect("the constants are within argon2's limits");
         let hashed = Zeroizing::new(UniqueId::from_text(text).0);
         let salt = [context.text().as_bytes(), instance.id().as_bytes()].concat();
+        Self::argon2id(hashed.as_slice(), &salt, Self::MEMORY_KIB)
+    }
+
+    fn argon2id(password: &[u8], salt: &[u8], memory_kib: u32) -> Zeroizing<[u8; 32]> {
+        let params = argon2::Params::new(memory_kib, Self::PASSES, Self::LANES, Some(32))
+            .expect("the constants are within argon2's limits");
         // The result follows from what is in this memory at the end.
         let mut blocks = Zeroizing::new(vec![argon2::Block::default(); params.block_count()]);
         let mut stretched = Zeroizing::new([0; 32]);
         argon2::Argon2::new(argon2::Algorithm::Argon2id, argon2::Version::V0x13, params)
-            .hash_password_into_with_memory(
-                hashed.as_slice(),
-                &salt,
-                stretched.as_mut_slice(),
-                blocks.as_mut_slice(),
-            )
+            .hash_password_into_with_memory(password, salt, stretched.as_mut_slice(), blocks.as_mut_slice())
             .expect("salt and output are within argon2's limits");
         stretched
     }
@@ -192,6 +191,19 @@ impl NodeSecret {
     #[must_use]
     pub fn from_text(text: &str, instance: &Instance) -> Self {
         decode_hex(text).map_or_else(|| Self(*Stretch::of(Context::NodeStretch, text, instance)), Self)
+    }
+
+    /// Derives the secret as release d345382 did, to keep an identity from then: text is hashed once with blake3, and is
+    /// much faster to guess than with [`Self::from_text`]. 64 hexadecimal digits are decoded.
+    #[must_use]
+    pub fn from_legacy_text(text: &str) -> Self {
+        decode_hex(text).map_or_else(
+            || {
+                let mut hasher = Zeroizing::new(blake3::Hasher::new());
+                Self(hasher.update(text.as_bytes()).finalize().into())
+            },
+            Self,
+        )
     }
 
     /// From 32 bytes, for nodes that draw a secret of their own.
@@ -312,6 +324,14 @@ impl CommitteeSecret {
     #[must_use]
     pub fn from_text(text: &str, instance: &Instance) -> Self {
         decode_hex(text).map_or_else(|| Self(*Stretch::of(Context::CommitteeStretch, text, instance)), Self)
+    }
+
+    /// Derives the secret as release d345382 did: argon2id over the text itself, with 32 MiB and the same salt for every
+    /// instance. 64 hexadecimal digits are decoded.
+    #[must_use]
+    pub fn from_legacy_text(text: &str) -> Self {
+        let salt = Context::CommitteeStretch.text().as_bytes();
+        decode_hex(text).map_or_else(|| Self(*Stretch::argon2id(text.as_bytes(), salt, 32 << 10)), Self)
     }
 
     /// Whether the text can be guessed: not 64 hexadecimal digits, and shorter than [`SECRET_CHARS_MIN`] characters.

@@ -7,7 +7,7 @@
 //! is signed stands in [`signing`], who has signed it is asked in [`signed`], what travels stands in [`wire`], and what convicts a
 //! server in [`evidence`]. What records were made of is kept in [`parts`]. What a process shows of its platform is
 //! [`attestation`]'s. Outsiders check the [`inclusion`] of a message in a [`tree`] against a [`checkpoint`].
-//! A simulation follows each [`step`] of a machine.
+//! A simulation follows each [`step`] of a machine. [`legacy`] reads the state of an earlier release.
 #![no_std]
 #![forbid(unsafe_code)]
 // No bytes from a peer may panic, wrap or be cut, and a new variant must break every place that has not thought of it.
@@ -39,6 +39,7 @@ pub mod inclusion;
 pub mod instance;
 pub mod key;
 pub mod keyring;
+pub mod legacy;
 pub mod machine;
 pub mod message;
 pub mod pad;

@@ -307,6 +307,8 @@ pub struct Server<C> {
     offer: Option<Verified<Bundle>>,
     /// The aggregator that the operator of this process has approved since its start.
     approved: Option<PeerId>,
+    /// See [`Server::expect_aggregator`].
+    expected: Option<PeerId>,
     retiring: bool,
     /// The clients that the operator of this server refuses.
     unwanted: BTreeSet<PeerId>,
@@ -406,6 +408,7 @@ impl<C: Checks> Server<C> {
             held_under: None,
             offer: None,
             approved: None,
+            expected: None,
             retiring: false,
             unwanted: BTreeSet::new(),
             judged: BTreeMap::new(),
@@ -417,8 +420,8 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Applies one input. The only function that changes a server, but for [`Server::restore`], [`Server::install`] and
-    /// [`Server::follow`].
+    /// Applies one input. The only function that changes a server, but for [`Server::restore`], [`Server::install`],
+    /// [`Server::follow`] and [`Server::expect_aggregator`].
     ///
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
@@ -609,6 +612,12 @@ impl<C: Checks> Server<C> {
     /// What [`Server::followed`] was when the store was last used. Called at the start, before anything else.
     pub fn follow(&mut self, followed: Option<Round>) {
         self.followed = followed;
+    }
+
+    /// Names the aggregator of the log that this one replaces. Until the log has an aggregator, only that one is approved
+    /// instead of the first one seen, unless the operator names another. Called at the start.
+    pub fn expect_aggregator(&mut self, aggregator: PeerId) {
+        self.expected = Some(aggregator);
     }
 
     /// Wipes the round key: no header that lists it gets anything from this server any more.

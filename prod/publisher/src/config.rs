@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use zipnet_core::id::{PeerId, Role, Round, UniqueId};
 use zipnet_core::key::NodeSecret;
-use zipnet_node::config::{Build, Config as NodeConfig, ConfigError, Part, PeerAddress, read_files};
+use zipnet_node::config::{
+    Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, read_files,
+};
 use zipnet_node::status::CONNECT_TIMEOUT;
 use zipnet_node::world::Address;
 use zipnet_world::environment;
@@ -85,10 +87,11 @@ impl Config {
     }
 
     /// Who this node is. Without it, a fresh identity is drawn: nobody can tell that two runs are of one publisher, and
-    /// each run registers anew.
+    /// each run registers anew. [`NodeSecret::from_legacy_text`] gives the identity that a text had in release d345382.
     #[must_use]
     pub fn secret(mut self, secret: NodeSecret) -> Self {
         self.node.secret = Some(Arc::new(secret));
+        self.node.derivations = Derivations::default();
         self
     }
 

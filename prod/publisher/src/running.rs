@@ -14,6 +14,8 @@ use zipnet_node::event::Event;
 use zipnet_node::frame::Refusal;
 use zipnet_node::node::{self, Exit, Handle};
 use zipnet_world::attestation::Trust;
+use zipnet_world::derivation;
+use zipnet_world::disk::FolderError;
 use zipnet_world::ground::{Ground, GroundError};
 use zipnet_world::network::FAREWELL;
 use zipnet_world::world::{RealWorld, run};
@@ -129,6 +131,10 @@ impl Running {
             homes.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect();
         let Ground { config, folder, link, passing, criteria, .. } =
             Ground::take(config, &environment, Trust::intel()).map_err(ConnectError::Ground)?;
+        derivation::remember(&folder, &config).map_err(|reason| {
+            let unusable = FolderError::Unusable { path: folder.path().to_owned(), reason };
+            ConnectError::Ground(GroundError::Folder(unusable))
+        })?;
         let instance = config.instance.name().to_owned();
         let (told, mut news) = mpsc::unbounded_channel();
         let observe = move |event: Event| {

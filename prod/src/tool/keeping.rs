@@ -98,6 +98,10 @@ pub(super) fn restore(matches: &ArgMatches) -> Outcome {
     if let Some(port) = backup.port {
         folder.write(PORT, &format!("{port}\n")).map_err(|reason| failed(reason.to_string()))?;
     }
+    // The peer id tells the node which derivation its text secrets had.
+    if let Some(node) = backup.node.as_deref().filter(|node| remembered::entry(node).is_some()) {
+        folder.write(OWN, &format!("{node}\n")).map_err(|reason| failed(reason.to_string()))?;
+    }
     let peers: BTreeMap<_, _> = backup.peers.iter().filter_map(|line| remembered::entry(line)).collect();
     folder.write(remembered::FILE, &remembered::text(&peers)).map_err(|reason| failed(reason.to_string()))?;
     flags::say(&format!(

@@ -20,7 +20,7 @@ const LOOK: Duration = Duration::from_millis(200);
 
 const INFALLIBLE: &str = "writing to a string does not fail";
 
-fn is_json(matches: &ArgMatches) -> bool {
+pub(super) fn is_json(matches: &ArgMatches) -> bool {
     matches.get_one::<String>("format").is_some_and(|format| format == "json")
 }
 
@@ -145,7 +145,9 @@ pub(super) async fn wait(matches: &ArgMatches, environment: &BTreeMap<String, St
         let missing = match &answer {
             Err(sentence) => sentence.clone(),
             Ok(page) => {
-                rounds.look(page["finalized_count"].as_u64().unwrap_or(0));
+                // Nodes of release d345382 report only the number of their newest round.
+                let finalized = page.get("finalized_count").unwrap_or(&page["finalized_round"]);
+                rounds.look(finalized.as_u64().unwrap_or(0));
                 let met = match what {
                     "ready" => page["ready"] == true,
                     "leader" => page["leader"].is_string(),
@@ -196,7 +198,8 @@ fn seconds(duration: Duration) -> String {
 
 fn causes(page: &Value) -> String {
     let causes = page["causes"].as_array().into_iter().flatten();
-    let causes: Vec<_> = causes.filter_map(|cause| cause["text"].as_str()).collect();
+    // Nodes of release d345382 report strings.
+    let causes: Vec<_> = causes.filter_map(|cause| cause["text"].as_str().or(cause.as_str())).collect();
     if causes.is_empty() { "the node names no cause".to_owned() } else { causes.join("; ") }
 }
 

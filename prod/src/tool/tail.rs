@@ -288,11 +288,16 @@ pub(super) fn shown(bytes: &[u8]) -> String {
     printable(bytes).map_or_else(|| format!("0x{}", hex::encode(bytes)), str::to_owned)
 }
 
+/// A message for programs.
+pub(super) fn slot(number: u32, payload: &[u8]) -> Value {
+    match printable(zipnet_core::slot::trimmed(payload)) {
+        Some(text) => json!({ "slot": number, "text": text }),
+        None => json!({ "slot": number, "hex": hex::encode(payload) }),
+    }
+}
+
 fn record(broadcast: &Broadcast) -> Value {
-    let slot = |message: &Message| match printable(message.trimmed()) {
-        Some(text) => json!({ "slot": message.slot, "text": text }),
-        None => json!({ "slot": message.slot, "hex": hex::encode(&message.bytes) }),
-    };
+    let slot = |message: &Message| slot(message.slot, &message.bytes);
     let servers: Vec<_> = broadcast.servers.iter().map(ToString::to_string).collect();
     let slots: Vec<_> = broadcast.messages.iter().map(slot).collect();
     json!({

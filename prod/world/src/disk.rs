@@ -11,6 +11,8 @@ use redb::backends::FileBackend;
 use zipnet_node::node::DATABASES;
 use zipnet_node::world::Disk;
 
+use crate::{derivation, migration};
+
 /// The file that holds where this node was reached, as others write it behind `--bootstrap`.
 pub const OWN: &str = "address";
 /// The file that holds the port that the system chose.
@@ -71,11 +73,12 @@ impl core::error::Error for FolderError {}
 
 /// What a node makes in its state folder, besides its databases, in the order in which it is removed: whatever is left by
 /// a removal that is cut short still shows whose folder it is.
-const FILES: [&str; 9] = [
+const FILES: [&str; 10] = [
     zipnet_node::remembered::FILE,
     zipnet_node::succession::FILE,
     zipnet_node::founding::FILE,
     zipnet_node::admit::edition::FILE,
+    derivation::FILE,
     PORT,
     "refused-clients",
     "admin.sock",
@@ -106,7 +109,7 @@ impl Content {
             let (name, kind) = (entry.file_name(), entry.file_type()?);
             let name = PathBuf::from(name);
             let text = name.to_string_lossy().into_owned();
-            if kind.is_dir() && text.starts_with(ASIDE) {
+            if kind.is_dir() && (text.starts_with(ASIDE) || text.starts_with(migration::KEPT)) {
                 let mut inside = Vec::new();
                 for entry in fs::read_dir(entry.path())? {
                     inside.push(name.join(entry?.file_name()));

@@ -11,11 +11,11 @@ use zipnet_facts::Fact;
 use zipnet_node::config::{Config, is_wildcard};
 use zipnet_node::world::Link;
 
-use crate::addresses;
 use crate::attestation::{Criteria, Trust};
 use crate::disk::{Folder, FolderError};
 use crate::network::{Limits, QuicLink};
 use crate::world::random;
+use crate::{addresses, derivation};
 
 /// A node that could begin.
 #[derive(Debug)]
@@ -32,6 +32,8 @@ pub struct Ground {
     pub passing: Passing,
     /// What evidence is judged by, if it is asked for, and what is told of that. [`Criteria::watch`] follows the files.
     pub criteria: Option<(Criteria, Fact)>,
+    /// Warnings about the derivation of text secrets.
+    pub derivation_warnings: Vec<String>,
 }
 
 /// The state folder of a client without a secret: nobody will be this client again.
@@ -100,6 +102,7 @@ impl Ground {
         trust: Trust,
     ) -> Result<Self, GroundError> {
         let criteria = Criteria::supply(&mut config, trust).map_err(GroundError::Attestation)?;
+        let derivation_warnings = derivation::choose(&mut config, environment);
         let drawn = config.secret.is_none();
         let secret = config.secret.clone().unwrap_or_else(|| Arc::new(NodeSecret::from_bytes(random())));
         let identity = Identity::from_secret(&secret);
@@ -113,7 +116,7 @@ impl Ground {
         let folder = Folder::open(&path).map_err(GroundError::Folder)?;
         let passing = Passing((drawn && config.state_dir.is_none()).then_some(path));
         match Self::reach(&mut config, &identity, &folder) {
-            Ok(link) => Ok(Self { config, folder, link, me, passing, criteria }),
+            Ok(link) => Ok(Self { config, folder, link, me, passing, criteria, derivation_warnings }),
             Err(refusal) => {
                 passing.forget();
                 Err(refusal)

@@ -10,14 +10,18 @@
 //! - [`environment`]: the variables of a process and of a file.
 //! - [`network`]: authenticated connections over QUIC.
 //! - [`disk`]: the state folder.
+//! - [`migration`]: state folders of an earlier format; [`derivation`]: the secrets that they were made with.
 //! - [`runtime`]: tasks and time.
 #![forbid(unsafe_code)]
 
 pub mod addresses;
 pub mod attestation;
+pub mod derivation;
 pub mod disk;
 pub mod environment;
 pub mod ground;
+pub mod migration;
 pub mod network;
+mod read_only;
 pub mod runtime;
 pub mod world;

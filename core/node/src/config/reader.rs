@@ -10,15 +10,15 @@ use zipnet_core::key::{CommitteeSecret, NodeSecret};
 use zipnet_core::message::Floors;
 use zipnet_core::params::RoundParams;
 use zipnet_facts::variable::{
-    AGGREGATOR, ALLOWED_SERVERS, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, FIRST_VOTERS, Holds,
-    MESSAGE, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG, ROUND_DEADLINE, ROUND_PERIOD, SECRET, SERVERS, Unset,
-    Variable,
+    AGGREGATOR, ALLOWED_SERVERS, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION,
+    COMMITTEE_SECRET_FILE, FIRST_VOTERS, Holds, MESSAGE, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG,
+    ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION, SERVERS, Unset, Variable,
 };
 
 use super::mistake::{ConfigError, TIME_USUAL, Warning, nearest};
 use super::plain::has_hidden;
 use super::value::{PeerAddress, parse_address, parse_duration, parse_peer_address};
-use super::{ClientPart, ServerPart};
+use super::{ClientPart, Derivation, Derivations, ServerPart};
 use crate::world::Address;
 
 /// The longest time that can be set.
@@ -31,6 +31,7 @@ pub(super) struct Reader<'a> {
     pub(super) env: &'a BTreeMap<String, String>,
     pub(super) errors: Vec<ConfigError>,
     pub(super) warnings: Vec<Warning>,
+    pub(super) derivations: Derivations,
 }
 
 impl<'a> Reader<'a> {
@@ -89,6 +90,7 @@ impl<'a> Reader<'a> {
 
     /// Texts are stretched for the instance, so that there is no secret without one.
     pub(super) fn secret(&mut self, instance: Option<&Instance>) -> Option<Arc<NodeSecret>> {
+        let chosen = self.is_legacy(SECRET_DERIVATION);
         let text = match self.role {
             Role::Server | Role::Aggregator => self.required(SECRET),
             Role::Client => self.text(SECRET),
@@ -99,12 +101,28 @@ impl<'a> Reader<'a> {
         }
         // Stretching costs time, and a node with mistakes does not start.
         let instance = instance.filter(|_| self.errors.is_empty())?;
-        Some(Arc::new(NodeSecret::from_text(text, instance)))
+        let standard = |text: &str| NodeSecret::from_text(text, instance);
+        let (secret, derivation) = Derivation::derive(text, chosen, standard, NodeSecret::from_legacy_text);
+        self.derivations.node = derivation;
+        Some(secret)
+    }
+
+    /// Whether the legacy derivation was chosen; `None` if none was.
+    fn is_legacy(&mut self, variable: &'static str) -> Option<bool> {
+        match self.text(variable)? {
+            "standard" => Some(false),
+            "legacy" => Some(true),
+            _ => {
+                self.refuse(variable, "standard or legacy".to_owned());
+                None
+            }
+        }
     }
 
     pub(super) fn server(&mut self, instance: Option<&Instance>) -> Option<ServerPart> {
         let committee_secret = self.required(COMMITTEE_SECRET);
         self.seen(COMMITTEE_SECRET);
+        let chosen = self.is_legacy(COMMITTEE_SECRET_DERIVATION);
         if committee_secret.is_some_and(CommitteeSecret::weak) {
             self.warnings.push(Warning::ShortCommitteeSecret);
         }
@@ -144,7 +162,11 @@ impl<'a> Reader<'a> {
             // Stretching costs time, and a node with mistakes does not start.
             committee_secret: match (committee_secret, instance) {
                 (Some(text), Some(instance)) if self.errors.is_empty() => {
-                    Arc::new(CommitteeSecret::from_text(text, instance))
+                    let standard = |text: &str| CommitteeSecret::from_text(text, instance);
+                    let (secret, derivation) =
+                        Derivation::derive(text, chosen, standard, CommitteeSecret::from_legacy_text);
+                    self.derivations.committee = derivation;
+                    secret
                 }
                 _ => return None,
             },

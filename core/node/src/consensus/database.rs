@@ -164,7 +164,7 @@ impl Name {
 }
 
 /// Refuses a file of another kind, format or node; marks a fresh one.
-fn check(file: &redb::Database, name: &'static str, owner: RaftId) -> Result<(), OpenError> {
+pub(super) fn check(file: &redb::Database, name: &'static str, owner: RaftId) -> Result<(), OpenError> {
     let failed = |error| OpenError::from_redb(name, error);
     if !is_kind(file, name)? {
         let mark = || {

@@ -26,7 +26,7 @@ const SNAPSHOT: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("snapsho
 const NEWEST: &str = "newest";
 const COVERS: &str = "covers";
 /// Under this name stands what [`Machine::followed`] said last.
-const FOLLOWED: &str = "followed";
+pub(super) const FOLLOWED: &str = "followed";
 
 /// Where a snapshot comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -280,18 +280,27 @@ async fn store<W: World>(
             if let Origin::Peer { followed } = origin {
                 write_followed(transaction, followed)?;
             }
-            let mut meta_table = transaction.open_table(META)?;
             if matches!(origin, Origin::Own)
-                && let Some(stored) = meta(&meta_table, COVERS, codec::decode_snapshot_meta)?
+                && let Some(stored) =
+                    meta(&transaction.open_table(META)?, COVERS, codec::decode_snapshot_meta)?
                 && stored.last_log_id > covers.last_log_id
             {
                 return Ok(());
             }
-            meta_table.insert(COVERS, codec::encode_snapshot_meta(&covers).as_slice())?;
-            transaction.open_table(SNAPSHOT)?.insert(NEWEST, &*snapshot)?;
-            Ok(())
+            write_snapshot(transaction, &covers, &snapshot)
         })
         .await
+}
+
+pub(super) fn write_snapshot(
+    transaction: &WriteTransaction,
+    covers: &SnapshotMeta,
+    snapshot: &[u8],
+) -> Result<(), redb::Error> {
+    let mut meta = transaction.open_table(META)?;
+    meta.insert(COVERS, codec::encode_snapshot_meta(covers).as_slice())?;
+    transaction.open_table(SNAPSHOT)?.insert(NEWEST, snapshot)?;
+    Ok(())
 }
 
 fn write_followed(transaction: &WriteTransaction, followed: Option<u64>) -> Result<(), redb::Error> {

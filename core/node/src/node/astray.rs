@@ -4,12 +4,12 @@ use core::mem::{self, Discriminant};
 use std::collections::BTreeSet;
 
 use zipnet_core::checks::Checks;
-use zipnet_core::id::{RaftId, Role};
+use zipnet_core::id::{PeerId, RaftId, Role};
 use zipnet_core::time::Time;
 
 use super::dial::BACKOFF_MAX;
 use super::links::Linked;
-use super::{Happening, Machine, Node};
+use super::{End, Happening, Machine, Node};
 use crate::event::{Event, Observer};
 use crate::founding::{PATIENCE, Sight, Step, explain, step};
 
@@ -23,6 +23,8 @@ const _: () = assert!(
 pub(super) struct Founding {
     /// Its voters, this server among them. None if that had no vote in the log that was set aside.
     pub(super) voters: BTreeSet<RaftId>,
+    /// If the old log was migrated: the retired servers that the new one starts with.
+    retired: Option<BTreeSet<PeerId>>,
     /// Since when this server has had no log.
     since: Time,
     /// What it does about that.
@@ -32,8 +34,8 @@ pub(super) struct Founding {
 }
 
 impl Founding {
-    pub(super) const fn new(voters: BTreeSet<RaftId>, now: Time) -> Self {
-        Self { voters, since: now, next: None, told: None }
+    pub(super) const fn new(voters: BTreeSet<RaftId>, retired: Option<BTreeSet<PeerId>>, now: Time) -> Self {
+        Self { voters, retired, since: now, next: None, told: None }
     }
 
     /// There is a log, or nobody wants one any more.
@@ -82,6 +84,12 @@ impl<W: Observer, C: Checks> Node<W, C> {
             let voters = self.seat.founding.voters.clone();
             self.world.observe(Event::Founding { voters: voters.iter().map(|id| id.peer).collect() });
             self.seat.changing = true;
+            if let Some(retired) = self.seat.founding.retired.clone() {
+                let me = RaftId { peer: self.own.peer, store: self.seat.store.unwrap_or_default() };
+                let gate = self.config.attestation.gate.clone();
+                self.end.get_or_insert(End::Found { me, voters, retired, gate });
+                return;
+            }
             let group = group.clone();
             self.meanwhile(async move {
                 // A vote may have come in between; what the disk refuses, it says elsewhere.
@@ -139,12 +147,15 @@ mod tests {
     #[test]
     fn each_clause_is_tripped_by_what_it_is_about() {
         let id = |number| RaftId { peer: PeerId([number; 32]), store: StoreId(1) };
-        let voters = |numbers: &[u8]| Founding::new(numbers.iter().copied().map(id).collect(), Time(0));
+        let voters = |numbers: &[u8]| Founding::new(numbers.iter().copied().map(id).collect(), None, Time(0));
         let told = Some(mem::discriminant(&Step::Ask));
         for (founding, sentence) in [
             (voters(&[1, 2]), ""),
             (voters(&[2, 3]), "a server founds a log in which it has no vote"),
-            (Founding::new(BTreeSet::new(), Time(2)), "a server will have no log from a later moment on"),
+            (
+                Founding::new(BTreeSet::new(), None, Time(2)),
+                "a server will have no log from a later moment on",
+            ),
             (Founding { told, ..Founding::default() }, "the operator waits for a log that is there"),
         ] {
             assert_eq!(broken(|| founding.check(Time(1), Some(id(1)))), sentence);

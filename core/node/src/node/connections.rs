@@ -19,7 +19,7 @@ use crate::admit::{
 };
 use crate::allowance::{Deed, Rate};
 use crate::believed::Pointers;
-use crate::config::{Part, PeerAddress};
+use crate::config::{Derivation, Part, PeerAddress};
 use crate::consensus;
 use crate::event::{Event, Observer};
 use crate::frame::{Farewell, Frame, Hello, Refusal, Stage};
@@ -431,7 +431,20 @@ impl<W: Observer, C: Checks> Node<W, C> {
                     and add it as a new one"
                 .to_owned();
         }
-        format!("refused by the committee: {reason}")
+        let hint = match self.config.derivations.committee {
+            _ if reason != Refusal::GroupProof => "",
+            Derivation::NotText => "",
+            Derivation::Standard | Derivation::Detect(_) => {
+                ". If the secret is right and was in use with release d345382, set \
+                 ZIPNET_COMMITTEE_SECRET_DERIVATION=legacy; if this server's own ZIPNET_SECRET is text from then, also set \
+                 ZIPNET_SECRET_DERIVATION=legacy"
+            }
+            Derivation::Legacy => {
+                ". If the secret is right and was never in use with release d345382, set \
+                 ZIPNET_COMMITTEE_SECRET_DERIVATION=standard"
+            }
+        };
+        format!("refused by the committee: {reason}{hint}")
     }
 
     pub(super) fn obey(&mut self, orders: Vec<Order>) {

@@ -4,18 +4,19 @@ use std::collections::BTreeSet;
 use std::io;
 
 use redb::{Database, ReadableDatabase, TableDefinition};
-use zipnet_core::id::{GroupId, PeerId, StoreId};
+use zipnet_core::committee::first_snapshot;
+use zipnet_core::id::{GroupId, PeerId, RaftId, StoreId};
 use zipnet_facts::ExitCode;
 
 use super::control::Exit;
 use crate::consensus::recording::{self, Voters};
-use crate::consensus::{Fault, LOG_FILE, MACHINE_FILE};
-use crate::founding::{self, Former};
+use crate::consensus::{Fault, LOG_FILE, MACHINE_FILE, OpenError, stored};
+use crate::founding::{self, Former, Inherited};
 use crate::integrity;
 use crate::world::{Disk, World, on_disk};
 
 /// The file.
-pub(super) const FILE: &str = "node.redb";
+pub const FILE: &str = "node.redb";
 /// The version of this file's format.
 const FORMAT: u64 = 1;
 /// Numbers by name.
@@ -81,10 +82,56 @@ pub(super) async fn settle<W: World>(
 }
 
 /// Moves everything that belongs to a log out of the way. Nothing is deleted: a person may want it back.
-pub(super) async fn set_aside<W: World>(world: &W) -> Result<(), StoreError> {
+///
+/// Returns what a migration has left for the next log, if this server has not been part of a log since.
+pub(super) async fn set_aside<W: World>(world: &W) -> Result<Option<Inherited>, StoreError> {
     let failed = |error| StoreError::Disk(format!("set the old state aside: {error}"));
-    let aside = on_disk::<W, _>(world.disk().clone(), |disk| disk.set_aside(&OF_A_PLACE));
+    let aside = on_disk::<W, _>(world.disk().clone(), |disk| {
+        let noted = disk.read(founding::FILE).ok().flatten();
+        let inherited = noted.as_deref().and_then(Former::from_text).and_then(|former| former.inherited);
+        let has_no_log = || matches!(recording::voters(disk), Ok(Voters::Pristine | Voters::Unknown));
+        let inherited = inherited.filter(|_| has_no_log());
+        disk.set_aside(&OF_A_PLACE).map(|()| inherited)
+    });
     aside.await.map_err(StoreError::Disk)?.map_err(failed)
+}
+
+/// Founds the log that follows a migrated one, by storing its first snapshot. Consensus must not be running. Does nothing
+/// if this server has voted or received a log meanwhile.
+pub(super) async fn found<W: World>(
+    world: &W,
+    me: RaftId,
+    voters: BTreeSet<RaftId>,
+    retired: BTreeSet<PeerId>,
+) -> Result<(), Exit> {
+    let snapshot = first_snapshot(voters.iter().map(|id| id.peer).collect(), retired);
+    let store = move |disk: &W::Disk| stored::seed(disk, me, &voters, &snapshot);
+    let stored = on_disk::<W, _>(world.disk().clone(), store).await.map_err(StoreError::Disk)?;
+    stored.map_err(Exit::from)
+}
+
+/// The peer and the group that a state folder belongs to; `None` if its database is still empty.
+///
+/// # Errors
+/// If the database cannot be read or has an unknown format.
+pub fn owner(database: &Database) -> Result<Option<(PeerId, GroupId)>, OpenError> {
+    let read = || -> Result<_, redb::Error> {
+        let reading = database.begin_read()?;
+        let numbers = match reading.open_table(NUMBERS) {
+            Err(redb::TableError::TableDoesNotExist(_)) => return Ok(None),
+            numbers => numbers?,
+        };
+        if numbers.get("format")?.map(|format| format.value()) != Some(FORMAT) {
+            return Err(redb::Error::Corrupted("its format is unknown".to_owned()));
+        }
+        let bytes = reading.open_table(BYTES)?;
+        let id = |name: &str| -> Result<[u8; 32], redb::Error> {
+            let id = bytes.get(name)?.and_then(|id| id.value().try_into().ok());
+            id.ok_or_else(|| redb::Error::Corrupted(format!("the {name} is missing")))
+        };
+        Ok(Some((PeerId(id("peer")?), GroupId(id("group")?))))
+    };
+    read().map_err(|error| OpenError::from_redb(FILE, error))
 }
 
 fn settle_on(disk: &impl Disk, me: PeerId, group: GroupId, entropy: [u8; 32]) -> Result<Settled, StoreError> {
@@ -104,14 +151,18 @@ fn settle_on(disk: &impl Disk, me: PeerId, group: GroupId, entropy: [u8; 32]) ->
         Err(StoreError::OtherGroup) => {
             // What was noted for this group before a crash is whole; the log may be gone since.
             if former.as_ref().is_none_or(|former| former.group != group) {
+                let mut inherited = None;
                 let (voters, read) = match recording::voters(disk) {
                     Ok(Voters::Known(voters)) => (Some(voters), Ok(())),
                     // Nothing has happened here since those voters were noted, or since the folder was new.
-                    Ok(Voters::Pristine) => (former.map(|former| former.voters), Ok(())),
+                    Ok(Voters::Pristine) => {
+                        inherited = former.as_mut().and_then(|former| former.inherited.take());
+                        (former.map(|former| former.voters), Ok(()))
+                    }
                     Ok(Voters::Unknown) => (Some(BTreeSet::new()), Ok(())),
                     Err(error) => (Some(BTreeSet::new()), Err(error.to_string())),
                 };
-                former = voters.map(|voters| Former { group, voters, taken: false });
+                former = voters.map(|voters| Former { group, voters, taken: false, inherited });
                 if let Some(noted) = &former {
                     disk.write(founding::FILE, &noted.text()).map_err(failed)?;
                 }
@@ -176,7 +227,8 @@ fn read_or_create(
     };
     if read("peer")? != me.0 {
         return Err(StoreError::OtherPeer(format!(
-            "read {FILE}: the state folder belongs to another peer than {}: check ZIPNET_SECRET and ZIPNET_STATE_DIR",
+            "read {FILE}: the state folder belongs to another peer than {}: check ZIPNET_SECRET and ZIPNET_STATE_DIR, \
+             and ZIPNET_SECRET_DERIVATION if the secret is text",
             me.short()
         )));
     }
@@ -216,7 +268,6 @@ fn damaged(reason: String) -> StoreError {
 #[cfg(test)]
 mod tests {
     use openraft::entry::RaftEntry;
-    use zipnet_core::id::RaftId;
 
     use super::*;
     use crate::consensus::codec::{FORMAT as LOG_FORMAT, encode_entry, encode_node};
@@ -266,7 +317,7 @@ mod tests {
     fn a_rotation_that_was_taken_back_is_forgotten() {
         let (folder, store, voters) = used();
         // It was begun, and the process died before the log was set aside.
-        let note = Former { group: group(2), voters, taken: false };
+        let note = Former { group: group(2), voters, taken: false, inherited: None };
         folder.write(founding::FILE, &note.text()).unwrap();
         let back = settled(&folder, group(1), 8).unwrap();
         assert_eq!((back.store, back.former), (store, None));
@@ -284,7 +335,7 @@ mod tests {
         assert_eq!((same.store, same.former, same.moved), (store, None, None));
 
         let moved = settled(&folder, group(2), 9).unwrap();
-        let former = Former { group: group(2), voters, taken: true };
+        let former = Former { group: group(2), voters, taken: true, inherited: None };
         assert_eq!(Some(moved.store), former.store_of(&ME));
         assert_eq!((moved.former.as_ref(), moved.moved), (Some(&former), Some(Ok(()))));
         assert!(!folder.names().iter().any(|name| name == LOG_FILE));
@@ -311,7 +362,7 @@ mod tests {
         let mut crashes = 0;
         for changes in 0.. {
             let (folder, store, voters) = used();
-            let expected = Former { group: group(2), voters, taken: true };
+            let expected = Former { group: group(2), voters, taken: true, inherited: None };
             folder.with(|inner| inner.left = Some(changes));
             if settled(&folder, group(2), 9).is_ok() {
                 break;
@@ -330,6 +381,32 @@ mod tests {
             assert_eq!(back.store == store, has_log, "{changes}");
         }
         assert_eq!(crashes, 4, "before the note, before the id, before the log, before the place is taken");
+    }
+
+    #[test]
+    fn a_start_with_the_wrong_committee_secret_keeps_what_a_migration_has_left() {
+        let voters: BTreeSet<_> = [RaftId { peer: ME, store: StoreId(9) }].into();
+        let inherited = Some(Inherited { retired: [PeerId([4; 32])].into(), aggregator: None });
+        let noted = Former { group: group(1), voters, taken: false, inherited };
+        let folder = Folder::default();
+        folder.write(founding::FILE, &noted.text()).unwrap();
+        let first = settled(&folder, group(1), 7).unwrap();
+        settled(&folder, group(2), 8).unwrap();
+        let back = settled(&folder, group(1), 9).unwrap();
+        assert_eq!((back.store, back.former), (first.store, Some(Former { taken: true, ..noted })));
+    }
+
+    #[test]
+    fn a_first_snapshot_is_stored_only_in_an_empty_log() {
+        let (with_log, store, voters) = used();
+        let me = RaftId { peer: ME, store };
+        stored::seed(&with_log, me, &[me].into(), b"state").unwrap();
+        assert_eq!(recording::voters(&with_log).unwrap(), Voters::Known(voters.clone()));
+
+        let empty = Folder::default();
+        stored::seed(&empty, me, &voters, b"state").unwrap();
+        stored::seed(&empty, me, &[me].into(), b"other").unwrap();
+        assert_eq!(recording::voters(&empty).unwrap(), Voters::Known(voters));
     }
 
     #[test]

@@ -209,24 +209,32 @@ impl<W: Observer, C: Checks> Start<'_, W, C> {
         let (world, checks, me) = (self.world, self.checks, self.own.peer);
         let committee = self.config.group().expect("servers have a committee secret");
         let steadfast = part.new_log && self.yields == 0;
-        if steadfast {
-            identity::set_aside(world).await?;
-        }
+        let pending = if steadfast { identity::set_aside(world).await? } else { None };
         let Settled { store, former, .. } = self.settle(committee).await?;
         let own = RaftId { peer: me, store };
         let had_place = former.is_some();
+        if let Some(pending) = &pending {
+            identity::found(world, own, [own].into(), pending.retired.clone()).await?;
+        }
+        let is_founded = pending.is_some();
+        let inherited = pending.or_else(|| former.as_ref()?.inherited.clone());
         let founders = former.map(|former| former.founders()).filter(|founders| founders.contains(&own));
         let founders = founders.unwrap_or_default();
         // There are no two majorities of those who had a vote, so nobody else has to be waited for. Whoever was alone has not
         // had a committee yet.
         let mut first_voters = usize::try_from(part.first_voters).unwrap_or(usize::MAX);
-        if founders.len() > 1 {
+        // A migrated committee with an aggregator has had one, whatever its size.
+        let was_in_use = inherited.as_ref().is_some_and(|inherited| inherited.aggregator.is_some());
+        if founders.len() > 1 || (was_in_use && !founders.is_empty()) {
             first_voters = first_voters.min(majority(founders.len()));
         }
 
         let settings = self.server_config(part, committee, first_voters);
         world.follow(Step::Server(&settings));
-        let server = Server::new(settings, checks.clone(), world.entropy());
+        let mut server = Server::new(settings, checks.clone(), world.entropy());
+        if let Some(aggregator) = inherited.as_ref().and_then(|inherited| inherited.aggregator) {
+            server.expect_aggregator(aggregator);
+        }
         let member = Arc::new(Mutex::new(Member::new(world.clone(), me, server, inbox.sender.clone())));
         let opened = Consensus::open(
             world.clone(),
@@ -248,7 +256,7 @@ impl<W: Observer, C: Checks> Start<'_, W, C> {
         } else {
             self.bootstrap.is_empty() || !founders.is_empty()
         };
-        if group.was_fresh() && (alone && self.yields == 0 || steadfast) {
+        if group.was_fresh() && !is_founded && (alone && self.yields == 0 || steadfast) {
             let started = group.start_group().await;
             started.map_err(|error| Exit::broken(Fault::Disk, &format!("start a group: {error}")))?;
         }
@@ -258,7 +266,7 @@ impl<W: Observer, C: Checks> Start<'_, W, C> {
             steadfast,
             yields: self.yields,
             first_voters,
-            founding: Founding::new(founders, now),
+            founding: Founding::new(founders, inherited.map(|inherited| inherited.retired), now),
             led_since: now,
             ..Seat::default()
         };

@@ -67,6 +67,13 @@ impl fmt::Display for BadSnapshot {
 
 impl core::error::Error for BadSnapshot {}
 
+/// The snapshot of a log that has not been started yet and already has retired servers.
+#[must_use]
+pub fn first_snapshot(voters: BTreeSet<PeerId>, retired: BTreeSet<PeerId>) -> Vec<u8> {
+    postcard::to_allocvec(&State { voters, retired, ..State::default() })
+        .expect("the state holds nothing that postcard cannot encode")
+}
+
 impl<C: Checks> Committee<C> {
     /// The whole state as bytes.
     #[must_use]

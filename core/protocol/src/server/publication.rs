@@ -44,14 +44,15 @@ impl<C: Checks> Server<C> {
         // An earlier process may have got some approvals, and the log takes none of a lower epoch after them.
         let ahead = self.committee.candidate(&from).filter(|candidate| candidate.epoch > bundle.epoch);
         let last = ahead.or_else(|| self.committee.last_aggregator(&from));
-        let other = |known: &Bundle| known.peer != from;
+        let offered = self.offer.as_ref().map(|offer| offer.peer);
+        let known = registered.map(|registered| registered.peer).or(self.expected).or(offered);
         let verdict = if bundle.peer != from || bundle.role != Role::Aggregator {
             Err(Refused::WrongRole)
         } else if bundle.instance != self.config.committee.instance {
             Err(Refused::WrongInstance)
         } else if self.appointed().is_some_and(|appointed| appointed != from) {
             Err(Refused::AggregatorNotConfigured)
-        } else if self.appointed().is_none() && registered.or(self.offer.as_deref()).is_some_and(other) {
+        } else if self.appointed().is_none() && known.is_some_and(|known| known != from) {
             Err(Refused::NotAggregator)
         } else if last.is_some_and(|last| bundle.epoch <= last.epoch) {
             Err(Refused::StaleEpoch)

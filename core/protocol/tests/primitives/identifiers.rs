@@ -117,7 +117,12 @@ fn texts_are_stretched_for_one_instance_and_digits_are_taken_as_they_are() {
     assert_ne!(node, NodeSecret::from_text(TEXT, &there), "no table of texts serves two instances");
     assert_ne!(node, NodeSecret::from_bytes(hashed.0), "a text is not merely hashed");
 
+    assert_eq!(NodeSecret::from_legacy_text(TEXT), NodeSecret::from_bytes(hashed.0));
+    assert_ne!(CommitteeSecret::from_legacy_text(TEXT), committee);
+
     let digits = UniqueId::from_text(DIGITS).0;
+    assert_eq!(NodeSecret::from_legacy_text(DIGITS), NodeSecret::from_bytes(digits));
+    assert_eq!(CommitteeSecret::from_legacy_text(DIGITS), CommitteeSecret::from_bytes(digits));
     for instance in [&here, &there] {
         assert_eq!(NodeSecret::from_text(DIGITS, instance), NodeSecret::from_bytes(digits));
         assert_eq!(CommitteeSecret::from_text(DIGITS, instance), CommitteeSecret::from_bytes(digits));

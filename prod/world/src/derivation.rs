@@ -1,0 +1,155 @@
+//! Chooses the derivation of text secrets by the state folder, unless the operator has chosen one.
+//!
+//! A folder was made with the legacy derivation if it names the peer id or the group id that results from it.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::{fs, io, mem};
+
+use zipnet_core::id::{GroupId, PeerId};
+use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_facts::variable::{COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION, SECRET, SECRET_DERIVATION};
+use zipnet_node::config::{Config, Derivation, Part};
+use zipnet_node::migration::{NODE_FILE, owner};
+use zipnet_node::remembered;
+
+use crate::addresses::default_folder;
+use crate::disk::{Folder, OWN};
+use crate::read_only;
+
+/// Lists the ids that came from the legacy derivation, one per line, so that they outlive a log that is set aside.
+pub const FILE: &str = "legacy-ids";
+
+/// What a state folder says about its node.
+#[derive(Debug, Default)]
+struct Evidence {
+    /// From the database of a server.
+    owner: Option<(PeerId, GroupId)>,
+    /// From the note of where the node was reached.
+    noted: Option<PeerId>,
+    /// The contents of [`FILE`].
+    legacy_ids: String,
+}
+
+impl Evidence {
+    /// Files that cannot be read are ignored here; the start reports them.
+    fn of(folder: &Path) -> Self {
+        let text = |name| fs::read_to_string(folder.join(name)).unwrap_or_default();
+        let database = read_only::open(folder, NODE_FILE).ok().flatten();
+        Self {
+            owner: database.and_then(|database| owner(&database).ok().flatten()),
+            noted: remembered::entry(&text(OWN)).map(|(peer, _)| peer),
+            legacy_ids: text(FILE),
+        }
+    }
+
+    fn lists(&self, id: &dyn ToString) -> bool {
+        self.legacy_ids.contains(&id.to_string())
+    }
+
+    fn names_peer(&self, peer: PeerId) -> bool {
+        self.owner.map_or_else(|| self.noted == Some(peer) || self.lists(&peer), |(owner, _)| owner == peer)
+    }
+}
+
+fn peer_of(secret: &NodeSecret) -> PeerId {
+    Identity::from_secret(secret).peer()
+}
+
+/// Resolves every [`Derivation::Detect`] of a configuration, and returns warnings for the operator. Changes no file.
+pub fn choose(config: &mut Config, environment: &BTreeMap<String, String>) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let instance = config.instance.name().to_owned();
+    let given = config.state_dir.clone();
+    let folder_of = |peer| match &given {
+        Some(folder) => Some(folder.into()),
+        None => default_folder(environment, &instance, peer).ok(),
+    };
+    let evidence_of = |peer| folder_of(peer).map(|folder| Evidence::of(&folder)).unwrap_or_default();
+    let Some(mut me) = config.secret.as_deref().map(peer_of) else { return warnings };
+
+    let mut is_detected = false;
+    if let Some(legacy) = take_alternative(&mut config.derivations.node) {
+        let legacy_peer = peer_of(&legacy);
+        let evidence = evidence_of(legacy_peer);
+        // Each peer id has a default folder of its own.
+        let used = |peer| folder_of(peer).filter(|folder| given.is_none() && is_used(folder));
+        is_detected = match (used(legacy_peer), used(me)) {
+            (Some(old), Some(_)) if !evidence.lists(&legacy_peer) => {
+                warnings.push(format!(
+                    "{} holds state that release d345382 made with this {SECRET}; to use it, set \
+                     {SECRET_DERIVATION}=legacy",
+                    old.display()
+                ));
+                false
+            }
+            (Some(_), _) => true,
+            (None, _) => evidence.names_peer(legacy_peer),
+        };
+        if is_detected {
+            (config.secret, config.derivations.node, me) = (Some(legacy), Derivation::Legacy, legacy_peer);
+            warnings.push(detected(SECRET, SECRET_DERIVATION));
+        }
+    }
+
+    let standard_group = config.group();
+    if let Some(legacy) = take_alternative(&mut config.derivations.committee)
+        && let Part::Server(part) = &mut config.part
+    {
+        let group = legacy.group_id(&config.instance, &config.build.signature());
+        let evidence = evidence_of(me);
+        let is_legacy = match evidence.owner {
+            Some((_, stored)) if Some(stored) == standard_group => false,
+            Some((_, stored)) => stored == group || evidence.lists(&group),
+            // A restored backup names only the peer.
+            None if evidence.legacy_ids.is_empty() => is_detected,
+            None => evidence.lists(&group),
+        };
+        if is_legacy {
+            (part.committee_secret, config.derivations.committee) = (legacy, Derivation::Legacy);
+            warnings.push(detected(COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION));
+        }
+    }
+    warnings
+}
+
+/// Takes the legacy secret out of an undecided derivation, which leaves the standard one.
+fn take_alternative<S>(derivation: &mut Derivation<S>) -> Option<std::sync::Arc<S>> {
+    match mem::replace(derivation, Derivation::Standard) {
+        Derivation::Detect(legacy) => Some(legacy),
+        decided => {
+            *derivation = decided;
+            None
+        }
+    }
+}
+
+/// Whether a node has run in this folder. `check` alone leaves none of these files.
+fn is_used(folder: &Path) -> bool {
+    [NODE_FILE, OWN, remembered::FILE, FILE].iter().any(|name| folder.join(name).exists())
+}
+
+fn detected(secret: &str, setting: &str) -> String {
+    format!(
+        "{secret} uses the legacy derivation, as the state folder does; set {setting}=legacy to keep it if the folder \
+         is lost"
+    )
+}
+
+/// Records which ids of this node come from the legacy derivation. Writes nothing if none does.
+///
+/// # Errors
+/// What the file system says.
+pub fn remember(folder: &Folder, config: &Config) -> io::Result<()> {
+    let peer = config.secret.as_deref().filter(|_| matches!(config.derivations.node, Derivation::Legacy));
+    let group = config.group().filter(|_| matches!(config.derivations.committee, Derivation::Legacy));
+    let peer = peer.map(|secret| format!("peer {}\n", peer_of(secret)));
+    let mut lines: Vec<String> =
+        peer.into_iter().chain(group.map(|group| format!("group {group}\n"))).collect();
+    if lines.is_empty() {
+        return Ok(());
+    }
+    let known = folder.read(FILE)?.unwrap_or_default();
+    lines.retain(|line| !known.contains(line));
+    if lines.is_empty() { Ok(()) } else { folder.write(FILE, &(known + &lines.concat())) }
+}
