@@ -34,7 +34,7 @@ use zipnet_core::time::Time;
 use zipnet_core::wire;
 use zipnet_node::admit::{Own, Present};
 use zipnet_node::attestation::Attestation;
-use zipnet_node::config::{AggregatorPart, Build, Config, Format, Part, Wanted};
+use zipnet_node::config::{AggregatorPart, Build, Config, Derivations, Format, Part, Wanted};
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::frame::Frame;
 use zipnet_node::node::{control, run};
@@ -103,6 +103,7 @@ async fn play(clients: usize, rounds: u64) -> Took {
         universe_name: "bench".to_owned(),
         universe: instance.id(),
         secret: Some(secret),
+        derivations: Derivations::default(),
         bootstrap: Vec::new(),
         listen: Address("memory:0".to_owned()),
         advertise: None,

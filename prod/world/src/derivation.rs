@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::{fs, io, mem};
 
 use zipnet_core::id::{GroupId, PeerId};
@@ -14,11 +15,8 @@ use zipnet_node::migration::{NODE_FILE, owner};
 use zipnet_node::remembered;
 
 use crate::addresses::default_folder;
-use crate::disk::{Folder, OWN};
+use crate::disk::{Folder, LEGACY_IDS, OWN};
 use crate::read_only;
-
-/// Lists the ids that came from the legacy derivation, one per line, so that they outlive a log that is set aside.
-pub const FILE: &str = "legacy-ids";
 
 /// What a state folder says about its node.
 #[derive(Debug, Default)]
@@ -27,7 +25,7 @@ struct Evidence {
     owner: Option<(PeerId, GroupId)>,
     /// From the note of where the node was reached.
     noted: Option<PeerId>,
-    /// The contents of [`FILE`].
+    /// The contents of [`LEGACY_IDS`].
     legacy_ids: String,
 }
 
@@ -39,7 +37,7 @@ impl Evidence {
         Self {
             owner: database.and_then(|database| owner(&database).ok().flatten()),
             noted: remembered::entry(&text(OWN)).map(|(peer, _)| peer),
-            legacy_ids: text(FILE),
+            legacy_ids: text(LEGACY_IDS),
         }
     }
 
@@ -114,7 +112,7 @@ pub fn choose(config: &mut Config, environment: &BTreeMap<String, String>) -> Ve
 }
 
 /// Takes the legacy secret out of an undecided derivation, which leaves the standard one.
-fn take_alternative<S>(derivation: &mut Derivation<S>) -> Option<std::sync::Arc<S>> {
+fn take_alternative<S>(derivation: &mut Derivation<S>) -> Option<Arc<S>> {
     match mem::replace(derivation, Derivation::Standard) {
         Derivation::Detect(legacy) => Some(legacy),
         decided => {
@@ -126,7 +124,7 @@ fn take_alternative<S>(derivation: &mut Derivation<S>) -> Option<std::sync::Arc<
 
 /// Whether a node has run in this folder. `check` alone leaves none of these files.
 fn is_used(folder: &Path) -> bool {
-    [NODE_FILE, OWN, remembered::FILE, FILE].iter().any(|name| folder.join(name).exists())
+    [NODE_FILE, OWN, remembered::FILE, LEGACY_IDS].iter().any(|name| folder.join(name).exists())
 }
 
 fn detected(secret: &str, setting: &str) -> String {
@@ -149,7 +147,7 @@ pub fn remember(folder: &Folder, config: &Config) -> io::Result<()> {
     if lines.is_empty() {
         return Ok(());
     }
-    let known = folder.read(FILE)?.unwrap_or_default();
+    let known = folder.read(LEGACY_IDS)?.unwrap_or_default();
     lines.retain(|line| !known.contains(line));
-    if lines.is_empty() { Ok(()) } else { folder.write(FILE, &(known + &lines.concat())) }
+    if lines.is_empty() { Ok(()) } else { folder.write(LEGACY_IDS, &(known + &lines.concat())) }
 }

@@ -11,12 +11,14 @@ use redb::backends::FileBackend;
 use zipnet_node::node::DATABASES;
 use zipnet_node::world::Disk;
 
-use crate::{derivation, migration};
-
 /// The file that holds where this node was reached, as others write it behind `--bootstrap`.
 pub const OWN: &str = "address";
 /// The file that holds the port that the system chose.
 pub const PORT: &str = "port";
+/// The file that lists the ids that came from the legacy derivation, so that they outlive a log that is set aside.
+pub const LEGACY_IDS: &str = "legacy-ids";
+/// The folder that keeps the databases of state format 1 after a migration.
+pub const KEPT: &str = "format-1";
 /// The file that a process holds while it uses the folder.
 const LOCK: &str = "lock";
 /// Folders of this prefix hold state that was set aside.
@@ -78,7 +80,7 @@ const FILES: [&str; 10] = [
     zipnet_node::succession::FILE,
     zipnet_node::founding::FILE,
     zipnet_node::admit::edition::FILE,
-    derivation::FILE,
+    LEGACY_IDS,
     PORT,
     "refused-clients",
     "admin.sock",
@@ -109,7 +111,7 @@ impl Content {
             let (name, kind) = (entry.file_name(), entry.file_type()?);
             let name = PathBuf::from(name);
             let text = name.to_string_lossy().into_owned();
-            if kind.is_dir() && (text.starts_with(ASIDE) || text.starts_with(migration::KEPT)) {
+            if kind.is_dir() && (text.starts_with(ASIDE) || text.starts_with(KEPT)) {
                 let mut inside = Vec::new();
                 for entry in fs::read_dir(entry.path())? {
                     inside.push(name.join(entry?.file_name()));

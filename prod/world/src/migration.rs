@@ -19,12 +19,10 @@ use zipnet_node::migration::{self, Contents, Legacy, NODE_FILE, Unreadable};
 use zipnet_node::succession;
 use zipnet_node::world::Disk;
 
-use crate::disk::Folder;
+use crate::disk::{Folder, KEPT};
 use crate::{derivation, read_only};
 
-/// The folder inside a state folder that keeps the databases of format 1.
-pub const KEPT: &str = "format-1";
-/// Its name while the databases are being moved.
+/// The name of [`KEPT`] while the databases are being moved.
 const MOVING: &str = "format-1.unfinished";
 /// In the order in which they are moved: without the first, the others are never used.
 const DATABASES: [&str; 3] = [NODE_FILE, LOG_FILE, MACHINE_FILE];
