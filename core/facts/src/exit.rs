@@ -106,6 +106,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_code_compares_and_converts_like_its_number() {
+        assert_eq!(ExitCode::Refused, 77);
+        assert_ne!(ExitCode::Refused, 0);
+        assert_eq!(i32::from(ExitCode::Data), 65);
+    }
+
+    #[test]
     fn exit_codes_are_those_of_the_documents() {
         let page = include_str!("../../../docs/operating.md");
         let (_, table) = page.split_once("\n## Exit codes\n").expect("the page has the section");
