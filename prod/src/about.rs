@@ -1,7 +1,12 @@
 //! What a binary was built as: what must match across an instance, and what may differ.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
+use zipnet_facts::formats::{self, Format};
 use zipnet_node::config::Build;
+
+const _: () = assert!(formats::MANIFEST.version == zipnet_tdx::manifest::FORMAT);
 
 /// What a binary was built as. Field names are an interface: [`crate::tool`] compares two of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +21,15 @@ pub struct About {
     pub params: Params,
     /// The digest that distinguishes committee machines.
     pub machine_signature: String,
+    /// The commit that it was built from, if known. Uncommitted changes are not reflected.
+    #[serde(default)]
+    pub commit: Option<String>,
+    /// The version of each format that it writes, by name. Empty up to release 8f9bb1c.
+    #[serde(default)]
+    pub formats: BTreeMap<String, u32>,
+    /// The oldest version that it reads, for each format of which it also reads older versions.
+    #[serde(default)]
+    pub oldest_formats: BTreeMap<String, u32>,
 }
 
 /// The shape of a round.
@@ -38,6 +52,7 @@ impl About {
 
     fn of(build: &Build) -> Self {
         let Build { params, wire_version, machine_version } = *build;
+        let all = || formats::NETWORK.iter().chain(formats::STORED);
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             wire_version,
@@ -48,10 +63,29 @@ impl About {
                 tag_len: params.tag_len(),
             },
             machine_signature: build.signature().to_string(),
+            commit: Some(env!("BUILD_COMMIT")).filter(|commit| !commit.is_empty()).map(str::to_owned),
+            formats: all().map(|format| (format.name.to_owned(), format.version)).collect(),
+            oldest_formats: all()
+                .filter(|format| format.oldest < format.version)
+                .map(|format| (format.name.to_owned(), format.oldest))
+                .collect(),
         }
     }
 
-    /// The boundaries that lie between two binaries: nodes on the two sides refuse each other. Empty for a patch.
+    /// The version of a format that it writes.
+    #[must_use]
+    pub fn version_of(&self, format: Format<'_>) -> Option<u32> {
+        self.formats.get(format.name).copied()
+    }
+
+    /// Whether it reads this version of a format.
+    #[must_use]
+    pub fn reads(&self, name: &str, version: u32) -> bool {
+        let Some(newest) = self.formats.get(name) else { return false };
+        (self.oldest_formats.get(name).unwrap_or(newest)..=newest).contains(&&version)
+    }
+
+    /// The differences that change the group id, so that the two binaries cannot serve the same log. Empty for a patch.
     #[must_use]
     pub fn boundaries(&self, other: &Self) -> Vec<String> {
         let mut crossed = Vec::new();
@@ -83,10 +117,17 @@ impl core::fmt::Display for Params {
 impl core::fmt::Display for About {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         writeln!(f, "{:<18}{}", "version", self.version)?;
+        writeln!(f, "{:<18}{}", "commit", self.commit.as_deref().unwrap_or("unknown"))?;
         writeln!(f, "{:<18}{}", "wire version", self.wire_version)?;
         writeln!(f, "{:<18}{}", "machine version", self.machine_version)?;
         writeln!(f, "{:<18}{}", "parameters", self.params)?;
-        writeln!(f, "{:<18}{}", "machine signature", self.machine_signature)
+        writeln!(f, "{:<18}{}", "machine signature", self.machine_signature)?;
+        writeln!(f, "formats")?;
+        for (name, version) in &self.formats {
+            let oldest = self.oldest_formats.get(name).unwrap_or(version);
+            writeln!(f, "  {}", Format { name, version: *version, oldest: *oldest })?;
+        }
+        Ok(())
     }
 }
 

@@ -9,7 +9,7 @@ use crate::run::{Counts, LineError};
 use crate::{Exit, RunResult, Seconds, Verdict};
 
 /// The version of all lines. It rises if a field is removed, or means something else.
-pub(crate) const SCHEMA: u32 = 1;
+pub(crate) const SCHEMA: u32 = zipnet_facts::formats::RESULTS.version;
 
 /// Which binary a result belongs to: a seed repeats its run in that one only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub struct Build {
     pub binary: String,
     /// Of the package.
     pub version: String,
-    /// What `SOURCE_COMMIT` held when it was built, as CI and releases set it.
+    /// The commit that it was built from, if known. Uncommitted changes are not reflected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
     /// Digest of the lock file, in hexadecimal: which versions of all dependencies.

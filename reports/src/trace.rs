@@ -14,6 +14,7 @@ use crate::run::LineError;
 use crate::{Build, RunResult};
 
 const MAGIC: &[u8] = b"zipnet trace 1\n";
+const _: () = assert!(zipnet_facts::formats::TRACE.is_named_by(MAGIC));
 
 /// What was run, and by what.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,7 +15,7 @@ pub use crate::argument::{Bootstrap, FaultId, Identity, Image, Latency, StepId};
 pub use crate::reader::Place;
 
 /// The version of the format, `schema = 1`.
-pub const FORMAT: u64 = 1;
+pub const FORMAT: u64 = zipnet_facts::formats::SCENARIO.version as u64;
 
 /// More than any network has.
 pub(crate) const BANDWIDTH_KIB_MAX: u64 = 1_000_000_000;

@@ -2,9 +2,17 @@
 
 use std::sync::OnceLock;
 
+use serde_json::{Map, json};
+use zipnet_facts::formats::{self, Format};
 use zipnet_reports::Build;
 
 use crate::live::process::own_binary;
+use crate::say;
+
+/// Empty if it is unknown.
+const COMMIT: &str = env!("BUILD_COMMIT");
+/// Empty if the package was built without one.
+const LOCK_FILE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/Cargo.lock"));
 
 /// The build of this binary. Reads its file once.
 pub(crate) fn build() -> &'static Build {
@@ -12,11 +20,61 @@ pub(crate) fn build() -> &'static Build {
     BUILD.get_or_init(|| Build {
         binary: binary().unwrap_or_else(|| "unknown".to_owned()),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        commit: option_env!("SOURCE_COMMIT").filter(|commit| !commit.is_empty()).map(str::to_owned),
-        lock: digest(include_bytes!("../../Cargo.lock")),
+        commit: Some(COMMIT).filter(|commit| !commit.is_empty()).map(str::to_owned),
+        lock: if LOCK_FILE.is_empty() { "unknown".to_owned() } else { digest(LOCK_FILE) },
         compiler: env!("COMPILER").to_owned(),
         profile: if cfg!(debug_assertions) { "dev" } else { "release" }.to_owned(),
     })
+}
+
+/// What `--version` prints after the name, like `0.1.0 (8f9bb1c0a)`. Does not read the binary.
+#[cfg_attr(not(test), expect(dead_code, reason = "the command line does not call it yet"))]
+pub(crate) fn version() -> String {
+    version_with(COMMIT)
+}
+
+fn version_with(commit: &str) -> String {
+    let version = env!("CARGO_PKG_VERSION");
+    if commit.is_empty() { version.to_owned() } else { format!("{version} ({commit:.9})") }
+}
+
+/// What `build-info` prints, without the final newline.
+#[cfg_attr(not(test), expect(dead_code, reason = "the command line does not call it yet"))]
+pub(crate) fn build_info(output: say::Format) -> String {
+    let Build { binary, version, commit, lock, compiler, profile } = build();
+    let mut all = [formats::NETWORK, formats::STORED, formats::SIMULATOR].concat();
+    all.sort_by_key(|format| format.name);
+    match output {
+        say::Format::Human => {
+            let commit = commit.as_deref().unwrap_or("unknown");
+            let rows = [
+                ("version", version.as_str()),
+                ("commit", commit),
+                ("build", build().short()),
+                ("lock file", lock.get(..16).unwrap_or(lock)),
+                ("compiler", compiler),
+                ("profile", profile),
+            ];
+            let rows = rows.into_iter().map(|(name, value)| format!("{name:<18}{value}"));
+            let formats = all.iter().map(|format| format!("  {format}"));
+            rows.chain(["formats".to_owned()]).chain(formats).collect::<Vec<_>>().join("\n")
+        }
+        say::Format::Json => {
+            let entry = |format: &Format<'_>, version: u32| (format.name.to_owned(), version.into());
+            let migrated = all.iter().filter(|format| format.oldest < format.version);
+            json!({
+                "version": version,
+                "commit": commit,
+                "binary": binary,
+                "lock": lock,
+                "compiler": compiler,
+                "profile": profile,
+                "formats": all.iter().map(|format| entry(format, format.version)).collect::<Map<_, _>>(),
+                "oldest_formats": migrated.map(|format| entry(format, format.oldest)).collect::<Map<_, _>>(),
+            })
+            .to_string()
+        }
+    }
 }
 
 /// Digest in hexadecimal.
@@ -26,4 +84,34 @@ pub(crate) fn digest(bytes: &[u8]) -> String {
 
 fn binary() -> Option<String> {
     Some(digest(&std::fs::read(own_binary().ok()?).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    #[test]
+    fn the_version_names_the_commit_if_it_is_known() {
+        let package = env!("CARGO_PKG_VERSION");
+        assert_eq!(version_with(""), package);
+        assert_eq!(version_with(&"0123456789".repeat(4)), format!("{package} (012345678)"));
+        assert_eq!(version_with("v1"), format!("{package} (v1)"));
+        assert_eq!(version(), version_with(build().commit.as_deref().unwrap_or_default()));
+    }
+
+    #[test]
+    fn build_info_names_the_build_and_every_format() {
+        let (json, human) = (build_info(say::Format::Json), build_info(say::Format::Human));
+        assert_eq!(&serde_json::from_str::<Build>(&json).unwrap(), build());
+        let json: Value = serde_json::from_str(&json).unwrap();
+        for format in [formats::NETWORK, formats::STORED, formats::SIMULATOR].concat() {
+            assert_eq!(json["formats"][format.name], format.version, "{}", format.name);
+            assert!(human.contains(&format!("\n  {:<16}{}", format.name, format.version)), "{human}");
+        }
+        assert_eq!(json["oldest_formats"]["state"], 1);
+        assert!(human.lines().all(|line| line.len() <= 80), "{human}");
+        assert!(LOCK_FILE.starts_with(b"# This file is automatically @generated by Cargo."));
+    }
 }

@@ -10,6 +10,7 @@ extern crate std;
 pub mod change;
 pub mod exit;
 pub mod fact;
+pub mod formats;
 pub mod line;
 pub mod refusal;
 #[cfg(test)]

@@ -39,6 +39,7 @@ use crate::world::Address;
 
 /// The version of the framing. Never changes within a wire version.
 pub const FRAME_VERSION: u8 = 1;
+const _: () = assert!(zipnet_facts::formats::FRAME.version == FRAME_VERSION as u32);
 
 /// The longest frame.
 pub const FRAME_BYTES_MAX: usize = 64 << 10;

@@ -26,6 +26,7 @@ use self::book::DIGEST_LEN_MAX;
 
 /// The first byte of every datagram.
 pub const GOSSIP_VERSION: u8 = 1;
+const _: () = assert!(zipnet_facts::formats::GOSSIP.version == GOSSIP_VERSION as u32);
 
 /// The longest datagram, version byte included: fits any network.
 pub const DATAGRAM_BYTES_MAX: usize = 1200;

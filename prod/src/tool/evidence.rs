@@ -12,6 +12,7 @@ use crate::{files, flags};
 
 /// What the file says that it is.
 const FORMAT: &str = "zipnet evidence 1";
+const _: () = assert!(zipnet_facts::formats::EVIDENCE.is_named_by(FORMAT.as_bytes()));
 
 /// The longest file that is read: one has less than a kilobyte.
 const BYTES_MAX: u64 = 64 << 10;

@@ -18,7 +18,7 @@ use super::{Outcome, misplaced};
 use crate::{files, flags};
 
 /// The format of a backup.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = zipnet_facts::formats::BACKUP.version;
 
 /// A backup.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -25,7 +25,7 @@ const ENTRIES_MAX: usize = 1_000;
 /// The longest label, and the longest name of an advisory, in bytes.
 const LABEL_BYTES_MAX: usize = 100;
 /// The version of the file.
-const FORMAT: u32 = 1;
+pub const FORMAT: u32 = 1;
 
 /// What is admitted.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -31,6 +31,7 @@ pub const COUNTER_END: u64 = 1 << 62;
 
 const _: () = assert!((VECTOR_BYTES_MAX as usize) < COMMAND_BYTES_MAX, "a command holds a vector");
 const _: () = assert!(MEMBERS_MAX >= 2 * SERVERS_MAX, "each server may change its disk while all others do");
+const _: () = assert!(zipnet_facts::formats::CONSENSUS.version == FORMAT as u32);
 
 /// A message between two nodes.
 #[derive(Clone, Debug, PartialEq)]

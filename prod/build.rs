@@ -1,0 +1,5 @@
+//! Records the commit for `build-info`.
+
+fn main() {
+    zipnet_build::emit_commit();
+}
