@@ -115,7 +115,7 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         Some(("wipe", matches)) => leaving::wipe(matches),
         Some(("backup", matches)) => keeping::backup(&node::folder(matches, environment)?, matches),
         Some(("restore", matches)) => keeping::restore(matches),
-        Some(("compat", matches)) => compat::compare(matches),
+        Some(("compat", matches)) => compat::compare(matches).await,
         Some(("tail", matches)) => tail::run(matches, environment).await,
         Some(("evidence", matches)) => evidence::run(matches),
         Some(("receipt", matches)) => receipt::run(matches),
@@ -308,6 +308,7 @@ fn command() -> Command {
         .subcommand(
             Command::new("compat")
                 .about("Say whether two binaries, or their saved build-info, can serve one instance")
+                .after_help(compat::EXIT_CODES)
                 .arg(
                     Arg::new("old")
                         .required(true)

@@ -1,53 +1,168 @@
-//! May two binaries serve one instance?
+//! `zipnet compat`: how an instance gets from one build to another.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 use clap::ArgMatches;
+use zipnet_facts::formats::{LINK, MACHINE, NETWORK, SECRETS, STATE, STORED, WIRE};
 
 use super::Outcome;
 use crate::about::About;
 use crate::flags;
 
-/// Compares two binaries, or what they said of themselves.
+mod source;
+
+/// The end of the command's help.
+pub(super) const EXIT_CODES: &str = "\
+Exit codes: 0 a rolling upgrade works; 1 it does not, or that cannot be told.";
+
+/// Compares two binaries, or their saved build-info.
 ///
 /// # Errors
-/// If one of them does not say what it was built as.
-pub(super) fn compare(matches: &ArgMatches) -> Outcome {
-    let read = |name: &str| about(Path::new(matches.get_one::<String>(name).expect("it is required")));
-    let (old, new) = (read("old")?, read("new")?);
-    let crossed = old.boundaries(&new);
-    if crossed.is_empty() {
-        flags::print(&format!(
-            "{} and {} may serve one instance: roll one node at a time\n",
-            old.version, new.version
-        ));
-        flags::print("measurement: not compared; where attestation is on, accept both measurements first\n");
-        return Ok(0);
-    }
-    for boundary in crossed {
-        flags::print(&format!("boundary crossed: {boundary}\n"));
-    }
-    flags::print("nodes of the two refuse each other: retire and replace the instance\n");
-    Ok(1)
+/// If the build-info of one of them cannot be read.
+pub(super) async fn compare(matches: &ArgMatches) -> Outcome {
+    let path = |name: &str| Path::new(matches.get_one::<String>(name).expect("it is required"));
+    let (old, new) = (source::candidates(path("old")).await?, source::candidates(path("new")).await?);
+    let (lines, procedure) = report(&old, &new);
+    flags::print(&flags::tame(&(lines.join("\n") + "\n")));
+    Ok(u8::from(procedure != Some(Procedure::Roll)))
 }
 
-/// What a binary was built as, or a file that holds that.
-fn about(path: &Path) -> Result<About, String> {
-    let failed = |reason: String| format!("failed to read the build-info of {}: {reason}", path.display());
-    let content = std::fs::read(path).map_err(|reason| failed(reason.to_string()))?;
-    let text = if content.first() == Some(&b'{') {
-        content
-    } else {
-        let told = Command::new(path)
-            .args(["build-info", "--format", "json"])
-            .stdin(Stdio::null())
-            .output()
-            .map_err(|reason| failed(reason.to_string()))?;
-        if !told.status.success() {
-            return Err(failed(format!("it ended with {}", told.status)));
+/// How to get from the old build to the new one, from the least disruptive way to the most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Procedure {
+    Roll,
+    /// They differ in a format that this binary does not know.
+    AskNewerBuild,
+    RestartAll,
+    /// The new build cannot open the state folders.
+    Unsupported,
+    ReplaceInstance,
+}
+
+/// The lines to print, and the procedure if it is the same for all builds that the arguments may stand for.
+fn report(old: &[About], new: &[About]) -> (Vec<String>, Option<Procedure>) {
+    let pairs = old.iter().flat_map(|old| new.iter().map(move |new| (old, new)));
+    let comparisons: Vec<_> = pairs.map(|(old, new)| Comparison::of(old, new)).collect();
+    if let [only] = comparisons.as_slice() {
+        return (only.lines(), Some(only.procedure));
+    }
+    let mut lines = Vec::new();
+    let releases = source::RELEASES.map(|release| release.commit).join(" and ");
+    for (name, _) in [("OLD", old), ("NEW", new)].into_iter().filter(|(_, builds)| builds.len() > 1) {
+        lines.push(format!("{name} names no commit: releases {releases} print the same build-info"));
+    }
+    for comparison in &comparisons {
+        let (old, new) = (name(comparison.old), name(comparison.new));
+        lines.push(format!("\nif OLD is {old} and NEW is {new}:"));
+        match comparison.procedure {
+            Procedure::Roll => lines.push("  no boundary".to_owned()),
+            _ => lines.extend(comparison.lines().iter().map(|line| format!("  {line}"))),
         }
-        told.stdout
-    };
-    serde_json::from_slice(&text).map_err(|reason| failed(super::misplaced(&reason)))
+    }
+    let first = comparisons.first().map(|comparison| comparison.procedure);
+    let procedure = first.filter(|first| comparisons.iter().all(|other| other.procedure == *first));
+    if procedure.is_none() {
+        lines.push("\ncannot tell which applies: pass the binary instead of its saved build-info".into());
+    }
+    (lines, procedure)
+}
+
+/// What differs between two builds.
+#[derive(Debug)]
+struct Comparison<'a> {
+    old: &'a About,
+    new: &'a About,
+    /// Differences that rule out a rolling upgrade.
+    boundaries: Vec<String>,
+    /// Differences that do not.
+    notes: Vec<String>,
+    procedure: Procedure,
+}
+
+impl<'a> Comparison<'a> {
+    fn of(old: &'a About, new: &'a About) -> Self {
+        let boundaries = old.boundaries(new);
+        let procedure = if boundaries.is_empty() { Procedure::Roll } else { Procedure::ReplaceInstance };
+        let mut this = Self { old, new, boundaries, notes: Vec::new(), procedure };
+        for (name, from) in &old.formats {
+            match new.formats.get(name) {
+                Some(to) if to != from => this.add_difference(name, *from, *to),
+                // A format that only one build has keeps neither from working.
+                Some(_) | None => {}
+            }
+        }
+        if old.version_of(LINK).is_none() || new.version_of(LINK).is_none() {
+            this.cross(Procedure::AskNewerBuild, "link format: not named".to_owned());
+        }
+        this
+    }
+
+    fn add_difference(&mut self, name: &str, from: u32, to: u32) {
+        if name == WIRE.name || name == MACHINE.name {
+            // `About::boundaries` has reported it.
+            return;
+        }
+        let difference = format!("{name} format: {from} and {to}");
+        let is_readable = self.new.reads(name, from);
+        if NETWORK.iter().any(|format| format.name == name) {
+            self.cross(Procedure::RestartAll, difference);
+        } else if !STORED.iter().any(|format| format.name == name) {
+            self.cross(Procedure::AskNewerBuild, difference);
+        } else if name == STATE.name && is_readable {
+            self.notes.push(format!("state folders are migrated from format {from} to {to} on first start"));
+        } else if name == STATE.name {
+            self.cross(Procedure::Unsupported, format!("{difference}; NEW cannot open format {from}"));
+        } else if name == SECRETS.name && is_readable {
+            self.notes
+                .push(format!("NEW still supports how OLD derives keys from text secrets (format {from})"));
+        } else if name == SECRETS.name {
+            self.cross(Procedure::RestartAll, format!("{difference}; text secrets give other peer ids"));
+        } else if is_readable {
+            self.notes.push(format!("{difference}; NEW reads both"));
+        } else {
+            self.notes.push(format!("{difference}; NEW cannot read format {from}"));
+        }
+    }
+
+    fn cross(&mut self, procedure: Procedure, boundary: String) {
+        self.procedure = self.procedure.max(procedure);
+        self.boundaries.push(boundary);
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let mut lines: Vec<_> =
+            self.boundaries.iter().map(|boundary| format!("boundary crossed: {boundary}")).collect();
+        let is_downgrade = self.new.version_of(STATE) < self.old.version_of(STATE);
+        let advice = match self.procedure {
+            Procedure::Roll => {
+                let (old, new) = (&self.old.version, &self.new.version);
+                lines.push(format!("{old} and {new} may serve one instance: roll one node at a time"));
+                "measurement: not compared; where attestation is on, accept both measurements first"
+            }
+            Procedure::AskNewerBuild => "cannot tell what that means: run `zipnet compat` of the newer build",
+            Procedure::RestartAll => "nodes of the two refuse each other: stop all nodes, upgrade, start",
+            Procedure::Unsupported if is_downgrade => {
+                "NEW is the older build: it cannot use state folders that OLD has written"
+            }
+            Procedure::Unsupported => {
+                "do not start NEW on these state folders: use a build that migrates them"
+            }
+            Procedure::ReplaceInstance => {
+                "nodes of the two refuse each other: retire and replace the instance"
+            }
+        };
+        lines.push(advice.to_owned());
+        if self.procedure <= Procedure::RestartAll {
+            lines.extend(self.notes.iter().cloned());
+        }
+        if matches!(self.procedure, Procedure::RestartAll | Procedure::Unsupported) {
+            lines.push("see docs/upgrading.md".to_owned());
+        }
+        lines
+    }
+}
+
+/// The short commit of a build, or else its version.
+fn name(about: &About) -> String {
+    about.commit.as_ref().map_or_else(|| about.version.clone(), |commit| format!("{commit:.7}"))
 }

@@ -1,0 +1,166 @@
+//! `build-info`, and `zipnet compat` across releases.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use support::{binary, run};
+
+#[expect(dead_code, reason = "each file of tests uses a part of it")]
+#[path = "support/processes.rs"]
+mod support;
+
+const ROLL: &str = "may serve one instance: roll one node at a time\n";
+
+fn build_info(name: &str) -> Value {
+    serde_json::from_str(&run(name, &["build-info", "--format", "json"], &BTreeMap::new()).stdout).unwrap()
+}
+
+fn fixture(release: &str, file: &str) -> String {
+    format!("{}/tests/fixtures/{release}/{file}", env!("CARGO_MANIFEST_DIR"))
+}
+
+/// A folder with a script for each release, named after it, that prints what its server printed.
+fn releases() -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    // A child process writes them: a file that this process had open while another test forked could not be executed.
+    let write = r#"printf '#!/bin/sh\nif [ "$1" = --help ]; then cat "%s"; else cat "%s"; fi\n' "$2" "$3" >"$1"
+                   chmod +x "$1""#;
+    for release in ["d345382", "8f9bb1c"] {
+        let arguments = [release, &fixture(release, "help.txt"), &fixture(release, "build-info.json")];
+        let status =
+            Command::new("sh").args(["-ec", write, "sh"]).args(arguments).current_dir(&folder).status();
+        assert!(status.unwrap().success());
+    }
+    folder
+}
+
+/// The exit code, and standard output followed by standard error.
+fn compat(folder: &Path, old: &str, new: &str) -> (i32, String) {
+    let output =
+        Command::new(binary("zipnet")).args(["compat", old, new]).current_dir(folder).output().unwrap();
+    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+#[test]
+fn build_info_keeps_its_fields_and_names_the_formats() {
+    let released: Value =
+        serde_json::from_slice(&fs::read(fixture("8f9bb1c", "build-info.json")).unwrap()).unwrap();
+    for name in ["server", "aggregator", "client", "zipnet"] {
+        let info = build_info(name);
+        for (field, value) in released.as_object().unwrap().iter().filter(|(field, _)| *field != "version") {
+            assert_eq!(info[field], *value, "{name}: {field}");
+        }
+        let human = run(name, &["build-info"], &BTreeMap::new()).stdout;
+        for format in [zipnet_facts::formats::NETWORK, zipnet_facts::formats::STORED].concat() {
+            assert_eq!(info["formats"][format.name], format.version, "{name}: {}", format.name);
+            assert!(human.contains(&format!("\n  {format}\n")), "{human}");
+        }
+    }
+}
+
+#[test]
+fn build_info_names_the_commit() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let head = || {
+        let output = Command::new("git").args(["rev-parse", "HEAD"]).current_dir(root).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let expected =
+        option_env!("SOURCE_COMMIT").map(str::to_owned).or_else(|| root.join(".git").exists().then(head));
+    let expected = expected.as_deref().map(str::trim).filter(|commit| !commit.is_empty());
+    assert_eq!(build_info("server")["commit"].as_str(), expected);
+}
+
+#[test]
+fn the_latest_release_rolls_in_both_directions() {
+    let folder = releases();
+    for (old, new) in [("8f9bb1c", binary("server")), (binary("server"), "8f9bb1c")] {
+        let (code, text) = compat(folder.path(), old, new);
+        assert!(code == 0 && text.contains(ROLL) && !text.contains("boundary"), "{text}");
+    }
+}
+
+#[test]
+fn the_first_release_needs_a_full_restart_and_a_build_that_migrates() {
+    let folder = releases();
+    let expected = "\
+boundary crossed: link format: 1 and 2
+nodes of the two refuse each other: stop all nodes, upgrade, start
+NEW still supports how OLD derives keys from text secrets (format 1)
+state folders are migrated from format 1 to 2 on first start
+see docs/upgrading.md
+";
+    assert_eq!(compat(folder.path(), "d345382", binary("server")), (1, expected.to_owned()));
+
+    let (code, text) = compat(folder.path(), "d345382", "8f9bb1c");
+    assert!(code == 1 && text.contains("state format: 1 and 2; NEW cannot open format 1\n"), "{text}");
+    assert!(text.contains("use a build that migrates them"), "{text}");
+
+    let (code, text) = compat(folder.path(), binary("server"), "d345382");
+    assert!(code == 1 && text.contains("state format: 2 and 1; NEW cannot open format 2\n"), "{text}");
+    assert!(text.contains("NEW is the older build"), "{text}");
+}
+
+#[test]
+fn saved_build_info_of_those_releases_promises_no_rolling_upgrade() {
+    let saved = ["d345382", "8f9bb1c"].map(|release| fixture(release, "build-info.json"));
+    for (old, new) in [(&*saved[0], binary("server")), (binary("server"), &saved[1]), (&saved[0], &saved[1])]
+    {
+        let (code, text) = compat(Path::new("."), old, new);
+        assert!(code == 1 && text.contains("  boundary crossed: link format: "), "{text}");
+        assert!(!text.contains("roll"), "{text}");
+        assert!(text.ends_with("pass the binary instead of its saved build-info\n"), "{text}");
+        assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+    }
+}
+
+#[test]
+fn each_format_of_a_later_build_has_its_consequence() {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, oldest, expected_code, expected) in [
+        ("frame", 9, 1, "frame format: 1 and 9\nnodes of the two refuse each other: stop all nodes"),
+        ("consensus", 9, 1, "boundary crossed: consensus format: 1 and 9\n"),
+        ("state", 2, 0, "state folders are migrated from format 2 to 9 on first start"),
+        ("state", 3, 1, "boundary crossed: state format: 2 and 9; NEW cannot open format 2"),
+        ("secrets", 9, 1, "text secrets give other peer ids"),
+        ("backup", 1, 0, "backup format: 1 and 9; NEW reads both"),
+        ("backup", 9, 0, "backup format: 1 and 9; NEW cannot read format 1"),
+        ("unheard_of", 1, 1, "run `zipnet compat` of the newer build"),
+    ] {
+        let mut old = build_info("zipnet");
+        old["formats"]["unheard_of"] = json!(1);
+        let mut new = old.clone();
+        (new["formats"][name], new["oldest_formats"][name]) = (json!(9), json!(oldest));
+        fs::write(folder.path().join("old"), old.to_string()).unwrap();
+        fs::write(folder.path().join("new"), new.to_string()).unwrap();
+        let (code, text) = compat(folder.path(), "old", "new");
+        assert!(code == expected_code && text.contains(expected), "{name}: {text}");
+        assert_eq!(text.contains(ROLL), code == 0, "{name}: {text}");
+    }
+}
+
+#[test]
+fn build_info_is_read_as_editors_and_shells_save_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let pretty = format!("\n  {:#}\n", build_info("server")).replace('\n', "\r\n");
+    let marked = format!("\u{feff}{pretty}");
+    let little: Vec<_> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let big: Vec<_> = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
+    for content in [pretty.as_bytes(), marked.as_bytes(), &little, &big] {
+        fs::write(folder.path().join("saved"), content).unwrap();
+        let (code, text) = compat(folder.path(), "saved", binary("server"));
+        assert!(code == 0 && text.contains(ROLL), "{text}");
+    }
+    let human = run("server", &["build-info"], &BTreeMap::new()).stdout;
+    for content in [human.as_str(), "", "{}", &pretty[..40]] {
+        fs::write(folder.path().join("saved"), content).unwrap();
+        let (code, text) = compat(folder.path(), "saved", binary("server"));
+        assert!(code == 1 && text.ends_with("the output of its `build-info --format json`\n"), "{text}");
+    }
+}
