@@ -140,6 +140,8 @@ fn at_once<F: Future>(future: F) -> F::Output {
 struct Machine {
     /// The build that is installed.
     build: Build,
+    /// The folder of the installed binaries, if a patch upgrade has replaced them.
+    patched: Option<PathBuf>,
     /// Its state folder.
     state: PathBuf,
     stdout: PathBuf,
@@ -211,6 +213,7 @@ impl<'a> Machines<'a> {
         }
         let machine = |(node, member): (NodeId, &cast::Member)| Machine {
             build: binaries.with(&cast.deployment(node).params),
+            patched: None,
             state: state.join(&member.name),
             stdout: logs.join(format!("{}.out", member.name)),
             log: Tail::new(logs.join(format!("{}.log", member.name))),
@@ -291,8 +294,8 @@ impl<'a> Machines<'a> {
 
     /// Where the binaries of the build are that is installed on a node.
     fn binaries_of(&mut self, node: NodeId) -> Result<PathBuf, Refusal> {
-        let build = self.get(node).build;
-        match self.binaries.of(build) {
+        let Machine { build, patched, .. } = self.get(node);
+        match patched.as_deref().or_else(|| self.binaries.of(*build)) {
             Some(folder) => Ok(folder.to_owned()),
             None => Err(self.uncontrolled(format!("another build of the binaries ({build})"))),
         }
@@ -346,6 +349,13 @@ impl<'a> Machines<'a> {
             };
             if let Some(fact) = told.fact() {
                 match fact {
+                    Fact::Up { .. } => {
+                        if let Some(process) = &machine.process {
+                            let record = self.logs.join(format!("{}.binaries", machine.subject.name));
+                            let recorded = process.record_executable(&record);
+                            recorded.map_err(|reason| broken("record a node's binary", &reason))?;
+                        }
+                    }
                     Fact::Published { request, outcome: Fate::Landed, round } => {
                         let name = &machine.subject.name;
                         self.broadcasts.told(machine.number, *request, home, name, *round);
@@ -651,12 +661,16 @@ impl Site for Machines<'_> {
             let what = "a build that changes the state in another way than it says";
             return Err(self.uncontrolled(what.to_owned()));
         }
-        let mut build = self.binaries.with(&self.cast.deployment(node).params);
+        let first = self.binaries.with(&self.cast.deployment(node).params);
+        let mut build = first;
         build.wire_version = upgrade.wire_version.unwrap_or(build.wire_version);
         build.machine_version = upgrade.machine_version.unwrap_or(build.machine_version);
         build.params.num_slots = upgrade.num_slots.unwrap_or(build.params.num_slots);
         build.params.slot_bytes = upgrade.slot_bytes.unwrap_or(build.params.slot_bytes);
-        self.get_mut(node).build = build;
+        let patch = self.binaries.patch_of(build).filter(|_| build == first);
+        let machine = self.get_mut(node);
+        (machine.build, machine.patched) =
+            patch.map_or((build, None), |(build, folder)| (build, Some(folder)));
         self.binaries_of(node).map(drop)
     }
 

@@ -273,6 +273,35 @@ fn nodes_are_upgraded_to_another_build_where_there_is_one() {
 }
 
 #[test]
+fn a_patch_upgrade_installs_the_binaries_of_the_upgrade_folder() {
+    let steps = "[[step]]\nid = \"upgrade\"\nsay = \"It gets another binary.\"\ndo = [\n\
+                 { upgrade = { node = \"client-1\" } },\n\
+                 { restart = { node = \"client-1\", signal = \"KILL\" } },\n]\n\
+                 until.log-event = { node = \"client-1\", event = \"booting\", since = \"step\", within = \"20s\" }\n";
+    let stage = Stage::new("patch", Cast::default(), &format!("{STARTS}{steps}"));
+    let (bin, out) = (stage.folder.join("bin"), stage.folder.join("out"));
+    fs::create_dir(bin.join("upgrade")).unwrap();
+    assert_eq!(stage.run(&[]).status.code(), Some(78), "the folder lacks binaries");
+    for name in ["zipnet", "zipnet-server", "zipnet-aggregator", "zipnet-client"] {
+        let (script, patched) = (fs::read_to_string(bin.join(name)).unwrap(), bin.join("upgrade").join(name));
+        fs::write(&patched, script.replace("booting\"", "booting patched\"")).unwrap();
+        fs::set_permissions(patched, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    let output = stage.run(&["--out", out.to_str().unwrap()]);
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stdout));
+    let logs = [out.join("live-patch/scenario"), out.join("scenario")].into_iter().find(|logs| logs.is_dir());
+    let logs = logs.unwrap().join("0/nodes");
+    let read = |name: &str| fs::read_to_string(logs.join(name)).unwrap();
+    assert_eq!(read("client-1.log").matches("client booting").count(), 2);
+    assert_eq!(read("client-1.log").matches("client booting patched").count(), 1);
+    assert!(!read("server-1.log").contains("patched"));
+    assert_eq!(
+        [read("client-1.binaries"), read("server-1.binaries")].map(|text| text.lines().count()),
+        [2, 1]
+    );
+}
+
+#[test]
 fn another_shape_of_rounds_is_another_build() {
     let stage = Stage::new("shape", Cast::default(), &format!("params = {{ num_slots = 32 }}\n{STARTS}"));
     let (result, code) = stage.result();

@@ -19,12 +19,16 @@ pub(crate) const BUILD: &str =
 /// Where other builds are, below the folder of the first one: each in a folder of its own.
 const OTHERS: &str = "builds";
 
+/// The folder, below that of the first build, with the binaries that an `upgrade` without other changes installs.
+const UPGRADE: &str = "upgrade";
+
 /// The binaries of all roles, of each build that there is.
 #[derive(Clone, Debug)]
 pub(crate) struct Binaries {
     folder: PathBuf,
     own: Build,
     others: Vec<(Build, PathBuf)>,
+    upgrade: Option<(Build, PathBuf)>,
 }
 
 /// What binaries say that they were built as.
@@ -72,7 +76,9 @@ impl Binaries {
             }
         }
         others.sort_by(|(_, one), (_, other)| one.cmp(other));
-        Ok(Self { folder: folder.to_owned(), own, others })
+        let upgrade = folder.join(UPGRADE);
+        let upgrade = if upgrade.is_dir() { Some((build_in(&upgrade)?, upgrade)) } else { None };
+        Ok(Self { folder: folder.to_owned(), own, others, upgrade })
     }
 
     /// Where the first build is.
@@ -84,6 +90,11 @@ impl Binaries {
     pub(super) fn with(&self, params: &Params) -> Build {
         let Params { num_slots, slot_bytes, tag_len, .. } = *params;
         Build { params: Shape { num_slots, slot_bytes, tag_len }, ..self.own }
+    }
+
+    /// The binaries that replace a build in a patch upgrade, if there are any for its round parameters.
+    pub(super) fn patch_of(&self, build: Build) -> Option<(Build, PathBuf)> {
+        self.upgrade.clone().filter(|(patch, _)| patch.params == build.params)
     }
 
     /// Where the binaries of a build are, if they are anywhere.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -125,6 +125,16 @@ impl Process {
     /// What the system says.
     pub(super) fn ended(&mut self) -> io::Result<Option<Ended>> {
         Ok(self.child.try_wait()?.map(Ended::of))
+    }
+
+    /// Appends the path of the executable that the kernel reports for it to a file. Does nothing if the process has
+    /// exited, or on a system without `/proc`.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub(super) fn record_executable(&self, file: &Path) -> io::Result<()> {
+        let Ok(executable) = std::fs::read_link(format!("/proc/{}/exe", self.id())) else { return Ok(()) };
+        writeln!(OpenOptions::new().create(true).append(true).open(file)?, "{}", executable.display())
     }
 
     /// Asks for an orderly stop.
