@@ -14,7 +14,11 @@ const ANNOTATIONS: [&str; 4] = ["description", "title", "examples", "deprecated"
 
 /// Changes that accept everything that was accepted before, where this test cannot prove it: the keyword, its
 /// released value and its new value, as JSON.
-const WIDENED: &[(&str, &str, &str)] = &[];
+const WIDENED: &[(&str, &str, &str)] = &[
+    // Durations may have fractions and several terms.
+    ("pattern", r#""^[0-9]+(ms|s|m|h)$""#, r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$""#),
+    ("pattern", r#""^([0-9]+(ms|s|m|h))?$""#, r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h))*$""#),
+];
 
 #[test]
 fn schemas_only_grow_within_a_version() {
