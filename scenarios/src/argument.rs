@@ -4,6 +4,7 @@ use toml::de::DeValue;
 
 use crate::body::{Argument, Body, Shape};
 use crate::diagnostic::Kind;
+use crate::duration;
 use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::reader::{Reader, Value, found};
 use crate::value::{Draw, Drawn, Int, NotSpan, Scalar, Share, Span, Spread};
@@ -103,6 +104,11 @@ impl Argument for Span {
                 reader.error(Kind::OutOfRange, value.span(), expected, found(value.get_ref()), None);
                 None
             }
+            Err(_) if duration::parse(written) == Err(duration::Invalid::TooPrecise) => {
+                let expected = "a duration in whole milliseconds";
+                reader.error(Kind::OutOfRange, value.span(), expected, found(value.get_ref()), None);
+                None
+            }
             Err(NotSpan::NoNumber | NotSpan::NoUnit | NotSpan::WrongUnit) => {
                 let suggestion = nearest_span(written);
                 reader.error(Kind::WrongUnit, value.span(), expected, found(value.get_ref()), suggestion);
@@ -121,7 +127,7 @@ impl Argument for Span {
 /// The duration that was probably meant: `3 sec` is `3s`, `5 mins` is `5m`.
 fn nearest_span(written: &str) -> Option<String> {
     let written = written.trim();
-    let end = written.find(|c: char| !c.is_ascii_digit())?;
+    let end = written.find(|c: char| !c.is_ascii_digit() && c != '.')?;
     let (number, unit) = written.split_at(end);
     let unit = match unit.trim().to_ascii_lowercase().as_str() {
         "millis" | "msec" | "msecs" | "milliseconds" | "ms" => "ms",
@@ -130,7 +136,7 @@ fn nearest_span(written: &str) -> Option<String> {
         "hour" | "hours" | "hr" | "hrs" | "h" => "h",
         _ => return None,
     };
-    (!number.is_empty()).then(|| format!("{number}{unit}"))
+    Some(format!("{number}{unit}")).filter(|meant| duration::parse(meant).is_ok())
 }
 
 impl<const MIN: u64, const MAX: u64> Argument for Int<MIN, MAX> {

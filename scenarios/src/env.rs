@@ -140,12 +140,27 @@ fn read(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<Env> {
         }
         match setting(reader, value) {
             Some(setting) if holds(reader, variable, &setting, value) => {
-                env.0.insert(variable.name, setting);
+                env.0.insert(variable.name, for_nodes(variable, setting));
             }
             Some(_) | None => good = false,
         }
     }
     good.then_some(env)
+}
+
+/// Rewrites durations as a whole number of `ms`, `s` or `m`. Nodes of every release read these, and a live run may start old ones.
+fn for_nodes(variable: &Variable, setting: Setting) -> Setting {
+    let plain = |text: String| {
+        let is_plain = ["ms", "s", "m"].contains(&text.trim_start_matches(|c: char| c.is_ascii_digit()));
+        match Span::parse(&text) {
+            Ok(span) if matches!(variable.holds, Holds::Time) && !is_plain => format!("{}ms", span.millis()),
+            Ok(_) | Err(_) => text,
+        }
+    };
+    match setting {
+        Setting::Fixed(text) => Setting::Fixed(plain(text)),
+        Setting::Choice(texts) => Setting::Choice(texts.into_iter().map(plain).collect()),
+    }
 }
 
 fn setting(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<Setting> {

@@ -11,15 +11,19 @@
 //! - [`words`]: the closed lists of names (signals, log events, reasons, metrics, rules).
 //! - [`node`]: how a scenario names nodes.
 //! - [`value`]: durations, bounded integers, and values that are drawn from the seed.
+//! - [`duration`]: how durations are written, in scenarios and on the command line.
 //! - [`env`](mod@env): what may be set of the variables of nodes.
 //! - [`tuning`]: what may be set of the values that no operator sets.
 //! - [`choice`]: what chance decided in a run, for scenarios that repeat one.
 //! - [`diagnostic`]: what is wrong with a file, where, and what was probably meant.
 //! - [`folder`]: which files a path on the command line stands for.
+//! - [`builtin`]: the scenario files of this package, embedded.
 //! - [`schema`]: the JSON Schema for editors.
 
+pub mod builtin;
 pub mod choice;
 pub mod diagnostic;
+pub mod duration;
 pub mod env;
 pub mod folder;
 pub mod node;

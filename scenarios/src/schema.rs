@@ -6,6 +6,7 @@ use zipnet_facts::variable::Holds;
 
 use crate::argument::IMAGE_LEN_MAX;
 use crate::body::{Argument as _, Shape};
+use crate::duration::TERM_PATTERN;
 use crate::env::is_set_by_engine;
 use crate::runbook::RUNBOOKS;
 use crate::scenario::{ACTIONS_MAX, BANDWIDTH_KIB_MAX};
@@ -28,7 +29,7 @@ fn schema() -> Json {
     for table in &tables {
         defs.insert(table.name.to_owned(), place(table));
     }
-    let units = "^[0-9]+(ms|s|m|h)$";
+    let units = format!("^({TERM_PATTERN})+$");
     defs.insert("duration".to_owned(), json!({ "type": "string", "pattern": units }));
     defs.insert("id".to_owned(), json!({ "type": "string", "pattern": "^[a-z0-9-]{1,64}$" }));
     let image = format!("^[A-Za-z0-9.-]{{1,{IMAGE_LEN_MAX}}}$");
@@ -241,7 +242,7 @@ fn env() -> Json {
         .map(|variable| {
             let literal = match variable.holds {
                 Holds::Secret => json!({ "type": "string", "pattern": "^(secret:.{1,32})?$" }),
-                Holds::Time => json!({ "type": "string", "pattern": "^([0-9]+(ms|s|m|h))?$" }),
+                Holds::Time => json!({ "type": "string", "pattern": format!("^({TERM_PATTERN})*$") }),
                 Holds::Count { .. } => json!({ "type": "string", "pattern": "^[0-9]*$" }),
                 Holds::Flag => json!({ "type": "string", "pattern": "^(true|false)?$" }),
                 _ => json!({ "type": "string" }),

@@ -3,14 +3,16 @@
 use core::fmt;
 use core::time::Duration;
 
-/// A length of time in milliseconds, written `"500ms"`, `"3s"`, `"2m"` or `"1h"`.
+use crate::duration::{self, Invalid};
+
+/// A length of time in milliseconds, written `"500ms"`, `"2.5s"`, `"1m30s"` or `"1h"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span(u64);
 
 /// Why a text is not a [`Span`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotSpan {
-    /// It does not begin with a whole number.
+    /// It does not begin with a number.
     NoNumber,
     /// A number without a unit.
     NoUnit,
@@ -24,7 +26,7 @@ impl Span {
     /// The longest one: a day. Simulated procedures take minutes.
     pub const MAX: Self = Self(24 * 3_600_000);
     /// The units, each with its length in milliseconds.
-    pub const UNITS: [(&'static str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
+    pub const UNITS: [(&'static str, u64); 4] = duration::UNITS;
 
     /// The length in milliseconds.
     #[must_use]
@@ -44,24 +46,15 @@ impl Span {
         if millis <= Self::MAX.0 { Some(Self(millis)) } else { None }
     }
 
-    /// Reads a number with a unit behind it.
+    /// Reads a [duration](duration::parse). A fraction of a millisecond counts as a wrong unit.
     pub fn parse(text: &str) -> Result<Self, NotSpan> {
-        let digits = text.find(|c: char| !c.is_ascii_digit());
-        let (number, unit) = text.split_at(digits.unwrap_or(text.len()));
-        if number.is_empty() {
-            return Err(NotSpan::NoNumber);
-        }
-        if unit.trim().is_empty() {
-            return Err(NotSpan::NoUnit);
-        }
-        let (_, factor) =
-            Self::UNITS.into_iter().find(|(name, _)| *name == unit).ok_or(NotSpan::WrongUnit)?;
-        number
-            .parse::<u64>()
-            .ok()
-            .and_then(|number| number.checked_mul(factor))
-            .and_then(Self::from_millis)
-            .ok_or(NotSpan::TooLong)
+        let parsed = duration::parse(text).map_err(|invalid| match invalid {
+            Invalid::NoNumber => NotSpan::NoNumber,
+            Invalid::NoUnit => NotSpan::NoUnit,
+            Invalid::WrongUnit | Invalid::TooPrecise => NotSpan::WrongUnit,
+            Invalid::TooLong => NotSpan::TooLong,
+        })?;
+        u64::try_from(parsed.as_millis()).ok().and_then(Self::from_millis).ok_or(NotSpan::TooLong)
     }
 }
 
@@ -232,6 +225,9 @@ mod tests {
             ("500ms", Ok(500)),
             ("3s", Ok(3_000)),
             ("2m", Ok(120_000)),
+            ("2.5s", Ok(2_500)),
+            ("1m30s", Ok(90_000)),
+            ("24h1ms", Err(NotSpan::TooLong)),
             ("24h", Ok(86_400_000)),
             ("25h", Err(NotSpan::TooLong)),
             ("99999999999999999999s", Err(NotSpan::TooLong)),
