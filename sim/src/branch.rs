@@ -14,12 +14,13 @@ use zipnet_reports::{Exit, RunResult, Verdict};
 use zipnet_scenarios::scenario::Expectation;
 
 use crate::defect::Defect;
+use crate::input::Input;
 use crate::random::Branch;
 use crate::say::{say, warn};
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
-use crate::{doctor, failing};
+use crate::{doctor, failing, output, values};
 
 /// After so many seeds, what has not happened counts as out of reach.
 const SEEDS_MAX: u64 = 200;
@@ -27,11 +28,10 @@ const SEEDS_MAX: u64 = 200;
 /// Where to branch, and how often.
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
-    /// The scenario.
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    #[command(flatten)]
+    input: Input,
     /// The first seed in which to look for what happens sometimes.
-    #[arg(long, value_name = "S", default_value_t = 0)]
+    #[arg(long, value_name = "S", default_value_t = 0, value_parser = values::seed)]
     seed: u64,
     /// How many runs go on from each such moment.
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..))]
@@ -54,16 +54,17 @@ pub(crate) fn run(flags: &Flags) -> Exit {
 
 impl Flags {
     fn search(&self) -> Result<Exit, Exit> {
-        let text = selection::read_text(&self.file).map_err(failing::refuse)?;
-        let expects = selection::parse(&self.file, &text).map_err(failing::refuse)?.expects;
+        let text = selection::read_text(self.input.path()).map_err(failing::refuse)?;
+        let expects = selection::parse(self.input.path(), &text).map_err(failing::refuse)?.expects;
         let sometimes = expects.iter().filter(|expect| matches!(expect.what, Expectation::Sometimes { .. }));
         let mut wanted: BTreeSet<&str> = sometimes.map(|expect| &*expect.id).collect();
         if wanted.is_empty() {
             warn("error: nothing was selected: the scenario has no `sometimes` at which to branch");
             return Err(Exit::NothingSelected);
         }
+        self.out.as_deref().map(output::prepare_folder).transpose()?;
         for seed in self.seed..=self.seed.saturating_add(SEEDS_MAX - 1) {
-            let job = Job::alone(self.file.clone(), text.as_str().into(), seed, self.defect.clone());
+            let job = Job::alone(self.input.path().clone(), text.as_str().into(), seed, self.defect.clone());
             let trunk = self.held(&job, process::again(&job, Some(&(0..u64::MAX)), &Fence::default()))?;
             for event in
                 Events::read(&trunk.window.join("\n")).all().iter().filter(|event| event.kind == "note")

@@ -17,14 +17,15 @@ use zipnet_scenarios::Scenario;
 use zipnet_scenarios::words::DiskFate;
 
 use crate::defect::Defect;
+use crate::input::Input;
 use crate::random::Random;
 use crate::say::{say, warn};
-use crate::stopwatch::{Stopwatch, budget};
+use crate::stopwatch::Stopwatch;
 use crate::strike::{self, Case};
 use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
-use crate::{doctor, failing, simulated, trace};
+use crate::{doctor, failing, output, simulated, trace, values};
 
 /// Before, in and after the sync.
 const FATES: [DiskFate; 3] = [DiskFate::LoseAll, DiskFate::Torn, DiskFate::KeepAll];
@@ -35,11 +36,10 @@ const NEVER: u64 = 1_000_000_000;
 /// Whose crash points to visit.
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
-    /// The scenario.
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    #[command(flatten)]
+    input: Input,
     /// The seed of the run whose writes are meant.
-    #[arg(long, value_name = "S", default_value_t = 0)]
+    #[arg(long, value_name = "S", default_value_t = 0, value_parser = values::seed)]
     seed: u64,
     /// Only the writes during the step with this id.
     #[arg(long, value_name = "ID")]
@@ -54,7 +54,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
     /// Stop after this time, for example 90s or 2h. Those visited by then are a random sample, and the result is inconclusive.
-    #[arg(long, value_name = "TIME", value_parser = budget)]
+    #[arg(long, value_name = "TIME", value_parser = values::budget)]
     wall_budget: Option<Duration>,
 }
 
@@ -82,16 +82,17 @@ struct Visit<'a> {
 
 impl<'a> Visit<'a> {
     fn new(flags: &'a Flags) -> Result<Self, Exit> {
-        let text = selection::read_text(&flags.file).map_err(failing::refuse)?;
-        let scenario = selection::parse(&flags.file, &text).map_err(failing::refuse)?;
+        let text = selection::read_text(flags.input.path()).map_err(failing::refuse)?;
+        let scenario = selection::parse(flags.input.path(), &text).map_err(failing::refuse)?;
         let scenario = simulated::resolve(&scenario, flags.seed).scenario().clone();
         let steps: Vec<_> = scenario.steps.iter().map(|step| step.id.as_str()).collect();
         if let Some(step) = flags.step.as_deref().filter(|step| !steps.contains(step)) {
             warn(&format!("error: there is no step `{step}`: expected one of {}", steps.join(", ")));
             return Err(Exit::Configuration);
         }
-        let out = flags.out.clone().unwrap_or_else(|| failing::named_after(&flags.file, "crashed"));
-        trace::spare(&flags.file, &out)?;
+        let out = flags.out.clone().unwrap_or_else(|| failing::named_after(flags.input.path(), "crashed"));
+        flags.out.as_deref().map(output::prepare_file).transpose()?;
+        trace::spare(flags.input.path(), &out)?;
         Ok(Self { flags, scenario, out, watch: Stopwatch::start(), has_failed: AtomicBool::new(false) })
     }
 

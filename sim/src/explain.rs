@@ -18,10 +18,10 @@ use crate::failing::{self, Failure};
 use crate::random::Branch;
 use crate::say::{say, warn};
 use crate::shrink::Shrinker;
-use crate::stopwatch::{Stopwatch, budget};
+use crate::stopwatch::Stopwatch;
 use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
-use crate::{doctor, trace};
+use crate::{doctor, trace, values};
 
 /// At how many moments, equally many events apart, it is tried first.
 const MOMENTS: u64 = 12;
@@ -48,7 +48,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
     /// Stop after this time with what is known by then, for example 90s or 10m.
-    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = budget)]
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = values::budget)]
     wall_budget: Duration,
 }
 
@@ -59,6 +59,9 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         Ok(job) => job,
         Err(exit) => return exit,
     };
+    if let Some(Err(exit)) = flags.out.as_deref().map(|out| flags.failing.prepare(out)) {
+        return exit;
+    }
     let (failure, result) = match failing::made(&job) {
         Some((failure, Some(result))) => (failure, result),
         Some((Failure::Broken(place), _)) => {
@@ -118,11 +121,7 @@ fn first_effect(job: &Job, lines: &str, end: u64) -> Option<u64> {
 /// Says how little the failure needs, and without what of that the run holds. It takes up to a third of the time.
 fn shortest(job: &Job, jobs: usize, flags: &Flags) -> Result<(), Exit> {
     let mut shrinker = Shrinker::new(job, jobs)?;
-    flags
-        .out
-        .as_deref()
-        .map(|out| flags.failing.spare(out).and_then(|()| shrinker.write(out)))
-        .transpose()?;
+    flags.out.as_deref().map(|out| shrinker.write(out)).transpose()?;
     say("\nthe shortest scenario that fails in the same way:");
     shrinker.shrink(flags.wall_budget / 3);
     say(&match shrinker.nearest_that_holds() {

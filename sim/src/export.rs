@@ -10,10 +10,11 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 use zipnet_reports::events::{Events, Fate};
 use zipnet_reports::words::printable;
-use zipnet_reports::{Exit, report};
+use zipnet_reports::{Exit, Seconds, report};
 
 use crate::say::{note, warn};
-use crate::trace;
+use crate::values::{self, Moment};
+use crate::{output, trace};
 
 mod perfetto;
 
@@ -32,12 +33,12 @@ pub(crate) struct Flags {
     /// Where to write it [default: standard output].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Begin with this event. A page always begins with the first one.
-    #[arg(long, value_name = "EVENT")]
-    from: Option<u64>,
-    /// End with this event. A page shows what led to it.
-    #[arg(long, value_name = "EVENT")]
-    until: Option<u64>,
+    /// Begin with this event, or at a time such as 2.5s. A page always begins with the first event.
+    #[arg(long, value_name = "EVENT|TIME", value_parser = values::moment)]
+    from: Option<Moment>,
+    /// End with this event, or at a time such as 7s. A page shows what led to it.
+    #[arg(long, value_name = "EVENT|TIME", value_parser = values::moment)]
+    until: Option<Moment>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -111,9 +112,11 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     match &flags.out {
         None => note(write(&mut io::stdout().lock())),
         Some(path) => {
+            if let Err(exit) = output::prepare_file(path).and_then(|()| trace::spare(&flags.file, path)) {
+                return exit;
+            }
             if let Err(reason) = File::create(path).and_then(|mut file| write(&mut file)) {
-                warn(&format!("error: failed to write {}: {reason}", path.display()));
-                return Exit::Configuration;
+                return output::refuse(path, &reason);
             }
         }
     }
@@ -122,17 +125,24 @@ pub(crate) fn run(flags: &Flags) -> Exit {
 
 /// The places of the events that are asked for.
 fn places(flags: &Flags, events: &Events<'_>) -> Result<Range<usize>, String> {
-    let count = events.all().len();
-    let place = |number| {
-        events
+    let all = events.all();
+    let count = all.len();
+    let end = Seconds::from_nanos(all.last().map_or(0, |event| event.nanos));
+    // The events at a moment: one, or for a time all those of its millisecond, which may be none.
+    let at = |moment| match moment {
+        Moment::Event(number) => events
             .place(number)
-            .ok_or_else(|| format!("there is no event {number}: the trace has {count} events"))
+            .map(|place| place..place + 1)
+            .ok_or_else(|| format!("there is no event {number}: the trace has {count} events")),
+        Moment::Time(time) if time > end => Err(format!("the trace ends after {end} s, before {time} s")),
+        Moment::Time(time) => Ok(all.partition_point(|event| Seconds::from_nanos(event.nanos) < time)
+            ..all.partition_point(|event| Seconds::from_nanos(event.nanos) <= time)),
     };
-    match (flags.from.map(place).transpose()?, flags.until.map(place).transpose()?) {
-        (Some(from), Some(until)) if from > until => {
+    match (flags.from.map(at).transpose()?, flags.until.map(at).transpose()?) {
+        (Some(from), Some(until)) if from.start >= until.end => {
             Err("--from names a later event than --until".to_owned())
         }
-        (from, until) => Ok(from.unwrap_or(0)..until.map_or(count, |until| until + 1)),
+        (from, until) => Ok(from.map_or(0, |from| from.start)..until.map_or(count, |until| until.end)),
     }
 }
 

@@ -9,28 +9,32 @@ use zipnet_reports::cluster::Alike;
 use zipnet_reports::{Exit, RunResult};
 
 use crate::defect::Defect;
+use crate::input::Input;
 use crate::one::Extra;
 use crate::say::warn;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::selection;
-use crate::trace;
+use crate::{output, trace, values};
 
 /// How many words tell the ways apart in which a property breaks.
 const CLASS_WORDS: usize = 3;
 
 /// Which run is meant.
 #[derive(Debug, Args)]
+#[command(
+    mut_arg("file", |file| file.help("A trace, or with --seed a scenario file")),
+    mut_arg("builtin", |builtin| builtin.requires("seed"))
+)]
 pub(crate) struct Flags {
-    /// A trace, or with --seed a scenario.
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    #[command(flatten)]
+    input: Input,
     /// The seed with which the scenario fails.
-    #[arg(long, value_name = "S")]
+    #[arg(long, value_name = "S", value_parser = values::seed)]
     seed: Option<u64>,
-    /// Somebody was struck as well.
+    /// The run used --strike.
     #[arg(long, requires = "seed")]
     strike: bool,
-    /// The seed decided the faults.
+    /// The run used --swarm.
     #[arg(long, requires = "seed", conflicts_with = "strike")]
     swarm: bool,
     /// The defect that was planted.
@@ -39,18 +43,20 @@ pub(crate) struct Flags {
 }
 
 impl Flags {
-    /// Refuses a name for a scenario if it, or the trace beside it, is the file that is read.
-    pub(crate) fn spare(&self, out: &Path) -> Result<(), Exit> {
-        trace::spare(&self.file, out).and_then(|()| trace::spare(&self.file, &trace_beside(out)))
+    /// Checks that a scenario and the trace beside it can be written, and that neither is the file that is read.
+    pub(crate) fn prepare(&self, out: &Path) -> Result<(), Exit> {
+        [out, &trace_beside(out)]
+            .into_iter()
+            .try_for_each(|out| output::prepare_file(out).and_then(|()| trace::spare(self.input.path(), out)))
     }
 
     /// The run, to be made again. What is wrong with the flags was said if there is none.
     pub(crate) fn job(&self) -> Result<Job, Exit> {
         let Some(seed) = self.seed else {
-            return Ok(Job::of_trace(&trace::read(&self.file).ok_or(Exit::Configuration)?.header));
+            return Ok(Job::of_trace(&trace::read(self.input.path()).ok_or(Exit::Configuration)?.header));
         };
-        let text = selection::read_text(&self.file).map_err(refuse)?;
-        let job = Job::alone(self.file.clone(), Arc::from(text.as_str()), seed, self.defect.clone());
+        let text = selection::read_text(self.input.path()).map_err(refuse)?;
+        let job = Job::alone(self.input.path().clone(), Arc::from(text.as_str()), seed, self.defect.clone());
         Ok(Job { extra: Extra { strike: self.strike, swarm: self.swarm }, ..job })
     }
 }

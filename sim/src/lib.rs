@@ -32,6 +32,8 @@
 //! - `conform`: whether real nodes and the core come to the same records.
 //! - `determinism`: whether a run repeated does the same, and where two runs part.
 //! - `sweep`: many scenarios over many seeds, and what they add up to.
+//! - `init`: a starter scenario and a CI workflow.
+//! - `values`, `input`, `output`: what flags name; `terminal`: width, wrapping and colour.
 //! - [`cli`], `say`, `doctor`, `about`, `stopwatch`: the command line.
 #![forbid(unsafe_code)]
 
@@ -83,11 +85,17 @@ pub mod generate;
 #[cfg(madsim)]
 mod heap;
 #[cfg(madsim)]
+mod init;
+#[cfg(madsim)]
+mod input;
+#[cfg(madsim)]
 mod live;
 #[cfg(madsim)]
 pub mod network;
 #[cfg(madsim)]
 mod one;
+#[cfg(madsim)]
+mod output;
 #[cfg(madsim)]
 mod panics;
 #[cfg(madsim)]
@@ -117,9 +125,13 @@ mod swarm;
 #[cfg(madsim)]
 mod sweep;
 #[cfg(madsim)]
+mod terminal;
+#[cfg(madsim)]
 mod trace;
 #[cfg(madsim)]
 mod tuning;
+#[cfg(madsim)]
+mod values;
 #[cfg(madsim)]
 pub mod watch;
 #[cfg(madsim)]

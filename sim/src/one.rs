@@ -13,6 +13,7 @@ use clap::Args;
 use zipnet_reports::trace::{Header, Writer};
 use zipnet_reports::{Exit, RunResult, Seconds};
 use zipnet_scenarios::Scenario;
+use zipnet_scenarios::builtin::Builtin;
 
 use crate::live::{Binaries, Interrupt};
 use crate::random::Branch;
@@ -293,7 +294,11 @@ fn is_landmark(event: &str) -> bool {
 pub(crate) fn reproduce(scenario: &Path, seed: u64, extra: Extra, defect: Option<&str>) -> String {
     let extra = extra.flag().map(|flag| format!(" {flag}")).unwrap_or_default();
     let defect = defect.map(|name| format!(" --defect {name}")).unwrap_or_default();
-    format!("zipnet-sim run {} --seed {seed}{extra}{defect}", quoted(&scenario.display().to_string()))
+    let scenario = match Builtin::at(scenario) {
+        Some(builtin) => format!("--builtin {}", builtin.name),
+        None => quoted(&scenario.display().to_string()),
+    };
+    format!("zipnet-sim run {scenario} --seed {seed}{extra}{defect}")
 }
 
 /// The command that makes a run on real processes again.
@@ -309,7 +314,7 @@ pub(crate) fn reproduce_live(scenario: &Path, seed: u64, extra: Extra, folder: &
 }
 
 /// A word as a shell takes it.
-fn quoted(word: &str) -> String {
+pub(crate) fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+=:,@".contains(c);
     if !word.is_empty() && word.chars().all(plain) {
         word.to_owned()

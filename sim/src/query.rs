@@ -16,8 +16,7 @@ use zipnet_reports::{Exit, Verdict};
 
 use crate::export::Exported;
 use crate::say::{Format, say, warn};
-use crate::stopwatch::budget;
-use crate::trace;
+use crate::{trace, values};
 
 /// What to look for, and where.
 #[derive(Debug, Args)]
@@ -48,7 +47,7 @@ struct Question {
     #[arg(long, value_name = "PATTERN", value_parser = pattern, group = "order")]
     before: Option<Regex>,
     /// And at most so much simulated time away from it, for example 250ms or 5s.
-    #[arg(long, value_name = "TIME", value_parser = distance, requires = "order")]
+    #[arg(long, value_name = "TIME", value_parser = values::time, requires = "order")]
     within: Option<Duration>,
 }
 
@@ -203,11 +202,6 @@ fn find(path: &Path, files: &mut BTreeSet<PathBuf>) -> io::Result<()> {
     Ok(())
 }
 
-fn distance(text: &str) -> Result<Duration, String> {
-    let millis = text.strip_suffix("ms").and_then(|millis| millis.parse().ok());
-    millis.map_or_else(|| budget(text), |millis| Ok(Duration::from_millis(millis)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -230,8 +224,8 @@ mod tests {
         ] {
             let [after, event, before] =
                 patterns.map(|text| (!text.is_empty()).then(|| pattern(text).unwrap()));
-            let hits =
-                Question { event, after, before, within: distance(within).ok() }.hits(&Events::read(SAMPLE));
+            let hits = Question { event, after, before, within: values::time(within).ok() }
+                .hits(&Events::read(SAMPLE));
             assert_eq!(
                 hits.iter().map(|hit| hit.event).collect::<Vec<_>>(),
                 expected,

@@ -10,9 +10,9 @@ use zipnet_reports::words::printable;
 /// How results are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Text.
     Human,
-    /// Lines of JSON: one for each run, for each scenario, and for the sweep.
+    /// One JSON object per line.
     Json,
 }
 
@@ -51,8 +51,13 @@ pub(crate) fn say_coloured(line: &str) {
 
 /// Prints a line of talk.
 pub(crate) fn warn(line: &str) {
+    warn_coloured(&harmless(line));
+}
+
+/// The same with commands for the terminal.
+pub(crate) fn warn_coloured(line: &str) {
     let mut to = io::stderr().lock();
-    drop(to.write_all(format!("{}\n", harmless(line)).as_bytes()).and_then(|()| to.flush()));
+    drop(to.write_all(format!("{line}\n").as_bytes()).and_then(|()| to.flush()));
 }
 
 /// Much of what is said comes from traces and scenarios, which anybody may have written. Lines and tabs stay.

@@ -20,11 +20,11 @@ use zipnet_scenarios::value::Span;
 
 use crate::failing::{self, Failure};
 use crate::say::{say, warn};
-use crate::stopwatch::{Stopwatch, budget};
+use crate::stopwatch::Stopwatch;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
-use crate::{chance, doctor, one, simulated};
+use crate::{chance, doctor, one, simulated, values};
 
 mod choices;
 mod parts;
@@ -50,7 +50,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
     /// Stop after this time with what is left by then, for example 90s or 10m.
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = budget)]
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = values::budget)]
     wall_budget: Duration,
 }
 
@@ -58,9 +58,9 @@ pub(crate) struct Flags {
 pub(crate) fn run(flags: &Flags) -> Exit {
     let shrink = || {
         let job = flags.failing.job()?;
-        let mut shrinker = Shrinker::new(&job, flags.jobs.map_or_else(doctor::cores, usize::from))?;
         let out = flags.out.clone().unwrap_or_else(|| failing::named_after(&job.scenario, "shrunk"));
-        flags.failing.spare(&out)?;
+        flags.failing.prepare(&out)?;
+        let mut shrinker = Shrinker::new(&job, flags.jobs.map_or_else(doctor::cores, usize::from))?;
         // The whole of it first: that a file cannot be written is known before hours of work.
         shrinker.write(&out)?;
         shrinker.shrink(flags.wall_budget);

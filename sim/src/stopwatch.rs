@@ -57,35 +57,3 @@ fn used_by(who: UsageWho) -> Duration {
         Duration::from_micros(u64::try_from(micros).unwrap_or(0))
     })
 }
-
-/// Reads how long something may take, as people write it.
-pub(crate) fn budget(text: &str) -> Result<Duration, String> {
-    let expected = || format!("expected a time with its unit such as 90s, 10m or 2h, found `{text}`");
-    let seconds_per_unit = match text.chars().last() {
-        Some('s') => 1,
-        Some('m') => 60,
-        Some('h') => 3_600,
-        Some(_) | None => return Err(expected()),
-    };
-    let count = text.get(..text.len() - 1).ok_or_else(expected)?;
-    let count: u64 = count.parse().ok().ok_or_else(expected)?;
-    match count.checked_mul(seconds_per_unit) {
-        Some(seconds) if seconds > 0 => Ok(Duration::from_secs(seconds)),
-        Some(_) | None => Err(expected()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_budget_names_its_unit() {
-        assert_eq!(budget("90s"), Ok(Duration::from_secs(90)));
-        assert_eq!(budget("10m"), Ok(Duration::from_secs(600)));
-        assert_eq!(budget("2h"), Ok(Duration::from_secs(7_200)));
-        for wrong in ["", "s", "10", "0s", "1d", "1ms", "-1s", "99999999999999999999h", "5ü"] {
-            assert!(budget(wrong).is_err(), "{wrong} was read");
-        }
-    }
-}

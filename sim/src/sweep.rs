@@ -19,6 +19,7 @@ use zipnet_reports::baseline::{self, Baseline, RUNS_MIN};
 use crate::one::Extra;
 use crate::say::{Format, warn};
 use crate::stopwatch::Stopwatch;
+use crate::{output, terminal};
 
 pub(crate) mod choice;
 pub(crate) mod judge;
@@ -74,6 +75,8 @@ pub(crate) struct Options {
     pub(crate) statement: Option<PathBuf>,
     /// How to print results.
     pub(crate) format: Format,
+    /// Whether to print the counters of each scenario.
+    pub(crate) verbose: bool,
     /// Where to write the artefacts of each run.
     pub(crate) out: Option<PathBuf>,
     /// Where to keep runs that do not hold, a file each.
@@ -84,6 +87,21 @@ pub(crate) struct Options {
     pub(crate) baselines: Option<BTreeMap<String, Baseline>>,
     /// Where to write what this one comes to.
     pub(crate) save_baseline: Option<PathBuf>,
+}
+
+impl Options {
+    /// Creates the folders of all outputs, and checks that they can be written. Prints the error if there is one.
+    fn prepare_outputs(&self) -> Result<(), Exit> {
+        let mut folders = [&self.out, &self.traces].into_iter().flatten();
+        folders.try_for_each(|folder| output::prepare_folder(folder))?;
+        self.prepare_files()
+    }
+
+    /// The same for the outputs that are single files.
+    fn prepare_files(&self) -> Result<(), Exit> {
+        let files = [&self.junit, &self.report, &self.statement, &self.save_baseline];
+        files.into_iter().flatten().try_for_each(|file| output::prepare_file(file))
+    }
 }
 
 /// Runs everything, prints what it comes to, and returns the exit code.
@@ -97,22 +115,10 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Exit {
         warn("error: nothing was selected: there is no seed to run");
         return Exit::NothingSelected;
     }
-    for out in options.out.iter().chain(&options.traces) {
-        if let Err(reason) = std::fs::create_dir_all(out) {
-            warn(&format!("error: failed to make the folder {} for the results: {reason}", out.display()));
-            return Exit::Configuration;
-        }
+    if let Err(exit) = options.prepare_outputs() {
+        return exit;
     }
-    for path in
-        options.junit.iter().chain(&options.report).chain(&options.statement).chain(&options.save_baseline)
-    {
-        if let Err(reason) = std::fs::OpenOptions::new().create(true).append(true).open(path) {
-            warn(&format!("error: failed to write {}: {reason}", path.display()));
-            return Exit::Configuration;
-        }
-    }
-
-    if let Some(Err(reason)) = options.save_baseline.as_deref().map(baselines) {
+    if let Some(Err(reason)) = options.save_baseline.as_deref().map(saved_baselines) {
         warn(&format!("error: {reason}"));
         return Exit::Configuration;
     }
@@ -124,6 +130,7 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Exit {
     }
 
     let mut reporter = Reporter::new(options, &tasks);
+    reporter.start(&tasks);
     carry_out(&mut tasks, options, &fence, &mut reporter);
     let exit = reporter.conclude(&mut tasks, fence.reason(), fence.unwritten().as_deref());
     match &options.save_baseline {
@@ -146,14 +153,21 @@ pub(crate) fn baselines(path: &Path) -> Result<BTreeMap<String, Baseline>, Strin
         .map_err(|reason| format!("failed to read {}: {reason}", path.display()))
 }
 
+/// The baselines that are kept when a file is saved again; none if it does not exist yet.
+fn saved_baselines(path: &Path) -> Result<BTreeMap<String, Baseline>, String> {
+    if path.exists() { baselines(path) } else { Ok(BTreeMap::new()) }
+}
+
 /// Puts what the scenarios came to into a file. Those that were not run stay there.
 fn save(path: &Path, tasks: &[Task]) -> Result<Exit, String> {
     // Somebody else may have saved other scenarios meanwhile.
-    let mut all = baselines(path)?;
+    let mut all = saved_baselines(path)?;
     for task in tasks {
         let (name, results) = (&task.scenario.name, task.sweep.results().collect::<Vec<_>>());
         if results.len() < RUNS_MIN {
-            warn(&format!("{name} is not saved: it takes {RUNS_MIN} runs, and there are {}", results.len()));
+            let text =
+                format!("{name} is not saved: it takes {RUNS_MIN} runs, and there are {}", results.len());
+            warn(&terminal::wrap("warning: ", &text));
         } else {
             all.extend(Baseline::of(name, &results).map(|now| (name.clone(), now)));
         }

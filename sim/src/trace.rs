@@ -12,7 +12,8 @@ use zipnet_reports::{Exit, RunResult, Seconds};
 use crate::say::{say, warn};
 use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
-use crate::{about, chance, determinism};
+use crate::values::{self, Moment};
+use crate::{about, chance, determinism, output, terminal};
 
 /// Events that `show` prints from before a failure.
 const BEFORE: usize = 30;
@@ -42,7 +43,7 @@ pub(crate) struct ReplayFlags {
     file: PathBuf,
     /// Print what each node says of itself after an event or at a time such as 12.5s, as `zipnet status` does, and nothing about
     /// the end.
-    #[arg(long, value_name = "EVENT|TIME", value_parser = moment)]
+    #[arg(long, value_name = "EVENT|TIME", value_parser = values::moment)]
     until: Option<Moment>,
     /// Print that of this node only. Without --until: where the run failed.
     #[arg(long, value_name = "NODE")]
@@ -50,21 +51,6 @@ pub(crate) struct ReplayFlags {
     /// Keep the new run as a trace with every event.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["until", "inspect"])]
     out: Option<PathBuf>,
-}
-
-/// A place in a run.
-#[derive(Clone, Copy, Debug)]
-enum Moment {
-    Event(u64),
-    Time(Seconds),
-}
-
-fn moment(text: &str) -> Result<Moment, String> {
-    let moment = match text.strip_suffix('s') {
-        Some(seconds) => seconds.parse().ok().map(Moment::Time),
-        None => text.parse().ok().map(Moment::Event),
-    };
-    moment.ok_or_else(|| format!("expected an event such as 3205 or a time such as 12.5s, found `{text}`"))
 }
 
 /// Two traces to compare.
@@ -158,7 +144,8 @@ pub(crate) fn replay(flags: &ReplayFlags) -> Exit {
     let Some(trace) = read(&flags.file) else { return Exit::Configuration };
     introduce(&trace);
     if trace.header.build != *about::build() {
-        say(&format!("\nThis is another build, which may do something else: {}", about::build()));
+        let text = format!("This is another build, which may do something else: {}", about::build());
+        say(&format!("\n{}", terminal::wrap("", &text)));
     }
     let Some(before) = &trace.result else {
         warn("error: the trace does not say what its run came to");
@@ -174,7 +161,8 @@ pub(crate) fn replay(flags: &ReplayFlags) -> Exit {
             }
         };
     }
-    if let Some(Err(exit)) = flags.out.as_ref().map(|out| spare(&flags.file, out)) {
+    let prepare = |out| output::prepare_file(out).and_then(|()| spare(&flags.file, out));
+    if let Some(Err(exit)) = flags.out.as_deref().map(prepare) {
         return exit;
     }
     let fence = Fence::default();
@@ -325,7 +313,8 @@ pub(crate) fn read(path: &Path) -> Option<Trace> {
 fn introduce(trace: &Trace) {
     let Header { build, scenario, seed, defect, .. } = &trace.header;
     let defect = defect.as_ref().map(|defect| format!(" with the defect {defect}")).unwrap_or_default();
-    say(&format!("{scenario} seed {seed}{defect}, run by zipnet-sim {build}"));
+    say(&terminal::wrap("", &format!("{scenario} seed {seed}{defect}")));
+    say(&terminal::wrap("run by ", &format!("zipnet-sim {build}")));
     if let Some(damage) = &trace.damage {
         warn(&format!("warning: {damage}"));
     }

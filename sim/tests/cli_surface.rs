@@ -81,7 +81,7 @@ fn a_mistyped_flag_is_2_and_named() {
 fn help_names_the_exit_codes_and_no_hidden_command() {
     let output = zipnet_sim(&["--help"]);
     assert_eq!(code(&output), 0);
-    assert!(stdout(&output).contains("4 nothing was selected"));
+    assert!(stdout(&output).contains("4  nothing was selected"));
     assert!(!stdout(&output).lines().any(|line| line.trim_start().starts_with("one ")));
 }
 
@@ -202,6 +202,6 @@ fn the_doctor_says_what_this_machine_offers() {
     for what in ["compiler flag", "cores", "memory", "profile", "results"] {
         assert!(stdout(&output).contains(what), "{what} is missing");
     }
-    let output = zipnet_sim(&["doctor", "--out", "/nowhere/at/all"]);
+    let output = zipnet_sim(&["doctor", "--out", concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml/out")]);
     assert_eq!(code(&output), 78);
 }

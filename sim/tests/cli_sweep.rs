@@ -42,6 +42,12 @@ fn lines(text: &str) -> Vec<RunResult> {
     runs.collect()
 }
 
+/// Standard error without the lines of progress that a slow machine gets.
+fn without_progress(stderr: &[u8]) -> String {
+    let text = String::from_utf8_lossy(stderr);
+    text.split_inclusive('\n').filter(|line| !line.starts_with("Running [") || line.contains('\r')).collect()
+}
+
 fn folder(name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     drop(std::fs::remove_dir_all(&folder));
@@ -74,11 +80,13 @@ fn a_run_is_the_same_alone_in_a_sweep_and_with_any_number_of_jobs() {
 fn a_sweep_for_people_ends_with_its_tally() {
     let output = run(&[COLD_START, "--seeds", "2", "--check-determinism", "1"]);
     let text = str::from_utf8(&output.stdout).unwrap();
-    assert!(text.starts_with("held          runbooks/01-cold-start"), "{text}");
-    assert!(text.contains("2 made twice and compared"), "{text}");
+    let line = text.lines().nth(1).unwrap();
+    assert!(line.starts_with("   PASS [") && line.ends_with("] runbooks/01-cold-start  2 passed"), "{text}");
+    assert!(text.contains("2 runs repeated to check determinism"), "{text}");
     assert_eq!(text.lines().last(), Some("2 passed, 0 failed"));
     assert!(output.status.success());
-    assert!(!text.contains('\x1b') && output.stderr.is_empty(), "no colour and no progress off a terminal");
+    assert!(!text.contains('\x1b'), "no colour off a terminal");
+    assert_eq!(without_progress(&output.stderr), "", "no progress bar off a terminal");
 }
 
 #[test]
@@ -328,7 +336,8 @@ fn results_that_can_not_be_printed_are_an_error_and_a_closed_pipe_is_none() {
 #[test]
 fn what_can_not_be_written_is_said_before_the_sweep_or_costs_no_verdict() {
     let folder = folder("unwritten");
-    let junit = folder.join("no-such-folder/junit.xml");
+    std::fs::write(folder.join("no-folder"), "").unwrap();
+    let junit = folder.join("no-folder/junit.xml");
     let output = run(&[COLD_START, "--seed", "0", "--junit", junit.to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(78));
     assert!(output.stdout.is_empty(), "nothing was run");
@@ -345,6 +354,7 @@ fn what_can_not_be_written_is_said_before_the_sweep_or_costs_no_verdict() {
         let said = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(1), "{said}");
         assert!(said.contains("error: failed to ") && !said.contains("a bug in the simulator"), "{said}");
+        assert!(said.contains("results could not be written") && !said.contains("violated"), "{said}");
         let results = lines(str::from_utf8(&output.stdout).unwrap());
         assert_eq!(results.iter().map(|result| result.verdict).collect::<Vec<_>>(), [Verdict::Held]);
     }

@@ -548,6 +548,7 @@ fn the_models_object_to_a_broken_rule() {
         let path = folder("model").join("judged.toml");
         std::fs::write(&path, scenario.to_toml()).unwrap();
         let (_, text) = said(&["run", path.to_str().unwrap(), "--seeds", "2", "--defect", defect]);
-        assert!(text.contains(words), "{defect}: {text}");
+        let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(unwrapped.contains(words), "{defect}: {text}");
     }
 }

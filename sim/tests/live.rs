@@ -173,7 +173,8 @@ fn a_procedure_that_is_seen_to_go_well_holds_and_says_what_was_left_out() {
     let output = stage.run(&["--out", out.to_str().unwrap()]);
     let text = str::from_utf8(&output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(0), "{text}");
-    assert!(text.starts_with("held "), "{text}");
+    assert!(text.contains("\n   PASS ["), "{text}");
+    assert!(text.lines().all(|line| line.chars().count() <= 100), "{text}");
     assert!(text.contains("not controlled: the fault jump (clock)"), "{text}");
     assert_eq!(text.lines().last(), Some("1 passed, 0 failed"));
     let own = out.join("live-held/scenario");

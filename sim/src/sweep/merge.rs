@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use zipnet_reports::{Exit, Line, RunResult, SweepResult};
+use zipnet_scenarios::builtin;
 
 use super::Options;
 use super::choice::{Choice, Permille, Seeds, Shard};
@@ -25,6 +26,9 @@ pub(crate) struct Flags {
     /// How to print the results.
     #[arg(long, value_enum, default_value_t = Format::Human)]
     format: Format,
+    /// Print the counters of each scenario.
+    #[arg(long, short)]
+    verbose: bool,
     /// Write a JUnit file.
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
@@ -83,6 +87,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         report: flags.report.clone(),
         statement: flags.statement.clone(),
         format: flags.format,
+        verbose: flags.verbose,
         out: None,
         traces: flags.traces.clone(),
         trace_all: false,
@@ -94,6 +99,9 @@ pub(crate) fn run(flags: &Flags) -> Exit {
             "error: there is no statement about runs on real processes: their results do not name the binaries",
         );
         return Exit::Configuration;
+    }
+    if let Err(exit) = options.prepare_files() {
+        return exit;
     }
     let mut runs = found.runs;
     let mut tasks: Vec<Task> = scenarios
@@ -156,14 +164,19 @@ fn read(files: &[PathBuf]) -> Result<Found, (Exit, String)> {
 /// The scenarios of the runs, as they were when these were made.
 fn scenarios(found: &Found) -> Result<Vec<Selected>, (Exit, String)> {
     let paths: Vec<PathBuf> = found.runs.keys().map(PathBuf::from).collect();
-    let scenarios = selection::read(&paths).map_err(|refusals| {
+    let scenarios = selection::read_files(&paths).map_err(|refusals| {
         let reasons: Vec<String> = refusals.iter().map(ToString::to_string).collect();
         (refusals.iter().fold(Exit::Held, |exit, refusal| exit.and(refusal.exit())), reasons.join("\n"))
     })?;
     for scenario in &scenarios {
         let text = about::digest(scenario.text.as_bytes());
         if found.runs.get(&scenario.path).is_none_or(|runs| runs.iter().any(|run| run.text != text)) {
-            let reason = format!("{} is another text than the one that was run", scenario.path);
+            let hint = builtin::name_in(scenario.path.as_ref()).map(|_| "; merge with the build that ran it");
+            let reason = format!(
+                "{} is another text than the one that was run{}",
+                scenario.path,
+                hint.unwrap_or_default()
+            );
             return Err((Exit::Configuration, reason));
         }
     }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use zipnet_reports::Exit;
+use zipnet_scenarios::builtin::{self, Builtin};
 use zipnet_scenarios::scenario::{Amount, Expectation, Threshold};
 use zipnet_scenarios::verbs::Do;
 use zipnet_scenarios::words::Deviation;
@@ -96,7 +97,11 @@ impl fmt::Display for Unreadable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Path { path, reason } => {
-                write!(f, "error: failed to read {}: {reason}", path.display())
+                write!(f, "error: failed to read {}: {reason}", path.display())?;
+                if reason.kind() == io::ErrorKind::NotFound {
+                    write!(f, "\nhint: {}", builtin_hint(path))?;
+                }
+                Ok(())
             }
             Self::Invalid { diagnostics } => {
                 for (index, diagnostic) in diagnostics.iter().enumerate() {
@@ -109,34 +114,61 @@ impl fmt::Display for Unreadable {
     }
 }
 
-/// Reads every scenario that the paths stand for, or says what is wrong with each that cannot be read.
+/// How to get at the built-in scenario that a missing path may have meant.
+fn builtin_hint(path: &Path) -> String {
+    if builtin::name_in(path).is_some() {
+        return "this build has no such built-in scenario".to_owned();
+    }
+    let given = path.to_string_lossy();
+    match builtin::find(&given).as_deref() {
+        Ok([one]) => format!("for the built-in scenario, use `--builtin {}`", one.name),
+        Ok([first, ..]) => {
+            format!(
+                "for the built-in suite, use `--builtin {}`",
+                first.name.split('/').next().unwrap_or_default()
+            )
+        }
+        Ok([]) | Err(_) => "built-in scenarios need no files; see `zipnet-sim list --builtin`".to_owned(),
+    }
+}
+
+/// Reads every scenario that the paths stand for, or says what is wrong with each that cannot be read. A file is selected once,
+/// under its first spelling.
 pub(crate) fn read(paths: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreadable>> {
-    let mut files = BTreeSet::new();
-    let mut selected: Vec<Selected> = Vec::new();
-    let mut refusals = Vec::new();
+    let (mut files, mut refusals) = (Vec::new(), Vec::new());
     for path in paths {
-        match zipnet_scenarios::list(path) {
+        let found =
+            Builtin::at(path).map_or_else(|| zipnet_scenarios::list(path), |_| Ok(vec![path.clone()]));
+        match found {
+            Ok(found) => files.extend(found),
             Err(reason) => refusals.push(Unreadable::Path { path: path.clone(), reason }),
-            Ok(found) => {
-                for file in found {
-                    if !files.insert(file.clone()) {
-                        continue;
-                    }
-                    match read_text(&file).and_then(|text| Ok((parse(&file, &text)?, text))) {
-                        Ok((scenario, text)) => {
-                            selected.push(Selected::new(&file, text.into(), &scenario, &selected));
-                        }
-                        Err(refusal) => refusals.push(refusal),
-                    }
-                }
-            }
+        }
+    }
+    let mut seen = BTreeSet::new();
+    files.retain(|file| seen.insert(file.canonicalize().unwrap_or_else(|_| file.clone())));
+    match read_files(&files) {
+        Ok(selected) if refusals.is_empty() => Ok(selected),
+        read => Err(refusals.into_iter().chain(read.err().into_iter().flatten()).collect()),
+    }
+}
+
+/// Reads exactly these files.
+pub(crate) fn read_files(files: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreadable>> {
+    let (mut selected, mut refusals) = (Vec::new(), Vec::new());
+    for file in files {
+        match read_text(file).and_then(|text| Ok((parse(file, &text)?, text))) {
+            Ok((scenario, text)) => selected.push(Selected::new(file, text.into(), &scenario, &selected)),
+            Err(refusal) => refusals.push(refusal),
         }
     }
     if refusals.is_empty() { Ok(selected) } else { Err(refusals) }
 }
 
-/// Reads the text of a file.
+/// Reads the text of a file, or of the built-in scenario with this [path](Builtin::path).
 pub(crate) fn read_text(path: &Path) -> Result<String, Unreadable> {
+    if let Some(builtin) = Builtin::at(path) {
+        return Ok(builtin.text.to_owned());
+    }
     std::fs::read_to_string(path).map_err(|reason| Unreadable::Path { path: path.to_owned(), reason })
 }
 
@@ -201,6 +233,7 @@ pub(crate) const fn bound(amount: Amount) -> u64 {
 
 /// `folder/stem`, with a number behind it where that is taken.
 fn name(path: &Path, others: &[Selected]) -> String {
+    let path = Builtin::at(path).map_or(path, |builtin| Path::new(builtin.name));
     let word = |part: Option<&std::ffi::OsStr>| part.map(|part| part.to_string_lossy().into_owned());
     let stem = word(path.file_stem()).unwrap_or_default();
     let short = match word(path.parent().and_then(Path::file_name)) {

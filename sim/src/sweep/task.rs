@@ -179,6 +179,33 @@ impl Task {
         self.sweep.done.len() + self.hunt.as_ref().map_or(0, |hunt| hunt.done.len())
     }
 
+    /// How many runs there will be in the end. With a search among them, it is an estimate.
+    pub(crate) fn planned(&self) -> u64 {
+        let hunted = self.hunt.as_ref().map_or(0, |hunt| {
+            let begun = u64::try_from(hunt.done.len() + hunt.running.len()).unwrap_or(u64::MAX);
+            let runs = if hunt.is_over { begun } else { begun.max(hunt.median_seeds.unwrap_or(1)) };
+            if hunt.then_without { runs.saturating_mul(2) } else { runs }
+        });
+        self.sweep.len().saturating_add(hunted)
+    }
+
+    /// The results of all runs that have one, with and without a planted defect.
+    pub(crate) fn results(&self) -> impl Iterator<Item = &RunResult> {
+        let hunted = self.hunt.iter().flat_map(|hunt| hunt.done.values());
+        self.sweep.results().chain(hunted.filter_map(|done| done.as_ref().ok()))
+    }
+
+    /// The seeds of the runs that crashed, or had to hold and did not.
+    pub(crate) fn failed_seeds(&self) -> impl Iterator<Item = u64> {
+        let swept = self
+            .sweep
+            .done
+            .iter()
+            .filter(|(_, done)| !matches!(done, Ok(run) if run.verdict == Verdict::Held));
+        let hunted = self.hunt.iter().flat_map(|hunt| &hunt.done).filter(|(_, done)| done.is_err());
+        swept.chain(hunted).map(|(seed, _)| *seed)
+    }
+
     /// The next run to make, if one can be made right now.
     pub(crate) fn next(&mut self, index: usize) -> Option<Job> {
         if let Some((seed, defect)) =
@@ -349,6 +376,11 @@ impl Hunt {
                 Verdict::Held | Verdict::Inconclusive => false,
             },
         }
+    }
+
+    /// Whether the hunt ended with what it had to find.
+    pub(crate) fn is_found(&self) -> bool {
+        self.end().is_some_and(|seed| self.done[&seed].as_ref().is_ok_and(|result| self.is_find(result)))
     }
 
     /// Whether a run found what it had to find.

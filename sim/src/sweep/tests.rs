@@ -27,6 +27,7 @@ pub(crate) fn options() -> Options {
         report: None,
         statement: None,
         format: Format::Human,
+        verbose: false,
         out: None,
         traces: None,
         trace_all: false,

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use regex_lite::Regex;
 
-use super::folder;
+use super::{folder, without_progress};
 
 #[test]
 fn a_red_run_is_followed_to_its_cause() {
@@ -33,7 +33,7 @@ fn follow(page: &str) {
         shell.current_dir(&folder).env_remove("GITHUB_ACTIONS").env_remove("GITHUB_STEP_SUMMARY");
         let output =
             shell.arg("-c").arg(format!("PATH=\"$0:$PATH\"; {command}")).arg(binaries).output().unwrap();
-        assert_eq!(String::from_utf8_lossy(&output.stderr), "", "{command}");
+        assert_eq!(without_progress(&output.stderr), "", "{command}");
         let said = String::from_utf8(output.stdout).unwrap();
         let mut lines = said.lines();
         for line in shown.lines() {

@@ -1,0 +1,122 @@
+//! What clap does not derive: commands grouped by task, the table of exit codes, and colour in help and errors.
+
+use std::ffi::OsString;
+
+use clap::{Arg, ColorChoice, Command, ValueEnum as _};
+
+use crate::terminal;
+
+/// The commands in the top-level help. Every command that is not hidden belongs to one group.
+const GROUPS: &[(&str, &[&str])] = &[
+    ("Run scenarios", &["run", "list", "merge"]),
+    ("Write scenarios", &["init", "check", "schema"]),
+    ("Search for failures", &["crash", "branch"]),
+    ("Debug a failure", &["show", "explain", "shrink", "replay", "diff"]),
+    ("Inspect traces and logs", &["explore", "query", "export", "conform"]),
+    ("About this program", &["doctor", "help"]),
+];
+
+/// In the order in which they take precedence.
+const RESULT_CODES: &[(&str, &str)] = &[
+    ("1", "an expectation was violated, or results could not be written"),
+    ("70", "a bug in the simulator"),
+    ("65", "a scenario file is invalid"),
+    ("5", "a repeated run diverged"),
+    ("6", "no convergence: timed out waiting for a condition"),
+    ("3", "inconclusive: stopped early, hit a limit, or never saw a required event"),
+    ("0", "every expectation held"),
+];
+
+const USAGE_CODES: &[(&str, &str)] =
+    &[("2", "a flag is wrong"), ("78", "a value is wrong or missing"), ("4", "nothing was selected")];
+
+/// Values that are never meant as a flag, so that `-5s` is reported as a wrong value.
+const NUMERIC: [&str; 4] = ["TIME", "EVENT|TIME", "N|A..B", "I/N"];
+
+/// Adds the grouped help to the derived command.
+pub(super) fn complete(command: Command, arguments: &[OsString]) -> Command {
+    let mut command = command
+        .color(color(arguments))
+        .max_term_width(terminal::WIDTH_MAX)
+        .mut_subcommands(|subcommand| subcommand.mut_args(take_negative_values));
+    // Adds the `help` command.
+    command.build();
+    let style = *command.get_styles().get_header();
+    let heading = |title: &str| format!("{style}{title}:{style:#}\n");
+    let literal = *command.get_styles().get_literal();
+    let row = |name: &str, width: usize, text: &str| {
+        terminal::wrap(&format!("  {literal}{name:width$}{literal:#}  "), text) + "\n"
+    };
+
+    let mut template = String::from("{about-with-newline}\n{usage-heading} {usage}\n\n");
+    let width = GROUPS.iter().flat_map(|(_, names)| *names).map(|name| name.len()).max().unwrap_or(0);
+    for (title, names) in GROUPS {
+        template += &heading(title);
+        for subcommand in names.iter().filter_map(|name| command.find_subcommand(name)) {
+            let about = match subcommand.get_name() {
+                "help" => "Print the help of a command".to_owned(),
+                _ => subcommand.get_about().map(ToString::to_string).unwrap_or_default(),
+            };
+            template += &row(subcommand.get_name(), width, &about);
+        }
+        template += "\n";
+    }
+    template += &(heading("Options") + "{options}\n");
+    for (title, codes) in
+        [("Exit codes (first match wins)", RESULT_CODES), ("Exit codes before anything runs", USAGE_CODES)]
+    {
+        template += &format!("\n{}", heading(title));
+        template.extend(codes.iter().map(|(code, meaning)| row(&format!("{code:>2}"), 2, meaning)));
+    }
+    template += &format!("\n{}  zipnet-sim run --builtin cold-start\n", heading("Get started"));
+    command.help_template(template)
+}
+
+/// Otherwise clap takes the `-1` of `--seed -1` for a flag, and suggests `-- -1`, which does not work either.
+fn take_negative_values(argument: Arg) -> Arg {
+    if argument.is_positional() || !argument.get_action().takes_values() {
+        return argument;
+    }
+    let is_numeric =
+        argument.get_value_names().into_iter().flatten().any(|name| NUMERIC.contains(&name.as_str()));
+    argument.allow_negative_numbers(true).allow_hyphen_values(is_numeric)
+}
+
+/// The value of `--color`. Help and usage errors are printed before clap would return it.
+fn color(arguments: &[OsString]) -> ColorChoice {
+    let words: Vec<_> =
+        arguments.iter().map(|word| word.to_string_lossy()).take_while(|word| word != "--").collect();
+    let value = words.windows(2).rev().find_map(|pair| {
+        pair[1].strip_prefix("--color=").or_else(|| (pair[0] == "--color").then_some(&*pair[1]))
+    });
+    value.and_then(|value| ColorChoice::from_str(value, false).ok()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+    use zipnet_reports::Exit;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    #[test]
+    fn every_command_is_in_exactly_one_group() {
+        let command = complete(Cli::command(), &[]);
+        let visible = command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set());
+        let mut commands: Vec<_> = visible.map(Command::get_name).collect();
+        let mut grouped: Vec<_> = GROUPS.iter().flat_map(|(_, names)| *names).copied().collect();
+        commands.sort_unstable();
+        grouped.sort_unstable();
+        assert_eq!(grouped, commands, "GROUPS in cli/help.rs must list each command once");
+    }
+
+    #[test]
+    fn every_exit_code_is_listed_in_its_order() {
+        let exit =
+            |(code, _): &(&str, &str)| Exit::ALL.into_iter().find(|exit| exit.code().to_string() == *code);
+        let listed: Vec<_> = USAGE_CODES.iter().chain(RESULT_CODES).filter_map(exit).collect();
+        assert_eq!(listed.len(), Exit::ALL.len());
+        assert!(listed.is_sorted_by(|first, second| first.outranks(*second)));
+    }
+}

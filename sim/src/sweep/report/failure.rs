@@ -1,0 +1,109 @@
+//! A run that failed or crashed, in words.
+
+use zipnet_reports::RunResult;
+use zipnet_reports::words::printable;
+
+use super::lines::{INDENT, verbatim};
+use crate::sweep::process::Broken;
+use crate::terminal;
+
+/// Lines that are shown of the beginning of a broken run's own words, and of their end.
+const SAID: usize = 12;
+
+/// What failed, where, and the command that repeats it, wrapped for the terminal.
+pub(crate) fn describe(result: &RunResult) -> String {
+    let (prose, to_copy) = parts(result);
+    let prose = prose.iter().map(|line| terminal::wrap(INDENT, line));
+    prose.chain(to_copy.iter().map(|line| verbatim(line))).collect::<Vec<_>>().join("\n")
+}
+
+/// The same for a JUnit file, which does not depend on the terminal.
+pub(super) fn unwrapped(result: &RunResult) -> String {
+    let (prose, to_copy) = parts(result);
+    let lines = prose.iter().chain(&to_copy).map(|line| format!("{:14}{}", "", printable(line)));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// The lines that may be wrapped, and those that must stay whole.
+fn parts(result: &RunResult) -> (Vec<String>, Vec<String>) {
+    let Some(failure) = &result.failure else {
+        return (vec!["the run does not say why".to_owned()], Vec::new());
+    };
+    let node = failure.node.as_ref().map(|node| format!(", on {node}")).unwrap_or_default();
+    let place = if result.live { "line" } else { "event" };
+    let mut lines =
+        vec![format!("{} at {place} {}, {} s{node}", failure.property, failure.event, failure.at_s)];
+    lines.extend(failure.sentence.lines().chain(failure.detail.lines()).map(str::to_owned));
+    lines.extend(result.strike.clone());
+    if !result.tuning.is_empty() {
+        let values: Vec<_> = result.tuning.iter().map(|(name, value)| format!("{name} {value}")).collect();
+        lines.push(format!("not as in production: {}", values.join(", ")));
+    }
+    (lines, vec![format!("{}:{}", failure.file, failure.line), failure.reproduce.clone()])
+}
+
+/// A run that ended without a result.
+pub(super) fn describe_broken(scenario: &str, seed: u64, broken: &Broken) -> String {
+    let mut lines =
+        vec![terminal::wrap("error: ", &format!("{scenario} with seed {seed} broke: {}", broken.what))];
+    lines.extend(shortened(&broken.said).iter().map(|line| terminal::wrap("  | ", line)));
+    lines.push(format!("  reproduce: {}", broken.reproduce));
+    lines.join("\n")
+}
+
+/// The beginning and the end of what a process said: the first of its errors is the cause of the others.
+fn shortened(said: &str) -> Vec<String> {
+    let lines: Vec<&str> = said.lines().collect();
+    let left_out = lines.len().saturating_sub(2 * SAID);
+    let (first, rest) = lines.split_at(if left_out == 0 { lines.len() } else { SAID });
+    let gap = (left_out > 0).then(|| format!("… {left_out} more …"));
+    let whole = |line: &&str| (*line).to_owned();
+    first.iter().map(whole).chain(gap).chain(rest.iter().skip(left_out).map(whole)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sweep::tests::failed;
+
+    #[test]
+    fn the_first_words_of_a_broken_run_are_kept_as_well_as_its_last() {
+        let said = |count: usize| (0..count).map(|number| format!("{number}\n")).collect::<String>();
+        assert_eq!(shortened(&said(2 * SAID)).len(), 2 * SAID);
+        let short = shortened(&said(100));
+        assert_eq!(short.len(), 2 * SAID + 1);
+        assert_eq!((short[0].as_str(), short[SAID].as_str()), ("0", "… 76 more …"));
+        assert_eq!(short.last().map(String::as_str), Some("99"));
+        assert!(shortened("").is_empty());
+    }
+
+    #[test]
+    fn a_failure_says_what_where_and_how_to_see_it_again() {
+        let text = describe(&failed(7, "agreement"));
+        for part in [
+            "agreement at event 999, 41.310 s, on server-2",
+            "It must hold.",
+            "found, it did not",
+            "scenarios/runbooks/sample.toml:79",
+            "zipnet-sim run scenarios/runbooks/sample.toml --seed 7",
+        ] {
+            assert!(text.contains(part), "{part} is missing in {text}");
+        }
+    }
+
+    #[test]
+    fn prose_is_wrapped_and_the_command_is_not() {
+        let mut result = failed(7, "agreement");
+        let command = format!("zipnet-sim run {}a.toml --seed 7", "folder/".repeat(20));
+        let failure = result.failure.as_mut().unwrap();
+        (failure.detail, failure.reproduce) = ("word ".repeat(300), command.clone());
+        let text = describe(&result);
+        let (prose, last) = text.rsplit_once('\n').unwrap();
+        assert!(
+            prose.lines().all(|line| line.len() <= 100) && prose.matches("word").count() == 300,
+            "{text}"
+        );
+        assert_eq!(last.trim(), command);
+        assert!(unwrapped(&result).contains(&"word ".repeat(300)));
+    }
+}

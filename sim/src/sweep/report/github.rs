@@ -1,0 +1,48 @@
+//! What a job of GitHub Actions shows: annotations, and the summary page.
+
+use std::fs::OpenOptions;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use crate::output;
+use crate::say::warn;
+use crate::terminal::is_set;
+
+/// Marks a line of a file, if this is a job of GitHub Actions.
+pub(crate) fn annotate(file: &str, line: u64, message: &str) {
+    if is_set("GITHUB_ACTIONS") {
+        warn(&annotation(file, line, message));
+    }
+}
+
+/// A workflow command of GitHub Actions. Its own separators are escaped as it demands.
+fn annotation(file: &str, line: u64, message: &str) -> String {
+    let data = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
+    let property = |text: &str| data(text).replace(':', "%3A").replace(',', "%2C");
+    format!("::error file={},line={line}::{}", property(file), data(message))
+}
+
+/// The file whose text GitHub Actions shows on the page of a job.
+#[expect(clippy::disallowed_methods, reason = "asks where to print, which no run depends on")]
+pub(super) fn step_summary() -> Option<PathBuf> {
+    std::env::var_os("GITHUB_STEP_SUMMARY").filter(|path| !path.is_empty()).map(PathBuf::from)
+}
+
+/// Adds to the summary page.
+pub(super) fn append(path: &Path, text: &str) -> io::Result<()> {
+    output::create_parent(path)?;
+    OpenOptions::new().create(true).append(true).open(path)?.write_all(text.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_annotation_keeps_its_separators() {
+        assert_eq!(
+            annotation("a,b:c.toml", 7, "100 %\nno: yes"),
+            "::error file=a%2Cb%3Ac.toml,line=7::100 %25%0Ano: yes"
+        );
+    }
+}
