@@ -4,7 +4,7 @@ description: Runs scenarios in the simulator, on one Linux machine or in shards,
 
 inputs:
   scenarios:
-    description: Scenario files or folders, separated by white space.
+    description: Scenario files, folders or `--builtin NAME`, separated by white space.
     default: scenarios/runbooks
   seeds:
     description: A count, or a range such as 100..199.
