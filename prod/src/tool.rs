@@ -367,6 +367,7 @@ mod tests {
         assert_ne!(one, other);
         assert_eq!(one.len(), 65);
         assert_eq!(duration("525600m"), Ok(TIME_MAX));
+        assert_eq!(duration("8759h59m59.5s500ms"), Ok(TIME_MAX));
         assert!(
             ["525601m", "18446744073709551615s", "307445734561825860m"]
                 .iter()

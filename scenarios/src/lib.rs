@@ -23,7 +23,6 @@
 pub mod builtin;
 pub mod choice;
 pub mod diagnostic;
-pub mod duration;
 pub mod env;
 pub mod folder;
 pub mod node;
@@ -45,3 +44,4 @@ pub use diagnostic::{Diagnostic, Kind};
 pub use folder::list;
 pub use read::read;
 pub use scenario::{Resolved, Scenario};
+pub use zipnet_facts::duration;

@@ -8,6 +8,7 @@ extern crate alloc;
 extern crate std;
 
 pub mod change;
+pub mod duration;
 pub mod exit;
 pub mod fact;
 pub mod formats;

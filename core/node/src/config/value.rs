@@ -24,18 +24,10 @@ impl core::str::FromStr for PeerAddress {
     }
 }
 
-/// Reads a duration as the documents write it: `500ms`, `3s`, `2m`.
+/// Reads a [duration](zipnet_facts::duration::parse) such as `500ms`, `2.5s`, `1m30s` or `2h`.
 #[must_use]
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at_checked(digits)?;
-    let number: u64 = number.parse().ok()?;
-    match unit {
-        "ms" => Some(Duration::from_millis(number)),
-        "s" => Some(Duration::from_secs(number)),
-        "m" => number.checked_mul(60).map(Duration::from_secs),
-        _ => None,
-    }
+    zipnet_facts::duration::parse(text).ok()
 }
 
 /// Reads 64 hexadecimal digits.
