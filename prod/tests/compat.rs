@@ -9,11 +9,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use support::{binary, run};
-
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "support/processes.rs"]
-mod support;
+use crate::support::{binary, run};
 
 const ROLL: &str = "may serve one instance: roll one node at a time\n";
 

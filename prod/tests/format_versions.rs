@@ -12,7 +12,6 @@ use serde_json::Value;
 use zipnet_core::tree::Tree;
 use zipnet_facts::formats::{self, Format};
 
-#[path = "format_versions/schemas.rs"]
 mod schemas;
 
 const DIGESTS: &str = "prod/tests/format_versions/digests.txt";
@@ -20,6 +19,7 @@ const VECTOR_FOLDERS: [&str; 2] = ["core/protocol/tests/vectors", "core/node/tes
 
 /// Files or folders that a release wrote, with the format and the version that they have.
 const FIXTURES: &[(Format<'_>, u32, &str)] = &[
+    (formats::STATE, 1, "prod/world/tests/fixtures/state-format-1"),
     (formats::STATE, 2, "prod/tests/fixtures/8f9bb1c/state"),
     (formats::BACKUP, 1, "prod/tests/fixtures/d345382/backups"),
     (formats::BACKUP, 1, "prod/tests/fixtures/8f9bb1c/backups"),

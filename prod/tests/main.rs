@@ -2,12 +2,16 @@
 
 mod attestation;
 mod audit;
+mod compat;
 mod deploy;
 mod durability;
+mod format_versions;
 mod gated;
 mod hostile;
+mod migration;
 mod process;
 mod secrets;
+mod stored_formats;
 mod support;
 mod tdx;
 mod tool;

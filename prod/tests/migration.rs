@@ -7,11 +7,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use support::{Ended, Instance, Node, run, until};
-
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "support/processes.rs"]
-mod support;
+use crate::support::{Ended, Instance, Node, run, until};
 
 const DATABASES: [&str; 3] = ["node.redb", "log.redb", "machine.redb"];
 

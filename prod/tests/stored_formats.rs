@@ -10,11 +10,7 @@ use flate2::read::GzDecoder;
 use serde_json::Value;
 use zipnet::InclusionProof;
 
-use support::{Instance, Node, run, until};
-
-#[expect(dead_code, reason = "each file of tests uses a part of it")]
-#[path = "support/processes.rs"]
-mod support;
+use crate::support::{Instance, Node, run, until};
 
 fn fixture(path: &str) -> String {
     format!("{}/tests/fixtures/{path}", env!("CARGO_MANIFEST_DIR"))

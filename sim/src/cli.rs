@@ -11,10 +11,11 @@ use clap::{Args, ColorChoice, CommandFactory as _, FromArgMatches as _, Parser, 
 use zipnet_reports::Exit;
 
 use crate::live::process::{self, Guard};
-use crate::say::{finish, note, say};
+use crate::say::{Format, finish, note, say};
 use crate::sweep::merge;
 use crate::{
-    branch, conform, crash, doctor, explain, explore, export, init, one, query, shrink, terminal, trace,
+    about, branch, conform, crash, doctor, explain, explore, export, init, one, query, shrink, terminal,
+    trace,
 };
 
 mod help;
@@ -26,7 +27,7 @@ use select::SelectFlags;
 
 /// Run zipnet scenarios in a deterministic simulation or on real processes.
 #[derive(Debug, Parser)]
-#[command(name = "zipnet-sim", version)]
+#[command(name = "zipnet-sim", version = about::version())]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -113,6 +114,12 @@ enum Command {
     Conform(conform::Flags),
     /// Check that this machine and this build can run simulations.
     Doctor(DoctorFlags),
+    /// Print the commit, the compiler and every format version.
+    BuildInfo {
+        /// The output format.
+        #[arg(long, value_enum, default_value_t = Format::Human)]
+        format: Format,
+    },
     /// Run one scenario with one seed in this process. How `run` starts its runs.
     #[command(hide = true)]
     One(one::Flags),
@@ -168,16 +175,17 @@ pub fn main() -> Exit {
         Command::Merge(flags) => merge::run(&flags),
         Command::Check(flags) => select::check(&flags),
         Command::List(flags) => select::list(&flags),
-        Command::Schema => schema(),
+        Command::Schema => print(zipnet_scenarios::schema::text().trim_end()),
         Command::Conform(flags) => conform::run(&flags),
         Command::Doctor(flags) => doctor::examine(&flags.out),
+        Command::BuildInfo { format } => print(&about::build_info(format)),
         Command::One(flags) => one::run(&flags),
         Command::Guard(flags) => process::guard(&flags),
     })
 }
 
-fn schema() -> Exit {
-    say(zipnet_scenarios::schema::text().trim_end());
+fn print(text: &str) -> Exit {
+    say(text);
     Exit::Held
 }
 

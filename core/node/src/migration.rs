@@ -23,10 +23,6 @@ use crate::consensus::{LOG_FILE, MACHINE_FILE, OpenError, stored};
 use crate::founding::{Former, Inherited};
 pub use crate::node::identity::{FILE as NODE_FILE, owner};
 
-/// The format of the state folders that this build writes. Format 1 is that of d345382. The number is not stored: the
-/// databases of both formats have the same tables, and [`read`] tells them apart by their contents.
-pub const STATE_FORMAT: u32 = 2;
-
 /// What the databases of a server contain.
 #[derive(Debug)]
 pub enum Contents {
@@ -66,6 +62,8 @@ impl std::error::Error for Unreadable {}
 pub type Open<'a> = &'a dyn Fn(&'static str) -> Result<Option<Database>, OpenError>;
 
 /// Determines the format of a server's databases, and reads them if it is format 1.
+///
+/// The version is not stored: both formats have the same tables, and differ only in their contents.
 ///
 /// Release 8f9bb1c opened logs of format 1 that had no snapshot, skipped what it could not decode, and appended its own
 /// entries. Such a log is of the current format.

@@ -13,7 +13,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Search for failures", &["crash", "branch"]),
     ("Debug a failure", &["show", "explain", "shrink", "replay", "diff"]),
     ("Inspect traces and logs", &["explore", "query", "export", "conform"]),
-    ("About this program", &["doctor", "help"]),
+    ("About this program", &["doctor", "build-info", "help"]),
 ];
 
 /// In the order in which they take precedence.
