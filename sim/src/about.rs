@@ -11,6 +11,8 @@ use crate::say;
 
 /// Empty if it is unknown.
 const COMMIT: &str = env!("BUILD_COMMIT");
+/// Whether this is cargo's dev profile, in which the protocol core and openraft have their debug assertions.
+pub(crate) const IS_DEV: bool = matches!(env!("PROFILE").as_bytes(), b"debug");
 /// Empty if the package was built without one.
 const LOCK_FILE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/Cargo.lock"));
 
@@ -23,12 +25,11 @@ pub(crate) fn build() -> &'static Build {
         commit: Some(COMMIT).filter(|commit| !commit.is_empty()).map(str::to_owned),
         lock: if LOCK_FILE.is_empty() { "unknown".to_owned() } else { digest(LOCK_FILE) },
         compiler: env!("COMPILER").to_owned(),
-        profile: if cfg!(debug_assertions) { "dev" } else { "release" }.to_owned(),
+        profile: if IS_DEV { "dev" } else { "release" }.to_owned(),
     })
 }
 
 /// What `--version` prints after the name, like `0.1.0 (8f9bb1c0a)`. Does not read the binary.
-#[cfg_attr(not(test), expect(dead_code, reason = "the command line does not call it yet"))]
 pub(crate) fn version() -> String {
     version_with(COMMIT)
 }
@@ -39,7 +40,6 @@ fn version_with(commit: &str) -> String {
 }
 
 /// What `build-info` prints, without the final newline.
-#[cfg_attr(not(test), expect(dead_code, reason = "the command line does not call it yet"))]
 pub(crate) fn build_info(output: say::Format) -> String {
     let Build { binary, version, commit, lock, compiler, profile } = build();
     let mut all = [formats::NETWORK, formats::STORED, formats::SIMULATOR].concat();

@@ -23,8 +23,8 @@ pub(crate) fn examine(out: &Path) -> Exit {
         Some(available) => row("ok", "memory", &format!("{available} MiB available")),
         None => row("ok", "memory", "unknown on this system"),
     }
-    let profile = if cfg!(debug_assertions) {
-        "dev, debug assertions on: they find bugs first, and runs take about a fifth longer"
+    let profile = if about::IS_DEV {
+        "dev, with the debug assertions of the core and of openraft"
     } else {
         "release, debug assertions off"
     };

@@ -37,104 +37,50 @@
 //! - [`cli`], `say`, `doctor`, `about`, `stopwatch`: the command line.
 #![forbid(unsafe_code)]
 
-#[cfg(not(madsim))]
-compile_error!(
-    "zipnet-sim needs the compiler flag `--cfg madsim`, which .cargo/config.toml of this repository sets. It is lost \
-     if RUSTFLAGS is set in the environment (unset it), or if cargo is started outside the repository (change into \
-     it, or install with `cargo install --locked --path sim` from within)."
-);
-
-#[cfg(madsim)]
 mod about;
-#[cfg(madsim)]
 mod adversary;
-#[cfg(madsim)]
 mod branch;
-#[cfg(madsim)]
 mod cast;
-#[cfg(madsim)]
 pub mod chain;
-#[cfg(madsim)]
 pub mod chance;
-#[cfg(madsim)]
 pub mod cli;
-#[cfg(madsim)]
 mod conform;
-#[cfg(madsim)]
 mod crash;
-#[cfg(madsim)]
 pub mod defect;
-#[cfg(madsim)]
 mod determinism;
-#[cfg(madsim)]
 pub mod disk;
-#[cfg(madsim)]
 mod doctor;
-#[cfg(madsim)]
 mod engine;
-#[cfg(madsim)]
 mod explain;
-#[cfg(madsim)]
 mod explore;
-#[cfg(madsim)]
 mod export;
-#[cfg(madsim)]
 mod failing;
-#[cfg(madsim)]
 pub mod generate;
-#[cfg(madsim)]
 mod heap;
-#[cfg(madsim)]
 mod init;
-#[cfg(madsim)]
 mod input;
-#[cfg(madsim)]
 mod live;
-#[cfg(madsim)]
 pub mod network;
-#[cfg(madsim)]
 mod one;
-#[cfg(madsim)]
 mod output;
-#[cfg(madsim)]
 mod panics;
-#[cfg(madsim)]
 mod platforms;
-#[cfg(madsim)]
 pub mod processor;
-#[cfg(madsim)]
 mod query;
-#[cfg(madsim)]
 pub mod random;
-#[cfg(madsim)]
 pub mod runtime;
-#[cfg(madsim)]
 mod say;
-#[cfg(madsim)]
 mod shrink;
-#[cfg(madsim)]
 pub mod simulated;
-#[cfg(madsim)]
 mod site;
-#[cfg(madsim)]
 mod stopwatch;
-#[cfg(madsim)]
 pub mod strike;
-#[cfg(madsim)]
 mod swarm;
-#[cfg(madsim)]
 mod sweep;
-#[cfg(madsim)]
 mod terminal;
-#[cfg(madsim)]
 mod trace;
-#[cfg(madsim)]
 mod tuning;
-#[cfg(madsim)]
 mod values;
-#[cfg(madsim)]
 pub mod watch;
-#[cfg(madsim)]
 mod wires;
-#[cfg(madsim)]
 pub mod world;

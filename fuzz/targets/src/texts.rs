@@ -185,21 +185,17 @@ fn check(diagnostic: &Diagnostic, text: &str) {
 }
 
 pub(crate) fn scenario_seeds() -> Vec<(String, Vec<u8>)> {
-    macro_rules! files {
-        ($($file:literal),*) => {
-            [$(($file, include_str!(concat!("../../../scenarios/", $file, ".toml")))),*]
-        };
-    }
-    let files = files![
+    let names = [
         "canaries/participant-floor",
         "canaries/seal-once",
         "faults/soak",
         "misuse/12-server-floor",
         "runbooks/03-add-server",
-        "runbooks/07-change-round-parameters"
+        "runbooks/07-change-round-parameters",
     ];
+    let files = names.iter().flat_map(|name| zipnet_scenarios::builtin::find(name).expect("it is built in"));
     let mut seeds: Vec<_> =
-        files.iter().map(|(name, text)| (name.replace('/', "-"), text.as_bytes().to_vec())).collect();
+        files.map(|file| (file.name.replace('/', "-"), file.text.as_bytes().to_vec())).collect();
     seeds.push(("not-toml".to_owned(), b"schema = = 1".to_vec()));
     seeds.push(("unknown-key".to_owned(), b"schema = 1\ntitel = \"x\"\n".to_vec()));
     seeds

@@ -123,7 +123,9 @@ pub(crate) fn message_seeds() -> Vec<(String, Vec<u8>)> {
         kinds.entry(wire::kind(&message)).or_insert_with(|| wire::encode(&message).to_vec());
     }
     let seeds = kinds.into_iter().map(|(kind, bytes)| (format!("kind-{kind:02}"), bytes));
-    let vectors = include_str!("../../../core/protocol/tests/vectors/wire.json");
+    // Read at run time, because a package cannot embed files of another one.
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../core/protocol/tests/vectors/wire.json");
+    let vectors = std::fs::read_to_string(path).expect("seeds are made in the repository");
     let vectors =
         vectors.lines().filter_map(|line| line.trim().strip_prefix("\"message\": \"")?.strip_suffix("\","));
     let vectors = vectors.enumerate().map(|(place, digits)| (format!("vector-{place}"), from_hex(digits)));

@@ -14,7 +14,7 @@ use super::reader;
 
 /// What makes the binaries, next to this one.
 pub(crate) const BUILD: &str =
-    if cfg!(debug_assertions) { "cargo build --bins" } else { "cargo build --release --bins" };
+    if crate::about::IS_DEV { "cargo build --bins" } else { "cargo build --release --bins" };
 
 /// Where other builds are, below the folder of the first one: each in a folder of its own.
 const OTHERS: &str = "builds";
@@ -118,7 +118,8 @@ fn build_in(folder: &Path) -> Result<Build, String> {
         let path = folder.join(&name);
         if !path.is_file() {
             return Err(format!(
-                "there is no {name} in {}; build it with `{BUILD}`, or name its folder with --bin-dir",
+                "there is no {name} in {}; build it with `{BUILD}`, install it with \
+                 `cargo install --locked --git URL zipnet-prod`, or name its folder with --bin-dir",
                 folder.display()
             ));
         }
