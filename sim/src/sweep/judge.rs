@@ -53,8 +53,8 @@ pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
         thresholds.iter().map(|threshold| measured(threshold, &results)).collect();
     if task.judged_over_seeds && !unfinished && !results.is_empty() {
         let seeds = results.len();
-        findings.extend(never(&sometimes, &format!("it happened in none of {seeds} seeds")));
-        findings.extend(never(&faults, &format!("the fault fired in none of {seeds} seeds")));
+        findings.extend(never(&sometimes, &format!("it happened in none of {seeds} seeds; try more seeds")));
+        findings.extend(never(&faults, &format!("the fault fired in none of {seeds} seeds; try more seeds")));
         findings.extend(thresholds.iter().filter_map(exceeded));
         findings.extend(changed(&task.before, &task.scenario.name, &results));
     }
