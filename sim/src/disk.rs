@@ -203,7 +203,7 @@ impl Platter {
     pub fn held(&self, wanted: &[u8]) -> bool {
         let state = self.state();
         let history = state.history.as_deref().unwrap_or_default();
-        history.windows(wanted.len().max(1)).any(|window| window == wanted)
+        !wanted.is_empty() && memchr::memmem::find(history, wanted).is_some()
     }
 
     /// How long blocking work takes at most; [`DISK_DELAY_MAX`] unless told otherwise.
