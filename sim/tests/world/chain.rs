@@ -99,7 +99,7 @@ fn program(seed: u64, recorder: &Recorder) {
 /// The chain of a program in a process of its own, of which the tests below named `child_*` are the programs.
 fn chain_of(child: &str) -> String {
     let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", &format!("chain::{child}"), "--nocapture", "--test-threads=1"])
+        .args(["--exact", &format!("world::chain::{child}"), "--nocapture", "--test-threads=1"])
         .output()
         .unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
