@@ -165,8 +165,10 @@ fn save(path: &Path, tasks: &[Task]) -> Result<Exit, String> {
     for task in tasks {
         let (name, results) = (&task.scenario.name, task.sweep.results().collect::<Vec<_>>());
         if results.len() < RUNS_MIN {
-            let text =
-                format!("{name} is not saved: it takes {RUNS_MIN} runs, and there are {}", results.len());
+            let text = format!(
+                "no baseline is saved for {name}: that needs {RUNS_MIN} seeds, not {}",
+                results.len()
+            );
             warn(&terminal::wrap("warning: ", &text));
         } else {
             all.extend(Baseline::of(name, &results).map(|now| (name.clone(), now)));

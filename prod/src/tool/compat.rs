@@ -135,7 +135,7 @@ impl<'a> Comparison<'a> {
         let is_downgrade = self.new.version_of(STATE) < self.old.version_of(STATE);
         let advice = match self.procedure {
             Procedure::Roll => {
-                let (old, new) = (&self.old.version, &self.new.version);
+                let (old, new) = (name(self.old), name(self.new));
                 lines.push(format!("{old} and {new} may serve one instance: roll one node at a time"));
                 "measurement: not compared; where attestation is on, accept both measurements first"
             }

@@ -223,6 +223,7 @@ fn owner(folder: &Path) -> Result<Option<(PeerId, GroupId)>, OpenError> {
 /// # Errors
 /// A message that says why there are none.
 pub fn records(folder: &Path) -> Result<Vec<StoredRecord>, String> {
+    fs::read_dir(folder).map_err(|error| format!("cannot read {}: {error}", folder.display()))?;
     let kept = folder.join(KEPT);
     let folder = if kept.join(LOG_FILE).exists() { &kept } else { folder };
     match contents(folder) {

@@ -89,7 +89,7 @@ pub(super) struct RunFlags {
     /// earlier sweep that was saved in this file.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed"], help_heading = "Output files")]
     baseline: Option<PathBuf>,
-    /// Save a baseline if the sweep passes. Entries of scenarios that were not run are kept.
+    /// Save a baseline if the sweep passes with at least five seeds. Entries of scenarios that were not run are kept.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed", "baseline", "shard"], help_heading = "Output files")]
     save_baseline: Option<PathBuf>,
 }
