@@ -118,6 +118,10 @@ pub enum Check {
     KeysRenewed,
     /// A leader lets no other server open a round, or fill the log with vectors of another length.
     ProposalsJudged,
+    /// A server whose operator has named an aggregator signs no header of another one, whatever the log has approved.
+    AggregatorNamed,
+    /// A client with a participant floor sends only cover traffic in rounds that allow fewer participants.
+    ClientParticipantFloor,
 }
 
 /// A vector that a keyring has made, and what it made it of: for whoever judges from outside what a run gives away.

@@ -81,6 +81,15 @@ pub enum Input {
         /// At most [`RoundParams::payload_bytes`]; filled with zeros.
         payload: Vec<u8>,
     },
+    /// The publisher's deadline for a message has passed. It is reported at once, and never sealed again: as
+    /// `Outcome::Dropped` if it is in no envelope, otherwise as `Outcome::Unknown`. Round 0 stands for no round.
+    Expire {
+        /// As it was published.
+        request: RequestId,
+    },
+    /// Messages go only into rounds whose header requires at least this many participants (`ZIPNET_MIN_PARTICIPANTS`).
+    /// Other rounds get cover traffic.
+    ParticipantFloor(u32),
     /// What came of the evidence of a server that was [to be judged](Client::to_be_judged).
     ServerJudged {
         /// Whose, and which round key it vouches for.
@@ -101,6 +110,8 @@ impl fmt::Debug for Input {
         match self {
             Self::Common(input) => input.fmt(f),
             Self::Publish { request, payload } => write!(f, "Publish({request:?}, {} bytes)", payload.len()),
+            Self::Expire { request } => write!(f, "Expire({request:?})"),
+            Self::ParticipantFloor(floor) => write!(f, "ParticipantFloor({floor})"),
             Self::ServerJudged { server, admitted } => {
                 write!(f, "ServerJudged({:?}, {admitted})", server.peer)
             }
@@ -197,6 +208,10 @@ pub struct Client<C> {
     records_due: Time,
     /// The last header, if this client takes no part under it.
     untrusted: Option<Untrusted>,
+    /// See [`Input::ParticipantFloor`].
+    participant_floor: u32,
+    /// The participant floor of the last header under which this client sealed.
+    round_floor: Option<u32>,
     stopped: bool,
 }
 
@@ -218,6 +233,8 @@ struct Request {
     /// How often it was sealed before.
     attempts: u32,
     phase: Phase,
+    /// Its deadline has passed, and its outcome was reported.
+    expired: bool,
 }
 
 /// The life of a message. It ends with its [`Outcome`].
@@ -320,6 +337,8 @@ impl<C: Checks> Client<C> {
             records: BTreeMap::new(),
             records_due: Time::NEVER,
             untrusted: None,
+            participant_floor: 0,
+            round_floor: None,
             stopped: false,
         }
     }
@@ -348,6 +367,12 @@ impl<C: Checks> Client<C> {
                 // Nothing else happens now: a key that is drawn or a timer that is set would show later that there was a message.
                 return self.check();
             }
+            Input::Expire { request } => {
+                self.expire(request, out);
+                // As for a new message, nothing else may happen now.
+                return self.check();
+            }
+            Input::ParticipantFloor(floor) => self.participant_floor = floor,
             Input::ServerJudged { server, admitted } => {
                 if self.to_be_judged().any(|listed| End::from(listed) == server) {
                     self.judged.insert(server, admitted);
@@ -484,6 +509,18 @@ impl<C: Checks> Client<C> {
         let queued = |request: &&Request| matches!(request.phase, Phase::Queued);
         let sealed = |request: &&Request| matches!(request.phase, Phase::Sealed);
         (self.requests.values().filter(queued).count(), self.requests.values().filter(sealed).count())
+    }
+
+    /// The fewest participants that the last round of this client could finish with.
+    #[must_use]
+    pub const fn round_floor(&self) -> Option<u32> {
+        self.round_floor
+    }
+
+    /// The roster of the newest header that this client has accepted.
+    #[must_use]
+    pub fn last_roster(&self) -> &[PeerId] {
+        self.headers.last_key_value().map_or(&[], |(_, known)| &known.roster)
     }
 
     /// The fewest servers that a roster must have at present.

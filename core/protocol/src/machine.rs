@@ -399,10 +399,12 @@ pub struct RequestId(pub u64);
 pub enum Outcome {
     /// It is in a confirmed broadcast.
     Landed,
-    /// Another message was in the same slot, and both are lost; or a server garbled the slot, and may have read it before.
+    /// The slot was garbled, by another message or on purpose, so the message was not delivered. Treat it as read by
+    /// everybody: the public record holds the XOR of the colliding messages, and any participant can garble a slot and
+    /// still read it. Publishing it again shows that its author took part in both rounds.
     Collided,
-    /// The round was confirmed without this client's envelope, or abandoned and disclaimed by its whole roster: nobody
-    /// has read it.
+    /// Nobody has read it: its rounds were confirmed without this client's envelope, or abandoned and disclaimed by their
+    /// whole roster, or its deadline passed before it was sealed.
     Dropped,
     /// The round was abandoned after the envelope left, and not all servers disclaimed it: the committee may have read
     /// it.

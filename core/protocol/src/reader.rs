@@ -99,6 +99,10 @@ pub struct Reader<C> {
     asks: u32,
     /// How often since the last believed record.
     in_vain: u32,
+    /// Any record that fits has arrived, wanted or not.
+    answered: bool,
+    /// The first round wanted of logs other than the first; `None`: any.
+    later_from: Option<Round>,
     stopped: bool,
 }
 
@@ -173,11 +177,23 @@ impl<C: Checks> Reader<C> {
             ask_due: Time::default(),
             asks: 0,
             in_vain: 0,
+            answered: false,
+            later_from: None,
             stopped: false,
         }
     }
 
-    /// Applies one input. The only function that changes a reader.
+    /// Continues behind a record that an earlier reader has shown, instead of at [`Config::from`]. The next record of that
+    /// log must follow it, and any other log is wanted from its first round. Called at the start.
+    pub fn resume_after(&mut self, log: LogId, round: Round, digest: Digest) {
+        let from = Some(Round(round.0.saturating_add(1)));
+        let mut chain = Chain { from, tip: Some((round, digest)), ..Chain::default() };
+        chain.remember(round, Seen { digest, previous: Digest::default(), contradicted: false });
+        self.chains.insert(log, chain);
+        (self.config.from, self.later_from) = (from, Some(Round(1)));
+    }
+
+    /// Applies one input. The only function that changes a reader, but for [`Reader::resume_after`].
     ///
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
@@ -236,6 +252,16 @@ impl<C: Checks> Reader<C> {
         let log = self.newest.as_ref()?.log;
         let (round, digest) = self.chains.get(&log)?.tip?;
         Some((log, round, digest))
+    }
+
+    /// The log and its newest known round, if [`Config::from`] lies beyond the round after it. A position that was saved in
+    /// an earlier log looks like this.
+    #[must_use]
+    pub fn behind_start(&self) -> Option<(LogId, Round)> {
+        self.chains.iter().find_map(|(log, chain)| {
+            let (newest, _) = chain.seen.last_key_value()?;
+            (newest.0.saturating_add(1) < chain.from?.0).then_some((*log, *newest))
+        })
     }
 
     /// How many records wait for one before them that has not come.
@@ -316,6 +342,7 @@ impl<C: Checks> Reader<C> {
         let (log, round) = (record.log, record.round);
         let seen = self.chains.get(&log).and_then(|chain| chain.seen.get(&round)).copied();
         if seen.is_some_and(|seen| seen.digest == digest) {
+            self.answered = true;
             return self.more_signatures(log, round, signatures, out);
         }
         self.judge_record(&record).map_err(|reason| ("record", reason))?;
@@ -332,11 +359,12 @@ impl<C: Checks> Reader<C> {
         if record.messages != message_tree(&self.config.params, &record.header, &record.broadcast) {
             return refused(Refused::Malformed);
         }
+        self.answered = true;
         if !self.chains.contains_key(&log) {
             if self.chains.len() >= LOGS_MAX {
                 return refused(Refused::TooMany);
             }
-            let from = if self.chains.is_empty() { self.config.from } else { None };
+            let from = if self.chains.is_empty() { self.config.from } else { self.later_from };
             self.chains.insert(log, Chain { from, ..Chain::default() });
         }
         let kept_max = self.kept_max();
@@ -515,7 +543,9 @@ impl<C: Checks> Reader<C> {
         let late = self.asks.is_multiple_of(LATE_PACE);
         let chain = self.newest.as_ref().and_then(|newest| self.chains.get(&newest.log));
         let shown = chain.and_then(|chain| chain.kept.keys().next().copied()).filter(|_| late);
-        if self.in_vain >= QUIET && self.in_vain.is_power_of_two() && chain.is_some() {
+        // The round to start with may be one of an earlier log, which the present one has not reached.
+        let probes = !self.answered && self.in_vain < START_PATIENCE;
+        if probes || (self.in_vain >= QUIET && self.in_vain.is_power_of_two()) {
             return Round(1);
         }
         shown.map_or_else(|| self.wanted(), |shown| shown.min(self.wanted()))

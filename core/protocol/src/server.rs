@@ -46,7 +46,8 @@ pub struct Config {
     pub round_period: Duration,
     /// How long a round may stay open (`ZIPNET_ROUND_DEADLINE`).
     pub round_deadline: Duration,
-    /// The only aggregator that this server approves; `None`: the first one seen.
+    /// The only aggregator that this server approves and signs headers for; `None`: it approves the first one seen, and
+    /// signs for any that the log has.
     pub aggregator: Option<PeerId>,
     /// Only clients that [`Input::ClientJudged`] admits take part in a round with this server.
     pub gates_clients: bool,
@@ -113,7 +114,8 @@ pub enum Input {
         /// Who.
         server: PeerId,
     },
-    /// The operator of this server approves an aggregator, whatever was configured.
+    /// The operator of this server names an aggregator, whatever was configured. The one that was in use stays accepted
+    /// until a round of the new one opens.
     Approve {
         /// Who.
         aggregator: PeerId,
@@ -307,6 +309,8 @@ pub struct Server<C> {
     offer: Option<Verified<Bundle>>,
     /// The aggregator that the operator of this process has approved since its start.
     approved: Option<PeerId>,
+    /// The aggregator that `approved` replaces, until a round of the approved one opens.
+    outgoing: Option<PeerId>,
     /// See [`Server::expect_aggregator`].
     expected: Option<PeerId>,
     retiring: bool,
@@ -408,6 +412,7 @@ impl<C: Checks> Server<C> {
             held_under: None,
             offer: None,
             approved: None,
+            outgoing: None,
             expected: None,
             retiring: false,
             unwanted: BTreeSet::new(),
@@ -452,6 +457,8 @@ impl<C: Checks> Server<C> {
             Input::Retire => self.retiring = true,
             Input::RetireDead { server } => drop(self.dead.insert(server)),
             Input::Approve { aggregator } => {
+                let in_use = self.committee.aggregator().map(|bundle| bundle.peer);
+                self.outgoing = self.outgoing.or(self.appointed()).or(in_use);
                 self.approved = Some(aggregator);
                 self.offer.take_if(|offer| offer.peer != aggregator);
             }
@@ -489,7 +496,7 @@ impl<C: Checks> Server<C> {
         }
         if self.leads() && self.stopping.is_none() {
             let (at, why) = match self.committee.open() {
-                Some(_) => (self.opened_at.after(self.config.round_deadline), "the open round"),
+                Some(open) => (self.gives_up_at(open), "the open round"),
                 None => (self.next_opening(), "the next round"),
             };
             deadline = deadline.or_from(now, at, why, || {
@@ -683,6 +690,12 @@ impl<C: Checks> Server<C> {
     #[must_use]
     pub fn appointed(&self) -> Option<PeerId> {
         self.approved.or(self.config.aggregator)
+    }
+
+    /// Whether this server signs headers that name this aggregator.
+    #[must_use]
+    pub fn accepts_aggregator(&self, aggregator: PeerId) -> bool {
+        self.appointed().is_none_or(|appointed| appointed == aggregator) || self.outgoing == Some(aggregator)
     }
 
     /// Whether this server holds an aggregate that is not in the log yet.

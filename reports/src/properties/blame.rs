@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use zipnet_core::id::PeerId;
+use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
@@ -65,6 +66,10 @@ impl Property for Blame {
                 self.well.entry(subject.peer).or_insert(Some(now));
             }
             Seen::Exited { .. } | Seen::Killed | Seen::DiskLost | Seen::Hindered { .. } => {
+                self.well.insert(subject.peer, None);
+            }
+            // Its operator has something to decide, and its status says so.
+            Seen::Fact(Fact::HeaderDeclined { reason: Refused::AggregatorNotConfigured, .. }) => {
                 self.well.insert(subject.peer, None);
             }
             Seen::Fact(Fact::Stalled { causes }) if self.simulated && !self.liars && !is_dazed => {

@@ -41,6 +41,11 @@ struct Server {
     opened_at: Option<Time>,
     /// The last round whose header it has declined.
     declined: Round,
+    /// The last round that lacked clients, and the last one during which the client registry changed. A round that is both
+    /// may be replaced after one period.
+    lacking: Round,
+    outdated: Round,
+    open: Round,
     /// The entry that has last given up a round.
     abandoned: u64,
     /// What is wrong with the entry that is being applied, if this server has made it.
@@ -63,9 +68,13 @@ impl Server {
             Fact::Opened { .. } => (self.led, self.opened_at) = Default::default(),
             Fact::HeaderDeclined { round, .. } => self.declined = *round,
             Fact::RoundAbandoned { index, .. } => self.abandoned = *index,
+            Fact::TurnoutLow { round, .. } => self.lacking = *round,
+            Fact::ClientsChanged { .. } => self.outdated = self.open,
             Fact::RoundOpened { round, index, .. } => {
+                let before = core::mem::replace(&mut self.open, *round);
+                let is_hopeless = before != Round::default() && [self.lacking, self.outdated] == [before; 2];
                 let last = self.opened_at.replace(now).filter(|_| self.declined.next() < *round)?;
-                let (since, due) = if self.abandoned == *index {
+                let (since, due) = if self.abandoned == *index && !is_hopeless {
                     (last.max(self.led.1), self.deadline)
                 } else {
                     (last, self.period.min(self.deadline))

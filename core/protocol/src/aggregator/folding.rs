@@ -10,7 +10,7 @@ use crate::checks::{Check, Checks};
 use crate::fold::Fold;
 use crate::id::{Digest, PeerId, Round};
 use crate::machine::{Effect, Job, Outbox, Report};
-use crate::message::{Envelope, LiveHeader, Message, Turnout};
+use crate::message::{Envelope, Header, LiveHeader, Message, Turnout};
 use crate::refused::Refused;
 use crate::retry::Retry;
 use crate::signed::{Signed, is_majority};
@@ -184,6 +184,26 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
+    /// How many clients have declined the newest live round, by their reason.
+    #[must_use]
+    pub fn declines(&self) -> Vec<(Refused, u32)> {
+        let Some(current) = &self.current else { return Vec::new() };
+        let mut declined: BTreeMap<Refused, u32> = BTreeMap::new();
+        for (place, reason) in &current.declined {
+            if !current.participants.get(*place) {
+                let count = declined.entry(*reason).or_default();
+                *count = count.saturating_add(1);
+            }
+        }
+        declined.into_iter().collect()
+    }
+
+    /// The newest live header.
+    #[must_use]
+    pub fn header(&self) -> Option<&Header> {
+        self.current.as_ref().map(|current| &current.live.header)
+    }
+
     /// How many clients take part in the newest live round, as long as it is not folded.
     fn count_turnout(&self) -> Option<Turnout> {
         let current = self.current.as_ref()?;
@@ -194,19 +214,12 @@ impl<C: Checks> Aggregator<C> {
                 && !current.refused.get(*place)
         };
         let absent = (0..).zip(clients.iter().map(|(peer, _)| peer)).filter(is_absent).count();
-        let mut declined: BTreeMap<Refused, u32> = BTreeMap::new();
-        for (place, reason) in &current.declined {
-            if !current.participants.get(*place) {
-                let count = declined.entry(*reason).or_default();
-                *count = count.saturating_add(1);
-            }
-        }
         Some(Turnout {
             round: current.live.header.round,
             header: current.digest,
             envelopes: current.participants.count_ones(),
             absent: u32::try_from(absent).unwrap_or(u32::MAX),
-            declined: declined.into_iter().collect(),
+            declined: self.declines(),
         })
     }
 

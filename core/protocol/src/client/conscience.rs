@@ -157,7 +157,11 @@ impl<C: Checks> Client<C> {
             self.forget_verdicts();
         }
         let cadence = u64::from(self.config.cadence.max(1));
-        let skipped = round.0.checked_rem(cadence) != Some(0) || self.has_written_in(round);
+        // Every rostered server has signed the header's floor, and an honest one unblinds no round below it.
+        self.round_floor = Some(header.min_participants);
+        let too_small = header.min_participants < self.participant_floor
+            && self.checks.enforce(Check::ClientParticipantFloor);
+        let skipped = too_small || round.0.checked_rem(cadence) != Some(0) || self.has_written_in(round);
         let queued = |request: &&mut Request| matches!(request.phase, Phase::Queued);
         let request = if skipped { None } else { self.requests.values_mut().find(queued) };
         let epoch = self.bundle.as_ref().expect("its bundle stands in the client set").epoch;

@@ -22,12 +22,33 @@ impl<C: Checks> Client<C> {
             .and_then(|()| Payload::new(payload, &self.config.params).map_err(|_| Refused::WrongLength));
         match padded {
             Ok(payload) => {
-                let request = Request { request, payload, attempts: 0, phase: Phase::Queued };
+                let request = Request { request, payload, attempts: 0, phase: Phase::Queued, expired: false };
                 self.requests.insert(self.published, request);
                 self.published = self.published.checked_add(1).expect("2^64 messages are never reached");
             }
             Err(reason) => refuse(out, "publish", reason, None),
         }
+    }
+
+    /// Reports a message whose deadline has passed. One that is in an envelope stays until that envelope's outcome is
+    /// known, so that the client behaves as before.
+    pub(super) fn expire(&mut self, id: RequestId, out: &mut Outbox) {
+        let is_it = |(_, request): &(&u64, &mut Request)| request.request == id && !request.expired;
+        let Some((&number, request)) = self.requests.iter_mut().find(is_it) else { return };
+        let round = match request.phase {
+            Phase::Queued => return self.end(number, Outcome::Dropped, Round::default(), out),
+            Phase::Sealing => self.current.as_ref().map(|current| current.header.round),
+            Phase::Sealed => {
+                let mut envelopes = self.awaited.iter();
+                envelopes.find(|(_, awaited)| awaited.written == Some(number)).map(|((round, _), _)| *round)
+            }
+        };
+        request.expired = true;
+        out.report(Report::Published {
+            request: id,
+            outcome: Outcome::Unknown,
+            round: round.unwrap_or_default(),
+        });
     }
 
     /// Rounds after `finalized` and before `opened` were abandoned: perhaps the servers disclaim them.
@@ -109,13 +130,14 @@ impl<C: Checks> Client<C> {
         let Some(request) = self.requests.get_mut(&number) else { return };
         request.attempts = request.attempts.saturating_add(1);
         request.phase = Phase::Queued;
-        if request.attempts >= ATTEMPTS_MAX {
+        if request.attempts >= ATTEMPTS_MAX || request.expired {
             self.end(number, Outcome::Dropped, round, out);
         }
     }
 
     /// A message whose envelope was not made goes back to its place.
     pub(super) fn withdraw_request(&mut self) {
+        self.requests.retain(|_, request| !(request.expired && matches!(request.phase, Phase::Sealing)));
         for request in self.requests.values_mut() {
             if matches!(request.phase, Phase::Sealing) {
                 request.phase = Phase::Queued;
@@ -187,7 +209,7 @@ impl<C: Checks> Client<C> {
 
     /// It is known what became of a message.
     pub(super) fn end(&mut self, number: u64, outcome: Outcome, round: Round, out: &mut Outbox) {
-        if let Some(Request { request, .. }) = self.requests.remove(&number) {
+        if let Some(Request { request, expired: false, .. }) = self.requests.remove(&number) {
             out.report(Report::Published { request, outcome, round });
         }
     }

@@ -105,6 +105,9 @@ impl<C: Checks> Server<C> {
                 self.last_opened = Some(self.now);
                 self.newcomer = false;
                 self.held = None;
+                if self.approved == Some(header.aggregator) {
+                    self.outgoing = None;
+                }
                 for (peer, silence) in &mut self.silent {
                     silence.asked = header.servers.iter().any(|server| server.peer == *peer);
                 }

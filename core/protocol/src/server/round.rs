@@ -79,6 +79,10 @@ impl<C: Checks> Server<C> {
         if header.previous != self.committee.previous() && self.checks.enforce(Check::StateDigest) {
             return Err(Refused::WrongPrevious);
         }
+        // The aggregator chooses the anonymity set, so a majority must not be able to choose the aggregator.
+        if !self.accepts_aggregator(header.aggregator) && self.checks.enforce(Check::AggregatorNamed) {
+            return Err(Refused::AggregatorNotConfigured);
+        }
         if header.min_participants < self.config.floors.participants
             && self.checks.enforce(Check::ParticipantFloor)
         {
@@ -134,7 +138,10 @@ impl<C: Checks> Server<C> {
             let floor = self.config.floors.participants;
             let enough =
                 applied.participants.count_ones() >= floor || !self.checks.enforce(Check::ParticipantFloor);
-            if !open.partials.contains_key(&me) && enough {
+            // The log may hold another signature in this server's name: its host knows the signing key.
+            let as_signed =
+                promise.signature.iter().all(|own| applied.participants.is_disjoint(&own.refused));
+            if !open.partials.contains_key(&me) && enough && as_signed {
                 wanted.push(Want::Partial(open.digest));
             }
         }
@@ -285,10 +292,31 @@ impl<C: Checks> Server<C> {
                 let newcomer = self.newcomer && open.aggregate.is_none();
                 // The round that it was to end has been finalized while it was on its way, so nobody signs it.
                 let is_stale = open.header.previous.round < self.committee.previous().round;
-                newcomer || is_stale || self.is_overdue()
+                newcomer || is_stale || self.gives_up_at(open) <= self.now
             }
         };
         due && self.missing_to_open().is_none()
+    }
+
+    /// When a leader replaces the open round: at its deadline, or after one period if it cannot reach its floor and a
+    /// round over the changed client registry might.
+    pub(super) fn gives_up_at(&self, open: &OpenRound) -> Time {
+        let deadline = self.opened_at.after(self.config.round_deadline);
+        let turnout = self.turnout.as_ref().filter(|turnout| turnout.header == open.digest);
+        let is_hopeless = turnout.is_some_and(|turnout| {
+            let lost = turnout
+                .declined
+                .iter()
+                .map(|(_, clients)| *clients)
+                .fold(turnout.absent, u32::saturating_add);
+            open.clients.len().saturating_sub(lost) < open.header.min_participants
+        });
+        let is_folded = open.aggregate.is_some() || self.held.is_some();
+        if is_hopeless && !is_folded && open.clients.version() != self.committee.clients().version() {
+            deadline.min(self.next_opening())
+        } else {
+            deadline
+        }
     }
 
     fn is_overdue(&self) -> bool {

@@ -1037,6 +1037,7 @@ mod leading;
 mod leaving;
 mod promises;
 mod refusing;
+mod settings;
 
 /// With whom the keyring is to agree on keys.
 fn agreements(effects: &[Effect]) -> Vec<Vec<PeerId>> {

@@ -918,3 +918,34 @@ fn the_moment_of_a_message_moves_no_request() {
     };
     assert_eq!(requests(true), requests(false));
 }
+
+#[test]
+fn expired_message_is_reported_once_and_sealed_no_more() {
+    let mut play = plain();
+    let expire =
+        |play: &mut Play<Client<Strict>>, request| play.feed(Input::Expire { request: RequestId(request) });
+    publish(&mut play, 1, "under way");
+    publish(&mut play, 2, "queued");
+    let (live, _) = join(&mut play, &Plan::round(1));
+    for (request, outcome) in [(2, Outcome::Dropped), (1, Outcome::Unknown)] {
+        let effects = expire(&mut play, request);
+        assert_eq!((outcomes(&effects), effects.len()), (vec![(request, outcome)], 1), "nothing is sent");
+        assert!(expire(&mut play, request).is_empty());
+    }
+    let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
+    assert!(outcomes(&disclaim(&mut play, disclaimers)).is_empty());
+    assert_eq!(bodies(&join(&mut play, &Plan::round(2)).1).len(), 1);
+    assert_eq!(play.machine.backlog(), (0, 0), "that envelope is cover");
+}
+
+#[test]
+fn round_below_the_clients_floor_gets_cover() {
+    let mut play = plain();
+    let floor = play.cast.live(&Plan::round(1)).header.min_participants;
+    publish(&mut play, 1, "waits");
+    for (round, own, backlog) in [(1, floor + 1, (1, 0)), (2, floor, (0, 1))] {
+        play.feed(Input::ParticipantFloor(own));
+        assert_eq!(bodies(&join(&mut play, &Plan::round(round)).1).len(), 1);
+        assert_eq!(play.machine.backlog(), backlog);
+    }
+}

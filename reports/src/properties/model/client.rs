@@ -36,6 +36,7 @@ pub(super) struct Client {
 
 #[derive(Debug, Default)]
 struct Told {
+    participant_floor: u32,
     aggregators: BTreeSet<PeerId>,
     farewells: BTreeSet<(LogId, PeerId)>,
     verdicts: BTreeMap<End, bool>,
@@ -146,6 +147,7 @@ impl Client {
                     envelope: None,
                 });
             }
+            Input::ParticipantFloor(floor) => told.participant_floor = *floor,
             Input::ServerJudged { server, admitted } => {
                 told.verdicts.insert(*server, *admitted);
                 return Ok(told.held.take());
@@ -317,7 +319,8 @@ impl Client {
     fn seal(&mut self, mut envelope: Envelope, job: &Job) -> Verdict {
         let Job::Seal { header, payload, cover, .. } = job else { return Ok(()) };
         need(**header == envelope.header, "seals under another header than it was shown")?;
-        let may_write = header.round.0.is_multiple_of(self.config.cadence.max(1).into());
+        let may_write = header.round.0.is_multiple_of(self.config.cadence.max(1).into())
+            && header.min_participants >= self.told.participant_floor;
         let letter = self.letters.iter().find(|letter| may_write && letter.envelope.is_none());
         exactly(letter.is_some(), !cover, "write in this round")?;
         let text = letter.map(|letter| &*letter.text).unwrap_or_default();

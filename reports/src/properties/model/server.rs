@@ -58,6 +58,10 @@ struct Told {
     entrusted: BTreeMap<PeerId, Announcement>,
     /// Those that have offered themselves while the log had no other aggregator.
     first_come: BTreeSet<PeerId>,
+    /// The aggregator that was in use when its operator named another one, until a round of that one opens.
+    outgoing: Option<PeerId>,
+    /// A header under which, by the aggregator's count, too few clients are left to reach the floor.
+    hopeless: Option<Digest>,
     /// Since when it has an aggregate that the log lacks.
     aggregate: Option<Time>,
 }
@@ -184,7 +188,10 @@ impl Server {
             Input::CaughtUp(caught_up) => told.caught_up = *caught_up,
             Input::Retire => told.retire = true,
             Input::RetireDead { server } => _ = told.dead.insert(*server),
-            Input::Approve { aggregator } => self.config.aggregator = Some(*aggregator),
+            Input::Approve { aggregator } => {
+                told.outgoing = told.outgoing.or(self.config.aggregator).or(self.log.aggregator);
+                self.config.aggregator = Some(*aggregator);
+            }
             Input::ClientJudged { client, admitted }
                 if self.log.clients.get(&client.peer).map(End::from) == Some(*client) =>
             {
@@ -270,6 +277,16 @@ impl Server {
                 let command = Command::SubmitAggregate(aggregate.clone());
                 need(log.allows(&self.config.committee, &command).is_err(), "refuses a valid aggregate")
             }
+            Message::Turnout(turnout) => {
+                let is_taken = turn.reports().any(|report| matches!(report, Report::TurnoutLow { .. }));
+                if let Some(open) = log.open.as_ref().filter(|_| is_taken) {
+                    let declined: u64 = turnout.declined.iter().map(|(_, clients)| u64::from(*clients)).sum();
+                    let left =
+                        u64::from(open.clients.len()).saturating_sub(declined + u64::from(turnout.absent));
+                    told.hopeless = (left < open.header.min_participants.into()).then_some(open.digest);
+                }
+                Ok(())
+            }
             Message::Bundle(_) => {
                 told.first_come.extend(log.aggregator.is_none_or(|known| known == *from).then_some(*from));
                 let is_turned_away =
@@ -346,6 +363,7 @@ impl Server {
             Command::OpenRound(header) => {
                 (self.own.opened_at, self.own.newcomer, self.told.aggregate) = (Some(turn.now), false, None);
                 self.own.promise = self.suits(header, turn).then_some(Promise::Fit);
+                self.told.outgoing.take_if(|_| self.config.aggregator == Some(header.aggregator));
             }
             Command::SubmitAggregate(_) => self.tells(turn, "that its aggregate is in", |told| {
                 matches!(told, Message::AggregateApplied { .. })
@@ -376,7 +394,9 @@ impl Server {
                 .reports()
                 .any(|told| matches!(told, Report::HeaderDeclined { reason: Refused::WrongPrevious, .. })),
         };
+        let named = [self.config.aggregator, self.told.outgoing];
         self.told.stop.is_none()
+            && (self.config.aggregator.is_none() || named.contains(&Some(header.aggregator)))
             && self
                 .own
                 .key

@@ -222,3 +222,27 @@ fn whoever_was_late_once_is_asked_again_if_there_are_too_few_others() {
     play.feed(machine::Input::Unlinked { peer: lost });
     assert_eq!(roster(&play), [me, late], "a round with whoever is lost would wait for nothing");
 }
+
+#[test]
+fn hopeless_round_is_replaced_once_the_registry_has_changed() {
+    // Three clients are registered, and a round needs two.
+    for (declined, changes, is_replaced) in [(2, true, true), (1, true, false), (2, false, false)] {
+        let mut play = Play::at(Step::Live);
+        play.lead(0);
+        let open = play.server.committee().open().unwrap().clone();
+        let declined = vec![(Refused::NotInRegistry, declined)];
+        let turnout =
+            Turnout { round: open.header.round, header: open.digest, envelopes: 0, absent: 0, declined };
+        play.hear(play.cast.aggregator.peer(), &Message::Turnout(turnout));
+        if changes {
+            let renewed = play.cast.clients[0].renew(9);
+            let batch = play.cast.aggregator.batch(2, vec![renewed], Vec::new());
+            assert!(
+                opened(&play.commit(&Command::ChangeClients(batch))).is_empty(),
+                "not before the period is over"
+            );
+            assert_ne!(play.server.committee().clients().version(), open.clients.version());
+        }
+        assert_eq!(opened(&play.wait(PERIOD)).len(), usize::from(is_replaced));
+    }
+}

@@ -116,7 +116,16 @@ impl Server {
             }
             let is_outdated = own.newcomer && !is_folded || open.header.previous.round < log.previous().0;
             let since = own.opened_at.unwrap_or_default().max(own.elected_at);
-            next = if is_outdated { AT_ONCE } else { since.after(config.round_deadline) };
+            let is_hopeless = told.hopeless == Some(open.digest)
+                && !is_folded
+                && told.aggregate.is_none()
+                && open.clients.version() != log.clients.version();
+            let deadline = since.after(config.round_deadline);
+            next = match (is_outdated, is_hopeless) {
+                (true, _) => AT_ONCE,
+                (false, true) => next.min(deadline),
+                (false, false) => deadline,
+            };
         }
         owes(told.leads && told.stop.is_none(), Deed::Open(log.opened.next()), next);
         for kept in log.records.iter().filter(|kept| kept.unsigned.contains(&config.me)) {
