@@ -16,7 +16,8 @@ use zipnet_facts::Account;
 
 use crate::blocks::{self, BLOCK_BYTES, Damage, Text};
 
-const MAGIC: &[u8] = b"zipnet audit log 1\n";
+/// The first line of every audit log.
+pub const MAGIC: &[u8] = b"zipnet audit log 1\n";
 const _: () = assert!(zipnet_facts::formats::AUDIT_LOG.is_named_by(MAGIC));
 
 /// A line takes memory however short it is. Nodes begin another file long before this.

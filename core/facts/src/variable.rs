@@ -165,20 +165,21 @@ variables! {
         "The same for a text committee secret; legacy joins a committee that was created by release d345382";
     BOOTSTRAP = "ZIPNET_BOOTSTRAP", ALL, Holds::Peers, Unset::Nothing,
         "Nodes to contact first: the peer= value that another node prints at its start";
-    LISTEN = "ZIPNET_LISTEN", ALL, Holds::Address, Unset::Value("0.0.0.0:0"),
-        "Where to listen (UDP); port 0: the system chooses, and the choice is kept";
+    LISTEN = "ZIPNET_LISTEN", ALL, Holds::Address, Unset::Value("[::]:0"),
+        "Where to listen (UDP); [::] is IPv4 and IPv6; port 0: the system chooses, and the choice is kept";
     ADVERTISE = "ZIPNET_ADVERTISE", ALL, Holds::Address, Unset::Words("derived"),
         "Where others reach this node, if not at the address on which it listens";
     STATE_DIR = "ZIPNET_STATE_DIR", ALL, Holds::Folder, Unset::Words("per user, instance and peer"),
         "State folder of this node";
     AUDIT_LOG = "ZIPNET_AUDIT_LOG", DIALLED, Holds::Folder, Unset::Nothing,
         "Folder for audit logs, which zipnet audit reads; without it none are written";
-    MIN_PARTICIPANTS = "ZIPNET_MIN_PARTICIPANTS", SERVER, Holds::Count { most: CLIENTS_MAX }, Unset::Value("1"),
-        "Fewest participants of a round that this server joins; below 2 there is no anonymity";
+    MIN_PARTICIPANTS = "ZIPNET_MIN_PARTICIPANTS", &[Role::Server, Role::Client], Holds::Count { most: CLIENTS_MAX },
+        Unset::Value("1"),
+        "Fewest participants of a round that a server joins, or a client publishes in; below 2 there is no anonymity";
     MIN_SERVERS = "ZIPNET_MIN_SERVERS", &[Role::Server, Role::Client], SERVER_COUNT, Unset::Words("all; all pins"),
         "Fewest servers of a round";
     AGGREGATOR = "ZIPNET_AGGREGATOR", SERVER, Holds::Peer, Unset::Words("the first one seen"),
-        "The only aggregator this server approves";
+        "The only aggregator that this server approves and signs rounds for";
     SERVERS = "ZIPNET_SERVERS", &[Role::Aggregator, Role::Client], Holds::Peers, Unset::Nothing,
         "Client: servers that must be in every roster. Aggregator: servers that it believes";
     ALLOWED_SERVERS = "ZIPNET_ALLOWED_SERVERS", SERVER, Holds::Peers,

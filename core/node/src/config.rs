@@ -27,7 +27,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use zipnet_core::id::{Digest, GroupId, PeerId, Role, Round, UniqueId};
+use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::instance::{Instance, machine_signature};
 use zipnet_core::key::{CommitteeSecret, Identity, NodeSecret};
 use zipnet_core::message::Floors;
@@ -173,6 +173,8 @@ pub struct ClientPart {
     pub pins: BTreeSet<PeerId>,
     /// `ZIPNET_MIN_SERVERS`: the smallest roster; `None`: every pin, else the largest roster accepted.
     pub min_servers: Option<u32>,
+    /// `ZIPNET_MIN_PARTICIPANTS`: messages go only into rounds that require at least this many.
+    pub min_participants: u32,
     /// `ZIPNET_MESSAGE`; `None`: cover traffic in every round.
     pub message: Option<String>,
     /// `ZIPNET_CADENCE`: a message in every round whose turn it is, cover in the others.
@@ -188,6 +190,8 @@ pub struct ReaderPart {
     pub min_servers: Option<u32>,
     /// The first round wanted; `None`: the oldest that can be had. No variable: whoever reads says so each time.
     pub from: Option<Round>,
+    /// The last record that an earlier reader has shown, with its log and digest. It overrides `from`.
+    pub after: Option<(LogId, Round, Digest)>,
 }
 
 /// How lines are printed.
@@ -336,7 +340,7 @@ impl Config {
     #[must_use]
     pub fn into_reader(mut self, from: Option<Round>) -> Self {
         if let Part::Client(ClientPart { pins, min_servers, .. }) = self.part {
-            self.part = Part::Reader(ReaderPart { pins, min_servers, from });
+            self.part = Part::Reader(ReaderPart { pins, min_servers, from, after: None });
         }
         self
     }

@@ -155,6 +155,8 @@ pub struct Sight {
     pub linked: BTreeMap<RaftId, bool>,
     /// The servers that each linked server reaches, as it says.
     pub reach: BTreeMap<PeerId, BTreeSet<PeerId>>,
+    /// The voters of the log that each linked server has, as it says.
+    pub named: BTreeMap<PeerId, BTreeSet<RaftId>>,
     /// Whether it has given a vote, and cannot make a first entry any more.
     pub voted: bool,
 }
@@ -166,6 +168,8 @@ pub enum Step {
     Found,
     /// It waits for the log that this server has.
     Follow(PeerId),
+    /// It waits for the log that this server has, in vain: too many of its voters have lost their disks.
+    MajorityLost(PeerId),
     /// It has given a vote, and waits for the log of whom it chose.
     Chose,
     /// It waits for former voters: so many are needed, and these are not reached.
@@ -179,11 +183,28 @@ pub enum Step {
     Ask,
 }
 
+/// Whether the voters that still have their disks can never be a majority again.
+#[must_use]
+pub const fn is_majority_lost(voters: usize, lost: usize) -> bool {
+    lost > 0 && voters.saturating_sub(lost) < majority(voters)
+}
+
+/// What an operator can do about that.
+pub const MAJORITY_LOST: &str = "the majority is lost: too many voters are running without the disks that hold their votes. \
+    If those disks still exist, start the servers on them (check ZIPNET_STATE_DIR). Otherwise the log cannot continue: start \
+    a new one with ZIPNET_NEW_LOG=true, as \"Losing most disks\" in docs/operating.md describes";
+
 /// What a server without a log does. See the module.
 #[must_use]
 pub fn step(sight: &Sight) -> Step {
     if let Some((id, _)) = sight.linked.iter().find(|(_, has_log)| **has_log) {
-        return Step::Follow(id.peer);
+        let present: Vec<_> = sight.linked.keys().chain([&sight.me]).collect();
+        let is_lost =
+            |voter: &&RaftId| present.iter().any(|id| id.peer == voter.peer && id.store != voter.store);
+        let voters = sight.named.get(&id.peer);
+        let is_hopeless =
+            voters.is_some_and(|all| is_majority_lost(all.len(), all.iter().filter(is_lost).count()));
+        return if is_hopeless { Step::MajorityLost(id.peer) } else { Step::Follow(id.peer) };
     }
     if !sight.founders.contains(&sight.me) {
         return Step::Ask;
@@ -206,9 +227,12 @@ pub fn step(sight: &Sight) -> Step {
 /// What an operator should know of a server that has been without a log for some time.
 #[must_use]
 pub fn explain(step: &Step) -> Option<String> {
-    let decide = "restart one of the servers, and only one, with ZIPNET_NEW_LOG=true";
+    let decide = "restart one of the servers, and only one, with ZIPNET_NEW_LOG=true, and remove the variable afterwards";
     match step {
         Step::Found => None,
+        Step::MajorityLost(peer) => {
+            Some(format!("not in the committee: server {} has a log, but {MAJORITY_LOST}", peer.short()))
+        }
         Step::Follow(peer) => Some(format!(
             "not in the committee yet: server {} has a log, and this server has not got it from the leader. See whether \
              the server that leads reaches this one, and check ZIPNET_ALLOWED_SERVERS there",
@@ -351,6 +375,15 @@ mod tests {
         let stranger = Sight { me: raft(3, 2), ..sight(&[first, second]) };
         assert_eq!(step(&stranger), Step::Ask, "it is none of them with this disk");
         assert_eq!(step(&Sight { founders: BTreeSet::new(), ..sight(&[first, second]) }), Step::Ask);
+        // This server and another one are back with new disks.
+        let survivor = |voters: &[RaftId]| Sight {
+            me: raft(3, 2),
+            named: [(PeerId([1; 32]), voters.iter().copied().collect())].into(),
+            ..sight(&[(raft(1, 1), true), (raft(2, 2), false)])
+        };
+        let five: Vec<_> = founders.iter().copied().collect();
+        assert_eq!(step(&survivor(&five[..3])), Step::MajorityLost(PeerId([1; 32])));
+        assert_eq!(step(&survivor(&five)), Step::Follow(PeerId([1; 32])));
         let alone = Sight { founders: [raft(3, 1)].into(), ..sight(&[]) };
         assert_eq!(step(&alone), Step::Found);
         assert_eq!(step(&Sight { voted: true, ..alone }), Step::Chose);

@@ -13,7 +13,7 @@
 //! | welcome | | read | | read | read | read |
 //! | ping | | | | read | read | read |
 //! | pong | | | | | read | read |
-//! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint | | | | | | read |
+//! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
 //!
 //! A welcome is said once, so it is read while this end has not decided: whether what the other one has shown of its platform
 //! will do, or which of two connections to use. In the second case the other end may use the connection already, and ask over
@@ -121,6 +121,35 @@ pub enum Frame {
         /// By the sender, over the [checkpoint](zipnet_core::checkpoint::Checkpoint) that says all this.
         signature: Signature,
     },
+    /// Answers a [`Frame::Ping`] with the nonce [`VITALS_WANTED`], before the pong. Never sent unasked: release 8f9bb1c does
+    /// not know this kind.
+    Vitals(Vitals),
+}
+
+/// The nonce of a ping that asks for [`Frame::Vitals`].
+pub const VITALS_WANTED: u64 = u64::from_be_bytes(*b"vitals?\n");
+
+/// The longest name of a build.
+const BUILD_LEN_MAX: usize = 64;
+
+/// What a server or an aggregator says about its process.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Vitals {
+    /// Version and commit; at most 64 bytes.
+    pub build: String,
+    /// Seconds since its start.
+    pub uptime_s: u64,
+    /// The last entry of the log that a server has applied.
+    pub applied: Option<u64>,
+}
+
+impl Vitals {
+    /// Cuts the name of the build to its limit.
+    #[must_use]
+    pub fn new(build: &str, uptime_s: u64, applied: Option<u64>) -> Self {
+        let build = build.chars().filter(char::is_ascii).take(BUILD_LEN_MAX).collect();
+        Self { build, uptime_s, applied }
+    }
 }
 
 /// How far a connection is, as one of its ends sees it.
@@ -226,6 +255,7 @@ const REACH: u8 = 10;
 const QUOTES_WANTED: u8 = 11;
 const QUOTE: u8 = 12;
 const CHECKPOINT: u8 = 13;
+const VITALS: u8 = 14;
 
 impl Frame {
     /// The bytes of this frame.
@@ -243,6 +273,7 @@ impl Frame {
             Self::Goodbye { reason } => body(GOODBYE, reason),
             Self::PeersWanted { have } => body(PEERS_WANTED, have),
             Self::Peers { entries } => body(PEERS, entries),
+            Self::Vitals(vitals) => body(VITALS, vitals),
             Self::Welcome => body(WELCOME, &()),
             Self::Members { log, index, voters } => body(MEMBERS, &(log, index, voters)),
             Self::Reach { servers } => body(REACH, servers),
@@ -287,6 +318,7 @@ impl Frame {
                 tree,
                 signature,
             })?,
+            VITALS => Self::Vitals(whole(rest)?),
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -309,6 +341,7 @@ impl Frame {
             Self::QuotesWanted { .. } => "quotes-wanted",
             Self::Quote { .. } => "quote",
             Self::Checkpoint { .. } => "checkpoint",
+            Self::Vitals(_) => "vitals",
         }
     }
 
@@ -329,7 +362,8 @@ impl Frame {
             | Self::Reach { .. }
             | Self::QuotesWanted { .. }
             | Self::Quote { .. }
-            | Self::Checkpoint { .. } => matches!(stage, Stage::Linked),
+            | Self::Checkpoint { .. }
+            | Self::Vitals(_) => matches!(stage, Stage::Linked),
         }
     }
 
@@ -346,6 +380,7 @@ impl Frame {
             Self::Members { voters, .. } => voters.len() <= VOTERS_LEN_MAX,
             Self::Reach { servers } => servers.len() <= VOTERS_LEN_MAX,
             Self::QuotesWanted { peers } => peers.len() <= ASKED_MAX,
+            Self::Vitals(vitals) => vitals.build.len() <= BUILD_LEN_MAX,
             Self::Quote { quote, .. } => quote.len() <= QUOTE_BYTES_MAX,
             Self::HelloRefused { .. }
             | Self::Welcome
@@ -412,6 +447,7 @@ mod tests {
                 tree: Tree::default(),
                 signature: Signature::default(),
             },
+            Frame::Vitals(Vitals::new("0.1.0+8f9bb1c", 90, Some(7))),
         ]
     }
 
@@ -514,9 +550,8 @@ mod tests {
                 "welcome" => &STAGES[2..],
                 "ping" => &STAGES[3..],
                 "pong" => &STAGES[4..],
-                "peers-wanted" | "peers" | "members" | "reach" | "quotes-wanted" | "quote" | "checkpoint" => {
-                    &STAGES[5..]
-                }
+                "peers-wanted" | "peers" | "members" | "reach" | "quotes-wanted" | "quote" | "checkpoint"
+                | "vitals" => &STAGES[5..],
                 name => panic!("{name} stands in no table"),
             };
             assert_eq!(read, expected, "{}", frame.name());

@@ -28,8 +28,11 @@ use self::book::DIGEST_LEN_MAX;
 pub const GOSSIP_VERSION: u8 = 1;
 const _: () = assert!(zipnet_facts::formats::GOSSIP.version == GOSSIP_VERSION as u32);
 
-/// The longest datagram, version byte included: fits any network.
+/// The longest datagram that a peer may send, version byte included.
 pub const DATAGRAM_BYTES_MAX: usize = 1200;
+
+/// The longest that this node sends. QUIC guarantees packets of 1,200 bytes, and its own headers are part of them.
+pub const SENT_BYTES_MAX: usize = 1100;
 
 /// The most peers that are remembered, dead ones included, besides those that matter.
 pub const PEERS_MAX: usize = 256;
@@ -182,7 +185,9 @@ impl Gossip {
         out: &mut Vec<Effect>,
     ) {
         let packet = match bytes {
-            [GOSSIP_VERSION, packet @ ..] if bytes.len() <= DATAGRAM_BYTES_MAX => packet,
+            [GOSSIP_VERSION, packet @ ..] if bytes.len() <= SENT_BYTES_MAX => packet,
+            // A full datagram of release 8f9bb1c. foca has one limit for both directions, so it counts as lost.
+            [GOSSIP_VERSION, ..] if bytes.len() <= DATAGRAM_BYTES_MAX => return,
             _ => return out.push(Effect::Rejected { from }),
         };
         // The sender stands first. A rumour has to come from who claims to tell it.
@@ -326,7 +331,7 @@ fn config() -> foca::Config {
         suspect_to_down_after: Duration::from_secs(4),
         // Bounded by `Gossip::named` instead, which admits no more than `PEERS_MAX` peers.
         remove_down_after: None,
-        max_packet_size: NonZeroUsize::new(DATAGRAM_BYTES_MAX - 1).expect("a datagram has room"),
+        max_packet_size: NonZeroUsize::new(SENT_BYTES_MAX - 1).expect("a datagram has room"),
         notify_down_members: true,
         periodic_announce: every(10, ONE),
         periodic_announce_to_down_members: every(15, ONE),
@@ -397,8 +402,7 @@ impl core::error::Error for Malformed {}
 
 const PEER_BYTES: usize = 32 + 8;
 
-const _: () =
-    assert!(3 * PEER_BYTES < DATAGRAM_BYTES_MAX, "a datagram holds who speaks, to whom, and of whom");
+const _: () = assert!(3 * PEER_BYTES < SENT_BYTES_MAX, "a datagram holds who speaks, to whom, and of whom");
 
 impl Codec {
     fn peer(buf: &mut impl Buf) -> Result<Rumoured, Malformed> {

@@ -41,6 +41,7 @@ pub mod founding;
 pub mod frame;
 pub mod gossip;
 pub mod integrity;
+pub mod kept;
 pub mod members;
 #[cfg(test)]
 mod memory;

@@ -71,6 +71,15 @@ impl Disk for Folder {
         })
     }
 
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.with(|inner| {
+            inner.power()?;
+            let file = inner.files.remove(from).ok_or(io::ErrorKind::NotFound)?;
+            inner.files.insert(to.to_owned(), file);
+            Ok(())
+        })
+    }
+
     fn read(&self, name: &str) -> io::Result<Option<String>> {
         let bytes = self.with(|inner| inner.files.get(name).cloned());
         bytes.map(|bytes| String::from_utf8(bytes).map_err(io::Error::other)).transpose()

@@ -48,6 +48,9 @@ const ENVELOPES_MISSING: &str = "zipnet_round_envelopes_missing";
 const REJECTED: &str = "zipnet_rejected_total";
 const ATTESTATION_REJECTED: &str = "zipnet_attestation_rejected_total";
 const EVIDENCE_ENDING: &str = "zipnet_evidence_ending";
+const AGGREGATES: &str = "zipnet_aggregates_forwarded_total";
+const ENVELOPES_FOLDED: &str = "zipnet_envelopes_folded_total";
+const ENVELOPES_SEALED: &str = "zipnet_envelopes_sealed_total";
 const BUILD_INFO: &str = "zipnet_build_info";
 
 /// Every metric by name, with its help text.
@@ -55,10 +58,17 @@ const TABLE: &[(&str, Kind, &str)] = &[
     (BONDS, Kind::Gauge, "Whether this node is linked with a server or the aggregator."),
     (COMMITTED_INDEX, Kind::Gauge, "The last position of the log that this server has applied."),
     (LEADER_IS_LOCAL, Kind::Gauge, "Whether this server leads. Exactly one 1 across a healthy committee."),
+    (AGGREGATES, Kind::Counter, "Rounds that this aggregator has folded and sent to the servers."),
     (ATTESTATION_REJECTED, Kind::Counter, "Peers refused for what they run on."),
     (BUILD_INFO, Kind::Gauge, "Always 1; the labels say what this binary is."),
     (CLIENTS, Kind::Gauge, "Clients in the registry."),
     (CLIENTS_REFUSED, Kind::Counter, "Refusals of clients that were applied, by server."),
+    (ENVELOPES_FOLDED, Kind::Counter, "Envelopes in those rounds, with a message or with cover traffic."),
+    (
+        ENVELOPES_SEALED,
+        Kind::Counter,
+        "Envelopes that this client has made, with a message or with cover traffic.",
+    ),
     (
         EVIDENCE_ENDING,
         Kind::Gauge,
@@ -177,7 +187,11 @@ impl Metrics {
                     metrics.set(name, 0);
                 }
             }
-            Role::Aggregator => metrics.set(CLIENTS, 0),
+            Role::Aggregator => {
+                for name in [CLIENTS, AGGREGATES, ENVELOPES_FOLDED] {
+                    metrics.set(name, 0);
+                }
+            }
             Role::Client => {}
         }
         metrics
@@ -313,7 +327,15 @@ impl Metrics {
                         .insert((ENVELOPES_MISSING, vec![("reason", reason.to_owned())]), clients.into());
                 }
             }
-            Report::AggregateForwarded { .. } => self.clear(ENVELOPES_MISSING),
+            Report::AggregateForwarded { participants, .. } => {
+                self.clear(ENVELOPES_MISSING);
+                self.add(AGGREGATES, Labels::new());
+                self.set(
+                    ENVELOPES_FOLDED,
+                    self.total(ENVELOPES_FOLDED).saturating_add((*participants).into()),
+                );
+            }
+            Report::Sealed { .. } => self.add(ENVELOPES_SEALED, Labels::new()),
             Report::Refused { kind, reason, .. } => self.reject(kind, reason.name()),
             Report::HeaderDeclined { reason, .. } => self.reject("header", reason.name()),
             Report::HeaderUntrusted { reason, .. } => self.reject("live-header", reason.name()),
@@ -325,7 +347,6 @@ impl Metrics {
             | Report::ClientSeen { .. }
             | Report::Enrolled { .. }
             | Report::ServersBelieved { .. }
-            | Report::Sealed { .. }
             | Report::Published { .. }
             | Report::RecordSeen { .. } => {}
         }
@@ -733,6 +754,31 @@ mod tests {
         let page = include_str!("../../../docs/operating.md");
         for (name, ..) in TABLE {
             assert!(page.contains(&format!("`{name}`")) || page.contains(&format!("`{name}{{")), "{name}");
+        }
+    }
+
+    #[test]
+    fn an_aggregator_counts_its_rounds_and_their_envelopes() {
+        let mut metrics = Metrics::new(Time(0), "acme", peer(1), &build(Role::Aggregator), None);
+        for (round, participants) in [(Round(1), 3), (Round(2), 4)] {
+            metrics.observe(Time(0), &Event::Core(Report::AggregateForwarded { round, participants }));
+        }
+        assert_eq!(metrics.render(Time(0)), include_str!("metrics/aggregator.txt"));
+    }
+
+    #[test]
+    fn a_client_shows_the_same_whether_it_writes_or_not() {
+        use zipnet_core::machine::{Outcome, RequestId};
+        for request in [None, Some(RequestId(1))] {
+            let mut metrics = Metrics::new(Time(0), "acme", peer(1), &build(Role::Client), None);
+            let (log, round, header, envelope) = Default::default();
+            let sealed = Report::Sealed { log, round, header, envelope, servers: Vec::new(), request };
+            let published =
+                request.map(|request| Report::Published { request, outcome: Outcome::Landed, round });
+            for report in [sealed].into_iter().chain(published) {
+                metrics.observe(Time(0), &Event::Core(report));
+            }
+            assert_eq!(metrics.render(Time(0)), include_str!("metrics/client.txt"));
         }
     }
 

@@ -15,6 +15,7 @@
 //! - `peers`, `dial`: where the others are, and when to dial whom
 //! - `witness`: checkpoints of audit logs, its own and those of others
 //! - `view`: what status pages show
+//! - `survey`: the table of all nodes
 //! - `own_rounds`: which rounds concern this process, and how fast they go
 //! - `written`: small files for the next process; `believed`: whom an aggregator believed
 //!
@@ -50,6 +51,7 @@ mod reach;
 mod seat;
 mod start;
 mod step;
+mod survey;
 mod view;
 mod witness;
 mod written;
@@ -68,12 +70,12 @@ use openraft_rt::AsyncRuntime;
 use zipnet_core::aggregator::{Aggregator, Believed};
 use zipnet_core::attestation::Gate;
 use zipnet_core::checks::Checks;
-use zipnet_core::client::Client;
+use zipnet_core::client::{self, Client};
 use zipnet_core::committee::Transition;
 use zipnet_core::id::{PeerId, RaftId, Role};
 use zipnet_core::key::Identity;
 use zipnet_core::keyring::{Begun, Keyring, Worked};
-use zipnet_core::machine::{Deadline, Done, Effect, Input, Job, Outbox, Report, RequestId};
+use zipnet_core::machine::{Deadline, Done, Effect, Input, Job, Outbox, Outcome, Report, RequestId};
 use zipnet_core::message::{Command, Message};
 use zipnet_core::random::Random;
 use zipnet_core::reader::Reader;
@@ -82,9 +84,10 @@ use zipnet_core::time::Time;
 use zipnet_core::wire;
 use zipnet_facts::ExitCode;
 
-pub use self::control::{Controls, Exit, Fate, Handle, Made, NotTaken, Receipt, control};
+pub use self::control::{Controls, Exit, Fate, Handle, Made, NoTransfer, NotTaken, Receipt, control};
 use self::dial::{BACKOFF_MAX, Dial};
 use self::evidence::{Attesting, News};
+pub use self::identity::other_peer;
 use self::inbox::Inbox;
 use self::links::{HELLO_TIMEOUT, Links, Routes};
 use self::member::Member;
@@ -92,6 +95,7 @@ use self::own_rounds::OwnRounds;
 use self::peers::{Bond, Remembered};
 use self::seat::Seat;
 use self::step::Stepping as _;
+use self::survey::Survey;
 use self::view::Stalls;
 use self::written::Written;
 use crate::admit::duplicates::CHALLENGE;
@@ -103,6 +107,7 @@ use crate::event::{Event, Observer};
 use crate::frame::{Farewell, Frame, Refusal, Stage};
 use crate::gossip::book::PeerBook;
 use crate::gossip::{self, Gossip};
+use crate::status::RecordView;
 use crate::world::{Address, Channel, Connection, Link, LinkError, World};
 
 /// How often the loop looks after links, peers and membership.
@@ -201,7 +206,7 @@ pub async fn run<W: Observer, C: Checks>(
         let exit = match end {
             End::Exit(exit) => exit,
             End::Yield { to: peers, gate } => match identity::set_aside(&world).await {
-                Ok(_) => {
+                Ok(()) => {
                     config.attestation.gate = gate;
                     // Whom the operator named is not forgotten for whoever has the other log.
                     let others = config.bootstrap.iter().filter(|named| !peers.contains(named));
@@ -290,12 +295,15 @@ struct Node<W: Observer, C: Checks> {
     believed: Written<Believed>,
     bond: Bond,
     /// Who waits for what becomes of a client's message.
-    waiting: BTreeMap<RequestId, oneshot::Sender<Fate>>,
+    waiting: BTreeMap<RequestId, oneshot::Sender<(Fate, Option<u32>)>>,
     /// What became of messages, to be told once everything else is done.
     fates: Vec<Report>,
     /// The rounds that concern this process. A server asks its committee machine instead.
     own_rounds: OwnRounds,
     stalls: Stalls,
+    survey: Survey,
+    /// The warnings about settings that were logged, by name.
+    warned: BTreeSet<&'static str>,
 
     started: Time,
     housekeeping_at: Time,
@@ -308,6 +316,16 @@ struct Node<W: Observer, C: Checks> {
 
 impl<W: Observer, C: Checks> Node<W, C> {
     async fn run(mut self, controls: &mut Controls) -> End {
+        if let (Part::Client(part), Machine::Client(machine)) = (&self.config.part, &mut self.machine)
+            && part.min_participants > 1
+        {
+            machine.step(
+                &self.world,
+                client::Input::ParticipantFloor(part.min_participants),
+                &mut self.outbox,
+            );
+            self.effects();
+        }
         if let Part::Client(part) = &self.config.part
             && let Some(message) = part.message.clone()
         {
@@ -486,7 +504,10 @@ impl<W: Observer, C: Checks> Node<W, C> {
             if let Report::Published { request, outcome, round } = report
                 && let Some(waits) = self.waiting.remove(&request)
             {
-                waits.send(Fate { outcome, round }).ok();
+                let is_in_record = matches!(outcome, Outcome::Landed | Outcome::Collided);
+                let record =
+                    self.own_rounds.records().filter(|record| is_in_record && record.round == round).last();
+                waits.send((Fate { outcome, round }, record.map(|record| record.participants))).ok();
             }
             self.world.observe(Event::Core(report));
         }
@@ -511,7 +532,8 @@ impl<W: Observer, C: Checks> Node<W, C> {
             Effect::Report(report @ Report::Published { .. }) => self.fates.push(report),
             Effect::Report(report) => {
                 match &report {
-                    Report::RecordSeen { record, .. } => {
+                    Report::RecordSeen { record, digest, confirmed, .. } => {
+                        self.own_rounds.list(RecordView::of(record, *digest, *confirmed));
                         let (now, reads) = (self.world.now(), matches!(self.machine, Machine::Reader(_)));
                         self.own_rounds.saw(now, reads, record.round, record.participants.count_ones());
                     }
@@ -524,7 +546,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
                 self.world.observe(Event::Core(report));
             }
             Effect::Past(report) => self.world.observe(Event::Past(report)),
-            Effect::HandOver => self.hand_over(),
+            Effect::HandOver => _ = self.hand_over(None),
             Effect::Stopped => self.end = Some(End::Exit(Exit::clean())),
         }
     }
@@ -609,6 +631,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
         self.look_after_reach(now);
         if self.own.role == Role::Client {
             self.look_after_bond(now);
+            self.warn_about_settings();
         }
         self.look_after_causes();
     }

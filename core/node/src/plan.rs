@@ -125,7 +125,8 @@ fn rounds(view: &View, remaining: usize, going: Going, consequences: &mut Vec<St
     let (outcome, clients) = match going {
         Going::Departs => (
             Rounds::ClientsDecide,
-            "those whose ZIPNET_MIN_SERVERS and pins allow it continue; all others wait until it is back",
+            "clients whose ZIPNET_MIN_SERVERS and pins allow it take part; all others wait until it is back, so with default \
+             clients no round finishes",
         ),
         Going::Leaves => (
             Rounds::GoOn,
@@ -134,11 +135,12 @@ fn rounds(view: &View, remaining: usize, going: Going, consequences: &mut Vec<St
         ),
         Going::Dead => (
             Rounds::ClientsDecide,
-            "those whose ZIPNET_MIN_SERVERS and pins allow it continue; all others wait until another server has joined \
-             or they are restarted",
+            "clients whose ZIPNET_MIN_SERVERS and pins allow it take part; all others wait until another server has joined \
+             or they are restarted, so with default clients no round finishes",
         ),
     };
-    consequences.push(format!("rounds continue with the {remaining} servers that remain: {clients}"));
+    let what = if outcome == Rounds::GoOn { "rounds continue" } else { "rounds are still opened" };
+    consequences.push(format!("{what} with the {remaining} servers that remain: {clients}"));
     outcome
 }
 

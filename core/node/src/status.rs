@@ -6,8 +6,10 @@
 //! - `view`: what a node knows
 //! - `cause`: why rounds do not finish; `notes`: what else an operator should know
 //! - `table`: the same for people
+//! - `nodes`: the table of all nodes
 
 mod cause;
+mod nodes;
 mod notes;
 mod table;
 #[cfg(test)]
@@ -20,10 +22,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use zipnet_core::attestation::{Clearance, Rejection};
-use zipnet_core::id::PeerId;
+use zipnet_core::id::{PeerId, Role};
 use zipnet_facts::fact::Name;
 
 pub use self::cause::{Cause, causes};
+pub use self::nodes::{NodeStatus, Nodes};
+pub(crate) use self::notes::unsafe_settings;
 use self::notes::{awaited, notes};
 pub use self::view::{Awaits, Declined, Finalized, OpenRound, RecordView, View};
 use crate::members::ServerState;
@@ -125,6 +129,7 @@ pub struct ServerStatus {
     /// Whether it leads.
     pub leader: bool,
     /// `voter`, `learner` or `none`; `old-disk` if the vote is that of a disk which the server no longer has.
+    /// Only servers are told; on other nodes it is `unknown`.
     pub vote: Name,
     /// `registered`, `departed`, `leaving`, `retired` or `unknown`.
     pub standing: Name,
@@ -172,7 +177,7 @@ impl Status {
     pub fn of(view: &View) -> Self {
         let causes = causes(view);
         let causes: Vec<_> = causes.iter().map(Matter::of).collect();
-        let mut all: BTreeSet<PeerId> = view.voters.union(&view.learners).copied().collect();
+        let mut all: BTreeSet<PeerId> = view.known_servers().collect();
         all.extend(view.servers.keys());
         let servers = all.iter().map(|peer| ServerStatus {
             server: peer.short(),
@@ -184,8 +189,10 @@ impl Status {
                 "voter"
             } else if view.learners.contains(peer) {
                 "learner"
-            } else {
+            } else if view.role == Role::Server {
                 "none"
+            } else {
+                "unknown"
             }),
             standing: Name::Borrowed(match view.servers.get(peer) {
                 Some(ServerState::Registered) => "registered",

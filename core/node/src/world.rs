@@ -30,6 +30,10 @@ pub trait World: Clone + fmt::Debug + Send + Sync + 'static {
     fn wall_clock(&self) -> u64;
     /// Fresh secret randomness.
     fn entropy(&self) -> [u8; 32];
+    /// The version and commit of this binary, for the table of nodes.
+    fn build_name(&self) -> &str {
+        ""
+    }
     /// Over how many threads heavy work is spread. One wherever everything has to happen in the same order each time.
     fn threads(&self) -> usize {
         1
@@ -58,6 +62,15 @@ pub trait Link: Clone + Send + Sync + 'static {
     ///
     /// Whoever needs a certain peer compares [`Connection::peer`] afterwards.
     fn dial(&self, address: &Address) -> impl Future<Output = Result<Self::Connection, LinkError>> + Send;
+
+    /// Like [`Link::dial`]. Where a name has several addresses, prefers one at which one of the `wanted` peers answers.
+    fn dial_for(
+        &self,
+        address: &Address,
+        _wanted: &[PeerId],
+    ) -> impl Future<Output = Result<Self::Connection, LinkError>> + Send {
+        self.dial(address)
+    }
 
     /// The next connection that another node opened. One task at a time may wait here.
     fn accept(&self) -> impl Future<Output = Result<Self::Connection, LinkError>> + Send;
@@ -195,6 +208,15 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// # Errors
     /// What the file system says.
     fn set_aside(&self, names: &[&str]) -> std::io::Result<()>;
+
+    /// Moves a file durably and at once. Either name may lie in a subfolder (`folder/file`), which is made if needed;
+    /// [`Disk::exists`] takes such names too.
+    ///
+    /// # Errors
+    /// What the file system says.
+    fn rename(&self, _from: &str, _to: &str) -> std::io::Result<()> {
+        Err(std::io::ErrorKind::Unsupported.into())
+    }
 
     /// The text of a small file; `None` if it does not exist.
     ///

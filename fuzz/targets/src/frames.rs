@@ -114,6 +114,7 @@ pub(crate) fn frame_seeds() -> Vec<(String, Vec<u8>)> {
                 signature: Signature::default(),
             },
         ),
+        ("vitals", Frame::Vitals(zipnet_node::frame::Vitals::new("0.1.0+8f9bb1c", 90, Some(7)))),
         ("reach-nobody", Frame::Reach { servers: BTreeSet::new() }),
     ];
     let frames = frames.into_iter().map(|(name, frame)| (name.to_owned(), frame.encode()));

@@ -16,6 +16,8 @@ pub struct OneLeader {
     commands: BTreeMap<(LogId, u64), (u64, Digest)>,
     votes: BTreeMap<(PeerId, StoreId, u64), RaftId>,
     servers: BTreeMap<PeerId, Server>,
+    /// What earlier processes of a server knew, by their disks: a server may take back a log that it had set aside.
+    earlier: BTreeMap<(PeerId, StoreId), Server>,
     /// A leader was told of.
     told: bool,
 }
@@ -27,6 +29,8 @@ struct Server {
     store: Option<StoreId>,
     log: Option<LogId>,
     waiting: Vec<Claim>,
+    /// A new process has not said yet which disk it has opened, and applies the entries on it.
+    replays: bool,
 }
 
 /// What a server says about its log.
@@ -71,6 +75,16 @@ impl OneLeader {
         }
     }
 
+    /// Files what is known of a server under its disk. Of one that replays, returns its claims instead.
+    fn put_aside(&mut self, peer: PeerId) -> Vec<Claim> {
+        let server = self.servers.remove(&peer).unwrap_or_default();
+        let Some(store) = server.store else {
+            return if server.replays { server.waiting } else { Vec::new() };
+        };
+        self.earlier.insert((peer, store), server);
+        Vec::new()
+    }
+
     fn named(&mut self, subject: &Subject, log: LogId) -> Result<(), String> {
         let server = self.servers.entry(subject.peer).or_default();
         server.log = Some(log);
@@ -101,15 +115,23 @@ impl Property for OneLeader {
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         if let Seen::DiskLost = seen {
             self.servers.remove(&subject.peer);
+            self.earlier.retain(|(peer, _), _| *peer != subject.peer);
             self.votes.retain(|(peer, ..), _| *peer != subject.peer);
         }
         match seen.fact() {
-            Some(Fact::Opened { store, .. }) => {
-                let server = self.servers.entry(subject.peer).or_default();
-                if server.store != Some(*store) {
-                    *server = Server { store: Some(*store), ..Server::default() };
-                }
+            Some(Fact::Spawning { .. }) => {
+                self.put_aside(subject.peer);
+                self.servers.insert(subject.peer, Server { replays: true, ..Server::default() });
                 Ok(())
+            }
+            Some(Fact::Opened { store, .. }) => {
+                let replayed = self.put_aside(subject.peer);
+                let known = self.earlier.remove(&(subject.peer, *store));
+                self.servers.insert(
+                    subject.peer,
+                    known.unwrap_or(Server { store: Some(*store), ..Server::default() }),
+                );
+                replayed.into_iter().try_for_each(|claim| self.claim(subject, claim))
             }
             Some(Fact::Leader { leader: Some(peer), store: Some(store), term, .. }) => {
                 self.told = true;
@@ -238,6 +260,23 @@ mod tests {
         }
         judge.fact("server-1", log_started(1)).expect("a log");
         judge.fact("server-2", again(log_started(1))).expect_err("another leader of the same log");
+    }
+
+    #[test]
+    fn what_is_replayed_belongs_to_the_log_that_a_server_takes_back() {
+        let applied = |digest| Fact::EntryApplied { index: 0, term: 0, digest: Digest([digest; 32]) };
+        let spawning = || Fact::Spawning { role: zipnet_core::id::Role::Server, peer: peer("server-1") };
+        for (replayed, holds) in [(1, true), (2, false)] {
+            let mut judge = Judge::new(OneLeader::default());
+            for store in [1, 2] {
+                for fact in [spawning(), opened(store.into()), applied(store), log_started(store)] {
+                    judge.fact("server-1", fact).expect("each disk has its own log");
+                }
+            }
+            judge.fact("server-1", spawning()).expect("a third process");
+            judge.fact("server-1", applied(replayed)).expect("its disk is not known yet");
+            assert_eq!(judge.fact("server-1", opened(1)).is_ok(), holds);
+        }
     }
 
     #[test]

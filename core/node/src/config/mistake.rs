@@ -70,6 +70,10 @@ pub enum Warning {
         /// The most there can be.
         most: u32,
     },
+    /// A value seems to end with a comment, which is part of it.
+    TrailingComment { variable: &'static str },
+    /// A list has an empty entry.
+    EmptyEntry { variable: &'static str },
 }
 
 impl fmt::Display for Warning {
@@ -117,7 +121,8 @@ impl fmt::Display for Warning {
                 "ZIPNET_FIRST_VOTERS={first_voters}: a committee of fewer than 3 servers stops when one of them stops"
             ),
             Self::NewLog => f.write_str(
-                "ZIPNET_NEW_LOG is set: this server starts a log and yields to no other; older state is set aside",
+                "ZIPNET_NEW_LOG is set: this server starts a log and yields to no other; older state is set aside. Remove \
+                 the variable before the next start",
             ),
             Self::NotAscii { variable } => write!(
                 f,
@@ -140,6 +145,13 @@ impl fmt::Display for Warning {
                 time.as_millis(),
                 TIME_USUAL.as_millis()
             ),
+            Self::TrailingComment { variable } => write!(
+                f,
+                "{variable} contains a space and a #, and all of that is part of its value: put comments on lines of their own"
+            ),
+            Self::EmptyEntry { variable } => {
+                write!(f, "{variable} has an empty entry: check that no peer is missing from the list")
+            }
             Self::FloorTooHigh { variable, floor, most } => write!(
                 f,
                 "{variable}={floor}: there are at most {most}, so there will be no round"

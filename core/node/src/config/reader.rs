@@ -10,14 +10,14 @@ use zipnet_core::key::{CommitteeSecret, NodeSecret};
 use zipnet_core::message::Floors;
 use zipnet_core::params::RoundParams;
 use zipnet_facts::variable::{
-    AGGREGATOR, ALLOWED_SERVERS, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION,
+    AGGREGATOR, ALLOWED_SERVERS, BOOTSTRAP, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION,
     COMMITTEE_SECRET_FILE, FIRST_VOTERS, Holds, MESSAGE, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG,
     ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION, SERVERS, Unset, Variable,
 };
 
 use super::mistake::{ConfigError, TIME_USUAL, Warning, nearest};
 use super::plain::has_hidden;
-use super::value::{PeerAddress, parse_address, parse_duration, parse_peer_address};
+use super::value::{PeerAddress, is_service_link, parse_address, parse_duration, parse_peer_address};
 use super::{ClientPart, Derivation, Derivations, ServerPart};
 use crate::world::Address;
 
@@ -38,14 +38,22 @@ impl<'a> Reader<'a> {
     /// Looks at every name that is set: unknown ones, and those of other roles.
     pub(super) fn names(&mut self) {
         for (name, value) in self.env {
-            if !name.starts_with("ZIPNET_") || value.is_empty() {
+            if !name.starts_with("ZIPNET_") || value.is_empty() || is_service_link(name, value) {
                 continue;
             }
-            let Some(Variable { name: variable, roles, .. }) = Variable::named(name) else {
+            let Some(Variable { name: variable, roles, holds, .. }) = Variable::named(name) else {
                 self.errors.push(ConfigError::Unknown { variable: name.clone(), nearest: nearest(name) });
                 continue;
             };
             if roles.contains(&self.role) {
+                // Other kinds of values fail to parse with a comment, or are free text.
+                let is_word = matches!(
+                    holds,
+                    Holds::Name | Holds::Secret | Holds::Folder | Holds::File | Holds::SecretFile
+                );
+                if is_word && (value.contains(" #") || value.contains("\t#")) {
+                    self.warnings.push(Warning::TrailingComment { variable });
+                }
                 continue;
             }
             if [COMMITTEE_SECRET, COMMITTEE_SECRET_FILE].contains(variable) {
@@ -193,6 +201,7 @@ impl<'a> Reader<'a> {
         ClientPart {
             pins,
             min_servers: self.floor(MIN_SERVERS),
+            min_participants: self.floor(MIN_PARTICIPANTS).unwrap_or_default(),
             message,
             cadence: self.number(CADENCE).unwrap_or_default(),
         }
@@ -258,7 +267,14 @@ impl<'a> Reader<'a> {
     pub(super) fn peers(&mut self, variable: &'static str) -> Vec<PeerAddress> {
         let Some(text) = self.text(variable) else { return Vec::new() };
         let mut peers = Vec::new();
-        for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
+        // What a shell makes of "$A,$B,$C" with unset variables. One comma at the end is a habit.
+        let items = || text.trim_end().strip_suffix(',').unwrap_or(text).split(',').map(str::trim);
+        if items().all(str::is_empty) && variable != BOOTSTRAP {
+            self.refuse(variable, "at least one peer id, or leave it unset".to_owned());
+        } else if items().any(str::is_empty) {
+            self.warnings.push(Warning::EmptyEntry { variable });
+        }
+        for item in items().filter(|item| !item.is_empty()) {
             match parse_peer_address(item) {
                 Ok(peer) => peers.push(peer),
                 Err(expected) => {

@@ -61,7 +61,7 @@ fn defaults_are_those_of_the_contract() {
     let (config, warnings) = server(&[]).expect("complete");
     assert_eq!(config.role(), Role::Server);
     assert_eq!(config.universe, UNIVERSE);
-    assert_eq!(config.listen.0, "0.0.0.0:0");
+    assert_eq!(config.listen.0, "[::]:0");
     assert_eq!(config.announce_interval, Duration::from_secs(15));
     assert_eq!(config.metrics, None);
     assert_eq!(config.log_filter, "info");
@@ -235,7 +235,7 @@ fn values_that_can_not_be_read_say_what_to_write() {
         (ROUND_PERIOD, "99999999999999999m"),
         (FIRST_VOTERS, "4294967296"),
         (ANNOUNCE_INTERVAL, "1441m"),
-        (ADVERTISE, "0.0.0.0:0"),
+        (ADVERTISE, "[::]:0"),
         (ADVERTISE, "0.0.0.0:4000"),
         (ADVERTISE, "10.0.0.7:0"),
         (ADVERTISE, "[::0]:4000"),
@@ -294,7 +294,8 @@ fn warnings_are_the_sentences_that_operators_read() {
             "ZIPNET_MIN_PARTICIPANTS=1: a round with one participant has no anonymity; set it to at least 2",
             "ZIPNET_AGGREGATOR is not set: the first aggregator seen is approved, and it chooses who takes part",
             "ZIPNET_FIRST_VOTERS=1: a committee of fewer than 3 servers stops when one of them stops",
-            "ZIPNET_NEW_LOG is set: this server starts a log and yields to no other; older state is set aside",
+            "ZIPNET_NEW_LOG is set: this server starts a log and yields to no other; older state is set aside. Remove \
+             the variable before the next start",
         ]
     );
 }

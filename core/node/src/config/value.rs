@@ -110,3 +110,21 @@ pub fn is_wildcard(address: &Address) -> bool {
 pub(super) fn has_no_port(address: &Address) -> bool {
     address.0.rsplit_once(':').is_some_and(|(_, port)| port.parse() == Ok(0_u16))
 }
+
+/// Whether Kubernetes has made this variable for a Service whose name begins with `zipnet`. Both name and value must have
+/// its form, so that `ZIPNET_PORT=4100` remains a mistake.
+pub(super) fn is_service_link(name: &str, value: &str) -> bool {
+    let is_host = || value.parse::<core::net::IpAddr>().is_ok();
+    let is_port = || value.parse::<u16>().is_ok();
+    let is_url = || ["tcp://", "udp://", "sctp://"].iter().any(|scheme| value.starts_with(scheme));
+    let words: Vec<&str> = name.split('_').collect();
+    match words.as_slice() {
+        [.., "SERVICE", "HOST"] => is_host(),
+        [.., "PORT", _, "TCP" | "UDP" | "SCTP", "ADDR"] => is_host(),
+        [.., "PORT", _, "TCP" | "UDP" | "SCTP", "PORT"] => is_port(),
+        [.., "PORT", _, "TCP" | "UDP" | "SCTP", "PROTO"] => ["tcp", "udp", "sctp"].contains(&value),
+        _ if words.windows(2).any(|pair| pair == ["SERVICE", "PORT"]) && is_port() => true,
+        [.., "PORT"] | [.., "PORT", _, "TCP" | "UDP" | "SCTP"] => is_url(),
+        _ => false,
+    }
+}

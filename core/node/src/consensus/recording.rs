@@ -101,6 +101,23 @@ pub enum Voters {
 /// # Errors
 /// If a file is in use, damaged, or of another format.
 pub fn voters(disk: &impl Disk) -> Result<Voters, OpenError> {
+    last_voters(disk).map(|(voters, _)| voters)
+}
+
+/// Whether no server but its founder has ever been a member of the log.
+///
+/// # Errors
+/// As [`voters`].
+pub fn was_never_joined(disk: &impl Disk) -> Result<bool, OpenError> {
+    Ok(match last_voters(disk)? {
+        (Voters::Pristine, _) => true,
+        (Voters::Unknown, _) => false,
+        (Voters::Known(voters), index) => voters.len() == 1 && index == 0,
+    })
+}
+
+/// The voters, and the index of the entry that names them.
+fn last_voters(disk: &impl Disk) -> Result<(Voters, u64), OpenError> {
     let snapshot = open(disk, MACHINE_FILE, covered)?.flatten();
     // What a snapshot covers may still stand in the log, also if it was replaced.
     let last = snapshot.as_ref().and_then(|meta| meta.last_log_id);
@@ -120,18 +137,22 @@ pub fn voters(disk: &impl Disk) -> Result<Voters, OpenError> {
             let entry = codec::decode_entry(value.value())
                 .map_err(|reason| corrupted(format_args!("entry {}", index.value()), reason))?;
             if let Payload::Membership(membership) = entry.payload {
-                return Ok((Some(membership), wrote));
+                return Ok((Some((membership, index.value())), wrote));
             }
         }
         Ok((None, wrote))
     })?;
     let (membership, wrote) = log.unwrap_or((None, false));
-    let membership = membership.or_else(|| snapshot.map(|meta| meta.last_membership.membership().clone()));
-    Ok(match membership.as_ref().map(Membership::get_joint_config).and_then(|halves| halves.last()) {
+    let stored = snapshot.map(|meta| meta.last_membership);
+    let stored = stored.map(|last| (last.membership().clone(), last.log_id().map_or(0, |id| id.index)));
+    let (membership, index) = membership.or(stored).unzip();
+    let voters = match membership.as_ref().map(Membership::get_joint_config).and_then(|halves| halves.last())
+    {
         Some(voters) => Voters::Known(voters.iter().map(|id| id.0).collect()),
         None if wrote => Voters::Unknown,
         None => Voters::Pristine,
-    })
+    };
+    Ok((voters, index.unwrap_or(0)))
 }
 
 /// Opens a file, if it exists and something was written to it, and reads.

@@ -105,7 +105,8 @@ impl<W: Observer, C: Checks> Node<W, C> {
     /// Whether this server takes nothing but a log before it has made the first entry of one itself. See
     /// [`Believed::holds_vote`](crate::consensus::Believed::holds_vote).
     pub(super) fn holds_vote(&self) -> bool {
-        !self.seat.founding.voters.is_empty() && !matches!(self.seat.founding.next, Some(Step::Follow(_)))
+        !self.seat.founding.voters.is_empty()
+            && !matches!(self.seat.founding.next, Some(Step::Follow(_) | Step::MajorityLost(_)))
     }
 
     /// What this server sees of those that may have a log, or found one with it.
@@ -116,11 +117,14 @@ impl<W: Observer, C: Checks> Node<W, C> {
             let others = told.named.as_ref().is_some_and(|(_, voters)| *voters != self.seat.founding.voters);
             Some((id, hello.log.is_some() || others))
         });
+        let named = self.links.linked_entries();
+        let named = named.filter_map(|link| Some((link.entry.peer, link.told.named.as_ref()?.1.clone())));
         Sight {
             me: RaftId { peer: self.own.peer, store: self.seat.store.unwrap_or_default() },
             founders: self.seat.founding.voters.clone(),
             linked: linked.collect(),
             reach: self.reach(),
+            named: named.collect(),
             voted,
         }
     }

@@ -22,7 +22,7 @@ use crate::believed::Pointers;
 use crate::config::{Derivation, Part, PeerAddress};
 use crate::consensus;
 use crate::event::{Event, Observer};
-use crate::frame::{Farewell, Frame, Hello, Refusal, Stage};
+use crate::frame::{Farewell, Frame, Hello, Refusal, Stage, VITALS_WANTED};
 use crate::gossip;
 use crate::slots::Standing;
 use crate::world::{Address, Channel, Connection, Link};
@@ -172,7 +172,8 @@ impl<W: Observer, C: Checks> Node<W, C> {
             | Frame::Reach { .. }
             | Frame::QuotesWanted { .. }
             | Frame::Quote { .. }
-            | Frame::Checkpoint { .. } => true,
+            | Frame::Checkpoint { .. }
+            | Frame::Vitals(_) => true,
         };
         if !answered {
             return self.rejected(frame.name(), "too-often", peer);
@@ -181,8 +182,17 @@ impl<W: Observer, C: Checks> Node<W, C> {
             Frame::Hello(hello) => self.greeted(id, peer, *hello),
             Frame::HelloRefused { reason } => self.refused_by(id, peer, reason),
             Frame::Welcome => self.welcomed(id),
-            Frame::Ping { nonce } => self.links.send(id, &Frame::Pong { nonce }),
+            Frame::Ping { nonce } => {
+                if nonce == VITALS_WANTED && stage == Stage::Linked {
+                    self.show_vitals(id, peer);
+                }
+                self.links.send(id, &Frame::Pong { nonce });
+            }
+            Frame::Vitals(vitals) => self.survey.answer(peer, vitals),
             Frame::Pong { nonce } => {
+                if nonce == VITALS_WANTED {
+                    self.survey.finish(&peer);
+                }
                 let mut orders = Vec::new();
                 self.duplicates.answer(peer, id, nonce, &mut orders);
                 self.obey(orders);

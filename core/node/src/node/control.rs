@@ -27,13 +27,16 @@ use crate::admit::edition::Older;
 use crate::consensus::{Fault, OpenError, lock};
 use crate::event::Observer;
 use crate::members::{NoRemoval, may_retire};
-use crate::status::View;
+use crate::status::{Nodes, View};
 
 /// What a node is asked to do.
 #[derive(Debug)]
 pub(super) enum Control {
     Stop,
     Publish { request: RequestId, payload: Vec<u8>, reply: Option<Replies> },
+    Expire(RequestId),
+    Nodes(oneshot::Sender<Nodes>),
+    Transfer { to: Option<PeerId>, reply: oneshot::Sender<Result<PeerId, NoTransfer>> },
     Retire,
     RetireDead(PeerId),
     Approve(PeerId),
@@ -50,8 +53,8 @@ pub(super) enum Control {
 pub(super) struct Replies {
     /// Whether the client takes it.
     pub(super) accepted: oneshot::Sender<Result<(), PublishError>>,
-    /// What became of it.
-    pub(super) fate: oneshot::Sender<Fate>,
+    /// What became of it, and among how many participants.
+    pub(super) fate: oneshot::Sender<(Fate, Option<u32>)>,
 }
 
 /// What became of a message.
@@ -59,8 +62,16 @@ pub(super) struct Replies {
 pub struct Fate {
     /// Whether it landed, and if not, what is known.
     pub outcome: Outcome,
-    /// The last round that it was sealed for.
+    /// The last round that it was sealed for; round 0 if it [expired](Handle::expire) in the queue.
     pub round: Round,
+}
+
+impl Fate {
+    /// The round, unless the message expired in the queue.
+    #[must_use]
+    pub fn sealed_for(&self) -> Option<Round> {
+        Some(self.round).filter(|round| *round != Round::default())
+    }
 }
 
 /// Why a node goes on judging evidence as it did.
@@ -83,16 +94,48 @@ impl fmt::Display for NotTaken {
 
 impl core::error::Error for NotTaken {}
 
+/// Why leadership is not transferred.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoTransfer {
+    /// This node does not lead; this server does.
+    NotLeader(Option<PeerId>),
+    /// The server that was asked for, or any other, is not a linked voter.
+    NoCandidate(Option<PeerId>),
+}
+
+impl fmt::Display for NoTransfer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("transfer leadership: ")?;
+        match self {
+            Self::NotLeader(Some(leader)) => {
+                write!(f, "run this command on the leader, server {}", leader.short())
+            }
+            Self::NotLeader(None) => f.write_str("this node knows no leader"),
+            Self::NoCandidate(Some(to)) => write!(f, "server {} is not a linked voter", to.short()),
+            Self::NoCandidate(None) => f.write_str("no other voter is linked"),
+        }
+    }
+}
+
+impl core::error::Error for NoTransfer {}
+
 /// Resolves to what became of a message that a client has taken, and to nothing if the node ends before that is known.
 /// Dropping it takes nothing back.
 #[derive(Debug)]
-pub struct Receipt(oneshot::Receiver<Fate>);
+pub struct Receipt(oneshot::Receiver<(Fate, Option<u32>)>);
+
+impl Receipt {
+    /// Polls for the outcome together with the participants of its round, if the message is in a record.
+    pub fn poll_with_participants(&mut self, context: &mut Context<'_>) -> Poll<Option<(Fate, Option<u32>)>> {
+        self.0.poll_unpin(context).map(Result::ok)
+    }
+}
 
 impl Future for Receipt {
     type Output = Option<Fate>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Fate>> {
-        self.0.poll_unpin(context).map(Result::ok)
+        self.poll_with_participants(context).map(|known| known.map(|(fate, _)| fate))
     }
 }
 
@@ -141,6 +184,27 @@ impl Handle {
         let ((accepted, answer), (fate, receipt)) = (oneshot::channel(), oneshot::channel());
         self.send(Control::Publish { request, payload, reply: Some(Replies { accepted, fate }) });
         Some(answer.await.ok()?.map(|()| Receipt(receipt)))
+    }
+
+    /// Ends the wait for a message: its receipt resolves now, and it is not sealed again. See
+    /// [`client::Input::Expire`].
+    pub fn expire(&self, request: RequestId) {
+        self.send(Control::Expire(request));
+    }
+
+    /// The table of all nodes. The first call asks the others; ask again until it is [complete](Nodes::complete). `None` if
+    /// the node has ended.
+    pub async fn nodes(&self) -> Option<Nodes> {
+        let (sender, receiver) = oneshot::channel();
+        self.send(Control::Nodes(sender));
+        receiver.await.ok()
+    }
+
+    /// Has the leader ask another voter to take over, and says which. `None` if the node has ended.
+    pub async fn transfer_leadership(&self, to: Option<PeerId>) -> Option<Result<PeerId, NoTransfer>> {
+        let (sender, receiver) = oneshot::channel();
+        self.send(Control::Transfer { to, reply: sender });
+        receiver.await.ok()
     }
 
     /// Has a server announce that it leaves for good, or take another one that is dead for good off the committee, if
@@ -266,6 +330,13 @@ impl<W: Observer, C: Checks> Node<W, C> {
                 self.show_checkpoint(&checkpoint, signature)
             }
             (Control::View(reply), _) => drop(reply.send(self.view())),
+            (Control::Nodes(reply), _) => drop(reply.send(self.nodes())),
+            (Control::Transfer { to, reply }, _) => _ = reply.send(self.transfer_leadership(to)),
+            (Control::Expire(request), _) => {
+                if let Machine::Client(machine) = &mut self.machine {
+                    machine.step(&self.world, client::Input::Expire { request }, &mut self.outbox);
+                }
+            }
             (Control::JudgeBy { gate, reply }, _) => drop(reply.send(self.judge_by(gate))),
             (Control::Publish { request, payload, reply }, Machine::Client(_)) => {
                 // Nothing of it in the log, where a refusal would tell who writes.

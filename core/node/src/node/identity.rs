@@ -13,6 +13,7 @@ use crate::consensus::recording::{self, Voters};
 use crate::consensus::{Fault, LOG_FILE, MACHINE_FILE, OpenError, stored};
 use crate::founding::{self, Former, Inherited};
 use crate::integrity;
+use crate::kept::{Kept, OF_A_LOG, Reason};
 use crate::world::{Disk, World, on_disk};
 
 /// The file.
@@ -33,8 +34,6 @@ pub(super) enum StoreError {
     Damaged(String),
     /// The folder belongs to another node.
     OtherPeer(String),
-    /// The folder is this node's, from the time when it belonged to another committee.
-    OtherGroup,
 }
 
 impl From<StoreError> for Exit {
@@ -44,9 +43,6 @@ impl From<StoreError> for Exit {
             StoreError::Damaged(reason) => Self::broken(Fault::Data, &reason),
             StoreError::OtherPeer(reason) => {
                 Self { code: ExitCode::Data, reason: format!("failed to {reason}") }
-            }
-            StoreError::OtherGroup => {
-                Self::broken(Fault::Data, "use the state folder: it is still of another committee")
             }
         }
     }
@@ -61,39 +57,51 @@ pub(super) struct Settled {
     pub(super) former: Option<Former>,
     /// Of another group, and set aside just now; if its log could not be read, why.
     pub(super) moved: Option<Result<(), String>>,
+    /// The log is one that an earlier start had set aside.
+    pub(super) taken_back: bool,
 }
 
-/// What belongs to one log, in the order in which it is set aside. The store id goes first: what is left without one was
-/// left by a crash.
-const OF_A_LOG: [&str; 3] = [FILE, LOG_FILE, MACHINE_FILE];
-/// The same with the place that the server had in it.
+/// The files of a log, and the place that the server had in it. The store id goes before the log: what is left without one
+/// was left by a crash.
 const OF_A_PLACE: [&str; 4] = [founding::FILE, FILE, LOG_FILE, MACHINE_FILE];
 
 /// Reads the store id of the state folder, or draws one from `entropy` and keeps it. A folder of another group is set aside
-/// before, and named is whose votes counted in it.
+/// before, and a log that was [kept](crate::kept) for this group is taken back. `new_log`: [`replace`] was just called.
 pub(super) async fn settle<W: World>(
     world: &W,
     me: PeerId,
     group: GroupId,
     entropy: [u8; 32],
+    new_log: bool,
 ) -> Result<Settled, StoreError> {
-    let settled = on_disk::<W, _>(world.disk().clone(), move |disk| settle_on(disk, me, group, entropy));
+    let settled =
+        on_disk::<W, _>(world.disk().clone(), move |disk| settle_on(disk, me, group, entropy, new_log));
     settled.await.map_err(StoreError::Disk).flatten()
 }
 
 /// Moves everything that belongs to a log out of the way. Nothing is deleted: a person may want it back.
+pub(super) async fn set_aside<W: World>(world: &W) -> Result<(), StoreError> {
+    let aside = on_disk::<W, _>(world.disk().clone(), |disk| disk.set_aside(&OF_A_PLACE));
+    aside.await.map_err(StoreError::Disk)?.map_err(not_moved)
+}
+
+/// The same for `ZIPNET_NEW_LOG`; see [`replace_on`].
 ///
 /// Returns what a migration has left for the next log, if this server has not been part of a log since.
-pub(super) async fn set_aside<W: World>(world: &W) -> Result<Option<Inherited>, StoreError> {
-    let failed = |error| StoreError::Disk(format!("set the old state aside: {error}"));
-    let aside = on_disk::<W, _>(world.disk().clone(), |disk| {
+pub(super) async fn replace<W: World>(
+    world: &W,
+    me: PeerId,
+    group: GroupId,
+    undoable: bool,
+) -> Result<Option<Inherited>, StoreError> {
+    let aside = on_disk::<W, _>(world.disk().clone(), move |disk| {
         let noted = disk.read(founding::FILE).ok().flatten();
         let inherited = noted.as_deref().and_then(Former::from_text).and_then(|former| former.inherited);
         let has_no_log = || matches!(recording::voters(disk), Ok(Voters::Pristine | Voters::Unknown));
         let inherited = inherited.filter(|_| has_no_log());
-        disk.set_aside(&OF_A_PLACE).map(|()| inherited)
+        replace_on(disk, me, group, undoable).map(|()| inherited)
     });
-    aside.await.map_err(StoreError::Disk)?.map_err(failed)
+    aside.await.map_err(StoreError::Disk).flatten()
 }
 
 /// Founds the log that follows a migrated one, by storing its first snapshot. Consensus must not be running. Does nothing
@@ -134,52 +142,114 @@ pub fn owner(database: &Database) -> Result<Option<(PeerId, GroupId)>, OpenError
     read().map_err(|error| OpenError::from_redb(FILE, error))
 }
 
-fn settle_on(disk: &impl Disk, me: PeerId, group: GroupId, entropy: [u8; 32]) -> Result<Settled, StoreError> {
-    let failed = |error| StoreError::Disk(format!("set the old state aside: {error}"));
-    let read = disk.read(founding::FILE).map_err(failed)?;
-    let mut former = read.as_deref().and_then(Former::from_text);
-    let drawn = StoreId(u64::from_le_bytes(*entropy.first_chunk().expect("32 bytes contain 8")));
-    let fresh = |former: &Option<Former>| {
-        let of_group = former.as_ref().filter(|former| former.group == group && !former.taken);
-        of_group.and_then(|former| former.store_of(&me)).unwrap_or(drawn)
-    };
-    if !disk.exists(FILE).map_err(failed)? {
-        disk.set_aside(&OF_A_LOG).map_err(failed)?;
+fn not_moved(error: io::Error) -> StoreError {
+    StoreError::Disk(format!("set the old state aside: {error}"))
+}
+
+/// Makes room for the log of `ZIPNET_NEW_LOG`. If `undoable`, the old log comes back at a start without that variable, as
+/// long as no other server has joined the new one.
+fn replace_on(disk: &impl Disk, me: PeerId, group: GroupId, undoable: bool) -> Result<(), StoreError> {
+    let mut kept = Kept::open(disk).map_err(not_moved)?;
+    // A folder that cannot be read, or is another peer's, is set aside like any other.
+    let identify =
+        || disk.exists(FILE).unwrap_or(false).then(|| read_owner(disk, me).ok().flatten()).flatten();
+    let is_shared = || recording::was_never_joined(disk).is_ok_and(|alone| !alone);
+    if let Some((other, store)) = identify().filter(|(other, _)| *other != group && is_shared()) {
+        kept.keep(disk, other, store, Reason::OtherGroup).map_err(not_moved)?;
     }
-    let mut moved = None;
-    let store = match read_or_create(disk, me, group, fresh(&former)) {
-        Err(StoreError::OtherGroup) => {
-            // What was noted for this group before a crash is whole; the log may be gone since.
-            if former.as_ref().is_none_or(|former| former.group != group) {
-                let mut inherited = None;
-                let (voters, read) = match recording::voters(disk) {
-                    Ok(Voters::Known(voters)) => (Some(voters), Ok(())),
-                    // Nothing has happened here since those voters were noted, or since the folder was new.
-                    Ok(Voters::Pristine) => {
-                        inherited = former.as_mut().and_then(|former| former.inherited.take());
-                        (former.map(|former| former.voters), Ok(()))
-                    }
-                    Ok(Voters::Unknown) => (Some(BTreeSet::new()), Ok(())),
-                    Err(error) => (Some(BTreeSet::new()), Err(error.to_string())),
-                };
-                former = voters.map(|voters| Former { group, voters, taken: false, inherited });
-                if let Some(noted) = &former {
-                    disk.write(founding::FILE, &noted.text()).map_err(failed)?;
-                }
-                moved = Some(read);
+    if identify().is_none_or(|(other, _)| other != group) {
+        disk.set_aside(&OF_A_LOG).map_err(not_moved)?;
+        kept.take_back(disk, group, Reason::OtherGroup).map_err(not_moved)?;
+    }
+    kept.forget(disk, group, Reason::OtherGroup).map_err(not_moved)?;
+    if !undoable {
+        kept.forget(disk, group, Reason::NewLog).map_err(not_moved)?;
+    } else if let Some((_, store)) = identify().filter(|_| is_shared()) {
+        kept.keep(disk, group, store, Reason::NewLog).map_err(not_moved)?;
+    }
+    disk.set_aside(&OF_A_PLACE).map_err(not_moved)
+}
+
+/// Takes back the log that `ZIPNET_NEW_LOG` has replaced, unless another server has joined the new one.
+fn undo_new_log(disk: &impl Disk, kept: &mut Kept, group: GroupId) -> io::Result<bool> {
+    // What cannot be read is reported when consensus opens it.
+    if kept.has(disk, group, Reason::NewLog)? && recording::was_never_joined(disk).unwrap_or(false) {
+        disk.set_aside(&OF_A_LOG)?;
+        return kept.take_back(disk, group, Reason::NewLog);
+    }
+    kept.forget(disk, group, Reason::NewLog).map(|()| false)
+}
+
+/// Sets the log of another group aside. Unless this server has a log of `group` to return to, `former` becomes the voters
+/// with whom it founds one. The inner error says why they are unknown.
+fn leave(
+    disk: &impl Disk,
+    kept: &mut Kept,
+    (other, store): (GroupId, StoreId),
+    group: GroupId,
+    former: &mut Option<Former>,
+) -> io::Result<Result<(), String>> {
+    let voters = recording::voters(disk);
+    // What was noted for this group before a crash is whole.
+    let is_noted = former.as_ref().is_some_and(|former| former.group == group);
+    if !is_noted && !kept.has(disk, group, Reason::OtherGroup)? {
+        let mut inherited = None;
+        let voters = match &voters {
+            Ok(Voters::Known(voters)) => Some(voters.clone()),
+            // Nothing has happened here since those voters were noted, or since the folder was new.
+            Ok(Voters::Pristine) => {
+                inherited = former.as_mut().and_then(|former| former.inherited.take());
+                former.take().map(|former| former.voters)
             }
-            disk.set_aside(&OF_A_LOG).map_err(failed)?;
-            moved.get_or_insert(Ok(()));
-            read_or_create(disk, me, group, fresh(&former))?
+            Ok(Voters::Unknown) | Err(_) => Some(BTreeSet::new()),
+        };
+        // A founder's store id follows from the voters, and this server may have used it in the log that it no longer has.
+        *former = voters.map(|voters| Former { group, voters, taken: kept.was_used(group), inherited });
+        if let Some(noted) = former {
+            disk.write(founding::FILE, &noted.text())?;
         }
-        store => {
-            let store = store?;
-            if former.as_ref().is_some_and(|former| former.group != group) {
-                // A rotation was begun and taken back. The log has gone on, perhaps with other voters.
-                disk.set_aside(&[founding::FILE]).map_err(failed)?;
-            }
-            store
-        }
+    }
+    match &voters {
+        Ok(Voters::Known(_) | Voters::Unknown) => kept.keep(disk, other, store, Reason::OtherGroup)?,
+        Ok(Voters::Pristine) | Err(_) => disk.set_aside(&OF_A_LOG)?,
+    }
+    Ok(voters.map(drop).map_err(|error| error.to_string()))
+}
+
+fn settle_on(
+    disk: &impl Disk,
+    me: PeerId,
+    group: GroupId,
+    entropy: [u8; 32],
+    new_log: bool,
+) -> Result<Settled, StoreError> {
+    let mut kept = Kept::open(disk).map_err(not_moved)?;
+    let read = disk.read(founding::FILE).map_err(not_moved)?;
+    let mut former = read.as_deref().and_then(Former::from_text);
+    let present = if disk.exists(FILE).map_err(not_moved)? { read_owner(disk, me)? } else { None };
+    let (mut moved, mut taken_back) = (None, false);
+    match present {
+        Some((own, _)) if own == group => {}
+        Some(other) => moved = Some(leave(disk, &mut kept, other, group, &mut former).map_err(not_moved)?),
+        None => disk.set_aside(&OF_A_LOG).map_err(not_moved)?,
+    }
+    if present.is_none_or(|(own, _)| own != group) {
+        taken_back = kept.take_back(disk, group, Reason::OtherGroup).map_err(not_moved)?;
+    }
+    kept.forget(disk, group, Reason::OtherGroup).map_err(not_moved)?;
+    if !new_log {
+        taken_back |= undo_new_log(disk, &mut kept, group).map_err(not_moved)?;
+    }
+    if former.as_ref().is_some_and(|former| former.group != group) {
+        // A rotation was begun and taken back. The log goes on, perhaps with other voters.
+        disk.set_aside(&[founding::FILE]).map_err(not_moved)?;
+    }
+    let drawn = StoreId(u64::from_le_bytes(*entropy.first_chunk().expect("32 bytes contain 8")));
+    let of_group = former.as_ref().filter(|former| former.group == group && !former.taken);
+    let fresh = of_group.and_then(|former| former.store_of(&me)).unwrap_or(drawn);
+    let store = match read_owner(disk, me)? {
+        Some((_, store)) => store,
+        None => create(&open(disk)?, me, group, fresh)?,
     };
     let mut former = former.filter(|former| former.group == group);
     if let Some(former) = &mut former
@@ -188,26 +258,36 @@ fn settle_on(disk: &impl Disk, me: PeerId, group: GroupId, entropy: [u8; 32]) ->
     {
         // Before anything is promised under this id.
         former.taken = true;
-        disk.write(founding::FILE, &former.text()).map_err(failed)?;
+        disk.write(founding::FILE, &former.text()).map_err(not_moved)?;
     }
     let taken = |former: &Former| former.taken || former.store_of(&me) != Some(store);
     assert!(former.as_ref().is_none_or(taken), "a place would be taken twice");
-    Ok(Settled { store, former, moved })
+    Ok(Settled { store, former, moved, taken_back })
 }
 
-fn read_or_create(
-    disk: &impl Disk,
-    me: PeerId,
-    group: GroupId,
-    fresh: StoreId,
-) -> Result<StoreId, StoreError> {
+/// Why a node does not start in the folder of another one. It fits behind "failed to".
+#[must_use]
+pub fn other_peer(me: PeerId) -> String {
+    format!(
+        "read {FILE}: the state folder belongs to another peer than {}: check ZIPNET_SECRET and ZIPNET_STATE_DIR, and \
+         ZIPNET_INSTANCE and ZIPNET_SECRET_DERIVATION if the secret is text",
+        me.short()
+    )
+}
+
+fn open(disk: &impl Disk) -> Result<Database, StoreError> {
     let backend =
         disk.open(FILE).map_err(|error: io::Error| StoreError::Disk(format!("open {FILE}: {error}")))?;
-    let database = integrity::open(backend, 1 << 16).map_err(failed)?;
+    integrity::open(backend, 1 << 16).map_err(failed)
+}
+
+/// The group and the store id of this peer's folder; `None` if it has none yet.
+fn read_owner(disk: &impl Disk, me: PeerId) -> Result<Option<(GroupId, StoreId)>, StoreError> {
+    let database = open(disk)?;
     let reading = database.begin_read().map_err(failed)?;
     let numbers = match reading.open_table(NUMBERS) {
         Ok(numbers) => numbers,
-        Err(redb::TableError::TableDoesNotExist(_)) => return create(&database, me, group, fresh),
+        Err(redb::TableError::TableDoesNotExist(_)) => return Ok(None),
         Err(error) => return Err(failed(error)),
     };
     let number = |name| -> Result<Option<u64>, StoreError> {
@@ -226,17 +306,11 @@ fn read_or_create(
         value.ok_or_else(|| damaged(format!("the {name} is missing")))
     };
     if read("peer")? != me.0 {
-        return Err(StoreError::OtherPeer(format!(
-            "read {FILE}: the state folder belongs to another peer than {}: check ZIPNET_SECRET and ZIPNET_STATE_DIR, \
-             and ZIPNET_SECRET_DERIVATION if the secret is text",
-            me.short()
-        )));
+        return Err(StoreError::OtherPeer(other_peer(me)));
     }
-    if read("group")? != group.0 {
-        return Err(StoreError::OtherGroup);
-    }
+    let group = read("group")?.try_into().map_err(|_| damaged("the group is no id".to_owned()))?;
     let store = number("store")?.ok_or_else(|| damaged("the store id is missing".to_owned()))?;
-    Ok(StoreId(store))
+    Ok(Some((GroupId(group), StoreId(store))))
 }
 
 fn create(database: &Database, me: PeerId, group: GroupId, store: StoreId) -> Result<StoreId, StoreError> {
@@ -282,7 +356,7 @@ mod tests {
 
     /// Settles in a folder, with a fresh number each time.
     fn settled(folder: &Folder, group: GroupId, entropy: u8) -> Result<Settled, StoreError> {
-        settle_on(folder, ME, group, [entropy; 32])
+        settle_on(folder, ME, group, [entropy; 32], false)
     }
 
     /// Writes a log of one entry, which names the voters.
@@ -301,6 +375,7 @@ mod tests {
             writing.open_table(log).unwrap().insert(4, encode_entry(&entry).as_slice()).unwrap();
         }
         writing.commit().unwrap();
+        drop(folder.open(MACHINE_FILE).unwrap());
     }
 
     /// A folder of the first group, with a log of three voters.
@@ -375,12 +450,71 @@ mod tests {
             assert_eq!(found.former, Some(expected), "{changes}");
             assert!(!folder.names().iter().any(|name| name == LOG_FILE), "{changes}");
 
-            // The operator thinks again: the old id comes back with its log, or not at all.
+            // The operator corrects the secret: the old id comes back with its log.
             let back = settled(&other_way, group(1), 11).unwrap();
-            let has_log = other_way.names().iter().any(|name| name == LOG_FILE);
-            assert_eq!(back.store == store, has_log, "{changes}");
+            assert_eq!(back.store, store, "{changes}");
+            assert!(matches!(recording::voters(&other_way), Ok(Voters::Known(_))), "{changes}");
         }
-        assert_eq!(crashes, 4, "before the note, before the id, before the log, before the place is taken");
+        assert_eq!(
+            crashes, 7,
+            "before the note, the list, three files, the list again, and taking the place"
+        );
+    }
+
+    /// Starts as `ZIPNET_NEW_LOG` does, up to the point where the first entry would be written.
+    fn new_log(folder: &Folder, undoable: bool, entropy: u8) -> Result<StoreId, StoreError> {
+        replace_on(folder, ME, group(1), undoable)?;
+        settle_on(folder, ME, group(1), [entropy; 32], true).map(|settled| settled.store)
+    }
+
+    #[test]
+    fn a_corrected_setting_brings_the_log_back_wherever_the_power_fails() {
+        type Start = fn(&Folder) -> Result<(), StoreError>;
+        let mistakes: [Start; 5] = [
+            |folder| settled(folder, group(2), 8).map(drop),
+            |folder| settled(folder, group(2), 8).and_then(|_| settled(folder, group(3), 9)).map(drop),
+            |folder| new_log(folder, true, 8).map(drop),
+            |folder| new_log(folder, true, 8).and_then(|_| new_log(folder, true, 9)).map(drop),
+            |folder| settled(folder, group(2), 8).and_then(|_| new_log(folder, true, 9)).map(drop),
+        ];
+        for (number, mistake) in mistakes.into_iter().enumerate() {
+            for changes in 0.. {
+                let (folder, store, voters) = used();
+                folder.with(|inner| inner.left = Some(changes));
+                let survived = mistake(&folder).and_then(|()| settled(&folder, group(1), 10)).is_ok();
+                folder.with(|inner| inner.left = None);
+                assert_eq!(settled(&folder, group(1), 11).unwrap().store, store, "{number} {changes}");
+                assert_eq!(recording::voters(&folder).unwrap(), Voters::Known(voters), "{number} {changes}");
+                if survived {
+                    break;
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_new_log_stays_once_another_server_has_joined_or_none_is_waited_for() {
+        let (folder, _, voters) = used();
+        let store = new_log(&folder, true, 8).unwrap();
+        write_log(&folder, RaftId { peer: ME, store }, &voters);
+        assert_eq!(settled(&folder, group(1), 9).unwrap().store, store);
+
+        let (folder, ..) = used();
+        let store = new_log(&folder, false, 8).unwrap();
+        assert_eq!(settled(&folder, group(1), 9).unwrap().store, store);
+    }
+
+    #[test]
+    fn a_store_id_never_returns_without_its_files() {
+        for deleted in OF_A_LOG {
+            let (folder, _, voters) = used();
+            let founder = settled(&folder, group(2), 8).unwrap().store;
+            write_log(&folder, RaftId { peer: ME, store: founder }, &voters);
+            assert!(settled(&folder, group(1), 9).unwrap().taken_back);
+            folder.with(|inner| inner.files.retain(|name, _| !name.ends_with(&format!("/{deleted}"))));
+            let again = settled(&folder, group(2), 10).unwrap();
+            assert_eq!((again.store, again.taken_back), (StoreId(u64::from_le_bytes([10; 8])), false));
+        }
     }
 
     #[test]

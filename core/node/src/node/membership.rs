@@ -10,6 +10,7 @@ use zipnet_core::server;
 use zipnet_core::time::Time;
 use zipnet_facts::Change;
 
+use super::control::NoTransfer;
 use super::links::{Entry, Linked};
 use super::{HOUSEKEEPING, Happening, Machine, Node, lock, view};
 use crate::admit::ConnectionId;
@@ -47,9 +48,10 @@ impl Strangers {
 }
 
 impl<W: Observer, C: Checks> Node<W, C> {
-    /// Asks a linked voter to take over: if possible one that answers and has not departed, and of these the furthest.
-    pub(super) fn hand_over(&self) {
-        let Machine::Server { member, group } = &self.machine else { return };
+    /// Asks a linked voter to take over, and returns it: `to`, or if possible one that answers and has not departed, and of
+    /// these the furthest.
+    pub(super) fn hand_over(&self, to: Option<PeerId>) -> Option<PeerId> {
+        let Machine::Server { member, group } = &self.machine else { return None };
         let present = lock(member).server.committee().roster();
         let state = group.state();
         let me = self.own.peer;
@@ -60,12 +62,23 @@ impl<W: Observer, C: Checks> Node<W, C> {
             let stays = present.iter().any(|server| server.peer == voter.peer);
             Some((follower.answers(&self.config.tuning), stays, follower.matched))
         };
-        let Some(best) = others.max_by_key(fitness).copied() else { return };
+        let best =
+            others.filter(|voter| to.is_none_or(|to| to == voter.peer)).max_by_key(fitness).copied()?;
         let group = group.clone();
         drop(W::Runtime::spawn(async move {
             // A hand-over that fails leaves the group to its election timeout.
             drop(group.transfer_leadership(best).await);
         }));
+        Some(best.peer)
+    }
+
+    /// The same at an operator's request.
+    pub(super) fn transfer_leadership(&self, to: Option<PeerId>) -> Result<PeerId, NoTransfer> {
+        match self.seat.leader {
+            Some(leader) if to == Some(leader) => Ok(leader),
+            Some(leader) if leader == self.own.peer => self.hand_over(to).ok_or(NoTransfer::NoCandidate(to)),
+            leader => Err(NoTransfer::NotLeader(leader)),
+        }
     }
 
     pub(super) fn led(&mut self, leader: Option<PeerId>) {

@@ -7,7 +7,7 @@ use zipnet_core::committee::RECORDS_KEPT;
 use zipnet_core::id::Round;
 use zipnet_core::time::Time;
 
-use crate::status::Finalized;
+use crate::status::{Finalized, RecordView};
 
 /// See [`OwnRounds::patience`].
 const PATIENCE_MAX: Duration = Duration::from_secs(10 * 60);
@@ -28,6 +28,8 @@ pub(super) struct OwnRounds {
     last: Option<(Finalized, Time)>,
     /// How long it took from each of the last two to the next one.
     gaps: [Duration; 2],
+    /// The newest records that a client has seen, oldest first.
+    records: VecDeque<RecordView>,
     /// How many there were.
     pub(super) finalized: u64,
 }
@@ -55,6 +57,19 @@ impl OwnRounds {
         if let Some((_, before)) = self.last.replace((seen, now)) {
             self.gaps = [self.gaps[1], now.since(before)];
         }
+    }
+
+    /// A client has seen a record, or the rest of its signatures.
+    pub(super) fn list(&mut self, record: RecordView) {
+        self.records.retain(|listed| listed.digest != record.digest);
+        self.records.push_back(record);
+        if self.records.len() > RECORDS_KEPT {
+            self.records.pop_front();
+        }
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = &RecordView> {
+        self.records.iter()
     }
 
     /// The last of them.

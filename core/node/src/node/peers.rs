@@ -428,8 +428,9 @@ impl<W: Observer, C: Checks> Node<W, C> {
                 continue;
             }
             let link = self.world.link().clone();
+            let sought: Vec<_> = self.sought_at(&address).collect();
             self.meanwhile(async move {
-                let result = link.dial(&address).await;
+                let result = link.dial_for(&address, &sought).await;
                 Happening::Dialled { address, result }
             });
         }
@@ -437,8 +438,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
 
     pub(super) fn dialled(&mut self, address: Address, result: Result<Conn<W>, LinkError>) {
         let now = self.world.now();
-        // Of those who are said to be there, one who is still sought.
-        let expected = self.peers_at(&address).find(|peer| !self.links.is_connected(peer));
+        let expected = self.sought_at(&address).next();
         // Somebody else at the address of a peer is nobody: the key is the peer.
         let result = match result {
             Ok(connection) if !self.belongs(&address, connection.peer()) => {
@@ -473,6 +473,11 @@ impl<W: Observer, C: Checks> Node<W, C> {
     /// Whether an address is said to be a peer's, by the operator or by the peer's own signed entry.
     fn belongs(&self, address: &Address, peer: PeerId) -> bool {
         self.peers_at(address).any(|listed| listed == peer)
+    }
+
+    /// The peers that are said to be at an address and are not connected.
+    fn sought_at(&self, address: &Address) -> impl Iterator<Item = PeerId> {
+        self.peers_at(address).filter(|peer| !self.links.is_connected(peer))
     }
 
     fn peers_at(&self, address: &Address) -> impl Iterator<Item = PeerId> {

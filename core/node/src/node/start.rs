@@ -29,6 +29,7 @@ use super::member::Member;
 use super::own_rounds::OwnRounds;
 use super::peers::{Bond, Remembered};
 use super::seat::Seat;
+use super::survey::Survey;
 use super::view::Stalls;
 use super::written::Written;
 use super::{Conn, Group, Machine, Node, accept, believed, identity, on_event};
@@ -125,7 +126,11 @@ impl<W: Observer, C: Checks> Node<W, C> {
             Part::Reader(part) => {
                 let settings = start.reader(part);
                 world.follow(Step::Reader(&settings));
-                Machine::Reader(Box::new(Reader::new(settings, checks.clone())))
+                let mut reader = Reader::new(settings, checks.clone());
+                if let Some((log, round, digest)) = part.after {
+                    reader.resume_after(log, round, digest);
+                }
+                Machine::Reader(Box::new(reader))
             }
         };
 
@@ -170,6 +175,8 @@ impl<W: Observer, C: Checks> Node<W, C> {
             own_rounds: OwnRounds::default(),
             stalls: Stalls::new(now),
             bond: Bond::new(now),
+            survey: Survey::default(),
+            warned: BTreeSet::new(),
             waiting: BTreeMap::new(),
             fates: Vec::new(),
             believed,
@@ -209,8 +216,10 @@ impl<W: Observer, C: Checks> Start<'_, W, C> {
         let (world, checks, me) = (self.world, self.checks, self.own.peer);
         let committee = self.config.group().expect("servers have a committee secret");
         let steadfast = part.new_log && self.yields == 0;
-        let pending = if steadfast { identity::set_aside(world).await? } else { None };
-        let Settled { store, former, .. } = self.settle(committee).await?;
+        // A log that needs no second server may have records although none has joined it.
+        let undoable = part.first_voters > 1;
+        let pending = if steadfast { identity::replace(world, me, committee, undoable).await? } else { None };
+        let Settled { store, former, .. } = self.settle(committee, steadfast).await?;
         let own = RaftId { peer: me, store };
         let had_place = former.is_some();
         if let Some(pending) = &pending {
@@ -274,15 +283,18 @@ impl<W: Observer, C: Checks> Start<'_, W, C> {
     }
 
     /// Reads whose disk this is, or makes it this server's.
-    async fn settle(&self, committee: GroupId) -> Result<Settled, Exit> {
+    async fn settle(&self, committee: GroupId, new_log: bool) -> Result<Settled, Exit> {
         let mut entropy = self.world.entropy();
         if !self.checks.enforce(Check::FreshStore) {
             entropy = self.own.peer.0;
         }
-        let settled = identity::settle(self.world, self.own.peer, committee, entropy).await?;
-        if let Some(read) = &settled.moved {
+        let settled = identity::settle(self.world, self.own.peer, committee, entropy, new_log).await?;
+        if settled.taken_back {
+            let text = "took back the log that an earlier start with other settings had set aside";
+            self.world.observe(Event::Warned(text.to_owned()));
+        } else if let Some(read) = &settled.moved {
             let text = "the state folder is of another committee secret, machine or round parameters: it was set aside, and \
-                        this server joins as a new one";
+                        this server joins as a new one. If that is a mistake, restart it with the previous settings";
             self.world.observe(Event::Warned(text.to_owned()));
             if let Err(reason) = read {
                 let text = format!("what was set aside names no voters: failed to {reason}");

@@ -17,7 +17,9 @@ use crate::config::Part;
 use crate::event::{Event, Observer};
 use crate::frame::Refusal;
 use crate::members::ServerState;
-use crate::status::{Awaits, Cause, Declined, Finalized, OpenRound, RecordView, View, causes};
+use crate::status::{
+    Awaits, Cause, Declined, Finalized, OpenRound, RecordView, View, causes, unsafe_settings,
+};
 
 /// What operators were told of rounds that stall.
 #[derive(Debug)]
@@ -41,7 +43,9 @@ impl<W: Observer, C: Checks> Node<W, C> {
     pub(super) fn look_after_causes(&mut self) {
         let now = self.world.now();
         self.look_for_cut_links(now);
-        let stalled = self.pace().is_stalled();
+        let pace = self.pace();
+        // For its messages, rounds stall as well.
+        let stalled = pace.is_stalled() || pace.client_floors.is_some_and(|(own, of_round)| own > of_round);
         let causes = if stalled { causes(&self.view()) } else { Vec::new() };
         // These two say nothing of what stands in the way.
         let explains = |cause: &Cause| !matches!(cause, Cause::NoRounds | Cause::NoAnonymity);
@@ -62,11 +66,22 @@ impl<W: Observer, C: Checks> Node<W, C> {
         }
     }
 
+    /// Logs what the settings of a client or a reader put at risk, each kind once.
+    pub(super) fn warn_about_settings(&mut self) {
+        let view = self.pace();
+        for (name, text) in unsafe_settings(&view) {
+            if self.warned.insert(name) {
+                self.world.observe(Event::Warned(text));
+            }
+        }
+    }
+
     /// How rounds go at present, without anything that takes longer to find out.
     fn pace(&self) -> View {
         let now = self.world.now();
         let mut view = View::lonely(self.config.instance.name(), self.own.peer, self.own.role);
         view.uptime = now.since(self.started);
+        view.announce_interval = self.config.announce_interval;
         if let Machine::Server { member, .. } = &self.machine {
             let server = &lock(member).server;
             let newest = server.newest();
@@ -78,8 +93,17 @@ impl<W: Observer, C: Checks> Node<W, C> {
             view.finalized_count = self.own_rounds.finalized;
             view.patience = self.own_rounds.patience(view.patience);
         }
-        if let Part::Server(part) = &self.config.part {
-            view.patience = part.round_period.saturating_add(part.round_deadline);
+        match (&self.config.part, &self.machine) {
+            (Part::Server(part), _) => view.patience = part.round_period.saturating_add(part.round_deadline),
+            (Part::Client(part), Machine::Client(client)) => {
+                view.client_floors = client.round_floor().map(|floor| (part.min_participants, floor));
+                view.unpinned = part.pins.is_empty();
+            }
+            (Part::Reader(part), Machine::Reader(reader)) => {
+                let behind = part.from.zip(reader.behind_start());
+                view.behind_start = behind.map(|(from, (log, newest))| (from, log, newest));
+            }
+            _ => {}
         }
         view
     }
@@ -150,6 +174,13 @@ impl<W: Observer, C: Checks> Node<W, C> {
                     view.servers.remove(&self.own.peer);
                 }
                 view.aggregator = committee.aggregator().map(|bundle| bundle.peer);
+                view.appointed = member.server.appointed();
+                view.declines_aggregator =
+                    view.aggregator.is_some_and(|it| !member.server.accepts_aggregator(it));
+                let newest = committee.records().iter().rev().take(2).map(|kept| &kept.record.participants);
+                let missed =
+                    newest.map(|participants| participants.len().saturating_sub(participants.count_ones()));
+                view.missed_clients = missed.min().filter(|_| committee.records().len() > 1).unwrap_or(0);
                 view.roster = match (committee.open(), committee.records().back()) {
                     (Some(open), _) => open.header.servers.iter().map(|server| server.peer).collect(),
                     (None, Some(kept)) => kept.record.servers.clone(),
@@ -204,9 +235,12 @@ impl<W: Observer, C: Checks> Node<W, C> {
                 view.clients = aggregator.registry().map_or(0, |registry| registry.len());
                 view.log = aggregator.log();
                 view.turnout = aggregator.turnout();
+                view.declines = aggregator.declines();
+                if let Some(header) = aggregator.header() {
+                    view.min_participants = header.min_participants;
+                    view.roster = header.servers.iter().map(|server| server.peer).collect();
+                }
                 if let Some(waiting) = aggregator.waiting() {
-                    view.min_participants = waiting.header.min_participants;
-                    view.roster = waiting.header.servers.iter().map(|server| server.peer).collect();
                     let lacks = |turnout: &Turnout| turnout.round == waiting.header.round;
                     let awaits = match waiting.missing {
                         Some(missing) => Some(Awaits::Servers(missing)),
@@ -231,6 +265,9 @@ impl<W: Observer, C: Checks> Node<W, C> {
                 view.enrolled = client.is_enrolled();
                 view.aggregator = client.named_aggregator().or(view.aggregator);
                 view.barred = client.is_barred();
+                view.roster = client.last_roster().to_vec();
+                view.min_participants = client.round_floor().unwrap_or(view.min_participants);
+                view.records = self.own_rounds.records().cloned().collect();
                 view.declined = client.untrusted().map(|untrusted| Declined {
                     reason: untrusted.reason,
                     servers: untrusted.roster.len(),
@@ -247,6 +284,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
         }
         if let Part::Server(part) = &self.config.part {
             view.configured = part.aggregator;
+            view.new_log = part.new_log;
             view.first_voters =
                 u32::try_from(self.seat.first_voters).unwrap_or(u32::MAX).min(part.first_voters);
             view.astray = self.seat.founding.awaits(now);

@@ -11,7 +11,7 @@ use zipnet_core::server::LATE;
 
 use super::notes::{count, names};
 use super::{Awaits, CONNECT_TIMEOUT, OpenRound, View, connect_timeout};
-use crate::founding::{Step, explain};
+use crate::founding::{MAJORITY_LOST, Step, explain};
 use crate::members::{ServerState, majority};
 
 /// Why a node is not ready. Displayed as a sentence that names the cause and, where it is not plain, the next step.
@@ -172,11 +172,22 @@ pub enum Cause {
         /// Who refuses that of this node.
         by: Vec<PeerId>,
     },
+    /// Too many voters have lost their disks for a leader ever to be elected.
+    MajorityLost(Vec<PeerId>),
+    /// The log has another aggregator than the operator of this server has named, so it signs no header.
+    AggregatorNotNamed { in_log: PeerId, named: PeerId },
+    /// Rounds may have fewer participants than a client requires for its messages.
+    CoverOnly {
+        /// Of the client.
+        floor: u32,
+        /// Of the last round.
+        round_floor: u32,
+    },
 }
 
 impl Cause {
     /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 36] = [
+    pub const NAMES: [&'static str; 39] = [
         "not-in-committee",
         "no-quorum",
         "election",
@@ -213,6 +224,9 @@ impl Cause {
         "no-broadcast",
         "nobody-linked",
         "evidence-refused",
+        "majority-lost",
+        "aggregator-not-named",
+        "cover-only",
     ];
 
     /// The stable name, as metrics, scripts and scenarios spell it.
@@ -255,6 +269,9 @@ impl Cause {
             Self::NoBroadcast => "no-broadcast",
             Self::NobodyLinked => "nobody-linked",
             Self::EvidenceRefused { .. } => "evidence-refused",
+            Self::MajorityLost(_) => "majority-lost",
+            Self::AggregatorNotNamed { .. } => "aggregator-not-named",
+            Self::CoverOnly { .. } => "cover-only",
         }
     }
 }
@@ -267,7 +284,9 @@ impl Cause {
         match self {
             Self::NoQuorum { absent, forgot, .. } => absent.iter().chain(forgot).copied().collect(),
             Self::LinkCut { one, other } => vec![*one, *other],
+            Self::AggregatorNotNamed { in_log, named } => vec![*in_log, *named],
             Self::BundlesMissing(missing)
+            | Self::MajorityLost(missing)
             | Self::AggregateNotApplied { missing, .. }
             | Self::Declines { missing, .. } => missing.clone(),
             Self::AggregatorAway(aggregator) | Self::AggregatorUnreachable(aggregator) => vec![*aggregator],
@@ -277,7 +296,9 @@ impl Cause {
             Self::EvidenceRefused { refused, by } => refused.iter().chain(by).copied().collect(),
             Self::NotApproved { refused } => refused.iter().map(|(peer, _)| *peer).collect(),
             Self::NotInCommittee { unlisted_by, .. } if !unlisted_by.is_empty() => unlisted_by.clone(),
-            Self::NotInCommittee { astray: Some(Step::Follow(peer)), .. } => vec![*peer],
+            Self::NotInCommittee { astray: Some(Step::Follow(peer) | Step::MajorityLost(peer)), .. } => {
+                vec![*peer]
+            }
             Self::NotInCommittee { astray: Some(Step::Wait { missing, .. }), .. } => missing.clone(),
             Self::Election { far } => far.clone(),
             Self::NotInCommittee { .. }
@@ -301,6 +322,7 @@ impl Cause {
             | Self::Barred
             | Self::NotEnrolled
             | Self::NoBroadcast
+            | Self::CoverOnly { .. }
             | Self::NobodyLinked => Vec::new(),
         }
     }
@@ -348,6 +370,9 @@ fn of_server(view: &View) -> Vec<Cause> {
         let absent = view.voters.iter().filter(|voter| !view.answers(voter)).copied().collect();
         let forgot = view.old_disks.iter().copied().collect();
         causes.push(Cause::NoQuorum { led, alive, voters: view.voters.len(), absent, forgot });
+        if view.is_majority_lost() {
+            causes.push(Cause::MajorityLost(view.old_disks.iter().copied().collect()));
+        }
     } else if !led {
         let far = || view.far.iter().copied().collect();
         causes.push(cut_to(view, view.me).unwrap_or_else(|| Cause::Election { far: far() }));
@@ -381,12 +406,15 @@ fn of_server(view: &View) -> Vec<Cause> {
         causes.push(Cause::FirstVoters { voters: view.voters.len(), wanted: view.first_voters });
     }
     let stalled = view.is_stalled();
-    match view.aggregator {
-        None => causes.push(Cause::NoAggregator),
-        Some(aggregator) if stalled && !view.linked.contains(&aggregator) => {
+    match (view.aggregator, view.appointed) {
+        (None, _) => causes.push(Cause::NoAggregator),
+        (Some(in_log), Some(named)) if view.declines_aggregator => {
+            causes.push(Cause::AggregatorNotNamed { in_log, named });
+        }
+        (Some(aggregator), _) if stalled && !view.linked.contains(&aggregator) => {
             causes.push(Cause::AggregatorAway(aggregator));
         }
-        Some(_) => {}
+        (Some(_), _) => {}
     }
     if view.clients < view.min_participants {
         causes.push(Cause::TooFewClients { clients: view.clients, floor: view.min_participants });
@@ -527,6 +555,9 @@ fn of_client(view: &View) -> Vec<Cause> {
     if causes.is_empty() && view.is_stalled() {
         causes.push(Cause::NoBroadcast);
     }
+    if let Some((floor, round_floor)) = view.client_floors.filter(|(own, of_round)| own > of_round) {
+        causes.push(Cause::CoverOnly { floor, round_floor });
+    }
     causes
 }
 
@@ -564,7 +595,7 @@ fn awaited_servers(f: &mut fmt::Formatter<'_>, missing: &[(PeerId, bool)]) -> fm
 
 /// What lies behind a reason for which a client takes no part, and what helps. Servers, aggregators and clients say the
 /// same.
-const fn decline_hint(reason: Refused) -> &'static str {
+pub(super) const fn decline_hint(reason: Refused) -> &'static str {
     match reason {
         Refused::RosterTooSmall => {
             "the roster is smaller than it may be for them: bring the missing server back or add one, restart the clients, or \
@@ -660,7 +691,7 @@ impl fmt::Display for Cause {
             Self::AggregatorAway(aggregator) => write!(
                 f,
                 "the aggregator {} is not linked with this server: start it again, or if it is gone for good, start another \
-                 one and run zipnet approve on a majority of the servers",
+                 one and run zipnet approve on every server",
                 aggregator.short()
             ),
             Self::TooFewClients { clients, floor } => {
@@ -718,7 +749,7 @@ impl fmt::Display for Cause {
                 if refused.is_empty() {
                     return Ok(());
                 }
-                f.write_str("; to replace the aggregator of the log, run zipnet approve on a majority of the servers")
+                f.write_str("; to replace the aggregator of the log, run zipnet approve on every server")
             }
             Self::AggregateNotApplied { round, missing } => write!(
                 f,
@@ -775,6 +806,19 @@ impl fmt::Display for Cause {
             Self::NoBroadcast => f.write_str(
                 "no broadcast was seen for longer than a round may take: see the status of a server or of the \
                  aggregator",
+            ),
+            Self::MajorityLost(_) => f.write_str(MAJORITY_LOST),
+            Self::AggregatorNotNamed { in_log, named } => write!(
+                f,
+                "this server signs no round: the log's aggregator is {}, but its operator has named {}. If you have agreed \
+                 to that change, run zipnet approve here; if not, the committee secret may be stolen",
+                in_log.short(),
+                named.short()
+            ),
+            Self::CoverOnly { floor, round_floor } => write!(
+                f,
+                "this client sends only cover traffic: its ZIPNET_MIN_PARTICIPANTS is {floor}, and the servers guarantee only \
+                 {round_floor}; ask their operators to raise theirs, or lower this one"
             ),
             Self::NobodyLinked => f.write_str(
                 "no server and no aggregator is linked: check ZIPNET_BOOTSTRAP and ZIPNET_INSTANCE",
@@ -849,6 +893,9 @@ mod tests {
             Cause::NoBroadcast,
             Cause::NobodyLinked,
             Cause::EvidenceRefused { refused: vec![peer(2)], by: vec![peer(3)] },
+            Cause::MajorityLost(vec![peer(2), peer(3)]),
+            Cause::AggregatorNotNamed { in_log: peer(8), named: peer(9) },
+            Cause::CoverOnly { floor: 5, round_floor: 2 },
         ]
     }
 

@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::id::PeerId;
+use zipnet_core::refused::Refused;
 
+use super::cause::decline_hint;
 use super::{Awaits, Matter, OpenRound, View};
+use crate::config::Warning;
 use crate::members::ServerState;
 
 pub(super) fn notes(view: &View) -> Vec<Matter> {
@@ -29,7 +32,7 @@ pub(super) fn notes(view: &View) -> Vec<Matter> {
     }
     for voter in &view.voters {
         let name = voter.short();
-        if view.old_disks.contains(voter) && *voter != view.me {
+        if view.old_disks.contains(voter) && *voter != view.me && !view.is_majority_lost() {
             let text = format!(
                 "server {name} has a new disk, and its vote is still that of the old one: replace no other disk before it \
                  votes"
@@ -60,16 +63,45 @@ pub(super) fn notes(view: &View) -> Vec<Matter> {
             ),
         }
     }
-    if let (Some(configured), Some(aggregator)) = (view.configured, view.aggregator)
-        && configured != aggregator
-    {
+    if let Some(approved) = view.appointed.filter(|appointed| view.configured != Some(*appointed)) {
+        let then = match view.configured {
+            Some(configured) => format!("it will sign only for {}", configured.short()),
+            None => "it will sign for any aggregator that a majority chooses".to_owned(),
+        };
         let text = format!(
-            "the aggregator of the log is {}, but ZIPNET_AGGREGATOR names {}: correct that before this server restarts, \
-             or it will not approve the aggregator's new keys",
-            aggregator.short(),
-            configured.short()
+            "zipnet approve has named the aggregator {}: set ZIPNET_AGGREGATOR to it before this server restarts, or {then}",
+            approved.short()
         );
-        note("another-aggregator", &[aggregator, configured], text);
+        note("another-aggregator", &[approved].into_iter().chain(view.configured).collect::<Vec<_>>(), text);
+    }
+    if view.unpinned {
+        note("no-pins", &[], Warning::NoPins.to_string());
+    }
+    if view.new_log {
+        let text = "ZIPNET_NEW_LOG is set: remove it before this server restarts, or it will set this log aside as well";
+        note("new-log-set", &[], text.to_owned());
+    }
+    // While rounds stall, a cause says the same.
+    if !view.is_stalled() {
+        for (reason, clients) in view.declines.iter().filter(|(reason, _)| *reason != Refused::NotInRegistry)
+        {
+            let text = format!(
+                "{clients} of {} clients take no part, reason {reason}: {}",
+                view.clients,
+                decline_hint(*reason)
+            );
+            note("clients-decline", &[], text);
+        }
+        if view.missed_clients > 0 {
+            let text = format!(
+                "{} registered clients took no part in the last two rounds: if they decline, the aggregator's status says why",
+                view.missed_clients
+            );
+            note("clients-missing", &[], text);
+        }
+    }
+    for (name, text) in unsafe_settings(view) {
+        note(name, &[], text);
     }
     let refused = view.refusals.get(&view.me).map_or(0, BTreeSet::len);
     if !view.unrefused.is_empty() && refused >= view.refused_max {
@@ -104,6 +136,26 @@ pub(super) fn notes(view: &View) -> Vec<Matter> {
         note("roster-incomplete", &[], text);
     }
     notes
+}
+
+/// What the user of a client or a reader must not miss, by name. It is logged as well. Nothing in it depends on whether a
+/// client writes.
+pub(crate) fn unsafe_settings(view: &View) -> Vec<(&'static str, String)> {
+    let mut found = Vec::new();
+    if view.client_floors.is_some_and(|(own, of_round)| own.max(of_round) < 2) {
+        let text = "the servers allow rounds of one participant, which name their author: set ZIPNET_MIN_PARTICIPANTS on \
+                    this client to keep its messages out of them";
+        found.push(("no-participant-floor", text.to_owned()));
+    }
+    if let Some((from, log, newest)) = view.behind_start {
+        let text = format!(
+            "waiting for {from}, but log {} has only reached {newest}: if {from} is a position in an earlier log, the rounds \
+             before it are being skipped; resume from a saved position instead (zipnet tail --resume)",
+            log.short()
+        );
+        found.push(("start-ahead-of-log", text));
+    }
+    found
 }
 
 /// What the open round waits for.

@@ -348,14 +348,28 @@ fn an_aggregator_names_the_first_thing_that_is_wrong() {
 
 #[test]
 fn an_aggregator_that_was_approved_by_hand_is_to_be_configured() {
-    let status = Status::of(&View { configured: Some(peer(8)), ..healthy() });
-    assert!(status.ready);
-    assert!(
-        status.notes[0]
-            .text
-            .starts_with("the aggregator of the log is 0909090909, but ZIPNET_AGGREGATOR names 0808080808")
+    for (configured, then) in
+        [(Some(peer(8)), "only for 0808080808"), (None, "any aggregator that a majority chooses")]
+    {
+        let status = Status::of(&View { configured, appointed: Some(peer(9)), ..healthy() });
+        let note = &status.notes[0].text;
+        assert!(
+            status.ready && note.starts_with("zipnet approve has named the aggregator 0909090909"),
+            "{note}"
+        );
+        assert!(note.ends_with(then), "{note}");
+    }
+    let outvoted =
+        View { configured: Some(peer(8)), appointed: Some(peer(8)), declines_aggregator: true, ..healthy() };
+    let status = Status::of(&outvoted);
+    assert_eq!(
+        (&*status.causes[0].name, status.causes.len(), status.notes.len()),
+        ("aggregator-not-named", 1, 0)
     );
-    assert_eq!(Status::of(&View { configured: Some(peer(9)), ..healthy() }).notes, []);
+    assert_eq!(
+        Status::of(&View { configured: Some(peer(9)), appointed: Some(peer(9)), ..healthy() }).notes,
+        []
+    );
 }
 
 #[test]

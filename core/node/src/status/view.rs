@@ -8,7 +8,7 @@ use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Role, Round};
 use zipnet_core::message::{Record, Turnout};
 use zipnet_core::refused::Refused;
 
-use crate::founding::Step;
+use crate::founding::{Step, is_majority_lost};
 use crate::members::{Removal, ServerState};
 
 /// What a node knows of itself and the others.
@@ -51,6 +51,24 @@ pub struct View {
     pub aggregator: Option<PeerId>,
     /// The only aggregator that a server's `ZIPNET_AGGREGATOR` allows.
     pub configured: Option<PeerId>,
+    /// The aggregator that a server's operator has named: by `zipnet approve`, or else by `ZIPNET_AGGREGATOR`.
+    pub appointed: Option<PeerId>,
+    /// A server signs no header of the log's aggregator.
+    pub declines_aggregator: bool,
+    /// A server was started with `ZIPNET_NEW_LOG`.
+    pub new_log: bool,
+    /// A client pins no server.
+    pub unpinned: bool,
+    /// How often this node announces itself.
+    pub announce_interval: Duration,
+    /// How many clients have declined the newest round at an aggregator, by their reason.
+    pub declines: Vec<(Refused, u32)>,
+    /// How many registered clients a server has missed in each of the last two records, at least.
+    pub missed_clients: u32,
+    /// The participant floor of a client, and that of the last round in which it took part.
+    pub client_floors: Option<(u32, u32)>,
+    /// A reader's first round, and the log with its newest round if that is far from reaching it.
+    pub behind_start: Option<(Round, LogId, Round)>,
     /// The open round.
     pub open: Option<OpenRound>,
     /// The last round, if it was given up, and how long ago that was. Empty on clients and the aggregator.
@@ -221,6 +239,15 @@ impl View {
             astray: None,
             aggregator: None,
             configured: None,
+            appointed: None,
+            declines_aggregator: false,
+            new_log: false,
+            unpinned: false,
+            announce_interval: Duration::ZERO,
+            declines: Vec::new(),
+            missed_clients: 0,
+            client_floors: None,
+            behind_start: None,
             open: None,
             abandoned: None,
             unexplained: Duration::ZERO,
@@ -265,6 +292,20 @@ impl Default for View {
 impl View {
     pub(super) fn answers(&self, peer: &PeerId) -> bool {
         *peer == self.me || self.linked.contains(peer)
+    }
+
+    /// The servers that are not retired, some of them twice: of the log, or on other nodes of the last roster.
+    pub(crate) fn known_servers(&self) -> impl Iterator<Item = PeerId> {
+        let listed = self.servers.iter().filter(|(_, state)| **state != ServerState::Retired);
+        let rostered = self.roster.iter().filter(|_| self.role != Role::Server);
+        let linked = self.linked.iter().filter(|_| self.role == Role::Aggregator);
+        let members = self.voters.iter().chain(&self.learners);
+        members.chain(listed.map(|(peer, _)| peer)).chain(rostered).chain(linked).copied()
+    }
+
+    /// Whether the voters that still have their disks can never be a majority again.
+    pub(super) fn is_majority_lost(&self) -> bool {
+        self.leader.is_none() && is_majority_lost(self.voters.len(), self.old_disks.len())
     }
 
     /// Whether this voter's vote can be cast, as far as this node knows.
