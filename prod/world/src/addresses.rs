@@ -31,11 +31,7 @@ pub fn listen(
         Some(port) => bind(SocketAddr::new(wanted.ip(), port)).or_else(|_| bind(wanted)),
         None => bind(wanted),
     };
-    let link = link.map_err(|reason| {
-        format!(
-            "failed to listen on {wanted} (UDP): {reason}; stop whoever uses it, or set another ZIPNET_LISTEN"
-        )
-    })?;
+    let link = link.map_err(|reason| not_bound(wanted, &reason))?;
     let local = link.local_address().map_err(|reason| format!("failed to listen on {wanted}: {reason}"))?;
     if wanted.port() == 0 && saved != Some(local.port()) {
         folder
@@ -43,6 +39,14 @@ pub fn listen(
             .map_err(|reason| format!("failed to save the port in {}: {reason}", folder.path().display()))?;
     }
     Ok(link)
+}
+
+/// The sentence that says why a node cannot have its port.
+#[must_use]
+pub fn not_bound(wanted: SocketAddr, reason: &std::io::Error) -> String {
+    format!(
+        "failed to listen on {wanted} (UDP): {reason}; stop whoever uses it, or set another ZIPNET_LISTEN"
+    )
 }
 
 /// The first address that a host and port stand for.
@@ -70,17 +74,24 @@ pub fn leave_note(folder: &Folder, peer: PeerId, address: &Address) -> std::io::
 /// # Errors
 /// For a bare peer id that is found nowhere, the sentence that says what to write.
 pub fn bootstrap(folder: &Folder, asked: &[PeerAddress]) -> Result<Vec<PeerAddress>, String> {
-    let saved = folder.read(remembered::FILE).ok().flatten();
+    bootstrap_from(folder.path(), asked)
+}
+
+/// The same for a folder that this process does not hold, and that need not exist.
+///
+/// # Errors
+/// As [`bootstrap`].
+pub fn bootstrap_from(folder: &Path, asked: &[PeerAddress]) -> Result<Vec<PeerAddress>, String> {
+    let saved = std::fs::read_to_string(folder.join(remembered::FILE)).ok();
     let saved = saved.map(|text| remembered::peers(&text)).unwrap_or_default();
     let mut all = Vec::new();
     for PeerAddress { peer, address } in asked {
-        let found =
-            address.clone().or_else(|| saved.get(peer).cloned()).or_else(|| beside(folder.path(), peer));
+        let found = address.clone().or_else(|| saved.get(peer).cloned()).or_else(|| beside(folder, peer));
         let Some(address) = found else {
             return Err(format!(
                 "ZIPNET_BOOTSTRAP={peer} is not enough: this node has not met that peer, and no state folder beside {} \
                  is its; write {}…@host:port, as that node prints it behind peer= at its start",
-                folder.path().display(),
+                folder.display(),
                 peer.short()
             ));
         };

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -34,7 +34,7 @@ pub struct Folder(Arc<Held>);
 struct Held {
     path: PathBuf,
     /// Locked as long as it is open.
-    _lock: File,
+    lock: File,
 }
 
 /// Why a state folder cannot be used. Each text fits behind "failed to".
@@ -62,6 +62,9 @@ impl core::fmt::Display for FolderError {
                 "use the state folder {}: another process holds it; stop that one first, or set another ZIPNET_STATE_DIR",
                 path.display()
             ),
+            Self::Unusable { path, reason } if reason.kind() == io::ErrorKind::InvalidInput => {
+                write!(f, "use the state folder {}: {reason}", path.display())
+            }
             Self::Unusable { path, reason } => write!(
                 f,
                 "use the state folder {}: {reason}; make it writable for this user, or set another ZIPNET_STATE_DIR",
@@ -75,11 +78,12 @@ impl core::error::Error for FolderError {}
 
 /// What a node makes in its state folder, besides its databases, in the order in which it is removed: whatever is left by
 /// a removal that is cut short still shows whose folder it is.
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     zipnet_node::remembered::FILE,
     zipnet_node::succession::FILE,
     zipnet_node::founding::FILE,
     zipnet_node::admit::edition::FILE,
+    zipnet_node::kept::FILE,
     LEGACY_IDS,
     PORT,
     "refused-clients",
@@ -170,7 +174,8 @@ impl Folder {
         }
         let left = Content::of(&path)?;
         if left == Content::default() {
-            fs::remove_dir(&path)?;
+            // A volume, or a folder whose parent belongs to another user, stays: empty, it is wiped all the same.
+            drop(fs::remove_dir(&path));
         }
         Ok(left)
     }
@@ -182,14 +187,49 @@ impl Folder {
     pub fn open(path: &Path) -> Result<Self, FolderError> {
         let unusable = |reason| FolderError::Unusable { path: path.to_owned(), reason };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(unusable)?;
-        let mut options = OpenOptions::new();
-        options.create(true).truncate(false).write(true).mode(0o600);
-        let lock = options.open(path.join(LOCK)).map_err(unusable)?;
-        match lock.try_lock() {
-            Ok(()) => Ok(Self(Arc::new(Held { path: path.to_owned(), _lock: lock }))),
-            Err(TryLockError::WouldBlock) => Err(FolderError::Taken { path: path.to_owned() }),
-            Err(TryLockError::Error(reason)) => Err(unusable(reason)),
+        Self::check_links(path)?;
+        let lock = writable().create(true).open(path.join(LOCK)).map_err(unusable)?;
+        locked(path, lock.try_lock())?;
+        Ok(Self(Arc::new(Held { path: path.to_owned(), lock })))
+    }
+
+    /// Refuses a folder in which a node would write through a symbolic link. Small files are replaced rather than written
+    /// into, so they may be links.
+    ///
+    /// # Errors
+    /// Names the link.
+    pub fn check_links(path: &Path) -> Result<(), FolderError> {
+        let is_written = |name: &str| {
+            name == LOCK || DATABASES.contains(&name) || name.starts_with(ASIDE) || name.starts_with(KEPT)
+        };
+        for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if is_written(&name) && entry.file_type().is_ok_and(|kind| kind.is_symlink()) {
+                let reason = format!(
+                    "{name} is a symbolic link, and a node writes through none: put the file itself there"
+                );
+                return Err(FolderError::Unusable {
+                    path: path.to_owned(),
+                    reason: io::Error::new(io::ErrorKind::InvalidInput, reason),
+                });
+            }
         }
+        Ok(())
+    }
+
+    /// Whether no process holds the folder. Creates nothing.
+    ///
+    /// # Errors
+    /// If one does.
+    pub fn check_free(path: &Path) -> Result<(), FolderError> {
+        File::open(path.join(LOCK)).map_or(Ok(()), |lock| locked(path, lock.try_lock_shared()))
+    }
+
+    /// Whether the folder is still where it was: one that is deleted takes what is written to its open files with it.
+    #[must_use]
+    pub fn is_in_place(&self) -> bool {
+        let id = |file: io::Result<fs::Metadata>| file.ok().map(|file| (file.dev(), file.ino()));
+        id(fs::metadata(self.0.path.join(LOCK))) == id(self.0.lock.metadata())
     }
 
     /// Where it is.
@@ -222,9 +262,12 @@ impl Folder {
         }
     }
 
+    /// Makes a file anew. What has its name may be a link of either kind, so it is removed rather than truncated.
     fn create(&self, path: &Path) -> io::Result<File> {
-        let mut options = OpenOptions::new();
-        options.create(true).truncate(true).read(true).write(true).mode(0o600).open(path)
+        match fs::remove_file(path) {
+            Err(reason) if reason.kind() != io::ErrorKind::NotFound => Err(reason),
+            Ok(()) | Err(_) => writable().create_new(true).open(path),
+        }
     }
 
     /// Gives a finished file its name, durably.
@@ -232,6 +275,20 @@ impl Folder {
         fs::rename(unfinished, self.0.path.join(name))?;
         File::open(&self.0.path)?.sync_all()
     }
+}
+
+/// Opens for reading and writing, and follows no link.
+fn writable() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.read(true).write(true).mode(0o600).custom_flags(libc::O_NOFOLLOW);
+    options
+}
+
+fn locked(path: &Path, attempt: Result<(), TryLockError>) -> Result<(), FolderError> {
+    attempt.map_err(|error| match error {
+        TryLockError::WouldBlock => FolderError::Taken { path: path.to_owned() },
+        TryLockError::Error(reason) => FolderError::Unusable { path: path.to_owned(), reason },
+    })
 }
 
 impl Disk for Folder {
@@ -248,7 +305,7 @@ impl Disk for Folder {
             File::open(&unfinished)?.sync_all()?;
             self.publish(&unfinished, name)?;
         }
-        let file = OpenOptions::new().read(true).write(true).open(&path)?;
+        let file = writable().open(&path)?;
         FileBackend::new(file).map_err(io::Error::other)
     }
 
@@ -279,6 +336,20 @@ impl Disk for Folder {
             // One after the other: whatever the power failure leaves, the order holds.
             File::open(&aside)?.sync_all()?;
             File::open(&self.0.path)?.sync_all()?;
+        }
+        Ok(())
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        let (from, to) = (self.0.path.join(from), self.0.path.join(to));
+        let [source, target] = [&from, &to].map(|file| file.parent().unwrap_or(&self.0.path));
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(target)?;
+        fs::rename(&from, &to)?;
+        File::open(target)?.sync_all()?;
+        File::open(source)?.sync_all()?;
+        if source != self.0.path {
+            // It fails as long as the subfolder has more files.
+            drop(fs::remove_dir(source));
         }
         Ok(())
     }
@@ -338,6 +409,29 @@ mod tests {
         fs::write(scratch.path().join("log.redb.unfinished"), b"half a page").unwrap();
         let backend = folder.open("log.redb").unwrap();
         redb::Builder::new().create_with_backend(backend).unwrap();
+    }
+
+    #[test]
+    fn nothing_is_written_through_a_link() {
+        let scratch = tempfile::tempdir().unwrap();
+        let (path, outside) = (scratch.path().join("state"), scratch.path().join("outside"));
+        fs::write(&outside, "untouched").unwrap();
+        let link = |name: &str| std::os::unix::fs::symlink(&outside, path.join(name)).unwrap();
+        let folder = Folder::open(&path).unwrap();
+        ["address", "address.unfinished", "node.redb.unfinished", "log.redb"].into_iter().for_each(link);
+        fs::hard_link(&outside, path.join("port.unfinished")).unwrap();
+        folder.write(OWN, "mine").unwrap();
+        folder.write(PORT, "mine").unwrap();
+        folder.open("node.redb").unwrap();
+        assert!(folder.open("log.redb").is_err());
+        drop(folder);
+        for name in ["log.redb", LOCK, "set-aside-1", KEPT] {
+            fs::remove_dir_all(&path).and_then(|()| fs::create_dir(&path)).unwrap();
+            link(name);
+            let refused = Folder::open(&path).unwrap_err().to_string();
+            assert!(refused.contains(&format!("{name} is a symbolic link")), "{refused}");
+        }
+        assert_eq!(fs::read_to_string(&outside).unwrap(), "untouched");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use zipnet_core::id::{PeerId, Role};
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_facts::Fact;
 use zipnet_node::config::{Config, is_wildcard};
-use zipnet_node::world::Link;
+use zipnet_node::world::{Address, Link};
 
 use crate::attestation::{Criteria, Trust};
 use crate::disk::{Folder, FolderError};
@@ -90,6 +90,44 @@ impl fmt::Display for GroundError {
 
 impl core::error::Error for GroundError {}
 
+/// What a node would begin with, found out without taking or changing anything.
+#[derive(Debug)]
+pub struct Resolved {
+    /// With a secret.
+    pub config: Config,
+    /// Of that secret.
+    pub identity: Identity,
+    /// The state folder, which need not exist.
+    pub path: PathBuf,
+    /// As [`Ground::criteria`].
+    pub criteria: Option<(Criteria, Fact)>,
+    /// As [`Ground::derivation_warnings`].
+    pub derivation_warnings: Vec<String>,
+}
+
+impl Resolved {
+    /// The first part of [`Ground::take`].
+    ///
+    /// # Errors
+    /// If manifest or collateral will not do, or nothing says where state belongs.
+    pub fn of(
+        mut config: Config,
+        environment: &BTreeMap<String, String>,
+        trust: Trust,
+    ) -> Result<Self, GroundError> {
+        let criteria = Criteria::supply(&mut config, trust).map_err(GroundError::Attestation)?;
+        let derivation_warnings = derivation::choose(&mut config, environment);
+        let secret = config.secret.get_or_insert_with(|| Arc::new(NodeSecret::from_bytes(random())));
+        let identity = Identity::from_secret(secret);
+        let path = match &config.state_dir {
+            Some(path) => PathBuf::from(path),
+            None => addresses::default_folder(environment, config.instance.name(), identity.peer())
+                .map_err(GroundError::NoFolder)?,
+        };
+        Ok(Self { config, identity, path, criteria, derivation_warnings })
+    }
+}
+
 impl Ground {
     /// Takes the state folder and the port, and completes the configuration by what both say, and by release manifest and
     /// collateral. Call it within a runtime. Of `environment` it looks at `HOME` and `XDG_STATE_HOME`.
@@ -97,22 +135,14 @@ impl Ground {
     /// # Errors
     /// If manifest or collateral will not do, the folder or the port cannot be had, or a peer to start from has no address.
     pub fn take(
-        mut config: Config,
+        config: Config,
         environment: &BTreeMap<String, String>,
         trust: Trust,
     ) -> Result<Self, GroundError> {
-        let criteria = Criteria::supply(&mut config, trust).map_err(GroundError::Attestation)?;
-        let derivation_warnings = derivation::choose(&mut config, environment);
         let drawn = config.secret.is_none();
-        let secret = config.secret.clone().unwrap_or_else(|| Arc::new(NodeSecret::from_bytes(random())));
-        let identity = Identity::from_secret(&secret);
+        let Resolved { mut config, identity, path, criteria, derivation_warnings } =
+            Resolved::of(config, environment, trust)?;
         let me = identity.peer();
-        config.secret = Some(secret);
-        let path = match &config.state_dir {
-            Some(path) => PathBuf::from(path),
-            None => addresses::default_folder(environment, config.instance.name(), me)
-                .map_err(GroundError::NoFolder)?,
-        };
         let folder = Folder::open(&path).map_err(GroundError::Folder)?;
         let passing = Passing((drawn && config.state_dir.is_none()).then_some(path));
         match Self::reach(&mut config, &identity, &folder) {
@@ -139,18 +169,17 @@ impl Ground {
     /// What an operator should know about where this node is reached.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
-        let asked = match self.config.role() {
-            Role::Server | Role::Aggregator => {
-                self.config.advertise.is_none() && is_wildcard(&self.config.listen)
-            }
-            Role::Client => false,
-        };
-        asked.then(|| {
-            format!(
-                "ZIPNET_ADVERTISE is not set and this node listens on every interface: it tells others that it is \
-                 reached at {}; set ZIPNET_ADVERTISE=host:port if it is not",
-                self.link.address()
-            )
-        })
+        guess_warning(&self.config, &self.link.address())
     }
+}
+
+/// The warning for a node that others dial, and that has to guess its own address.
+#[must_use]
+pub fn guess_warning(config: &Config, guessed: &Address) -> Option<String> {
+    (config.role() != Role::Client && config.advertise.is_none() && is_wildcard(&config.listen)).then(|| {
+        format!(
+            "ZIPNET_ADVERTISE is not set and this node listens on every interface: it tells others that it is reached at \
+             {guessed}; set ZIPNET_ADVERTISE=host:port if it is not"
+        )
+    })
 }

@@ -214,7 +214,11 @@ fn contents(folder: &Path) -> Result<Contents, Unreadable> {
     migration::read(&|name| read_only::open(folder, name))
 }
 
-fn owner(folder: &Path) -> Result<Option<(PeerId, GroupId)>, OpenError> {
+/// The peer and the group that a server's folder belongs to, if it has a database. Changes nothing.
+///
+/// # Errors
+/// If the database cannot be read.
+pub fn owner(folder: &Path) -> Result<Option<(PeerId, GroupId)>, OpenError> {
     read_only::open(folder, NODE_FILE)?.map_or(Ok(None), |database| migration::owner(&database))
 }
 

@@ -1,4 +1,4 @@
-//! Connections over QUIC. The key of a node is its [`PeerId`](zipnet_core::id::PeerId); the handshake proves it, and nothing else is believed.
+//! Connections over QUIC. The key of a node is its [`PeerId`]; the handshake proves it, and nothing else is believed.
 //!
 //! Each connection has one stream per channel and direction, so that a snapshot does not hold up a heartbeat, and
 //! datagrams for gossip. Limits keep strangers small: until the node trusts a peer that dialled it, messages and their
@@ -7,12 +7,13 @@
 //! - [`framing`]: messages on a stream
 //! - `connection`: one connection
 //! - `tls`: keys instead of certificates
+//! - `unanswered`: warnings about bootstrap peers
 
 use core::fmt;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::StreamExt as _;
@@ -20,18 +21,21 @@ use futures_util::stream::FuturesUnordered;
 use quinn::{EndpointConfig, IdleTimeout, TransportConfig, VarInt};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
+use zipnet_core::id::PeerId;
 use zipnet_core::key::Identity;
 use zipnet_core::time::Time;
 use zipnet_node::gossip::DATAGRAM_BYTES_MAX;
 use zipnet_node::slots::{self, Door, Origin};
-use zipnet_node::world::{Address, Link, LinkError};
+use zipnet_node::world::{Address, Connection, Link, LinkError};
 
 mod connection;
 pub mod framing;
 mod tls;
+mod unanswered;
 
 pub use connection::QuicConnection;
+pub use unanswered::Unanswered;
 
 /// How long a path may be cut, or a peer dead, before the connection breaks.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -133,12 +137,7 @@ impl QuicLink {
         advertise: Option<Address>,
         limits: Limits,
     ) -> io::Result<Self> {
-        let socket = socket2::Socket::new(socket2::Domain::for_address(listen), socket2::Type::DGRAM, None)?;
-        // Systems cap it silently; less is slower, not wrong.
-        drop(socket.set_recv_buffer_size(RECEIVE_BUFFER));
-        socket.set_nonblocking(true)?;
-        socket.bind(&listen.into())?;
-        let socket = UdpSocket::from(socket);
+        let socket = bind_socket(listen)?;
         let transport = Arc::new(transport(limits));
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(tls::server(identity)));
         server.transport_config(Arc::clone(&transport)).migration(true);
@@ -180,38 +179,54 @@ impl QuicLink {
         self.0.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Shakes hands at whichever address answers first. They are begun one after the other, each a little later: one that
-    /// is dead holds up none behind it.
+    /// Connects to the first address at which one of the `wanted` peers answers, or any if none is wanted; failing that, to
+    /// the first that answered at all. The handshakes start one after the other, so a dead address delays none behind it.
     async fn connect(
         &self,
-        addresses: impl Iterator<Item = SocketAddr>,
-    ) -> Result<(SocketAddr, quinn::Connection), String> {
-        let Inner { endpoint, client, .. } = &*self.0;
-        let mut after = Duration::ZERO;
-        let mut begun: FuturesUnordered<_> = addresses
-            .take(ADDRESSES_MAX)
-            .map(|to| {
-                let wait = after;
-                after += HEAD_START;
-                async move {
-                    tokio::time::sleep(wait).await;
-                    let connecting = endpoint
-                        .connect_with(client.clone(), to, tls::SERVER_NAME)
-                        .map_err(|reason| format!("{to} cannot be dialled: {reason}"))?;
-                    let quic =
-                        connecting.await.map_err(|reason| format!("{to} does not shake hands: {reason}"))?;
-                    Ok((to, quic))
+        address: &Address,
+        found: impl Iterator<Item = SocketAddr>,
+        wanted: &[PeerId],
+        until: Instant,
+    ) -> Result<QuicConnection, String> {
+        let Inner { endpoint, client, limits, .. } = &*self.0;
+        let has_ipv6 = endpoint.local_addr().is_ok_and(|local| local.is_ipv6());
+        let handshake = async |to: SocketAddr, wait: Duration| {
+            let to = if to.ip().to_canonical().is_ipv4() {
+                (to.ip().to_canonical(), to.port()).into()
+            } else {
+                to
+            };
+            if to.is_ipv6() && !has_ipv6 {
+                return Err(format!(
+                    "{to} is an IPv6 address, and this node uses IPv4 only: listen on [::] (ZIPNET_LISTEN)"
+                ));
+            }
+            tokio::time::sleep(wait).await;
+            let connecting = endpoint
+                .connect_with(client.clone(), to, tls::SERVER_NAME)
+                .map_err(|reason| format!("{to} cannot be dialled: {reason}"))?;
+            let quic = connecting.await.map_err(|reason| format!("{to} does not shake hands: {reason}"))?;
+            QuicConnection::new(quic, Some(address.clone()), *limits)
+                .ok_or_else(|| format!("{to} shows no key"))
+        };
+        let found = found.take(ADDRESSES_MAX).zip(0..);
+        let mut begun: FuturesUnordered<_> =
+            found.map(|(to, place)| handshake(to, HEAD_START * place)).collect();
+        let (mut why, mut other) = ("the name has no address".to_owned(), None);
+        loop {
+            match timeout_at(until, begun.next()).await {
+                Ok(Some(Ok(connection))) if wanted.is_empty() || wanted.contains(&connection.peer()) => {
+                    return Ok(connection);
                 }
-            })
-            .collect();
-        let mut why = "the name has no address".to_owned();
-        while let Some(outcome) = begun.next().await {
-            match outcome {
-                Ok(connected) => return Ok(connected),
-                Err(reason) => why = reason,
+                Ok(Some(Ok(connection))) => _ = other.get_or_insert(connection),
+                Ok(Some(Err(reason))) => why = reason,
+                Ok(None) => return other.ok_or(why),
+                Err(_) => {
+                    return other
+                        .ok_or_else(|| format!("nobody answers within {} s", HANDSHAKE_TIMEOUT.as_secs()));
+                }
             }
         }
-        Err(why)
     }
 
     /// Lets the last words of closed connections arrive, which may take [`FAREWELL`] if there is time, and closes the rest.
@@ -244,28 +259,29 @@ impl Link for QuicLink {
     }
 
     async fn dial(&self, address: &Address) -> Result<QuicConnection, LinkError> {
-        let mut resolved = false;
-        let dialling = async {
-            let found = tokio::net::lookup_host(&address.0)
-                .await
-                .map_err(|reason| format!("the name does not resolve ({reason})"))?;
-            resolved = true;
-            let (to, quic) = self.connect(found).await?;
-            QuicConnection::new(quic, Some(address.clone()), self.0.limits)
-                .ok_or_else(|| format!("{to} shows no key"))
+        self.dial_for(address, &[]).await
+    }
+
+    async fn dial_for(&self, address: &Address, wanted: &[PeerId]) -> Result<QuicConnection, LinkError> {
+        let until = Instant::now() + HANDSHAKE_TIMEOUT;
+        let dialled = match timeout_at(until, tokio::net::lookup_host(&address.0)).await {
+            Ok(Ok(found)) => self.connect(address, found, wanted, until).await,
+            Ok(Err(reason)) => Err(format!("the name does not resolve ({reason})")),
+            Err(_) => Err(format!("the name does not resolve within {} s", HANDSHAKE_TIMEOUT.as_secs())),
         };
-        let dialled = timeout(HANDSHAKE_TIMEOUT, dialling).await;
-        let why = match dialled {
-            Ok(Ok(connection)) => {
-                self.failures().remove(address);
-                return Ok(connection);
-            }
-            Ok(Err(why)) => why,
-            Err(_) if resolved => format!("nobody answers within {} s", HANDSHAKE_TIMEOUT.as_secs()),
-            Err(_) => format!("the name does not resolve within {} s", HANDSHAKE_TIMEOUT.as_secs()),
+        let why = match dialled.as_ref().map(Connection::peer) {
+            Ok(peer) if wanted.is_empty() || wanted.contains(&peer) => None,
+            Ok(peer) => Some(format!(
+                "another peer, {}, answers there; check the peer id and the address",
+                peer.short()
+            )),
+            Err(why) => Some(why.clone()),
         };
-        self.failures().insert(address.clone(), why);
-        Err(LinkError::Unreachable)
+        match why {
+            Some(why) => self.failures().insert(address.clone(), why),
+            None => self.failures().remove(address),
+        };
+        dialled.map_err(|_| LinkError::Unreachable)
     }
 
     async fn accept(&self) -> Result<QuicConnection, LinkError> {
@@ -356,17 +372,42 @@ fn transport(limits: Limits) -> TransportConfig {
 }
 
 /// Where others on the same network most likely reach a socket.
-fn reachable(bound: SocketAddr) -> SocketAddr {
+#[must_use]
+pub fn reachable(bound: SocketAddr) -> SocketAddr {
     if !bound.ip().is_unspecified() {
         return bound;
     }
     // Connecting a datagram socket sends nothing, but has the system choose the address that it would send from.
-    let chosen = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).and_then(|socket| {
-        socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9))?;
-        socket.local_addr()
-    });
-    let ip = chosen.map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |chosen| chosen.ip());
-    SocketAddr::new(ip, bound.port())
+    let source = |any: IpAddr, example: IpAddr| {
+        let socket = UdpSocket::bind((any, 0)).ok()?;
+        socket.connect((example, 9)).ok()?;
+        Some(socket.local_addr().ok()?.ip())
+    };
+    let v4 = source(Ipv4Addr::UNSPECIFIED.into(), Ipv4Addr::new(192, 0, 2, 1).into());
+    let v6 = || source(Ipv6Addr::UNSPECIFIED.into(), Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into());
+    let ip = v4.or_else(|| v6().filter(|_| bound.is_ipv6()));
+    SocketAddr::new(ip.unwrap_or(Ipv4Addr::LOCALHOST.into()), bound.port())
+}
+
+/// Binds the socket of a node. `[::]` stands for both families, or for IPv4 on a machine without IPv6.
+///
+/// # Errors
+/// What the system says.
+pub fn bind_socket(listen: SocketAddr) -> io::Result<UdpSocket> {
+    let is_both = listen.ip() == Ipv6Addr::UNSPECIFIED;
+    let socket = match socket2::Socket::new(socket2::Domain::for_address(listen), socket2::Type::DGRAM, None)
+    {
+        Err(_) if is_both => return bind_socket((Ipv4Addr::UNSPECIFIED, listen.port()).into()),
+        socket => socket?,
+    };
+    if is_both {
+        socket.set_only_v6(false)?;
+    }
+    // Systems cap it silently; less is slower, not wrong.
+    drop(socket.set_recv_buffer_size(RECEIVE_BUFFER));
+    socket.set_nonblocking(true)?;
+    socket.bind(&listen.into())?;
+    Ok(socket.into())
 }
 
 #[cfg(test)]
@@ -375,10 +416,26 @@ mod tests {
 
     use super::*;
 
+    fn identity(number: u8) -> Identity {
+        Identity::from_secret(&NodeSecret::from_bytes([number; 32]))
+    }
+
+    fn peer(number: u8) -> PeerId {
+        identity(number).peer()
+    }
+
+    fn link_at(number: u8, listen: &str) -> QuicLink {
+        QuicLink::bind(&identity(number), listen.parse().unwrap(), None, Limits { vector_bytes: 1024 })
+            .unwrap()
+    }
+
     fn link(number: u8) -> QuicLink {
-        let identity = Identity::from_secret(&NodeSecret::from_bytes([number; 32]));
-        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        QuicLink::bind(&identity, any, None, Limits { vector_bytes: 1024 }).unwrap()
+        link_at(number, "127.0.0.1:0")
+    }
+
+    async fn connect(link: &QuicLink, found: Vec<SocketAddr>, wanted: &[PeerId]) -> Result<PeerId, String> {
+        let (name, until) = (Address("all.test:1".to_owned()), Instant::now() + HANDSHAKE_TIMEOUT);
+        link.connect(&name, found.into_iter(), wanted, until).await.map(|connection| connection.peer())
     }
 
     #[tokio::test]
@@ -388,11 +445,33 @@ mod tests {
         let dead = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let (silent, alive) = (dead.local_addr().unwrap(), other.local_address().unwrap());
         for order in [vec![silent, alive], vec![alive, silent], vec![silent, silent, silent, alive]] {
-            let connected = timeout(HANDSHAKE_TIMEOUT, mine.connect(order.into_iter())).await;
-            let (to, _quic) = connected.expect("one of them answers in time").unwrap();
-            assert_eq!(to, alive);
+            assert_eq!(connect(&mine, order, &[]).await, Ok(peer(2)));
         }
-        let refused = mine.connect(std::iter::empty()).await.expect_err("nowhere");
-        assert_eq!(refused, "the name has no address");
+        assert_eq!(connect(&mine, Vec::new(), &[]).await, Err("the name has no address".to_owned()));
+    }
+
+    #[tokio::test]
+    async fn of_several_live_addresses_the_one_with_the_wanted_peer_is_used() {
+        let (mine, others) = (link(1), [link(2), link(3), link(4)]);
+        let all: Vec<_> = others.iter().map(|other| other.local_address().unwrap()).collect();
+        for number in 2..=4 {
+            assert_eq!(connect(&mine, all.clone(), &[peer(number)]).await, Ok(peer(number)));
+        }
+        let address = others[0].address();
+        assert_eq!(mine.dial_for(&address, &[peer(9)]).await.unwrap().peer(), peer(2));
+        let why = mine.why_unreachable(&address).unwrap();
+        assert!(why.starts_with(&format!("another peer, {}, answers there", peer(2).short())), "{why}");
+    }
+
+    #[tokio::test]
+    async fn the_default_socket_dials_both_families_and_an_ipv4_socket_names_the_setting() {
+        let (both, v4) = (link_at(1, "[::]:0"), link(2));
+        assert_eq!(connect(&both, vec![v4.local_address().unwrap()], &[]).await, Ok(peer(2)));
+        let why = connect(&v4, vec!["[::1]:9".parse().unwrap()], &[]).await.unwrap_err();
+        assert!(why.contains("listen on [::] (ZIPNET_LISTEN)"), "{why}");
+        if UdpSocket::bind("[::1]:0").is_ok() {
+            let v6 = link_at(3, "[::1]:0");
+            assert_eq!(connect(&both, vec![v6.local_address().unwrap()], &[]).await, Ok(peer(3)));
+        }
     }
 }

@@ -5,13 +5,14 @@ use core::future::Future;
 use core::num::NonZero;
 use core::pin::Pin;
 use std::sync::Arc;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use zipnet_core::checks::Strict;
+use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
 use zipnet_node::config::Config;
 use zipnet_node::event::{Event, Observer};
-use zipnet_node::node::{self, Controls, Exit};
+use zipnet_node::node::{self, Controls, Exit, Handle};
 use zipnet_node::world::{Disk, World};
 
 use crate::disk::Folder;
@@ -28,13 +29,20 @@ pub struct RealWorld<D = Folder> {
     disk: D,
     started: Instant,
     sink: Sink,
+    build_name: Arc<str>,
 }
 
 impl<D: Disk> RealWorld<D> {
     /// Puts a world together. Time begins now.
     #[must_use]
     pub fn new(link: QuicLink, disk: D, sink: Sink) -> Self {
-        Self { link, disk, started: Instant::now(), sink }
+        Self { link, disk, started: Instant::now(), sink, build_name: env!("CARGO_PKG_VERSION").into() }
+    }
+
+    /// Sets [`World::build_name`], which is the version alone by default.
+    #[must_use]
+    pub fn with_build_name(self, name: &str) -> Self {
+        Self { build_name: name.into(), ..self }
     }
 }
 
@@ -45,6 +53,7 @@ impl<D: Clone> Clone for RealWorld<D> {
             disk: self.disk.clone(),
             started: self.started,
             sink: Arc::clone(&self.sink),
+            build_name: Arc::clone(&self.build_name),
         }
     }
 }
@@ -66,6 +75,15 @@ pub fn run(
     controls: Controls,
 ) -> Pin<Box<dyn Future<Output = Exit> + Send>> {
     Box::pin(node::run(world, Strict, config, controls))
+}
+
+/// Sets the deadline of a message that a client has taken; see [`Handle::expire`]. Call it within a runtime.
+pub fn expire_after(handle: &Handle, request: RequestId, within: Duration) {
+    let handle = handle.clone();
+    drop(tokio::spawn(async move {
+        tokio::time::sleep(within).await;
+        handle.expire(request);
+    }));
 }
 
 /// Fresh secret randomness of the operating system.
@@ -102,6 +120,10 @@ impl<D: Disk> World for RealWorld<D> {
 
     fn entropy(&self) -> [u8; 32] {
         random()
+    }
+
+    fn build_name(&self) -> &str {
+        &self.build_name
     }
 
     fn threads(&self) -> usize {

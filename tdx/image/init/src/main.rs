@@ -78,7 +78,9 @@ fn run() -> Result<String, String> {
     network::set_up(&network.unwrap_or_default())?;
     match state_disk() {
         Some(disk) => {
-            attach(&disk, "ext4", STATE, MsFlags::MS_NODEV | MsFlags::MS_NOEXEC)?;
+            // The host writes this disk: a link on it must not lead the node to /proc or /sys.
+            let no_links = MsFlags::from_bits_retain(nix::libc::MS_NOSYMFOLLOW);
+            attach(&disk, "ext4", STATE, MsFlags::MS_NODEV | MsFlags::MS_NOEXEC | no_links)?;
             say(&format!("state: on {disk}"));
         }
         None => say("state: in memory, and lost when the guest ends"),
