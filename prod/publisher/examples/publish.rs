@@ -1,31 +1,45 @@
-//! Publishes one message and says what became of it.
+//! A long-lived publisher: it publishes each line of standard input, and sends cover traffic until Ctrl-C.
 //!
 //! ```text
-//! ZIPNET_INSTANCE=acme.mixer.mainnet ZIPNET_BOOTSTRAP=<peer> cargo run -p zipnet --example publish -- hello
+//! export ZIPNET_INSTANCE=acme.mixer.mainnet ZIPNET_BOOTSTRAP=<peer>
+//! export ZIPNET_SERVERS=<peer>,<peer>,<peer> ZIPNET_MIN_PARTICIPANTS=2
+//! cargo run -p zipnet --example publish
 //! ```
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a program talks to who runs it")]
 
+use std::error::Error;
 use std::process::ExitCode;
+use std::time::Duration;
 
-use zipnet::{Config, Outcome, Publisher};
+use tokio::sync::mpsc;
+use zipnet::{Config, Publisher};
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    match publish().await {
-        Ok(Outcome::Landed) => ExitCode::SUCCESS,
-        Ok(_) => ExitCode::FAILURE,
-        Err(reason) => {
-            eprintln!("error: {reason}");
-            ExitCode::FAILURE
-        }
-    }
+    let Err(reason) = run().await else { return ExitCode::SUCCESS };
+    eprintln!("error: {reason}");
+    ExitCode::FAILURE
 }
 
-async fn publish() -> Result<Outcome, Box<dyn std::error::Error>> {
-    let text = std::env::args().nth(1).ok_or("say what to publish")?;
-    let publisher = Publisher::connect(Config::from_env()?).await?;
-    let publication = publisher.send(text).await?.await;
-    println!("{:?} in {:?}", publication.outcome, publication.round);
-    publisher.close().await?;
-    Ok(publication.outcome)
+async fn run() -> Result<(), Box<dyn Error>> {
+    let config = Config::from_env()?.on_warning(|warning| eprintln!("warning: {warning}"));
+    let publisher = Publisher::connect(config).await?;
+    tokio::select! {
+        result = publish_lines(&publisher) => result?,
+        result = tokio::signal::ctrl_c() => result?,
+    }
+    Ok(publisher.close().await?)
+}
+
+async fn publish_lines(publisher: &Publisher) -> Result<(), Box<dyn Error>> {
+    let (sender, mut lines) = mpsc::channel(1);
+    std::thread::spawn(move || std::io::stdin().lines().try_for_each(|line| sender.blocking_send(line)));
+    while let Some(line) = lines.recv().await {
+        match publisher.send_within(line?, Duration::from_secs(60)).await {
+            Ok(receipt) => println!("{:?}", receipt.delivery().await),
+            Err(reason) => eprintln!("failed to {reason}"),
+        }
+    }
+    // Leaving right after the last message would show who wrote it.
+    std::future::pending().await
 }

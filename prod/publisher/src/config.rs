@@ -11,11 +11,15 @@ use std::sync::Arc;
 use zipnet_core::id::{PeerId, Role, Round, UniqueId};
 use zipnet_core::key::NodeSecret;
 use zipnet_node::config::{
-    Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, read_files,
+    Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
+    read_files,
 };
 use zipnet_node::status::CONNECT_TIMEOUT;
 use zipnet_node::world::Address;
 use zipnet_world::environment;
+
+use crate::position::Position;
+use crate::warning::{Warn, Warning};
 
 /// What a [`crate::Publisher`] or a [`crate::Reader`] is told.
 ///
@@ -27,6 +31,10 @@ pub struct Config {
     node: NodeConfig,
     pub(crate) connect_timeout: Duration,
     from: Option<Round>,
+    pub(crate) after: Option<Position>,
+    /// About the variables, before any setter.
+    warnings: Vec<NodeWarning>,
+    pub(crate) warn: Warn,
 }
 
 /// Every mistake in a configuration, a line each.
@@ -74,8 +82,16 @@ impl Config {
         let mut variables = variables.clone();
         let read = |path: &str| std::fs::read_to_string(path).map_err(|reason| reason.to_string());
         read_files(&mut variables, read).map_err(Mistakes)?;
-        let (node, _) = NodeConfig::from_env(Role::Client, &variables, Build::CURRENT).map_err(Mistakes)?;
-        Ok(Self { node, connect_timeout: CONNECT_TIMEOUT, from: None })
+        let (node, warnings) =
+            NodeConfig::from_env(Role::Client, &variables, Build::CURRENT).map_err(Mistakes)?;
+        Ok(Self {
+            node,
+            connect_timeout: CONNECT_TIMEOUT,
+            from: None,
+            after: None,
+            warnings,
+            warn: Warn::default(),
+        })
     }
 
     /// Another universe than `mosaik.universe`: only for federations that must not meet others.
@@ -92,6 +108,7 @@ impl Config {
     pub fn secret(mut self, secret: NodeSecret) -> Self {
         self.node.secret = Some(Arc::new(secret));
         self.node.derivations = Derivations::default();
+        self.warnings.retain(|warning| *warning != NodeWarning::ShortSecret);
         self
     }
 
@@ -110,6 +127,7 @@ impl Config {
         if let Part::Client(part) = &mut self.node.part {
             part.pins.insert(server);
         }
+        self.warnings.retain(|warning| *warning != NodeWarning::NoPins);
         self
     }
 
@@ -118,6 +136,16 @@ impl Config {
     pub fn min_servers(mut self, count: NonZeroU32) -> Self {
         if let Part::Client(part) = &mut self.node.part {
             part.min_servers = Some(count.get());
+        }
+        self
+    }
+
+    /// Messages go only into rounds that the servers finish with at least this many participants; other rounds carry cover
+    /// traffic. The default is 1, which allows a round that names its author. A reader ignores it.
+    #[must_use]
+    pub fn min_participants(mut self, count: NonZeroU32) -> Self {
+        if let Part::Client(part) = &mut self.node.part {
+            part.min_participants = count.get();
         }
         self
     }
@@ -132,7 +160,7 @@ impl Config {
         self
     }
 
-    /// Where the socket is bound (UDP). Unless said otherwise, `0.0.0.0:0`.
+    /// Where the socket is bound (UDP). Unless said otherwise, `[::]:0`: IPv4 and IPv6.
     #[must_use]
     pub fn listen(mut self, address: SocketAddr) -> Self {
         self.node.listen = Address(address.to_string());
@@ -155,10 +183,34 @@ impl Config {
     }
 
     /// Which round a reader begins with. Without it: the oldest that can be had. A publisher ignores it.
+    ///
+    /// To continue where an earlier reader has stopped, use [`Config::resume_after`]: a round number cannot tell logs apart.
     #[must_use]
     pub const fn from(mut self, round: Round) -> Self {
         self.from = Some(round);
         self
+    }
+
+    /// A reader continues behind this broadcast, whatever [`Config::from`] says. If the instance has begun another log
+    /// since, the reader warns and reads that one from its first round.
+    #[must_use]
+    pub const fn resume_after(mut self, position: Position) -> Self {
+        self.after = Some(position);
+        self
+    }
+
+    /// Calls `handler` with every [`Warning`], from the call of `connect` on. It must not block. Without it, warnings go to
+    /// the `log` facade, with the target `zipnet`.
+    #[must_use]
+    pub fn on_warning(mut self, handler: impl Fn(&Warning) + Send + Sync + 'static) -> Self {
+        self.warn = Warn::to(handler);
+        self
+    }
+
+    /// What is unsafe or doubtful in this configuration for a publisher, such as missing pins.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<Warning> {
+        self.warnings.iter().map(|warning| Warning::new("config", warning)).collect()
     }
 
     /// The most bytes of a message.
@@ -167,7 +219,9 @@ impl Config {
         self.node.build.params.payload_bytes()
     }
 
+    /// Reports the warnings, and gives the node's configuration.
     pub(crate) fn publisher(mut self) -> NodeConfig {
+        self.warnings().iter().for_each(|warning| self.warn.tell(warning));
         if let Part::Client(part) = &mut self.node.part {
             // What a publisher publishes, it is given with a receipt.
             part.message = None;
@@ -175,8 +229,17 @@ impl Config {
         self.node
     }
 
+    /// The same for a reader.
     pub(crate) fn reader(self) -> NodeConfig {
-        self.node.into_reader(self.from)
+        for warning in &self.warnings {
+            let warning = if *warning == NodeWarning::NoPins { &NodeWarning::NoPinsToRead } else { warning };
+            self.warn.tell(&Warning::new("config", warning));
+        }
+        let mut node = self.node.into_reader(self.from);
+        if let (Part::Reader(part), Some(Position { log, round, digest })) = (&mut node.part, self.after) {
+            (part.from, part.after) = (None, Some((log, round, digest)));
+        }
+        node
     }
 }
 
@@ -195,6 +258,14 @@ mod tests {
     }
 
     #[test]
+    fn missing_pins_are_a_warning_until_a_server_is_pinned() {
+        let config = Config::new("acme.mainnet").unwrap();
+        let [warning] = &config.warnings()[..] else { panic!("{:?}", config.warnings()) };
+        assert!(warning.to_string().starts_with("ZIPNET_SERVERS is not set"), "{warning}");
+        assert_eq!(config.server(PeerId([1; 32])).warnings(), []);
+    }
+
+    #[test]
     fn setters_say_what_the_variables_say() {
         let peer = format!("{}@127.0.0.1:7", "ab".repeat(32));
         let pin = "cd".repeat(32);
@@ -205,6 +276,7 @@ mod tests {
             ("ZIPNET_SERVERS", &pin),
             ("ZIPNET_MIN_SERVERS", "2"),
             ("ZIPNET_CADENCE", "3"),
+            ("ZIPNET_MIN_PARTICIPANTS", "3"),
             ("ZIPNET_LISTEN", "127.0.0.1:0"),
             ("ZIPNET_STATE_DIR", "/tmp/state"),
         ];
@@ -212,7 +284,7 @@ mod tests {
         let read = Config::from_variables(&variables).unwrap();
         let (two, three) = (NonZeroU32::new(2).unwrap(), NonZeroU32::new(3).unwrap());
         let set = Config::new("acme.mainnet").unwrap().universe("elsewhere").bootstrap(peer.parse().unwrap());
-        let set = set.server(PeerId([0xcd; 32])).min_servers(two).cadence(three);
+        let set = set.server(PeerId([0xcd; 32])).min_servers(two).cadence(three).min_participants(three);
         let set = set.listen("127.0.0.1:0".parse().unwrap()).state_dir(Path::new("/tmp/state"));
         assert_eq!(format!("{set:?}"), format!("{read:?}"));
         let reader = set.from(Round(7)).reader();

@@ -4,15 +4,22 @@
 //! says what became of each message. A [`Reader`] takes no part: it follows the broadcasts and checks every signature. Both
 //! run the node that the binaries run, inside the calling process, on its tokio runtime.
 //!
-//! ```no_run
-//! # async fn publish() -> Result<(), Box<dyn std::error::Error>> {
-//! use zipnet::{Config, Outcome, Publisher};
+//! **Keep a publisher running for as long as the program runs**, and pin the servers. Who takes part in a round is public, so
+//! a publisher that connects, sends and leaves is identified as the author.
 //!
-//! let config = Config::from_env()?;
+//! ```no_run
+//! # async fn publish(mut messages: tokio::sync::mpsc::Receiver<String>) -> Result<(), Box<dyn std::error::Error>> {
+//! use std::time::Duration;
+//! use zipnet::{Config, Publisher};
+//!
+//! // ZIPNET_INSTANCE, ZIPNET_BOOTSTRAP, ZIPNET_SERVERS (the pins) and ZIPNET_MIN_PARTICIPANTS
+//! let config = Config::from_env()?.on_warning(|warning| eprintln!("warning: {warning}"));
 //! let publisher = Publisher::connect(config).await?;
-//! let receipt = publisher.send("hello").await?;
-//! assert_eq!(receipt.await.outcome, Outcome::Landed);
-//! publisher.close().await?;
+//! // It sends cover traffic while the program has nothing to say.
+//! while let Some(message) = messages.recv().await {
+//!     let delivery = publisher.send_within(message, Duration::from_secs(60)).await?.delivery().await;
+//!     println!("{:?} among {:?} participants", delivery.outcome, delivery.participants);
+//! }
 //! # Ok(())
 //! # }
 //! ```
@@ -21,15 +28,18 @@
 //!
 //! - [`Config`]: which instance, by whom it is found, and whom to trust.
 //! - [`Publisher`]: sends messages; each has a [`Receipt`].
-//! - [`Reader`]: a stream of [`Broadcast`]s.
+//! - [`Reader`]: a stream of [`Broadcast`]s, which can resume at a [`Position`].
 //! - [`InclusionProof`]: shows to anybody that a message was broadcast.
+//! - [`Warning`] and [`Status`]: what to show an operator.
 //! - [`ConnectError`]: why neither could begin.
 #![forbid(unsafe_code)]
 
 mod config;
+mod position;
 mod publisher;
 mod reader;
 mod running;
+mod warning;
 
 pub use zipnet_core::checkpoint::{Checkpoint, Note, Origin, Unreadable};
 pub use zipnet_core::evidence::{Contradiction, NoEvidence};
@@ -45,6 +55,8 @@ pub use zipnet_node::config::{ConfigError, PeerAddress};
 pub use zipnet_node::frame::Refusal;
 
 pub use self::config::{Config, Mistakes};
-pub use self::publisher::{Publication, Publisher, Receipt, SendError};
+pub use self::position::{NoPosition, Position};
+pub use self::publisher::{Delivery, Publication, Publisher, Receipt, SendError};
 pub use self::reader::{Broadcast, Doubt, Message, Reader};
 pub use self::running::{ConnectError, Ended};
+pub use self::warning::{Status, Warning};

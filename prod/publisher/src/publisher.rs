@@ -5,6 +5,7 @@ use core::future::Future;
 use core::pin::Pin;
 use core::task::{Context, Poll};
 use core::time::Duration;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::watch;
@@ -13,13 +14,17 @@ use zipnet_core::id::{Role, Round};
 use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_facts::ExitCode;
 use zipnet_node::event::Event;
-use zipnet_node::node::{self, Fate};
+use zipnet_node::node;
+use zipnet_world::world::expire_after;
 
 use crate::config::Config;
 use crate::running::{ConnectError, Ended, Running};
+use crate::warning::{Status, Warn, Warning};
 
-/// A client of an instance. It takes part in every round, with a message or with cover traffic, so that nobody can tell
-/// when it publishes.
+/// A client of an instance. It takes part in every round, with a message or with cover traffic, and the two look the same.
+///
+/// That it takes part is public. So connect long before the first message and stay long after the last: a publisher that
+/// comes for one message is the one new participant of that message's round.
 ///
 /// Dropping it stops the client in order, without waiting for that.
 #[derive(Debug)]
@@ -29,7 +34,13 @@ pub struct Publisher {
     timeout: Duration,
     counted_in: watch::Receiver<bool>,
     last: AtomicU64,
+    /// For how many rounds it has sealed an envelope.
+    rounds: Arc<AtomicU64>,
+    warn: Warn,
 }
+
+/// A publisher that takes part in fewer rounds is warned about.
+const SHORT_LIFE: u64 = 10;
 
 impl Publisher {
     /// Starts a client and waits until it is linked with the aggregator of the instance. Call it within a tokio runtime
@@ -40,15 +51,18 @@ impl Publisher {
     pub async fn connect(config: Config) -> Result<Self, ConnectError> {
         let timeout = config.connect_timeout;
         let (counting, counted_in) = watch::channel(false);
-        let observe = move |event: &Event| {
-            if matches!(event, Event::Core(Report::Enrolled { .. })) {
-                counting.send_replace(true);
-            }
+        let rounds = Arc::new(AtomicU64::new(0));
+        let sealed = Arc::clone(&rounds);
+        let observe = move |event: &Event| match event {
+            Event::Core(Report::Enrolled { .. }) => _ = counting.send_replace(true),
+            Event::Core(Report::Sealed { .. }) => _ = sealed.fetch_add(1, Ordering::Relaxed),
+            _ => {}
         };
+        let warn = config.warn.clone();
         let config = config.publisher();
         let instance = config.instance.name().to_owned();
-        let running = Running::start(config, timeout, &[Role::Aggregator], observe).await?;
-        Ok(Self { running, instance, timeout, counted_in, last: AtomicU64::new(0) })
+        let running = Running::start(config, warn.clone(), timeout, &[Role::Aggregator], observe).await?;
+        Ok(Self { running, instance, timeout, counted_in, last: AtomicU64::new(0), rounds, warn })
     }
 
     /// Waits until a round counts this publisher in, so that the next one can take its messages. An instance that lacks
@@ -81,9 +95,34 @@ impl Publisher {
     /// # Errors
     /// If the client does not take it; nothing was sent then.
     pub async fn send(&self, payload: impl Into<Vec<u8>>) -> Result<Receipt, SendError> {
+        self.submit(payload.into()).await.map(|(_, receipt)| receipt)
+    }
+
+    /// Like [`Publisher::send`], with a deadline. When it passes, the receipt resolves and the message goes into no further
+    /// round: to [`Outcome::Dropped`] if it was still queued, and to [`Outcome::Unknown`] if it is in a round that has not
+    /// finished, where it may still land.
+    ///
+    /// # Errors
+    /// As [`Publisher::send`].
+    pub async fn send_within(
+        &self,
+        payload: impl Into<Vec<u8>>,
+        within: Duration,
+    ) -> Result<Receipt, SendError> {
+        let (request, receipt) = self.submit(payload.into()).await?;
+        expire_after(&self.running.handle, request, within);
+        Ok(receipt)
+    }
+
+    /// Whether rounds can take this publisher's messages, and why not. `None` if it has ended.
+    pub async fn status(&self) -> Option<Status> {
+        self.running.status().await
+    }
+
+    async fn submit(&self, payload: Vec<u8>) -> Result<(RequestId, Receipt), SendError> {
         let request = RequestId(self.last.fetch_add(1, Ordering::Relaxed).wrapping_add(1));
-        match self.running.handle.submit(request, payload.into()).await {
-            Some(Ok(receipt)) => Ok(Receipt(receipt)),
+        match self.running.handle.submit(request, payload).await {
+            Some(Ok(receipt)) => Ok((request, Receipt(receipt))),
             Some(Err(PublishError::TooLong { bytes, payload_bytes })) => {
                 Err(SendError::TooLong { bytes, payload_bytes })
             }
@@ -102,6 +141,19 @@ impl Publisher {
     }
 }
 
+impl Drop for Publisher {
+    fn drop(&mut self) {
+        let rounds = self.rounds.load(Ordering::Relaxed);
+        if (1..SHORT_LIFE).contains(&rounds) {
+            let text = format!(
+                "this publisher leaves after {rounds} rounds: an observer can attribute their new messages to it; keep one \
+                 publisher running instead"
+            );
+            self.warn.tell(&Warning::new("short-lived", text));
+        }
+    }
+}
+
 /// Resolves to what became of a message. Dropping it takes nothing back.
 #[derive(Debug)]
 pub struct Receipt(node::Receipt);
@@ -110,11 +162,37 @@ impl Future for Receipt {
     type Output = Publication;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Publication> {
-        Pin::new(&mut self.0).poll(context).map(|known| match known {
-            Some(Fate { outcome, round }) => Publication { outcome, round: Some(round) },
-            None => Publication { outcome: Outcome::Unknown, round: None },
+        self.poll_delivery(context).map(|Delivery { outcome, round, .. }| Publication { outcome, round })
+    }
+}
+
+impl Receipt {
+    /// Like awaiting the receipt, and also gives the size of the message's anonymity set.
+    pub async fn delivery(mut self) -> Delivery {
+        core::future::poll_fn(|context| self.poll_delivery(context)).await
+    }
+
+    fn poll_delivery(&mut self, context: &mut Context<'_>) -> Poll<Delivery> {
+        self.0.poll_with_participants(context).map(|known| match known {
+            Some((fate, participants)) => {
+                Delivery { outcome: fate.outcome, round: fate.sealed_for(), participants }
+            }
+            None => Delivery { outcome: Outcome::Unknown, round: None, participants: None },
         })
     }
+}
+
+/// A [`Publication`] with the size of its anonymity set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Delivery {
+    /// As [`Publication::outcome`].
+    pub outcome: Outcome,
+    /// As [`Publication::round`].
+    pub round: Option<Round>,
+    /// How many clients took part in the round, this one included, if the message landed or collided. It is an upper bound
+    /// of the anonymity set: some of them may belong to an adversary.
+    pub participants: Option<u32>,
 }
 
 /// What became of a message, and in which round.
@@ -123,7 +201,7 @@ pub struct Publication {
     /// What became of it.
     pub outcome: Outcome,
     /// The last round that it was sealed for. `None` if the publisher ended before that was known: the outcome is
-    /// [`Outcome::Unknown`] then.
+    /// [`Outcome::Unknown`] then. Also `None` if its deadline passed in the queue.
     pub round: Option<Round>,
 }
 

@@ -21,7 +21,9 @@ use zipnet_core::slot::{SlotContent, read_slots, trimmed};
 use zipnet_node::event::Event;
 
 use crate::config::Config;
+use crate::position::Position;
 use crate::running::{ConnectError, Ended, Running};
+use crate::warning::{Status, Warn, Warning};
 
 /// The most bytes of broadcasts that wait to be read.
 const WAITING_BYTES: usize = 64 << 20;
@@ -35,6 +37,8 @@ const WAITING: (usize, usize) = (16, 4096);
 /// more when it is confirmed. The stream ends when the node ends. What is not read waits in memory, up to 4,096 broadcasts
 /// of the default size; what came beyond that is reported as [`Doubt::Behind`].
 ///
+/// The stream is silent while no round finishes. That is reported as a [`Warning`], and by [`Reader::status`].
+///
 /// Dropping it stops the reader in order, without waiting for that.
 #[derive(Debug)]
 pub struct Reader {
@@ -43,6 +47,9 @@ pub struct Reader {
     seen: mpsc::Receiver<Seen>,
     /// What was received and not given out.
     ready: VecDeque<Result<Broadcast, Doubt>>,
+    /// Of the last broadcast.
+    log: Option<LogId>,
+    warn: Warn,
 }
 
 /// Something the node has seen, and how much was lost before it because nobody read.
@@ -65,7 +72,8 @@ impl Reader {
     /// # Errors
     /// See [`ConnectError`]; after an error nothing runs any more.
     pub async fn connect(config: Config) -> Result<Self, ConnectError> {
-        let timeout = config.connect_timeout;
+        let (timeout, warn) = (config.connect_timeout, config.warn.clone());
+        let log = config.after.map(|position| position.log);
         let config = config.reader();
         let params = config.build.params;
         let fit = WAITING_BYTES.checked_div(params.vector_bytes()).unwrap_or(WAITING.1);
@@ -82,13 +90,19 @@ impl Reader {
                 lost.store(before.saturating_add(1), Ordering::Relaxed);
             }
         };
-        let running = Running::start(config, timeout, &[Role::Server, Role::Aggregator], observe).await?;
-        Ok(Self { running, params, seen, ready: VecDeque::new() })
+        let running =
+            Running::start(config, warn.clone(), timeout, &[Role::Server, Role::Aggregator], observe).await?;
+        Ok(Self { running, params, seen, ready: VecDeque::new(), log, warn })
     }
 
     /// The next broadcast or doubt; `None` once the node has ended. Giving the future up loses nothing.
     pub async fn next(&mut self) -> Option<Result<Broadcast, Doubt>> {
         core::future::poll_fn(|context| self.poll_item(context)).await
+    }
+
+    /// Whether broadcasts arrive, and why not. `None` if the reader has ended.
+    pub async fn status(&self) -> Option<Status> {
+        self.running.status().await
     }
 
     /// Stops the reader in order and waits for its end.
@@ -113,6 +127,13 @@ impl Reader {
                     }
                     self.ready.push_back(match sight {
                         Sight::Record { record, digest, confirmed, note } => {
+                            if let Some(old) = self.log.replace(record.log).filter(|old| *old != record.log) {
+                                let (old, new) = (old.short(), record.log.short());
+                                let text = format!(
+                                    "log {new} has replaced log {old}: its rounds are numbered from r1"
+                                );
+                                self.warn.tell(&Warning::new("new-log", text));
+                            }
                             Ok(Broadcast::of(&self.params, &record, digest, confirmed, *note))
                         }
                         Sight::Doubt(doubt) => Err(doubt),
@@ -206,6 +227,12 @@ impl Message {
 }
 
 impl Broadcast {
+    /// What to save in order to [resume](Config::resume_after) behind this broadcast.
+    #[must_use]
+    pub const fn position(&self) -> Position {
+        Position { log: self.log, round: self.round, digest: self.digest }
+    }
+
     /// For each of its messages, a receipt that anybody can verify. Nobody is asked for them. They have the signatures of
     /// the whole roster if the broadcast is confirmed.
     ///

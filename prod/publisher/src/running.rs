@@ -13,14 +13,16 @@ use zipnet_node::config::Config as NodeConfig;
 use zipnet_node::event::Event;
 use zipnet_node::frame::Refusal;
 use zipnet_node::node::{self, Exit, Handle};
+use zipnet_node::status;
 use zipnet_world::attestation::Trust;
 use zipnet_world::derivation;
 use zipnet_world::disk::FolderError;
 use zipnet_world::ground::{Ground, GroundError};
-use zipnet_world::network::FAREWELL;
+use zipnet_world::network::{FAREWELL, Unanswered};
 use zipnet_world::world::{RealWorld, run};
 
 use crate::config::Mistakes;
+use crate::warning::{Status, Warn, Warning};
 
 /// Why a publisher or a reader could not begin. Nothing runs any more.
 #[derive(Debug)]
@@ -122,6 +124,7 @@ impl Running {
     /// happens to it, and must not block.
     pub(crate) async fn start(
         config: NodeConfig,
+        warn: Warn,
         timeout: Duration,
         roles: &[Role],
         sink: impl Fn(&Event) + Send + Sync + 'static,
@@ -129,15 +132,20 @@ impl Running {
         let homes = ["HOME", "XDG_STATE_HOME"].into_iter();
         let environment: BTreeMap<_, _> =
             homes.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect();
-        let Ground { config, folder, link, passing, criteria, .. } =
+        let Ground { config, folder, link, passing, criteria, derivation_warnings, .. } =
             Ground::take(config, &environment, Trust::intel()).map_err(ConnectError::Ground)?;
         derivation::remember(&folder, &config).map_err(|reason| {
             let unusable = FolderError::Unusable { path: folder.path().to_owned(), reason };
             ConnectError::Ground(GroundError::Folder(unusable))
         })?;
         let instance = config.instance.name().to_owned();
+        derivation_warnings.iter().for_each(|text| warn.tell(&Warning::new("config", text)));
+        let unanswered = Arc::new(Unanswered::new(link.clone(), &config.bootstrap));
         let (told, mut news) = mpsc::unbounded_channel();
+        let (dials, warnings) = (Arc::downgrade(&unanswered), warn.clone());
         let observe = move |event: Event| {
+            let unreachable = unanswered.observe(&event).map(|text| Warning::new("unreachable", text));
+            unreachable.or_else(|| warning_of(&event)).iter().for_each(|warning| warnings.tell(warning));
             let first = match &event {
                 Event::Linked { role, .. } => Some(News::Linked(*role)),
                 Event::PeerRefused { peer, reason } | Event::RefusedByPeer { peer, reason } => {
@@ -181,12 +189,19 @@ impl Running {
         if linked == Ok(true) {
             return Ok(running);
         }
+        let failures = dials.upgrade().map(|dials| dials.unreported()).unwrap_or_default();
+        failures.iter().for_each(|text| warn.tell(&Warning::new("unreachable", text)));
         let ended = running.end().await;
         Err(match (refused, ended) {
             (Some((peer, reason)), _) => ConnectError::Refused { peer, reason },
             (None, Err(ended)) => ConnectError::Ended(ended),
             (None, Ok(())) => ConnectError::ConnectTimeout { instance, after: timeout, answered: false },
         })
+    }
+
+    /// How the node stands; `None` if it has ended.
+    pub(crate) async fn status(&self) -> Option<Status> {
+        Some(Status(status::Status::of(&self.handle.view().await?)))
     }
 
     /// Stops the node in order and waits for its end.
@@ -202,6 +217,19 @@ impl Running {
         } else {
             Err(Ended { code: exit.code, reason: exit.reason })
         }
+    }
+}
+
+/// What a program should hear of an event.
+fn warning_of(event: &Event) -> Option<Warning> {
+    match event {
+        Event::Stalled { causes } => {
+            let causes: Vec<_> = causes.iter().map(ToString::to_string).collect();
+            Some(Warning::new("stalled", format!("rounds have stalled: {}", causes.join("; "))))
+        }
+        Event::GoesOn => Some(Warning::new("resumed", "rounds have resumed")),
+        Event::Warned(text) => Some(Warning::new("warning", text)),
+        _ => None,
     }
 }
 

@@ -237,3 +237,41 @@ async fn whoever_can_not_connect_is_told_why() {
     assert!(refused.contains("another process holds it"), "{refused}");
     network.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_program_learns_of_risks_deadlines_anonymity_sets_and_stalls() {
+    let network = Network::start(Build::CURRENT).await;
+    let (sender, mut warnings) = tokio::sync::mpsc::unbounded_channel();
+    let config = |name| {
+        let sender = sender.clone();
+        network.config(name).on_warning(move |warning| drop(sender.send(warning.clone())))
+    };
+    let mut warned = async |name: &str| loop {
+        let warning = tokio::time::timeout(PATIENCE, warnings.recv()).await.expect(name).unwrap();
+        if warning.name() == name {
+            return warning.to_string();
+        }
+    };
+    let first = Publisher::connect(config("first")).await.unwrap();
+    assert!(warned("config").await.contains("ZIPNET_SERVERS is not set"));
+
+    // Alone, it is in no round.
+    assert!(!first.status().await.unwrap().is_ready());
+    let expired = first.send_within("too late", Duration::from_millis(300)).await.unwrap().delivery().await;
+    assert_eq!((expired.outcome, expired.round, expired.participants), (Outcome::Dropped, None, None));
+
+    let second = Publisher::connect(network.config("second")).await.unwrap();
+    let mut reader = Reader::connect(config("reader")).await.unwrap();
+    let landed = first.send_within("in time", PATIENCE).await.unwrap().delivery().await;
+    assert_eq!((landed.outcome, landed.participants), (Outcome::Landed, Some(2)));
+    let broadcasts = read(&mut reader, &["in time"]).await;
+    assert_eq!(broadcasts.iter().map(|broadcast| broadcast.messages.len()).sum::<usize>(), 1);
+    assert_eq!(first.status().await.unwrap().last_participants(), Some(2));
+
+    first.close().await.unwrap();
+    second.close().await.unwrap();
+    assert!(warned("stalled").await.contains("no broadcast was seen"));
+    assert_eq!(reader.status().await.unwrap().causes()[0].name(), "no-broadcast");
+    reader.close().await.unwrap();
+    network.stop().await;
+}

@@ -1,0 +1,122 @@
+//! What a program should show its operator, and how a node stands.
+
+use core::fmt;
+use core::time::Duration;
+use std::sync::Arc;
+
+use zipnet_core::id::Round;
+use zipnet_node::status::{self, Matter};
+
+/// Something that puts anonymity or delivery at risk. No warning depends on whether a publisher writes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Warning {
+    name: String,
+    text: String,
+}
+
+impl Warning {
+    pub(crate) fn new(name: &str, text: impl fmt::Display) -> Self {
+        Self { name: name.to_owned(), text: text.to_string() }
+    }
+
+    /// What kind it is. Later releases may add names.
+    ///
+    /// | name | meaning |
+    /// |---|---|
+    /// | `config` | a setting is unsafe or doubtful, such as missing pins |
+    /// | `unreachable` | a bootstrap peer cannot be reached, and why |
+    /// | `stalled` | no round finishes, and why |
+    /// | `resumed` | rounds finish again |
+    /// | `new-log` | a reader has reached the records of another log, whose rounds start at r1 |
+    /// | `short-lived` | a publisher was closed within a few rounds of its start |
+    /// | `warning` | anything else that a node would log as a warning |
+    ///
+    /// In a [`Status`], the names are those of `zipnet status --format json`.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// Where warnings go: to the program's function, or else to the `log` facade.
+#[derive(Clone, Default)]
+pub(crate) struct Warn(Option<Arc<Handler>>);
+
+type Handler = dyn Fn(&Warning) + Send + Sync;
+
+impl Warn {
+    pub(crate) fn to(handler: impl Fn(&Warning) + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(handler)))
+    }
+
+    pub(crate) fn tell(&self, warning: &Warning) {
+        match &self.0 {
+            Some(handler) => handler(warning),
+            None => log::warn!(target: "zipnet", "{warning}"),
+        }
+    }
+}
+
+impl fmt::Debug for Warn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.0.is_some() { "a function" } else { "the log facade" })
+    }
+}
+
+/// How a publisher or a reader stands. It is displayed as `zipnet status` prints it.
+#[derive(Clone, Debug)]
+pub struct Status(pub(crate) status::Status);
+
+impl Status {
+    /// Whether rounds finish and, for a publisher, can take its messages.
+    #[must_use]
+    pub const fn is_ready(&self) -> bool {
+        self.0.ready
+    }
+
+    /// Why it is not ready.
+    #[must_use]
+    pub fn causes(&self) -> Vec<Warning> {
+        warnings(&self.0.causes)
+    }
+
+    /// What else an operator should know.
+    #[must_use]
+    pub fn notes(&self) -> Vec<Warning> {
+        warnings(&self.0.notes)
+    }
+
+    /// The last round that it saw finish.
+    #[must_use]
+    pub fn last_round(&self) -> Option<Round> {
+        self.0.finalized_round.map(Round)
+    }
+
+    /// How many clients took part in that round.
+    #[must_use]
+    pub const fn last_participants(&self) -> Option<u32> {
+        self.0.finalized_participants
+    }
+
+    /// How long ago that was, in whole seconds.
+    #[must_use]
+    pub fn last_round_age(&self) -> Option<Duration> {
+        self.0.finalized_age_s.map(Duration::from_secs)
+    }
+}
+
+fn warnings(matters: &[Matter]) -> Vec<Warning> {
+    matters.iter().map(|matter| Warning::new(&matter.name, matter)).collect()
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
