@@ -44,6 +44,13 @@ pub struct Params {
 }
 
 impl About {
+    /// The version with the beginning of the commit, like `0.1.0+8f9bb1c`.
+    pub(crate) fn short(&self) -> String {
+        let commit =
+            self.commit.iter().map(|commit| format!("+{}", commit.chars().take(7).collect::<String>()));
+        [self.version.clone()].into_iter().chain(commit).collect()
+    }
+
     /// This binary.
     #[must_use]
     pub fn this() -> Self {

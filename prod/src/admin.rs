@@ -1,7 +1,8 @@
 //! Orders to a running node: HTTP over a socket in its state folder, which only its user can open.
 //!
 //! `GET` pages are those of [`crate::observation`] and, on a server, `/refused` and `/parts/<round>`. `POST /stop`, `/retire`, `/retire/<peer id>`,
-//! `/refuse/<client>`, `/unrefuse/<client>` and, on a client, `/publish` give orders. `curl --unix-socket` speaks it as well as [`ask`] does.
+//! `/leave`, `/transfer-leadership[/<peer id>]`, `/approve/<peer id>`, `/refuse/<client>`, `/unrefuse/<client>` and, on a client,
+//! `/publish` give orders. `curl --unix-socket` speaks it as well as [`ask`] does.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -10,8 +11,6 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::Router;
@@ -22,22 +21,26 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use bytes::Bytes;
 use futures_util::stream;
-use http_body_util::{BodyExt, Full};
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
-use tokio::net::{UnixListener, UnixStream};
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, UnixListener, UnixStream};
 use zipnet_core::checks::Strict;
 use zipnet_core::id::{PeerId, Role, Round};
-use zipnet_core::machine::RequestId;
 use zipnet_node::config::parse_peer;
-use zipnet_node::members::NoRemoval;
+use zipnet_node::members::{NoRemoval, ServerState};
 use zipnet_node::node::Handle;
 use zipnet_world::network::DEAD_AFTER;
 
+pub(crate) use self::publishing::{PENDING, Published};
 use crate::observation::{self, Observed, gone, json, pages};
 use crate::parts;
 use crate::refusals::Refusals;
+
+mod publishing;
 
 /// The socket.
 const SOCKET: &str = "admin.sock";
@@ -45,13 +48,31 @@ const SOCKET: &str = "admin.sock";
 /// How long a node may take to answer. A retirement takes [`DEAD_AFTER`].
 const PATIENCE: Duration = Duration::from_secs(20);
 
+/// The same for the pages of a remote node, and the longest of them.
+const REMOTE_PATIENCE: Duration = Duration::from_secs(5);
+const REMOTE_BYTES_MAX: usize = 4 << 20;
+
+/// How often a leaving server looks whether the log has its announcement.
+const LEAVE_LOOK: Duration = Duration::from_millis(200);
+
 #[derive(Clone, Debug)]
 struct Desk {
     observed: Observed,
     /// Of a server.
     refusals: Option<Refusals>,
-    /// Of the last message that was published here; `ZIPNET_MESSAGE` is the first.
-    last_request: Arc<AtomicU64>,
+}
+
+/// The ports that a running node holds, for `check`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Listening {
+    pub(crate) udp_port: Option<u16>,
+    pub(crate) metrics_port: Option<u16>,
+}
+
+impl Listening {
+    pub(crate) fn route(self) -> Router {
+        Router::new().route("/listening", get(async move || json(&self)))
+    }
 }
 
 /// Opens the socket.
@@ -91,11 +112,18 @@ fn reach(directory: &File) -> PathBuf {
 
 /// Serves the socket until the process ends.
 pub async fn serve(listener: UnixListener, observed: Observed, refusals: Option<Refusals>) {
-    let desk = Desk { observed: observed.clone(), refusals, last_request: Arc::default() };
+    observation::serve(listener, routes(observed, refusals)).await;
+}
+
+pub(crate) fn routes(observed: Observed, refusals: Option<Refusals>) -> Router {
+    let desk = Desk { observed: observed.clone(), refusals };
     let orders = Router::new()
         .route("/stop", post(stop))
         .route("/retire", post(retire))
         .route("/retire/{peer}", post(retire_dead))
+        .route("/leave", post(leave))
+        .route("/transfer-leadership", post(transfer))
+        .route("/transfer-leadership/{peer}", post(transfer))
         .route("/approve/{peer}", post(approve))
         .route("/refused", get(refused_clients))
         .route("/parts/{round}", get(record_parts))
@@ -109,9 +137,8 @@ pub async fn serve(listener: UnixListener, observed: Observed, refusals: Option<
                 change_refusal(desk, client, false).await
             }),
         )
-        .route("/publish", post(publish))
         .with_state(desk);
-    observation::serve(listener, pages().with_state(observed).merge(orders)).await;
+    publishing::routes(observed.handle.clone()).merge(orders).merge(pages().with_state(observed))
 }
 
 async fn stop(State(desk): State<Desk>) -> Response {
@@ -127,6 +154,36 @@ async fn retired(desk: &Desk, dead: Option<PeerId>) -> Response {
     match desk.observed.handle.retire(dead, tokio::time::sleep(DEAD_AFTER), &Strict).await {
         Some(Ok(advice)) => json(&serde_json::json!({ "advice": advice })),
         Some(Err(refusal)) => not_removed(refusal),
+        None => gone(),
+    }
+}
+
+/// Retires this server, and stops it one gossip cycle after the log has that.
+async fn leave(State(desk): State<Desk>) -> Response {
+    let answer = retired(&desk, None).await;
+    if answer.status().is_success() {
+        let handle = desk.observed.handle;
+        drop(tokio::spawn(async move {
+            while let Some(view) = handle.view().await {
+                if matches!(view.servers.get(&view.me), Some(ServerState::Leaving | ServerState::Retired)) {
+                    tokio::time::sleep(view.announce_interval).await;
+                    return handle.stop();
+                }
+                tokio::time::sleep(LEAVE_LOOK).await;
+            }
+        }));
+    }
+    answer
+}
+
+async fn transfer(State(desk): State<Desk>, peer: Option<Segment<String>>) -> Response {
+    let to = match peer.map(|Segment(peer)| parse_peer(&peer).ok_or(peer)).transpose() {
+        Ok(to) => to,
+        Err(written) => return no_peer(&written),
+    };
+    match desk.observed.handle.transfer_leadership(to).await {
+        Some(Ok(to)) => json(&serde_json::json!({ "to": to.to_string() })),
+        Some(Err(refusal)) => refused(&refusal.to_string()),
         None => gone(),
     }
 }
@@ -232,17 +289,6 @@ async fn find(refusals: &Refusals, handle: &Handle, written: &str) -> Result<Pee
 /// What other roles answer about refusals.
 const NO_SERVER: &str = "only a server refuses clients";
 
-async fn publish(State(desk): State<Desk>, payload: Bytes) -> Response {
-    let request = desk.last_request.fetch_add(1, Ordering::Relaxed) + 1;
-    match desk.observed.handle.submit(RequestId(request), payload.to_vec()).await {
-        Some(Ok(_)) => {
-            (StatusCode::ACCEPTED, json(&serde_json::json!({ "request": request }))).into_response()
-        }
-        Some(Err(reason)) => wrong(&reason.to_string()),
-        None => wrong("only a client publishes"),
-    }
-}
-
 /// A removal that is not safe, with the stable name of the reason.
 fn not_removed(refusal: NoRemoval) -> Response {
     let said = serde_json::json!({ "refused": refusal.to_string(), "reason": refusal.why.name() });
@@ -280,6 +326,18 @@ pub async fn ask(folder: &Path, path: &str, payload: Option<Vec<u8>>) -> Result<
     .await
 }
 
+/// Reads a page at the `host:port` of a node's `ZIPNET_METRICS`.
+pub(crate) async fn ask_remote(endpoint: &str, path: &str) -> Result<Answer, String> {
+    let asking = async {
+        let response = request(TcpStream::connect(endpoint).await?, endpoint, path, None).await?;
+        let status = response.status().as_u16();
+        let body =
+            Limited::new(response.into_body(), REMOTE_BYTES_MAX).collect().await.map_err(io::Error::other)?;
+        Ok(Answer { status, body: String::from_utf8_lossy(&body.to_bytes()).into_owned() })
+    };
+    within(REMOTE_PATIENCE, asking).await.map_err(|reason| format!("no node answers at {endpoint}: {reason}"))
+}
+
 /// Reads a long page piece by piece, as long as `take` wants more.
 ///
 /// # Errors
@@ -305,16 +363,29 @@ pub async fn read(folder: &Path, path: &str, mut take: impl FnMut(&str) -> bool)
 
 /// Waits no longer for a node than one may take.
 async fn in_time<T>(folder: &Path, asking: impl Future<Output = io::Result<T>>) -> Result<T, String> {
-    let nobody = |reason: String| format!("no node answers in {}: {reason}", folder.display());
-    match tokio::time::timeout(PATIENCE, asking).await {
-        Ok(answer) => answer.map_err(|reason| nobody(reason.to_string())),
-        Err(_) => Err(nobody(format!("no answer within {} s", PATIENCE.as_secs()))),
+    within(PATIENCE, asking)
+        .await
+        .map_err(|reason| format!("no node answers in {}: {reason}", folder.display()))
+}
+
+async fn within<T>(patience: Duration, asking: impl Future<Output = io::Result<T>>) -> Result<T, String> {
+    match tokio::time::timeout(patience, asking).await {
+        Ok(answer) => answer.map_err(|reason| reason.to_string()),
+        Err(_) => Err(format!("no answer within {} s", patience.as_secs())),
     }
 }
 
 async fn send(folder: &Path, path: &str, payload: Option<Vec<u8>>) -> io::Result<hyper::Response<Incoming>> {
     let directory = File::open(folder)?;
-    let stream = UnixStream::connect(reach(&directory)).await?;
+    request(UnixStream::connect(reach(&directory)).await?, "zipnet", path, payload).await
+}
+
+async fn request(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    host: &str,
+    path: &str,
+    payload: Option<Vec<u8>>,
+) -> io::Result<hyper::Response<Incoming>> {
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
     // Ends with the request.
@@ -323,7 +394,7 @@ async fn send(folder: &Path, path: &str, payload: Option<Vec<u8>>) -> io::Result
     let request = Request::builder()
         .method(method)
         .uri(path)
-        .header("host", "zipnet")
+        .header("host", host)
         .body(Full::new(Bytes::from(payload.unwrap_or_default())))
         .map_err(io::Error::other)?;
     sender.send_request(request).await.map_err(io::Error::other)

@@ -87,7 +87,7 @@ fn command() -> Command {
         .subcommand(imaging::command())
         .subcommand(doctor::command())
         .subcommand(flags::completions_command())
-        .subcommand(Command::new("man").about("Print the manual page"))
+        .subcommand(flags::man_command())
 }
 
 /// `--at TIME`.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io;
+use std::io::{self, Read as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, channel, sync_channel};
@@ -20,7 +20,7 @@ use zipnet_facts::variable::{
 use zipnet_facts::{Account, Fact};
 use zipnet_node::config::{Config, Part};
 use zipnet_node::node::Handle;
-use zipnet_reports::audit_log::{Entry, Header, SUFFIX, Writer};
+use zipnet_reports::audit_log::{Entry, Header, MAGIC, SUFFIX, Writer};
 
 /// Entries that wait to be written.
 const WAITING_MAX: usize = 8_192;
@@ -222,13 +222,27 @@ impl Open {
     }
 }
 
-/// Deletes the oldest files, as far as they are too many or too old. Their names begin with the time. What another process
+/// Whether a file has the name and the first line of an audit log. The folder may be shared with other programs.
+fn is_ours(file: &fs::DirEntry) -> bool {
+    let name = file.file_name().to_string_lossy().into_owned();
+    let parts: Vec<_> = name.strip_suffix(SUFFIX).unwrap_or_default().split('-').collect();
+    let [time, process, number] = parts[..] else { return false };
+    let mut first = [0; MAGIC.len()];
+    time.parse::<u64>().is_ok()
+        && u64::from_str_radix(process, 16).is_ok()
+        && number.parse::<u32>().is_ok()
+        && File::open(file.path()).and_then(|mut file| file.read_exact(&mut first)).is_ok()
+        && first == MAGIC
+}
+
+/// Deletes the oldest audit logs, as far as they are too many or too old. Their names begin with the time. What another process
 /// deletes at the same moment, or what cannot be deleted, is no reason to write nothing.
 fn tidy(folder: &Path) -> io::Result<()> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)?.flatten() {
-        if entry.file_name().to_string_lossy().ends_with(SUFFIX)
-            && let Ok(file) = entry.metadata()
+        if let Ok(file) = entry.metadata()
+            && file.is_file()
+            && is_ours(&entry)
         {
             files.push((entry.file_name(), entry.path(), file));
         }
@@ -315,18 +329,29 @@ mod tests {
     #[test]
     fn old_files_go_and_others_stay() {
         let folder = tempfile::tempdir().unwrap();
-        for (name, bytes) in [("1", FOLDER_BYTES / 2), ("2", FOLDER_BYTES / 2), ("3", 1)] {
-            let file = File::create(folder.path().join(format!("{name}{SUFFIX}"))).unwrap();
+        let name = |time: u8| format!("000000000{time}-0707070707070707-0000{SUFFIX}");
+        let make = |name: &str, first: &[u8], bytes: u64, age: Duration| {
+            fs::write(folder.path().join(name), first).unwrap();
+            let file = File::options().write(true).open(folder.path().join(name)).unwrap();
             file.set_len(bytes).unwrap();
+            file.set_modified(SystemTime::now() - age).unwrap();
+        };
+        for (time, bytes) in [(1, FOLDER_BYTES / 2), (2, FOLDER_BYTES / 2), (3, 100)] {
+            make(&name(time), MAGIC, bytes, Duration::ZERO);
         }
-        let old = File::create(folder.path().join(format!("4{SUFFIX}"))).unwrap();
-        old.set_modified(SystemTime::now() - FOLDER_TIME * 2).unwrap();
+        make(&name(4), MAGIC, 100, FOLDER_TIME * 2);
+        // Neither their age nor their size counts.
+        for (foreign, first) in
+            [(&*name(5), &b"other"[..]), ("database.audit", b"other"), ("saved-copy.audit", MAGIC)]
+        {
+            make(foreign, first, FOLDER_BYTES, FOLDER_TIME * 2);
+        }
         File::create(folder.path().join("notes")).unwrap();
         tidy(folder.path()).unwrap();
         let left: Vec<_> = files(folder.path())
             .iter()
             .map(|path| path.file_name().unwrap().to_string_lossy().into_owned())
             .collect();
-        assert_eq!(left, ["2.audit", "3.audit", "notes"]);
+        assert_eq!(left, [&name(2), &name(3), &name(5), "database.audit", "notes", "saved-copy.audit"]);
     }
 }

@@ -62,7 +62,7 @@ pub fn command(role: Role) -> Command {
         .args_override_self(true)
         .subcommand(
             Command::new("check")
-                .about("Check whether this node could start with this configuration, without starting it"),
+                .about("Say what a start with this configuration would do, without changing anything"),
         )
         .subcommand(
             Command::new("config")
@@ -90,7 +90,7 @@ pub fn command(role: Role) -> Command {
         // Its format is that of the lines.
         .subcommand(Command::new("build-info").about(ABOUT_BUILD))
         .subcommand(completions_command())
-        .subcommand(Command::new("man").about("Print the manual page"));
+        .subcommand(man_command());
     for variable in variables(role) {
         let help = match variable.default() {
             Some(default) => format!("{} [default: {default}]", variable.help),
@@ -115,8 +115,17 @@ pub fn command(role: Role) -> Command {
     );
     if role == Role::Client {
         command = command.arg(Arg::new("stdin").long("stdin").action(ArgAction::SetTrue).help(
-            "Publish every line of standard input, print what became of each, and stop after the last",
+            "Publish every line of standard input, print what became of each, and stop after the last. Leaving then \
+             identifies the author: prefer zipnet publish",
         ));
+        command = command.arg(
+            Arg::new("within")
+                .long("within")
+                .value_name("TIME")
+                .requires("stdin")
+                .value_parser(crate::tool::duration)
+                .help("With --stdin: deadline of each line, like 60s [default: none]"),
+        );
     }
     command
 }
@@ -141,6 +150,15 @@ pub fn format_argument() -> Arg {
         .help("How to print it")
 }
 
+/// The command that prints manual pages.
+#[must_use]
+pub fn man_command() -> Command {
+    let into = Arg::new("into").long("into").value_name("FOLDER");
+    Command::new("man")
+        .about("Print the manual page")
+        .arg(into.help("Write it into this folder instead, with a page for each subcommand"))
+}
+
 /// `completions`, which every binary has.
 #[must_use]
 pub fn completions_command() -> Command {
@@ -161,6 +179,13 @@ pub fn print_generated(mut command: Command, matches: &ArgMatches) -> bool {
             let shell: clap_complete::Shell = *matches.get_one("shell").expect("it is required");
             let name = command.get_name().to_owned();
             clap_complete::generate(shell, &mut command, name, &mut text);
+        }
+        Some(("man", matches)) if matches.contains_id("into") => {
+            let folder = matches.get_one::<String>("into").expect("it is there");
+            if let Err(reason) = clap_mangen::generate_to(command, folder) {
+                say(&format!("error: failed to write the manual pages into {folder}: {reason}"));
+                std::process::exit(ExitCode::Failed.number().into());
+            }
         }
         Some(("man", _)) => {
             clap_mangen::Man::new(command).render(&mut text).expect("writing to a vector does not fail");

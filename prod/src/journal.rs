@@ -3,7 +3,6 @@
 //! A node must never wait for whoever reads its lines: they are handed to a thread of their own, and if that falls far
 //! behind, lines are dropped and counted.
 
-use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::fd::AsFd as _;
@@ -23,8 +22,12 @@ use zipnet_node::node::Handle;
 use zipnet_reports::audit_log::Header;
 use zipnet_world::world::random;
 
+use self::repeats::Repeats;
 use crate::audit_log::{self, AuditLog};
 use crate::flags;
+
+mod libraries;
+mod repeats;
 
 /// Lines that wait to be written.
 const WAITING_MAX: usize = 8_192;
@@ -64,6 +67,14 @@ struct Next {
     seq: u64,
     /// To the writer, as long as there is one.
     lines: Option<SyncSender<String>>,
+    repeats: Repeats,
+}
+
+/// Reads `RUST_LOG`.
+pub(crate) fn parse_filter(filter: &str) -> Result<Filter, String> {
+    env_filter::Builder::new().try_parse(filter).map(env_filter::Builder::build).map_err(|reason| {
+        format!("RUST_LOG={filter} is not understood: write a filter like info,zipnet_node=debug ({reason})")
+    })
 }
 
 impl Journal {
@@ -72,12 +83,7 @@ impl Journal {
     /// # Errors
     /// If `filter` is not in the syntax of `RUST_LOG`.
     pub fn start(format: Format, filter: &str) -> Result<Self, String> {
-        let filter = env_filter::Builder::new()
-            .try_parse(filter)
-            .map_err(|reason| {
-                format!("RUST_LOG={filter} is not understood: write a filter like info,zipnet_node=debug ({reason})")
-            })?
-            .build();
+        let parsed = parse_filter(filter)?;
         let (lines, waiting) = sync_channel(WAITING_MAX);
         let written = Arc::new(AtomicU64::new(0));
         let (end, writer) = channel();
@@ -91,17 +97,19 @@ impl Journal {
             write(&waiting, File::from(to), &count);
             drop(end);
         }));
-        Ok(Self(Arc::new(Inner {
+        let journal = Self(Arc::new(Inner {
             format,
-            filter,
+            filter: parsed,
             process: hex::encode(random().first_chunk::<8>().expect("32 bytes contain 8")),
             node: OnceLock::new(),
-            next: Mutex::new(Next { seq: 0, lines: Some(lines) }),
+            next: Mutex::new(Next { seq: 0, lines: Some(lines), repeats: Repeats::default() }),
             dropped: AtomicU64::new(0),
             written,
             writer: Mutex::new(Some(writer)),
             audit_log: OnceLock::new(),
-        })))
+        }));
+        libraries::subscribe(&journal, filter);
+        Ok(journal)
     }
 
     /// Keeps whatever is told from here on in audit logs as well, also what the filter does not want.
@@ -131,6 +139,8 @@ impl Journal {
     pub fn tell(&self, fact: Fact) {
         let wanted = self.wants(&fact);
         let Some(mut next) = self.next() else { return };
+        let wanted = wanted
+            && (next.repeats.admits(Instant::now(), &fact) || self.enables(log::Level::Debug, fact.target()));
         if let Some(log) = self.0.audit_log.get() {
             log.tell(&fact);
         }
@@ -176,7 +186,28 @@ impl Journal {
             Level::Debug => log::Level::Debug,
             Level::Trace => log::Level::Trace,
         };
+        self.enables(level, target)
+    }
+
+    fn enables(&self, level: log::Level, target: &str) -> bool {
         self.0.filter.enabled(&log::Metadata::builder().level(level).target(target).build())
+    }
+
+    /// Writes a line of a library. It is no fact, so it has no number and is in no audit log.
+    fn pass_on(&self, level: &str, target: &str, message: &str) {
+        let timestamp = timestamp(SystemTime::now());
+        let text = match self.0.format {
+            Format::Human => human(&timestamp, level, target, message),
+            Format::Json => {
+                serde_json::json!({ "timestamp": timestamp, "level": level, "target": target, "message": message }).to_string() + "\n"
+            }
+        };
+        if self
+            .next()
+            .is_some_and(|next| next.lines.as_ref().is_some_and(|lines| lines.try_send(text).is_err()))
+        {
+            self.0.dropped.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// Gives a fact to the writer: whether that is not too slow. After the last line nothing is lost any more.
@@ -243,22 +274,24 @@ struct Printed<'a> {
     message: String,
 }
 
-/// One line with its end. A clock that is beyond what can be written is shown as the nearest time that can.
-fn render(format: Format, now: SystemTime, account: &Account) -> String {
-    let line = account.fact.line();
+/// A clock that is beyond what can be written is shown as the nearest time that can.
+fn timestamp(now: SystemTime) -> String {
     let since = now.duration_since(UNIX_EPOCH).unwrap_or_default().min(LATEST);
-    let now = humantime::format_rfc3339_micros(UNIX_EPOCH + since);
+    humantime::format_rfc3339_micros(UNIX_EPOCH + since).to_string()
+}
+
+fn human(timestamp: &str, level: &str, target: &str, text: &str) -> String {
+    format!("{timestamp} {level:>5} {target}: {}\n", flags::tame(text).replace('\n', "\\n"))
+}
+
+/// One line with its end.
+fn render(format: Format, now: SystemTime, account: &Account) -> String {
+    let (line, timestamp) = (account.fact.line(), timestamp(now));
     match format {
-        Format::Human => {
-            let mut text = String::new();
-            let said = flags::tame(&line.text).replace('\n', "\\n");
-            writeln!(text, "{now} {:>5} {}: {said}", line.level.name(), line.target)
-                .expect("writing to a string does not fail");
-            text
-        }
+        Format::Human => human(&timestamp, line.level.name(), line.target, &line.text),
         Format::Json => {
             let printed = Printed {
-                timestamp: now.to_string(),
+                timestamp,
                 level: line.level.name(),
                 target: line.target,
                 account,

@@ -9,6 +9,7 @@
 //! - [`observation`]: metrics, readiness and status over HTTP.
 //! - [`usage`]: what the process takes of its machine.
 //! - [`admin`]: orders to a running node, over a socket in its state folder.
+//! - `lines`: standard input as messages.
 //! - `parts`: what a record was made of, piece by piece.
 //! - [`refusals`]: the file of clients that a server refuses.
 //! - [`about`]: what a binary was built as.
@@ -22,6 +23,7 @@ mod audit_log;
 mod files;
 pub mod flags;
 pub mod journal;
+mod lines;
 pub mod observation;
 mod parts;
 pub mod process;

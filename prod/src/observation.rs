@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use axum::serve::Listener;
 use hyper::server::conn::http1;
@@ -20,9 +20,15 @@ use zipnet_node::event::Event;
 use zipnet_node::metrics::Metrics;
 use zipnet_node::node::Handle;
 use zipnet_node::plan::{Plan, Step};
-use zipnet_node::status::{Status, View};
+use zipnet_node::status::{Nodes, Status, View};
 
 use crate::usage;
+
+mod page;
+
+/// How long the table of nodes waits for their answers, and how often it looks.
+const SURVEY: Duration = Duration::from_millis(800);
+const SURVEY_LOOK: Duration = Duration::from_millis(20);
 
 /// What a process knows of its node. Clones are the same.
 #[derive(Clone)]
@@ -58,11 +64,25 @@ impl Observed {
         let status = Status::of(&view);
         Some((view, status))
     }
+
+    /// The table of all nodes, without the answers that take too long.
+    async fn nodes(&self) -> Option<Nodes> {
+        let until = tokio::time::Instant::now() + SURVEY;
+        loop {
+            let nodes = self.handle.nodes().await?;
+            if nodes.complete || tokio::time::Instant::now() >= until {
+                return Some(nodes);
+            }
+            tokio::time::sleep(SURVEY_LOOK).await;
+        }
+    }
 }
 
 /// The pages.
 pub fn pages() -> Router<Observed> {
     Router::new()
+        .route("/", get(status_page))
+        .route("/nodes", get(nodes))
         .route("/livez", get(async || "ok\n"))
         .route("/readyz", get(readiness))
         .route("/status", get(status))
@@ -101,6 +121,18 @@ pub async fn serve<L: Listener>(mut listener: L, pages: Router) {
         });
         guests.push_back(guest.abort_handle());
     }
+}
+
+async fn status_page(State(observed): State<Observed>) -> Response {
+    let (Some(nodes), Some((view, status))) = (observed.nodes().await, observed.status().await) else {
+        return gone();
+    };
+    let headers = [(header::CONTENT_SECURITY_POLICY, page::POLICY), (header::CACHE_CONTROL, "no-store")];
+    (headers, Html(page::render(&view, &status, &nodes))).into_response()
+}
+
+async fn nodes(State(observed): State<Observed>) -> Response {
+    observed.nodes().await.map_or_else(gone, |nodes| json(&nodes))
 }
 
 async fn metrics(State(observed): State<Observed>) -> Response {

@@ -4,6 +4,7 @@
 use core::fmt::Write as _;
 use std::collections::BTreeSet;
 use std::io;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -79,8 +80,17 @@ impl Refusals {
     /// # Errors
     /// The sentence that says what is wrong with it.
     pub fn check(folder: &Folder) -> Result<BTreeSet<PeerId>, String> {
-        Self { folder: folder.clone(), handle: zipnet_node::node::control().0, told: Arc::default() }
-            .clients()
+        Self::check_in(folder.path())
+    }
+
+    /// The same for a folder that this process does not hold, and that need not exist.
+    pub(crate) fn check_in(folder: &Path) -> Result<BTreeSet<PeerId>, String> {
+        let path = folder.join(FILE);
+        match std::fs::read_to_string(&path) {
+            Ok(text) => Self::read_at(&path.display().to_string(), &text),
+            Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(BTreeSet::new()),
+            Err(reason) => Err(format!("failed to read {}: {reason}", path.display())),
+        }
     }
 
     /// Looks at the file again and again, for as long as the process runs. What is wrong with it is warned about once,
@@ -152,8 +162,12 @@ impl Refusals {
     }
 
     fn read(&self, text: &str) -> Result<BTreeSet<PeerId>, String> {
+        Self::read_at(&self.path(), text)
+    }
+
+    fn read_at(path: &str, text: &str) -> Result<BTreeSet<PeerId>, String> {
         parse(text).map_err(|wrong| {
-            let mut sentence = format!("failed to read {}: ", self.path());
+            let mut sentence = format!("failed to read {path}: ");
             for (place, (line, found)) in wrong.iter().enumerate() {
                 let gap = if place == 0 { "" } else { "; " };
                 write!(

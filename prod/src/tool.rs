@@ -1,10 +1,12 @@
 //! The command `zipnet`: what operators ask of running nodes.
 //!
 //! - `node`: which node is meant
-//! - `standing`: status, members, rounds, plan, waiting
+//! - `standing`: status, nodes, members, rounds, plan, waiting; `health`: readiness as an exit code
+//! - `publish`: messages for a running client; `message`: how published ones are printed
+//! - `leadership`: hand it to another server
 //! - `legacy`: rounds of state format 1
 //! - `keeping`: backup, restore
-//! - `leaving`: stop, retire, wipe
+//! - `leaving`: stop, retire, leave, wipe
 //! - `approving`: approve another aggregator; `refusing`: refuse clients
 //! - `compat`: may two binaries serve one instance
 //! - `bench`: a committee under load
@@ -30,12 +32,16 @@ mod audit;
 mod bench;
 mod compat;
 mod evidence;
+mod health;
 mod keeping;
+mod leadership;
 mod leaving;
 mod legacy;
 mod local;
+mod message;
 mod node;
 mod processes;
+mod publish;
 mod receipt;
 mod refusing;
 mod standing;
@@ -44,8 +50,10 @@ mod tail;
 const EXIT_CODES: &str = "\
 Name the node by its state folder (--state-dir), or by --instance if only one node of that instance runs on this
 machine. zipnet talks to it through the socket in that folder, so run it as the node's user or as root.
+Commands that only read also take the address of a node's ZIPNET_METRICS (--endpoint).
 
-Exit codes: 0 done, 1 not done (not ready, refused, no answer), 2 a flag is wrong, 78 a value is wrong.";
+Exit codes: 0 done, 1 not done (refused, timed out, no answer; for health: not ready), 2 a flag is wrong, 78 a value
+is wrong.";
 
 /// How a command of the tool ends.
 type Outcome = Result<u8, String>;
@@ -90,20 +98,20 @@ pub fn main() -> process::ExitCode {
 
 async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     match matches.subcommand() {
-        Some(("status", matches)) => {
-            standing::status(&node::find(matches, environment).await?, matches).await
-        }
-        Some(("members", matches)) => {
-            standing::members(&node::find(matches, environment).await?, matches).await
-        }
         Some(("rounds", matches)) if matches.get_flag("legacy") => {
             legacy::rounds(&node::folder(matches, environment)?, standing::is_json(matches))
         }
-        Some(("rounds", matches)) => {
-            standing::rounds(&node::find(matches, environment).await?, matches).await
+        Some((what @ ("status" | "nodes" | "members" | "rounds"), matches)) => {
+            standing::show(what, matches, environment).await
+        }
+        Some(("health", matches)) => health::run(matches, environment).await,
+        Some(("publish", matches)) => publish::run(matches, environment).await,
+        Some(("leave", matches)) => leaving::leave(&node::find(matches, environment).await?, matches).await,
+        Some(("transfer-leadership", matches)) => {
+            leadership::transfer(&node::find(matches, environment).await?, matches).await
         }
         Some(("wait", matches)) => standing::wait(matches, environment).await,
-        Some(("plan", matches)) => standing::plan(&node::find(matches, environment).await?, matches).await,
+        Some(("plan", matches)) => standing::plan(&node::target(matches, environment).await?, matches).await,
         Some(("retire", matches)) => leaving::retire(&node::find(matches, environment).await?, matches).await,
         Some(("approve", matches)) => {
             approving::approve(&node::find(matches, environment).await?, matches).await
@@ -157,6 +165,22 @@ fn command() -> Command {
             )
     };
     let asks = |command: Command| node(command).arg(flags::format_argument());
+    let endpoint = || {
+        Arg::new("endpoint")
+            .long("endpoint")
+            .value_name("HOST:PORT")
+            .value_parser(node::endpoint)
+            .conflicts_with_all(["state-dir", "instance"])
+            .help("Ask a node at the address of its ZIPNET_METRICS")
+    };
+    let reads = |command: Command| asks(command).arg(endpoint());
+    let shows = |command: Command| {
+        let watch =
+            Arg::new("watch").long("watch").value_name("TIME").num_args(0..=1).default_missing_value("2s");
+        reads(command).arg(
+            watch.value_parser(duration).help("Print it again and again until Ctrl-C [default: every 2s]"),
+        )
+    };
     let peer = |help: &'static str| Arg::new("peer").value_name("PEER").help(help);
     Command::new("zipnet")
         .about("Inspects and controls running zipnet nodes")
@@ -165,14 +189,23 @@ fn command() -> Command {
         .max_term_width(110)
         .subcommand_required(true)
         .arg_required_else_help(true)
-        .subcommand(asks(Command::new("status").about(
+        .subcommand(shows(Command::new("status").about(
             "Show the status of a node, and why there are no rounds if there are none",
         )))
-        .subcommand(asks(Command::new("members").about(
+        .subcommand(asks(Command::new("health").about("Exit with 0 if nodes are ready, and with 1 if not")).arg(
+            endpoint()
+                .action(ArgAction::Append)
+                .value_delimiter(',')
+                .help("Ask nodes at the addresses of their ZIPNET_METRICS, separated by commas"),
+        ))
+        .subcommand(shows(Command::new("nodes").about(
+            "List the servers and the aggregator with address, build, log index, lag and uptime",
+        )))
+        .subcommand(shows(Command::new("members").about(
             "List the servers of the committee as this node sees them",
         )))
-        .subcommand(asks(Command::new("rounds").about("List the newest rounds that this server holds")).arg(
-            Arg::new("legacy").long("legacy").action(ArgAction::SetTrue).help(
+        .subcommand(shows(Command::new("rounds").about("List the newest rounds that this node holds")).arg(
+            Arg::new("legacy").long("legacy").action(ArgAction::SetTrue).conflicts_with_all(["endpoint", "watch"]).help(
                 "Print the rounds and messages that release d345382 stored, unverified; the server need not run",
             ),
         ))
@@ -183,7 +216,7 @@ fn command() -> Command {
                 )),
         )
         .subcommand(
-            asks(Command::new("wait").about(
+            reads(Command::new("wait").about(
                 "Wait until a node is ready, votes, or has finalized more rounds",
             ))
             .arg(
@@ -214,7 +247,7 @@ fn command() -> Command {
             ),
         )
         .subcommand(
-            asks(Command::new("plan").about(
+            reads(Command::new("plan").about(
                 "Say what would happen if a server were stopped, removed or added, or lost its disk",
             ))
             .arg(
@@ -240,6 +273,30 @@ fn command() -> Command {
                     .requires("peer")
                     .help("The server is dead for good and cannot announce this itself"),
             ),
+        )
+        .subcommand(
+            node(Command::new("leave").about("Remove this server for good: announce that, then stop it"))
+                .arg(Arg::new("wait").long("wait").action(ArgAction::SetTrue).help("Show progress until the server has stopped"))
+                .arg(
+                    Arg::new("confirm-at")
+                        .long("confirm-at")
+                        .value_name("HOST:PORT")
+                        .value_parser(node::endpoint)
+                        .requires("wait")
+                        .help("Also wait until the server with this ZIPNET_METRICS reports that the vote is removed"),
+                )
+                .arg(
+                    Arg::new("within")
+                        .long("within")
+                        .value_name("TIME")
+                        .default_value("2m")
+                        .value_parser(duration)
+                        .help("How long to wait for each step"),
+                ),
+        )
+        .subcommand(
+            node(Command::new("transfer-leadership").about("On the leader: hand the leadership to another server"))
+                .arg(peer("Peer id of that server, or the beginning of it [default: the most up-to-date one]")),
         )
         .subcommand(
             node(Command::new("approve").about(
@@ -317,6 +374,7 @@ fn command() -> Command {
                 )
                 .arg(Arg::new("new").required(true).value_name("NEW").help("The same of the other version")),
         )
+        .subcommand(asks(publish::command()))
         .subcommand(tail::command())
         .subcommand(evidence::command())
         .subcommand(receipt::command())
@@ -326,10 +384,10 @@ fn command() -> Command {
         .subcommand(Command::new("keys").about("Print a fresh random secret: 64 hexadecimal digits"))
         .subcommand(flags::about_command())
         .subcommand(flags::completions_command())
-        .subcommand(Command::new("man").about("Print the manual page"))
+        .subcommand(flags::man_command())
 }
 
-fn duration(text: &str) -> Result<std::time::Duration, String> {
+pub(crate) fn duration(text: &str) -> Result<std::time::Duration, String> {
     let time = zipnet_node::config::parse_duration(text).filter(|time| *time <= TIME_MAX);
     time.ok_or_else(|| "write a time like 500ms, 60s or 2m, up to a year (525600m)".to_owned())
 }

@@ -9,13 +9,17 @@ use zipnet_core::machine::Abandonment;
 use zipnet_facts::{ExitCode, Refusal};
 use zipnet_prod::flags;
 
-const METRICS: &str = include_str!("../../core/node/src/metrics/server.txt");
+const METRICS: &str = concat!(
+    include_str!("../../core/node/src/metrics/server.txt"),
+    include_str!("../../core/node/src/metrics/aggregator.txt"),
+    include_str!("../../core/node/src/metrics/client.txt")
+);
 const METRICS_SOURCE: &str = include_str!("../../core/node/src/metrics.rs");
 const RULES: &str = include_str!("../deploy/prometheus/zipnet.rules.yml");
 const RULES_TEST: &str = include_str!("../deploy/prometheus/zipnet.rules.test.yml");
 const DASHBOARD: &str = include_str!("../deploy/grafana/zipnet.json");
 
-/// The names that a server's page of metrics has, with those of the parts of histograms.
+/// The names that the pages of metrics have, with those of the parts of histograms.
 fn emitted() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for line in METRICS.lines() {

@@ -2,14 +2,18 @@
 
 mod attestation;
 mod audit;
+mod cluster;
 mod compat;
+mod containers;
 mod deploy;
 mod durability;
 mod format_versions;
 mod gated;
 mod hostile;
 mod migration;
+mod mistakes;
 mod process;
+mod publishing;
 mod secrets;
 mod stored_formats;
 mod support;

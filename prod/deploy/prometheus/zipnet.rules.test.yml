@@ -346,6 +346,18 @@ tests:
           - {labels: '{alertname="ZipnetIncompatibleBuild", reason="wire-version"}', value: 1}
           - {labels: '{alertname="ZipnetIncompatibleBuild", reason="machine-signature"}', value: 1}
 
+  - name: a majority has approved an aggregator that one operator has not named
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x20'}
+      - {series: 'zipnet_round_stall_cause{instance_name="acme",instance="a:9100",cause="aggregator-not-named"}', values: '0x8 1x12'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="ZipnetAggregatorNotNamed"})', eval_time: 1m, exp_samples: []}
+      - expr: count(ALERTS{alertname="ZipnetAggregatorNotNamed", alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{}', value: 1}
+
   - name: evidence ends soon, as two nodes see it
     interval: 15s
     input_series:

@@ -264,6 +264,17 @@ groups:
             retire that server and rotate the secret.
           runbook: scenarios/runbooks/06-rotate-committee-secret.toml
 
+      - alert: ZipnetAggregatorNotNamed
+        expr: zipnet_round_stall_cause{cause="aggregator-not-named"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance_name }}: the log has another aggregator than the operator of {{ $labels.instance }} has named"
+          action: >-
+            That server signs no round. If you have agreed to the change, run zipnet approve on it. If not, the committee secret
+            may be stolen: rotate it.
+          runbook: scenarios/runbooks/15-replace-the-aggregator.toml
+
       - alert: ZipnetIncompatibleBuild
         expr: zipnet:hello_rejected:increase10m{reason=~"machine-signature|parameters|wire-version"} > 0
         labels:

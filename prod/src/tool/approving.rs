@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use clap::ArgMatches;
+use zipnet_node::config::{is_harmless, parse_peer_address};
 
 use super::Outcome;
 use super::node::order;
@@ -13,7 +14,14 @@ use crate::flags;
 /// # Errors
 /// If nobody answers, or the node is no server.
 pub(super) async fn approve(folder: &Path, matches: &ArgMatches) -> Outcome {
-    let peer = matches.get_one::<String>("aggregator").expect("it is required");
+    let written = matches.get_one::<String>("aggregator").expect("it is required");
+    let peer = &parse_peer_address(written).map(|named| named.peer.to_string()).map_err(|_| {
+        let what = if is_harmless(written) { written } else { "this" };
+        format!(
+            "{what} is no peer id: write all 64 hexadecimal digits, as the aggregator prints them behind peer= at its start. A \
+             prefix is not enough here, because any node can link as an aggregator under an id that begins the same"
+        )
+    })?;
     let page = order(folder, &format!("/approve/{peer}"))
         .await?
         .map_err(|sentence| format!("failed to {sentence}"))?;
@@ -21,8 +29,8 @@ pub(super) async fn approve(folder: &Path, matches: &ArgMatches) -> Outcome {
         flags::say("it is the aggregator of the log already");
     } else {
         flags::say(
-            "approved: it becomes the aggregator of the log once a majority of the servers have approved it, each by this \
-             command",
+            "approved: it becomes the aggregator of the log once a majority of the servers have approved it. Run this on \
+             every server: one that names another aggregator signs no round of it",
         );
     }
     if page["linked"] != true {

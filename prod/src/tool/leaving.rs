@@ -1,4 +1,4 @@
-//! Leaving: stopping, retiring, wiping.
+//! Leaving: stopping, retiring, both in one command, wiping.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -6,10 +6,11 @@ use std::time::Duration;
 use clap::ArgMatches;
 use serde_json::Value;
 use zipnet_world::disk::{Content, Folder};
+use zipnet_world::network::DEAD_AFTER;
 
 use super::Outcome;
-use super::node::{order, page};
-use super::standing::server;
+use super::node::{Target, order, page};
+use super::standing::{server, until};
 use crate::{admin, flags};
 
 /// Asks for an orderly stop.
@@ -46,15 +47,86 @@ pub(super) async fn retire(folder: &Path, matches: &ArgMatches) -> Outcome {
         ));
     }
     let path = if dead { format!("/retire/{peer}") } else { "/retire".to_owned() };
-    let page = order(folder, &path).await?.map_err(|sentence| format!("failed to {sentence}"))?;
-    if let Some(advice) = page["advice"].as_str() {
-        flags::say(&format!("advice: {advice}"));
-    }
+    announce(folder, &path).await?;
     flags::say(if dead {
         "told: tell every other running server as well, or they wait ten minutes; then it loses its vote"
     } else {
         "announced: stop the server one gossip cycle (15 s) later; then wipe its state and destroy its ZIPNET_SECRET"
     });
+    Ok(0)
+}
+
+/// Gives an order that removes a server, if the node finds that safe.
+async fn announce(folder: &Path, path: &str) -> Result<(), String> {
+    let mut ordering = std::pin::pin!(order(folder, path));
+    // What is refused outright comes at once.
+    let answer = match tokio::time::timeout(Duration::from_secs(2), &mut ordering).await {
+        Ok(answer) => answer,
+        Err(_) => {
+            flags::say(&format!(
+                "checking for {} s that the remaining voters are alive",
+                DEAD_AFTER.as_secs()
+            ));
+            ordering.await
+        }
+    };
+    let page = answer?.map_err(|sentence| format!("failed to {sentence}"))?;
+    if let Some(advice) = page["advice"].as_str() {
+        flags::say(&format!("advice: {advice}"));
+    }
+    Ok(())
+}
+
+/// Has a server retire and then stop by itself. With `--wait`, follows that to its end.
+///
+/// # Errors
+/// If nobody answers, the committee would be lost, or a step takes too long.
+pub(super) async fn leave(folder: &Path, matches: &ArgMatches) -> Outcome {
+    let within: Duration = *matches.get_one("within").expect("it has a default");
+    let me = page::<Value>(folder, "/status").await?["peer"].clone();
+    let own = |status: &Value, field: &str| {
+        let mut servers = status["servers"].as_array().into_iter().flatten();
+        servers
+            .find(|server| server["peer"] == me)
+            .and_then(|server| server[field].as_str())
+            .unwrap_or_default()
+            .to_owned()
+    };
+    let other = matches.get_one::<String>("confirm-at").cloned().map(Target::Endpoint);
+    if let Some(other) = &other {
+        let status: Value = other.page("/status").await?;
+        if status["role"] != "server" || status["peer"] == me || own(&status, "vote").is_empty() {
+            return Err(format!("--confirm-at {other} is not another server of this committee"));
+        }
+    }
+    announce(folder, "/leave").await?;
+    flags::say("leaving: the server stops by itself one gossip cycle after its announcement");
+    flags::say("note: clients and readers that pin it must change ZIPNET_SERVERS");
+    if !matches.get_flag("wait") {
+        return Ok(0);
+    }
+    let is_announced = |status: &Value| matches!(own(status, "standing").as_str(), "leaving" | "retired");
+    until(&Target::Folder(folder.to_owned()), within, "the announcement to be in the log", is_announced)
+        .await?;
+    flags::say("announced: the log has it; waiting for the server to stop");
+    let stopping = async {
+        while Folder::check_free(folder).is_err() {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    };
+    tokio::time::timeout(within, stopping).await.map_err(|_| "timed out waiting for the server to stop")?;
+    flags::say("stopped");
+    match &other {
+        Some(other) => {
+            let is_removed = |status: &Value| {
+                matches!(own(status, "vote").as_str(), "none" | "") && status["members_settled"] == true
+            };
+            until(other, within, "the removal of its vote", is_removed).await?;
+            flags::say("removed: it has no vote any more");
+        }
+        None => flags::say("the leader now removes its vote: see zipnet members on another server"),
+    }
+    flags::say("next: disable its service, run zipnet wipe, and destroy its ZIPNET_SECRET");
     Ok(0)
 }
 

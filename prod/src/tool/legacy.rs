@@ -9,7 +9,7 @@ use zipnet_node::config::Build;
 use zipnet_world::migration;
 
 use super::Outcome;
-use super::tail::{shown, slot};
+use super::message::{shown, slot};
 use crate::flags;
 
 /// Prints the records. The server need not run.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
-use zipnet::{Config, Reader};
+use zipnet::{Config, PeerAddress, Reader};
 
 use super::Outcome;
 use super::processes::{Network, Node, bin_dir, keep};
@@ -87,17 +87,33 @@ async fn go_on(
     period: Duration,
     rounds: Option<u64>,
 ) -> Outcome {
+    let mut pins: Vec<PeerAddress> = Vec::new();
+    let listed =
+        |pins: &[PeerAddress]| pins.iter().map(|pin| pin.peer.to_string()).collect::<Vec<_>>().join(",");
     for (role, count) in [("server", servers), ("aggregator", 1), ("client", clients)] {
+        network.clients =
+            vec![("ZIPNET_SERVERS", listed(&pins)), ("ZIPNET_MIN_PARTICIPANTS", clients.min(2).to_string())];
         for number in 1..=count {
             let node = network.start(role, &format!("{role}-{number}")).await?;
             flags::say(&format!("{:<14}peer={}", node.name, node.peer));
+            if role == "server" {
+                pins.push(node.peer.parse()?);
+            }
             nodes.push(node);
         }
     }
     flags::say("every node is up; each client publishes a message in every round. Ctrl-C stops them all");
+    let state =
+        |name| format!("--state-dir '{}'", network.folder(name).display().to_string().replace('\'', "'\\''"));
+    flags::say(&format!(
+        "try this in another terminal:\n    zipnet publish {} hello\n    zipnet nodes {} --watch",
+        state("client-1"),
+        state("server-1")
+    ));
     let clients = nodes.iter().filter(|node| node.name.starts_with("client"));
     let clients: Vec<_> = clients.map(|node| (node.name.clone(), node.folder.clone())).collect();
-    let mut reader = Reader::connect(reading(network)?).await.map_err(|reason| reason.to_string())?;
+    let config = pins.iter().fold(reading(network)?, |config, pin| config.server(pin.peer));
+    let mut reader = Reader::connect(config).await.map_err(|reason| reason.to_string())?;
     let outcome = tokio::select! {
         outcome = watch(network, nodes, &mut reader, rounds) => outcome,
         () = publish(clients, period) => unreachable!("clients publish until the end"),

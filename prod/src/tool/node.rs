@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use clap::ArgMatches;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use zipnet_core::id::Role;
+use zipnet_node::config::parse_address;
 
 use crate::admin;
 use zipnet_world::addresses::instance_folder;
@@ -26,6 +28,72 @@ impl From<NotFound> for String {
     }
 }
 
+/// A node whose pages are read.
+pub(super) enum Target {
+    /// On this machine, by its state folder.
+    Folder(PathBuf),
+    /// By the `host:port` of its `ZIPNET_METRICS`.
+    Endpoint(String),
+}
+
+impl std::fmt::Display for Target {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Folder(folder) => folder.display().fmt(f),
+            Self::Endpoint(endpoint) => f.write_str(endpoint),
+        }
+    }
+}
+
+impl Target {
+    pub(super) async fn ask(&self, path: &str) -> Result<admin::Answer, String> {
+        match self {
+            Self::Folder(folder) => admin::ask(folder, path, None).await,
+            Self::Endpoint(endpoint) => admin::ask_remote(endpoint, path).await,
+        }
+    }
+
+    /// The text of a page, or the sentence that says why there is none.
+    pub(super) async fn text(&self, path: &str) -> Result<String, String> {
+        match self.ask(path).await? {
+            admin::Answer { status: 200, body } => Ok(body),
+            admin::Answer { status: 404, body } if body.is_empty() || matches!(self, Self::Endpoint(_)) => {
+                Err(format!("{self} has no page {path}: it is no zipnet node, or one of an earlier release"))
+            }
+            admin::Answer { body, .. } => Err(body.trim().chars().take(500).collect()),
+        }
+    }
+
+    /// A page of data.
+    pub(super) async fn page<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
+        serde_json::from_str(&self.text(path).await?)
+            .map_err(|reason| format!("failed to read the answer of the node: {reason}"))
+    }
+}
+
+/// Reads `--endpoint`: `host:port`, or the same as a URL.
+pub(super) fn endpoint(text: &str) -> Result<String, String> {
+    let address = text.trim().strip_prefix("http://").unwrap_or(text.trim()).trim_end_matches('/');
+    let address = parse_address(address).filter(|_| !address.contains('/'));
+    address
+        .map(|address| address.0)
+        .ok_or_else(|| "write the host:port of a node's ZIPNET_METRICS; it speaks plain HTTP".to_owned())
+}
+
+/// The node that the flags of a reading command mean.
+///
+/// # Errors
+/// As [`find`].
+pub(super) async fn target(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> Result<Target, NotFound> {
+    match matches.get_one::<String>("endpoint") {
+        Some(endpoint) => Ok(Target::Endpoint(endpoint.clone())),
+        None => find(matches, environment).await.map(Target::Folder),
+    }
+}
+
 /// The state folder of the node that the flags mean. If they name an instance, the node that runs there has said that it
 /// is of it.
 ///
@@ -34,6 +102,15 @@ impl From<NotFound> for String {
 pub(super) async fn find(
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
+) -> Result<PathBuf, NotFound> {
+    find_role(matches, environment, None).await
+}
+
+/// The same. Among the nodes of an instance, only those of this role count.
+pub(super) async fn find_role(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+    role: Option<Role>,
 ) -> Result<PathBuf, NotFound> {
     let Meant { folder, instance } = Meant::read(matches, environment);
     if let Some(folder) = folder {
@@ -46,11 +123,18 @@ pub(super) async fn find(
     let mut running = Vec::new();
     for folder in folders(&parent) {
         // One that was killed leaves its socket behind.
-        if admin::is_answered(&folder).await {
+        let fits = match role {
+            Some(role) => {
+                page::<Value>(&folder, "/status").await.is_ok_and(|status| status["role"] == role.name())
+            }
+            None => admin::is_answered(&folder).await,
+        };
+        if fits {
             running.push(folder);
         }
     }
-    let folder = only(running, &format!("node of {instance} runs with its state in {}", parent.display()))?;
+    let what = role.map_or("node", Role::name);
+    let folder = only(running, &format!("{what} of {instance} runs with its state in {}", parent.display()))?;
     belongs(&folder, &instance).await?;
     Ok(folder)
 }
@@ -139,12 +223,7 @@ async fn belongs(folder: &Path, instance: &str) -> Result<(), NotFound> {
 /// # Errors
 /// The sentence that says that nobody answers, or what was answered.
 pub(super) async fn page<T: DeserializeOwned>(folder: &Path, path: &str) -> Result<T, String> {
-    let answer = admin::ask(folder, path, None).await?;
-    if answer.status != 200 {
-        return Err(answer.body.trim().to_owned());
-    }
-    serde_json::from_str(&answer.body)
-        .map_err(|reason| format!("failed to read the answer of the node: {reason}"))
+    Target::Folder(folder.to_owned()).page(path).await
 }
 
 /// Gives a node an order. What it says about it, or why it refuses.
@@ -152,9 +231,21 @@ pub(super) async fn page<T: DeserializeOwned>(folder: &Path, path: &str) -> Resu
 /// # Errors
 /// The sentence that says that nobody answers.
 pub(super) async fn order(folder: &Path, path: &str) -> Result<Result<Value, String>, String> {
-    let answer = admin::ask(folder, path, Some(Vec::new())).await?;
+    order_with(folder, path, Vec::new()).await
+}
+
+/// The same with a body.
+pub(super) async fn order_with(
+    folder: &Path,
+    path: &str,
+    body: Vec<u8>,
+) -> Result<Result<Value, String>, String> {
+    let answer = admin::ask(folder, path, Some(body)).await?;
+    if answer.status == 404 {
+        return Err("the node does not know this order: it is of an earlier release".to_owned());
+    }
     let page: Value = serde_json::from_str(&answer.body).unwrap_or_default();
-    if answer.status != 200 {
+    if !matches!(answer.status, 200 | 202) {
         let sentence = page["refused"].as_str().or(page["error"].as_str()).unwrap_or(answer.body.trim());
         return Ok(Err(sentence.to_owned()));
     }

@@ -77,6 +77,8 @@ pub(super) struct Network {
     pub(super) servers: Vec<(&'static str, String)>,
     /// The same for the aggregator.
     pub(super) aggregator: Vec<(&'static str, String)>,
+    /// The same for clients.
+    pub(super) clients: Vec<(&'static str, String)>,
     log: &'static str,
     secrets: BTreeMap<String, String>,
     bootstrap: Option<String>,
@@ -119,6 +121,7 @@ impl Network {
             committee_secret: fresh_secret().trim().to_owned(),
             servers: Vec::new(),
             aggregator: Vec::new(),
+            clients: Vec::new(),
             log,
             secrets: BTreeMap::new(),
             bootstrap: None,
@@ -164,8 +167,11 @@ impl Network {
                 variables.extend(self.servers.iter().cloned());
             }
             "aggregator" => variables.extend(self.aggregator.iter().cloned()),
-            // They tell what became of their messages.
-            _ => drop(variables.insert("RUST_LOG", format!("{},zipnet_node::roles::client=debug", self.log))),
+            _ => {
+                // They tell what became of their messages.
+                variables.insert("RUST_LOG", format!("{},zipnet_node::roles::client=debug", self.log));
+                variables.extend(self.clients.iter().cloned());
+            }
         }
         if let Some(bootstrap) = &self.bootstrap {
             variables.insert("ZIPNET_BOOTSTRAP", bootstrap.clone());

@@ -9,7 +9,7 @@ use zipnet::{Broadcast, InclusionProof, PeerId};
 use zipnet_core::checkpoint::verifier_key;
 use zipnet_node::config::parse_peer;
 
-use super::{Outcome, tail};
+use super::{Outcome, message};
 use crate::flags;
 
 /// The longest file that is read: one with three signatures has less than two kilobytes.
@@ -57,7 +57,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let (log, round) = proof.verify(&servers).map_err(|reason| format!("{path} fails to {reason}"))?;
     flags::print(&format!(
         "every named server has signed that this message is in the record of {round} in log {log}:\n    {}\n",
-        tail::shown(&proof.message)
+        message::shown(&proof.message)
     ));
     Ok(0)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::io::IsTerminal as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -9,14 +10,16 @@ use clap::ArgMatches;
 use serde::Deserialize;
 use serde_json::Value;
 use zipnet_node::config::parse_peer;
-use zipnet_node::status::ServerStatus;
+use zipnet_node::status::{Nodes, ServerStatus};
 
 use super::Outcome;
-use super::node::{self, NotFound, page};
+use super::node::{self, NotFound, Target};
 use crate::{admin, flags};
 
 /// How often a node is asked while something is waited for.
 const LOOK: Duration = Duration::from_millis(200);
+
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
 const INFALLIBLE: &str = "writing to a string does not fail";
 
@@ -24,29 +27,62 @@ pub(super) fn is_json(matches: &ArgMatches) -> bool {
     matches.get_one::<String>("format").is_some_and(|format| format == "json")
 }
 
-/// The whole page.
+/// Prints `status`, `nodes`, `members` or `rounds`: once, or with `--watch` until Ctrl-C.
 ///
 /// # Errors
-/// If nobody answers.
-pub(super) async fn status(folder: &Path, matches: &ArgMatches) -> Outcome {
-    let path = if is_json(matches) { "/status" } else { "/status?table" };
-    let answer = admin::ask(folder, path, None).await?;
-    if answer.status != 200 {
-        return Err(answer.body.trim().to_owned());
+/// If nobody answers, and nothing is watched.
+pub(super) async fn show(
+    what: &str,
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> Outcome {
+    let json = is_json(matches);
+    let look = async || -> Result<String, NotFound> {
+        let target = node::target(matches, environment).await?;
+        let text = match what {
+            "status" => target.text(if json { "/status" } else { "/status?table" }).await,
+            "nodes" if json => target.text("/nodes").await,
+            "nodes" => target.page::<Nodes>("/nodes").await.map(|nodes| nodes.to_string()),
+            "members" => members(&target, json).await,
+            _ => rounds(&target, json).await,
+        };
+        text.map(|text| if json { text } else { flags::tame(&text).into_owned() }).map_err(NotFound::Silent)
+    };
+    let Some(interval) = matches.get_one::<Duration>("watch") else {
+        flags::print(&look().await?);
+        return Ok(0);
+    };
+    let before = match (json, std::io::stdout().is_terminal()) {
+        (true, _) => "",
+        (false, true) => CLEAR_SCREEN,
+        (false, false) => "\n",
+    };
+    let watching = async {
+        loop {
+            match look().await {
+                Ok(text) => flags::print_patiently(format!("{before}{text}")).await,
+                // It may be restarting.
+                Err(NotFound::Silent(sentence)) => {
+                    flags::print_patiently(before.to_owned()).await;
+                    flags::say(&format!("error: {sentence}"));
+                }
+                Err(NotFound::Wrong(sentence)) => return Err(sentence),
+            }
+            tokio::time::sleep(LOOK.max(*interval)).await;
+        }
+    };
+    let asked = super::asked_to_end()?;
+    tokio::select! {
+        outcome = watching => outcome,
+        () = asked => Ok(0),
+        () = flags::cut_off() => Ok(0),
     }
-    flags::print(&answer.body);
-    Ok(0)
 }
 
-/// The servers.
-///
-/// # Errors
-/// If nobody answers.
-pub(super) async fn members(folder: &Path, matches: &ArgMatches) -> Outcome {
-    let page: Value = page(folder, "/status").await?;
-    if is_json(matches) {
-        flags::print(&format!("{}\n", page["servers"]));
-        return Ok(0);
+async fn members(target: &Target, json: bool) -> Result<String, String> {
+    let page: Value = target.page("/status").await?;
+    if json {
+        return Ok(format!("{}\n", page["servers"]));
     }
     let members = members_of(&page)?;
     let mut text = format!("{:<66}{:<9}{:<12}{:<8}{:<8}\n", "server", "vote", "standing", "linked", "roster");
@@ -63,8 +99,7 @@ pub(super) async fn members(folder: &Path, matches: &ArgMatches) -> Outcome {
         );
         writeln!(text, "{}", line.trim_end()).expect(INFALLIBLE);
     }
-    flags::print(&text);
-    Ok(0)
+    Ok(text)
 }
 
 fn members_of(page: &Value) -> Result<Vec<ServerStatus>, String> {
@@ -82,17 +117,11 @@ struct Round {
     confirmed: bool,
 }
 
-/// The newest rounds.
-///
-/// # Errors
-/// If nobody answers.
-pub(super) async fn rounds(folder: &Path, matches: &ArgMatches) -> Outcome {
-    if is_json(matches) {
-        let page: Value = page(folder, "/records").await?;
-        flags::print(&format!("{page}\n"));
-        return Ok(0);
+async fn rounds(target: &Target, json: bool) -> Result<String, String> {
+    if json {
+        return target.page::<Value>("/records").await.map(|page| format!("{page}\n"));
     }
-    let rounds: Vec<Round> = page(folder, "/records").await?;
+    let rounds: Vec<Round> = target.page("/records").await?;
     let mut text =
         format!("{:<10}{:<14}{:<9}{:<11}record\n", "round", "participants", "servers", "confirmed");
     for round in rounds {
@@ -107,8 +136,7 @@ pub(super) async fn rounds(folder: &Path, matches: &ArgMatches) -> Outcome {
         )
         .expect(INFALLIBLE);
     }
-    flags::print(&text);
-    Ok(0)
+    Ok(text)
 }
 
 /// What a record was made of, as JSON.
@@ -137,8 +165,8 @@ pub(super) async fn wait(matches: &ArgMatches, environment: &BTreeMap<String, St
     let mut rounds = RoundsSeen::default();
     loop {
         // A node that is being started does not answer yet, and may have no folder.
-        let answer: Result<Value, String> = match node::find(matches, environment).await {
-            Ok(folder) => page(&folder, "/status").await,
+        let answer: Result<Value, String> = match node::target(matches, environment).await {
+            Ok(target) => target.page("/status").await,
             Err(NotFound::Silent(sentence)) => Err(sentence),
             Err(NotFound::Wrong(sentence)) => return Err(sentence),
         };
@@ -162,6 +190,30 @@ pub(super) async fn wait(matches: &ArgMatches, environment: &BTreeMap<String, St
         };
         if Instant::now() >= until {
             return Err(format!("waited {} for {what} in vain: {missing}", seconds(within)));
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+}
+
+/// Waits until the status of a running node meets a condition.
+pub(super) async fn until(
+    target: &Target,
+    within: Duration,
+    what: &str,
+    is_met: impl Fn(&Value) -> bool,
+) -> Result<(), String> {
+    let deadline = Instant::now() + within;
+    loop {
+        let status: Value = target.page("/status").await?;
+        if is_met(&status) {
+            return Ok(());
+        }
+        if Instant::now() >= deadline {
+            return Err(format!(
+                "timed out after {} waiting for {what}: {}",
+                seconds(within),
+                causes(&status)
+            ));
         }
         tokio::time::sleep(LOOK).await;
     }
@@ -196,7 +248,7 @@ fn seconds(duration: Duration) -> String {
     }
 }
 
-fn causes(page: &Value) -> String {
+pub(super) fn causes(page: &Value) -> String {
     let causes = page["causes"].as_array().into_iter().flatten();
     // Nodes of release d345382 report strings.
     let causes: Vec<_> = causes.filter_map(|cause| cause["text"].as_str().or(cause.as_str())).collect();
@@ -207,16 +259,16 @@ fn causes(page: &Value) -> String {
 ///
 /// # Errors
 /// If nobody answers.
-pub(super) async fn plan(folder: &Path, matches: &ArgMatches) -> Outcome {
+pub(super) async fn plan(target: &Target, matches: &ArgMatches) -> Outcome {
     let step = matches.get_one::<String>("step").expect("it is required");
-    let status: Value = page(folder, "/status").await?;
+    let status: Value = target.page("/status").await?;
     let peer = match matches.get_one::<String>("peer") {
         Some(written) => server_or_aggregator(&status, written)?,
         None => status["peer"].as_str().unwrap_or_default().to_owned(),
     };
     let format = if is_json(matches) { "" } else { "?table" };
-    let answer = admin::ask(folder, &format!("/plan/{step}/{peer}{format}"), None).await?;
-    flags::print(&answer.body);
+    let answer = target.ask(&format!("/plan/{step}/{peer}{format}")).await?;
+    flags::print(&flags::tame(&answer.body));
     Ok(u8::from(answer.status != 200))
 }
 

@@ -3,21 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
 use serde_json::{Value, json};
-use zipnet::{Broadcast, Config, Doubt, ExitCode, Message, Reader, Round};
+use zipnet::{Broadcast, Config, ConnectError, Doubt, ExitCode, Message, Position, Reader, Round};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     BOOTSTRAP, COLLATERAL, INSTANCE, MANIFEST, MIN_SERVERS, RELEASE_KEY, SERVERS, UNIVERSE,
 };
-use zipnet_node::config::{Build, Config as NodeConfig, is_hidden};
 
+use super::message::{shown, slot};
 use super::{Outcome, evidence, receipt};
-use crate::flags;
+use crate::{files, flags};
 
 /// How long a link may take, if no other time is said.
 const CONNECT: Duration = Duration::from_secs(30);
@@ -51,7 +53,7 @@ pub(super) fn command() -> Command {
                 .long("listen")
                 .value_name("ADDR")
                 .value_parser(clap::value_parser!(SocketAddr))
-                .help("Address to bind to, for example because of a firewall [default: 0.0.0.0:0]"),
+                .help("Address to bind to, for example because of a firewall [default: [::]:0]"),
         )
         .arg(
             Arg::new("from")
@@ -59,6 +61,13 @@ pub(super) fn command() -> Command {
                 .value_name("ROUND")
                 .value_parser(round)
                 .help("First round, like r7 [default: the oldest that can be had]"),
+        )
+        .arg(
+            Arg::new("resume")
+                .long("resume")
+                .value_name("FILE")
+                .value_parser(clap::value_parser!(PathBuf))
+                .help("Continue behind the position in this file if it exists, whatever --from says, and save the position of each confirmed round there"),
         )
         .arg(
             Arg::new("count")
@@ -115,11 +124,29 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         Some("json") => Style::Json,
         _ => Style::Human,
     };
+    let bookmark = matches.get_one::<PathBuf>("resume").map(|path| Bookmark::open(path)).transpose()?;
+    let position = bookmark.as_ref().and_then(|bookmark| bookmark.position);
+    let config = position.into_iter().fold(config, Config::resume_after);
+    let unreachable = Arc::new(AtomicBool::new(false));
+    let told = Arc::clone(&unreachable);
+    let config = config.on_warning(move |warning| {
+        told.fetch_or(warning.name() == "unreachable", Ordering::Relaxed);
+        flags::say(&format!("{}: {warning}", if warning.name() == "resumed" { "note" } else { "warning" }));
+    });
+    let not_connected = |reason| match reason {
+        ConnectError::ConnectTimeout { instance, after, .. } if unreachable.load(Ordering::Relaxed) => {
+            format!(
+                "ConnectTimeout: no bootstrap peer of instance {instance} was reached within {} ms; the warnings above say why",
+                after.as_millis()
+            )
+        }
+        reason => reason.to_string(),
+    };
     let count: Option<u64> = matches.get_one("count").copied();
     let started = tokio::time::Instant::now();
     let mut asked = pin!(super::asked_to_end()?);
     let mut reader = tokio::select! {
-        reader = Reader::connect(config) => reader.map_err(|reason| reason.to_string())?,
+        reader = Reader::connect(config) => reader.map_err(not_connected)?,
         () = &mut asked => return Ok(u8::from(count.is_some())),
         () = flags::cut_off() => return Ok(0),
     };
@@ -131,9 +158,9 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             None => std::future::pending().await,
         }
     };
-    let mut tally = Tally::default();
+    let mut tally = Tally { resumed: position.is_some(), ..Tally::default() };
     let outcome = tokio::select! {
-        outcome = follow(&mut reader, (style, folder), receipts, count, &mut tally) => outcome,
+        outcome = follow(&mut reader, (style, folder), receipts, bookmark, count, &mut tally) => outcome,
         () = over => match count {
             Some(count) => Err(format!("waited for {count} rounds, and {} came", tally.rounds)),
             None => Ok(()),
@@ -158,8 +185,6 @@ fn config(
             variables.insert(variable.to_owned(), value.clone());
         }
     }
-    let (_, warnings) = NodeConfig::reader_from_env(&variables, Build::CURRENT).map_err(zipnet::Mistakes)?;
-    warnings.iter().for_each(|warning| flags::say(&format!("warning: {warning}")));
     let mut config =
         Config::from_variables(&variables)?.connect_timeout(within.unwrap_or(CONNECT).min(CONNECT));
     if let Some(address) = matches.get_one::<SocketAddr>("listen") {
@@ -179,6 +204,7 @@ async fn follow(
     reader: &mut Reader,
     (style, folder): (Style, Option<&Path>),
     receipts: Option<&Path>,
+    mut bookmark: Option<Bookmark>,
     count: Option<u64>,
     tally: &mut Tally,
 ) -> Result<(), String> {
@@ -191,6 +217,12 @@ async fn follow(
                     receipt::write(folder, &broadcast)?;
                 }
                 flags::print_patiently(style.render(&broadcast)).await;
+                // What nobody has read is read again next time.
+                if let Some(bookmark) =
+                    bookmark.as_mut().filter(|_| broadcast.confirmed && !flags::is_cut_off())
+                {
+                    bookmark.advance(broadcast.position())?;
+                }
             }
             Err(doubt) => {
                 let sentence = format!("{}: {doubt}", tally.weight(&doubt));
@@ -202,6 +234,38 @@ async fn follow(
         }
     }
     Ok(())
+}
+
+/// The file of `--resume`.
+struct Bookmark {
+    path: PathBuf,
+    position: Option<Position>,
+}
+
+impl Bookmark {
+    fn open(path: &Path) -> Result<Self, String> {
+        let failed = |reason: &dyn std::fmt::Display| {
+            format!("failed to read the position in {}: {reason}", path.display())
+        };
+        let position = match std::fs::read_to_string(path) {
+            Ok(text) if text.trim().is_empty() => None,
+            Ok(text) => Some(text.parse().map_err(|reason| failed(&reason))?),
+            Err(reason) if reason.kind() == std::io::ErrorKind::NotFound => None,
+            Err(reason) => return Err(failed(&reason)),
+        };
+        Ok(Self { path: path.to_owned(), position })
+    }
+
+    /// A round that is confirmed late moves nothing back.
+    fn advance(&mut self, to: Position) -> Result<(), String> {
+        if self.position.is_none_or(|reached| to.follows(&reached)) {
+            self.position = Some(to);
+            files::replace(&self.path, format!("{to}\n").as_bytes()).map_err(|reason| {
+                format!("failed to save the position in {}: {reason}", self.path.display())
+            })?;
+        }
+        Ok(())
+    }
 }
 
 /// Writes what convicts a server into the folder. That it cannot be written stops no reading.
@@ -222,6 +286,8 @@ struct Tally {
     rounds: u64,
     last: Option<(zipnet::LogId, Round)>,
     failed: bool,
+    /// It continues an earlier run, so a gap at the start is a gap.
+    resumed: bool,
     /// What was said about doubts, each once: whoever sends one bad record sends more.
     said: BTreeSet<String>,
 }
@@ -245,7 +311,7 @@ impl Tally {
 
     /// Before the first round, it is only said where reading begins.
     fn is_failure(&self, doubt: &Doubt) -> bool {
-        !matches!(doubt, Doubt::Missing { .. }) || self.rounds > 0
+        !matches!(doubt, Doubt::Missing { .. }) || self.rounds > 0 || self.resumed
     }
 
     fn weight(&self, doubt: &Doubt) -> &'static str {
@@ -283,19 +349,6 @@ fn human(broadcast: &Broadcast) -> String {
     text
 }
 
-/// A message for people: as text if that is safe, else in hexadecimal.
-pub(super) fn shown(bytes: &[u8]) -> String {
-    printable(bytes).map_or_else(|| format!("0x{}", hex::encode(bytes)), str::to_owned)
-}
-
-/// A message for programs.
-pub(super) fn slot(number: u32, payload: &[u8]) -> Value {
-    match printable(zipnet_core::slot::trimmed(payload)) {
-        Some(text) => json!({ "slot": number, "text": text }),
-        None => json!({ "slot": number, "hex": hex::encode(payload) }),
-    }
-}
-
 fn record(broadcast: &Broadcast) -> Value {
     let slot = |message: &Message| slot(message.slot, &message.bytes);
     let servers: Vec<_> = broadcast.servers.iter().map(ToString::to_string).collect();
@@ -312,12 +365,6 @@ fn record(broadcast: &Broadcast) -> Value {
         "collisions": broadcast.garbled,
         "checkpoint": broadcast.note.to_string(),
     })
-}
-
-/// The bytes as text, if it does nothing but stand there: whoever wrote it is not trusted with the reader's terminal.
-fn printable(bytes: &[u8]) -> Option<&str> {
-    let text = std::str::from_utf8(bytes).ok()?;
-    (!text.chars().any(is_hidden)).then_some(text)
 }
 
 #[cfg(test)]
@@ -360,12 +407,9 @@ mod tests {
         ];
         assert_eq!(
             Style::Human.render(&broadcast(7, &said)),
-            "r7  3 participants  confirmed\n    hello\n    sch\u{f6}n\n    0x1b5b324a676f6e65\n    \
-             0x74776f0a6c696e6573\n    0xe280ae6576696c\n    0xff00fe\n    (1 garbled)\n"
+            "r7  3 participants  confirmed\n    hello\n    sch\u{f6}n\n    \"\\u{1b}[2Jgone\"\n    \
+             \"two\\nlines\"\n    \"\\u{202e}evil\"\n    0xff00fe\n    (1 garbled)\n"
         );
-        for c in ['\u{0}', '\u{7}', '\u{7f}', '\u{9b}', '\u{2028}', '\u{200b}', '\u{2066}', '\u{feff}'] {
-            assert_eq!(printable(c.to_string().as_bytes()), None, "{c:?}");
-        }
     }
 
     #[test]

@@ -144,6 +144,10 @@ impl Disk for TestDisk {
         self.folder.set_aside(names)
     }
 
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.folder.rename(from, to)
+    }
+
     fn read(&self, name: &str) -> io::Result<Option<String>> {
         self.folder.read(name)
     }

@@ -363,6 +363,15 @@ impl Node {
         page(&self.folder, path)
     }
 
+    /// Runs `zipnet` with this node's state folder.
+    pub(crate) fn tool(&self, arguments: &[&str]) -> Ended {
+        run(
+            "zipnet",
+            &[arguments, &["--state-dir", &self.folder.display().to_string()]].concat(),
+            &BTreeMap::new(),
+        )
+    }
+
     /// A page of data; nothing while it does not answer.
     pub(crate) fn data(&self, path: &str) -> Value {
         let body = self.page(path).filter(|(status, _)| *status == 200).map(|(_, body)| body);

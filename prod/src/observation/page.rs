@@ -1,0 +1,136 @@
+//! The status page for browsers: read-only, without scripts, and made of the same data as `/status` and `/nodes`.
+
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use zipnet_core::id::Role;
+use zipnet_node::status::{Matter, NodeStatus, Nodes, Status, View};
+
+/// The page loads nothing, and text that a peer has chosen could not make it.
+pub(super) const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
+
+const REFRESH_S: u32 = 5;
+
+pub(super) fn render(view: &View, status: &Status, nodes: &Nodes) -> String {
+    let (state, class) = if status.ready { ("Ready", "ready") } else { ("Not ready", "stalled") };
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta http-equiv="refresh" content=(REFRESH_S);
+                title { (state) ": " (status.role) " of " (status.instance) }
+                style { (PreEscaped(include_str!("page.css"))) }
+            }
+            body {
+                header {
+                    h1 { (status.instance) " " span .state.(class) { (state) } }
+                    p .quiet { (status.role) " " code { (status.peer) } }
+                }
+                main {
+                    (matters("cause", &status.causes))
+                    (matters("note", &status.notes))
+                    (facts(view, status))
+                    (node_table(nodes, &status.peer))
+                    (rounds(view))
+                }
+                footer .quiet {
+                    "Refreshes every " (REFRESH_S) " seconds. Data: "
+                    @for path in ["status", "nodes", "records", "metrics", "readyz"] { a href=(path) { (path) } " " }
+                }
+            }
+        }
+    };
+    page.into_string()
+}
+
+fn matters(class: &str, matters: &[Matter]) -> Markup {
+    html! {
+        @for matter in matters { p .matter.(class) { strong { (matter.name) } (matter.text) } }
+    }
+}
+
+fn facts(view: &View, status: &Status) -> Markup {
+    let fact = |name: &str, value: String, detail: String| {
+        html! {
+            div { dt { (name) } dd { (value) small .quiet { (detail) } } }
+        }
+    };
+    let none = || "none".to_owned();
+    let round = |round: Option<u64>| round.map_or_else(none, |round| format!("r{round}"));
+    let age = status
+        .finalized_age_s
+        .map_or_else(|| "since this node started".to_owned(), |age| format!("{age} s ago"));
+    let participants = status.finalized_participants.map_or_else(none, |count| count.to_string());
+    html! {
+        dl {
+            (fact("Last round", round(status.finalized_round), age))
+            (fact("Participants", participants, format!("a round needs {}", status.min_participants)))
+            @if view.role != Role::Client {
+                (fact("Open round", round(status.open_round), status.awaits.clone().unwrap_or_default()))
+                (fact("Clients", status.clients.to_string(), "registered".to_owned()))
+            }
+        }
+    }
+}
+
+fn node_table(nodes: &Nodes, me: &str) -> Markup {
+    html! {
+        @if !nodes.nodes.is_empty() {
+            h2 { "Nodes" }
+            table .nodes {
+                thead { tr { @for column in NodeStatus::COLUMNS { th { (column) } } } }
+                tbody {
+                    @for node in &nodes.nodes {
+                        tr .me[node.peer == me] .away[!node.linked] title=(node.peer) {
+                            @for (column, cell) in NodeStatus::COLUMNS.into_iter().zip(node.cells()) {
+                                td data-label=(column) { (cell) }
+                            }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn rounds(view: &View) -> Markup {
+    html! {
+        @if !view.records.is_empty() {
+            h2 { "Newest rounds" }
+            table {
+                thead { tr { th { "round" } th { "participants" } th { "servers" } th { "confirmed" } } }
+                tbody {
+                    @for record in view.records.iter().rev().take(8) {
+                        tr {
+                            td { (record.round) }
+                            td { (record.participants) }
+                            td { (record.servers.len()) }
+                            td { @if record.confirmed { "yes" } @else { "not yet" } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_of_operators_and_peers_stays_text() {
+        let hostile = "<script>alert(1)</script>";
+        let view =
+            View { instance: hostile.to_owned(), warnings: vec![hostile.to_owned()], ..View::default() };
+        let node = NodeStatus {
+            address: Some(hostile.to_owned()),
+            build: Some(hostile.to_owned()),
+            ..NodeStatus::default()
+        };
+        let page = render(&view, &Status::of(&view), &Nodes { nodes: vec![node], complete: true });
+        assert!(!page.contains("<script"), "{page}");
+        assert_eq!(page.matches("&lt;script&gt;").count(), 5, "{page}");
+        assert!(page.contains("Not ready") && page.contains("not-in-committee"), "{page}");
+    }
+}

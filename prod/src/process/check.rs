@@ -1,0 +1,163 @@
+//! The subcommand `check`: what a start would do. It changes nothing, and works beside a running node.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+
+use nix::unistd::{AccessFlags, access};
+use zipnet_core::id::{PeerId, Role};
+use zipnet_facts::ExitCode;
+use zipnet_node::config::{Config, Part};
+use zipnet_node::kept::{self, Kept, Reason};
+use zipnet_node::world::Address;
+use zipnet_world::attestation::Trust;
+use zipnet_world::disk::{Folder, FolderError, PORT};
+use zipnet_world::ground::{GroundError, Resolved, guess_warning};
+use zipnet_world::migration::{Plan, owner};
+use zipnet_world::{addresses, network};
+
+use super::NoStart;
+use crate::admin::{self, Listening};
+use crate::refusals::Refusals;
+use crate::{flags, journal};
+
+fn warn(text: impl std::fmt::Display) {
+    flags::say(&format!("warning: {text}"));
+}
+
+/// Prints the warnings of a start, and `ok` if it would succeed.
+pub(super) async fn run(
+    config: Config,
+    warnings: &[String],
+    environment: &BTreeMap<String, String>,
+    trust: &Trust,
+) -> Result<(), NoStart> {
+    warnings.iter().for_each(warn);
+    journal::parse_filter(&config.log_filter).map_err(|sentence| NoStart::new(ExitCode::Config, sentence))?;
+    let Resolved { config, identity, path, derivation_warnings, .. } =
+        Resolved::of(config, environment, trust.clone())?;
+    derivation_warnings.iter().for_each(warn);
+    let me = identity.peer();
+    let unusable = |reason| GroundError::Folder(FolderError::Unusable { path: path.clone(), reason });
+    can_write(&path).map_err(unusable)?;
+    Folder::check_links(&path).map_err(GroundError::Folder)?;
+    let running = running_node(&path).await?;
+    addresses::bootstrap_from(&path, &config.bootstrap).map_err(GroundError::Bootstrap)?;
+    let address = ports(&config, &path, running.as_ref())?;
+    guess_warning(&config, &address).iter().for_each(warn);
+    state(&config, &path, me, running.is_some())?;
+    if config.role() == Role::Server {
+        Refusals::check_in(&path).map_err(|sentence| NoStart::new(ExitCode::Config, sentence))?;
+    }
+    if let Some(folder) = config.audit_log.as_deref().filter(|_| config.role() != Role::Client)
+        && let Err(reason) = can_write(Path::new(folder))
+    {
+        warn(format!(
+            "ZIPNET_AUDIT_LOG={folder} cannot be written: {reason}; the node would run without an audit log"
+        ));
+    }
+    // A running client does not log this, because that would show that it writes.
+    if matches!(&config.part, Part::Client(part) if part.message.is_some()) {
+        warn(
+            "ZIPNET_MESSAGE is published in this client's first round, which identifies its author: use zipnet publish",
+        );
+    }
+    flags::print(&format!("ok: {me}@{address} with its state in {}\n", path.display()));
+    Ok(())
+}
+
+/// Whether this user could make the folder if needed, and files in it.
+fn can_write(folder: &Path) -> std::io::Result<()> {
+    let folder = std::path::absolute(folder)?;
+    let nearest = folder.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(&folder);
+    if !nearest.metadata()?.is_dir() {
+        return Err(ErrorKind::NotADirectory.into());
+    }
+    // Permissions promise root everything, but nothing can be made in these file systems.
+    if nearest.starts_with("/proc") || nearest.starts_with("/sys") {
+        return Err(ErrorKind::ReadOnlyFilesystem.into());
+    }
+    Ok(access(nearest, AccessFlags::W_OK | AccessFlags::X_OK)?)
+}
+
+/// The addresses of the node that runs in the folder, if one does. Release 8f9bb1c does not tell them.
+async fn running_node(folder: &Path) -> Result<Option<Option<Listening>>, NoStart> {
+    if !admin::is_answered(folder).await {
+        Folder::check_free(folder).map_err(GroundError::Folder)?;
+        return Ok(None);
+    }
+    flags::say("note: a node is running in this state folder; checking a start after it has stopped");
+    let answer = admin::ask(folder, "/listening", None).await.ok();
+    Ok(Some(answer.and_then(|answer| serde_json::from_str(&answer.body).ok())))
+}
+
+/// Binds both ports for a moment, and gives the address that others would dial.
+fn ports(config: &Config, folder: &Path, running: Option<&Option<Listening>>) -> Result<Address, NoStart> {
+    let will_be_free = |error: &std::io::Error, wanted: SocketAddr, port: fn(&Listening) -> Option<u16>| {
+        let is_held =
+            |node: &Option<Listening>| node.as_ref().is_none_or(|node| port(node) == Some(wanted.port()));
+        error.kind() == ErrorKind::AddrInUse && running.is_some_and(is_held)
+    };
+    let mut wanted = addresses::resolve(&config.listen).map_err(GroundError::Listen)?;
+    if let Err(error) = network::bind_socket(wanted)
+        && !will_be_free(&error, wanted, |node| node.udp_port)
+    {
+        return Err(GroundError::Listen(addresses::not_bound(wanted, &error)).into());
+    }
+    if let Some(address) = &config.metrics {
+        let wanted = addresses::resolve(address).map_err(GroundError::Listen)?;
+        if let Err(error) = TcpListener::bind(wanted)
+            && !will_be_free(&error, wanted, |node| node.metrics_port)
+        {
+            return Err(NoStart::metrics(address, &error));
+        }
+    }
+    let saved = std::fs::read_to_string(folder.join(PORT)).ok().and_then(|port| port.trim().parse().ok());
+    if let (0, Some(port)) = (wanted.port(), saved) {
+        wanted.set_port(port);
+    }
+    Ok(config.advertise.clone().unwrap_or_else(|| Address(network::reachable(wanted).to_string())))
+}
+
+/// What the start would do with the log in the folder.
+fn state(config: &Config, folder: &Path, me: PeerId, is_running: bool) -> Result<(), NoStart> {
+    let (Part::Server(part), Some(group)) = (&config.part, config.group()) else { return Ok(()) };
+    match Plan::of(folder, config, me) {
+        Ok(Plan::Keep) => {}
+        Ok(plan) => {
+            if plan.migrates() {
+                warn(
+                    "the state folder is of format 1: the next start migrates it. All nodes of the instance must be upgraded \
+                     together; see docs/upgrading.md",
+                );
+            }
+            return Ok(());
+        }
+        // Files that are being written may look damaged.
+        Err(error) if is_running => warn(format!("while the node is running: {error}")),
+        Err(error) => return Err(error.into()),
+    }
+    if part.new_log {
+        return Ok(());
+    }
+    let data = |reason: String| NoStart::new(ExitCode::Data, format!("failed to {reason}"));
+    let present = owner(folder).map_err(|error| data(error.to_string()))?;
+    if present.is_some_and(|(peer, _)| peer != me) {
+        return Err(data(zipnet_node::node::other_peer(me)));
+    }
+    let kept = Kept::from_text(&std::fs::read_to_string(folder.join(kept::FILE)).unwrap_or_default());
+    if present.is_some_and(|(_, other)| other != group) {
+        warn(if kept.lists(group, Reason::OtherGroup) {
+            "the start would take back the log that was set aside for this committee secret"
+        } else {
+            "the state folder is of another committee secret, instance or build: the start would set its log aside. Unless \
+             you are rotating the secret, check ZIPNET_COMMITTEE_SECRET and ZIPNET_INSTANCE"
+        });
+    } else if kept.lists(group, Reason::NewLog) {
+        warn(
+            "unless another server has joined the log of ZIPNET_NEW_LOG, the start would take back the log before it",
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,119 @@
+//! `zipnet-client --stdin`: a client that publishes its standard input and stops at the end of it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use tokio::sync::oneshot;
+use zipnet_core::machine::{Outcome, RequestId};
+use zipnet_facts::Fact;
+use zipnet_node::node::{Fate, Handle, Receipt};
+use zipnet_world::world::expire_after;
+
+use crate::journal::Journal;
+use crate::{flags, lines};
+
+/// What is logged at the end of the input, whether or not there was a line.
+const ONE_SHOT: &str = "standard input has ended, so this client will leave: a client that joins, publishes and leaves is \
+    identified as the author. Keep a client running, and use zipnet publish";
+
+/// The flags of this mode.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stdin {
+    /// The deadline of each line.
+    pub(super) within: Option<Duration>,
+}
+
+/// Requests of lines are numbered from here, apart from those of the admin socket.
+const LINES_FROM: u64 = 1 << 32;
+
+/// Publishes every line of standard input, prints what became of each, and stops the node after the last one. Once the node
+/// has ended, nothing becomes of those that are under way. True if all of them landed.
+pub(super) async fn publish_lines(
+    Stdin { within }: Stdin,
+    handle: Handle,
+    journal: Journal,
+    payload_bytes: usize,
+    mut end: oneshot::Receiver<()>,
+) -> bool {
+    let mut lines = lines::of_stdin(payload_bytes);
+    let mut known = FuturesUnordered::new();
+    let mut waiting: BTreeSet<u64> = BTreeSet::new();
+    let (mut number, mut more, mut all_landed, mut goes_on) = (0, true, true, true);
+    while goes_on && (more || !waiting.is_empty()) {
+        tokio::select! {
+            // What was known before the end comes before it.
+            biased;
+            Some((number, known)) = known.next() => match known {
+                None => goes_on = false,
+                Some(fate @ Fate { outcome, .. }) => {
+                    waiting.remove(&number);
+                    all_landed &= outcome == Outcome::Landed;
+                    let round = fate.sealed_for().map(|round| format!(" round={round}")).unwrap_or_default();
+                    flags::print_patiently(format!("{} line={number}{round}\n", outcome.name())).await;
+                }
+            },
+            line = lines.recv(), if more => match line {
+                None => {
+                    journal.tell(Fact::Warning { text: ONE_SHOT.to_owned() });
+                    more = false;
+                }
+                Some(Err(reason)) => {
+                    flags::say(&format!("error: failed to read line {} of standard input: {reason}", number + 1));
+                    (more, all_landed) = (false, false);
+                }
+                Some(Ok(None)) => {
+                    number += 1;
+                    let reason = format!("a message has {payload_bytes} bytes at the most");
+                    flags::print_patiently(format!("refused line={number}: {reason}\n")).await;
+                    all_landed = false;
+                }
+                Some(Ok(Some(line))) => {
+                    number += 1;
+                    // A full queue empties by a message a round.
+                    let request = RequestId(LINES_FROM + number);
+                    match submit(&handle, request, line).await {
+                        Some(Ok(receipt)) => {
+                            if let Some(within) = within {
+                                expire_after(&handle, request, within);
+                            }
+                            waiting.insert(number);
+                            known.push(async move { (number, receipt.await) });
+                        }
+                        Some(Err(reason)) => {
+                            flags::print_patiently(format!("refused line={number}: {reason}\n")).await;
+                            all_landed = false;
+                        }
+                        None => {
+                            waiting.insert(number);
+                            goes_on = false;
+                        }
+                    }
+                }
+            },
+            _ = &mut end => goes_on = false,
+        }
+    }
+    for number in &waiting {
+        flags::print_patiently(format!("unknown line={number}: this client has ended\n")).await;
+    }
+    handle.stop();
+    // Lines that were not read were not published.
+    all_landed && waiting.is_empty() && !more
+}
+
+/// Waits for a place in the queue.
+async fn submit(
+    handle: &Handle,
+    request: RequestId,
+    line: Vec<u8>,
+) -> Option<Result<Receipt, zipnet_core::client::PublishError>> {
+    use zipnet_core::client::PublishError;
+    loop {
+        match handle.submit(request, line.clone()).await? {
+            Err(PublishError::QueueFull { .. }) => tokio::time::sleep(Duration::from_millis(200)).await,
+            answer => return Some(answer),
+        }
+    }
+}

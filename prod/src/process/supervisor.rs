@@ -1,0 +1,58 @@
+//! Whatever has started this process: its signals, and what systemd is told.
+
+use std::sync::{Arc, OnceLock};
+
+use sd_notify::NotifyState;
+use tokio::signal::unix::{SignalKind, signal};
+use zipnet_core::id::Role;
+use zipnet_facts::ExitCode;
+use zipnet_node::event::Event;
+use zipnet_node::node::Handle;
+
+/// SIGTERM and SIGINT. The first process of a container loses a signal that has no handler, so they are caught before
+/// anything is read.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Signals(Arc<OnceLock<Handle>>);
+
+impl Signals {
+    /// From now on a signal ends the process at once, until there is a node [to stop](Self::stop). Call it within a runtime.
+    pub(super) fn catch(&self) -> std::io::Result<()> {
+        for kind in [SignalKind::terminate(), SignalKind::interrupt()] {
+            let (mut signals, node) = (signal(kind)?, Arc::clone(&self.0));
+            drop(tokio::spawn(async move {
+                while signals.recv().await.is_some() {
+                    match node.get() {
+                        Some(handle) => handle.stop(),
+                        None => std::process::exit(ExitCode::Stopped.number().into()),
+                    }
+                }
+            }));
+        }
+        Ok(())
+    }
+
+    /// From now on a signal asks this node for an orderly stop; asking again changes nothing.
+    pub(super) fn stop(&self, handle: &Handle) {
+        self.0.get_or_init(|| handle.clone());
+    }
+}
+
+/// Tells systemd how the node stands, if `NOTIFY_SOCKET` is set. A node is ready once it has opened its state and listens:
+/// rounds depend on other machines, so they only show in the status text.
+pub(super) fn notify(role: Role, event: &Event) {
+    let send = |states: &[NotifyState<'_>]| {
+        // A supervisor that does not listen is no reason to stop.
+        drop(sd_notify::notify(states));
+    };
+    let running = [NotifyState::Ready, NotifyState::Status("running")];
+    match event {
+        Event::Opened { .. } | Event::GoesOn => send(&running),
+        Event::Booting { .. } if role != Role::Server => send(&running),
+        Event::Stalled { causes } => {
+            let names: Vec<_> = causes.iter().map(|cause| cause.name()).collect();
+            send(&[NotifyState::Status(&format!("rounds have stalled: {}", names.join(", ")))]);
+        }
+        Event::Departing => send(&[NotifyState::Stopping]),
+        _ => {}
+    }
+}

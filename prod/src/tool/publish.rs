@@ -1,0 +1,137 @@
+//! Hands messages to a client that keeps running, and prints their outcomes.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io::Read as _;
+use std::os::unix::ffi::OsStringExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Arg, ArgMatches, Command};
+use zipnet_core::id::Role;
+use zipnet_core::machine::Outcome as Fate;
+use zipnet_node::config::Build;
+use zipnet_node::status::Status;
+
+use super::node::{self, order_with, page};
+use super::{Outcome, standing};
+use crate::admin::{PENDING, Published};
+use crate::{flags, lines};
+
+/// A client that has seen fewer rounds is warned about.
+const SETTLED_ROUNDS: u64 = 3;
+
+pub(super) fn command() -> Command {
+    Command::new("publish")
+        .about("Hand a message to a running client, and print its outcome")
+        .after_help(
+            "Keep the client running all the time: who takes part in a round is public, so a client that comes for one \
+             message is identified as its author.\n\n\
+             Exit codes: 0 every message landed, 1 one did not or no client answers, 2 a flag is wrong.",
+        )
+        .arg(Arg::new("message").value_name("MESSAGE").value_parser(clap::value_parser!(OsString)).help(
+            "The message. Other users of this machine can read arguments: without one, each line of standard input is a \
+             message",
+        ))
+        .arg(
+            Arg::new("file")
+                .long("file")
+                .value_name("FILE")
+                .value_parser(clap::value_parser!(PathBuf))
+                .conflicts_with("message")
+                .help("Publish the bytes of this file as one message"),
+        )
+        .arg(
+            Arg::new("within")
+                .long("within")
+                .value_name("TIME")
+                .default_value("2m")
+                .value_parser(super::duration)
+                .help("Deadline of each message; afterwards it goes into no further round"),
+        )
+}
+
+/// # Errors
+/// If no client answers, or the input cannot be read.
+pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = node::find_role(matches, environment, Some(Role::Client)).await?;
+    let status: Status = page(&folder, "/status").await?;
+    if status.role != Role::Client.name() {
+        return Err(format!("the node in {} is no client: its role is {}", folder.display(), status.role));
+    }
+    for matter in status.causes.iter().chain(&status.notes) {
+        flags::say(&format!("warning: {matter}"));
+    }
+    if status.finalized_count < SETTLED_ROUNDS {
+        flags::say(
+            "warning: this client has only just joined: an observer can attribute a message in these rounds to it",
+        );
+    }
+    let most = Build::CURRENT.params.payload_bytes();
+    let too_long = format!("a message has at most {most} bytes");
+    if let Some(message) = one_message(matches, most)? {
+        if message.len() > most {
+            return Err(too_long);
+        }
+        return Ok(u8::from(!publish(&folder, message, matches).await?));
+    }
+    let (mut input, mut all_landed, mut number) = (lines::of_stdin(most), true, 0_u64);
+    while let Some(line) = input.recv().await {
+        number += 1;
+        let line =
+            line.map_err(|reason| format!("failed to read line {number} of standard input: {reason}"))?;
+        let message = line.ok_or_else(|| format!("stopped at line {number}: {too_long}"))?;
+        all_landed &= publish(&folder, message, matches).await?;
+    }
+    if number == 0 {
+        return Err("nothing to publish: standard input is empty".to_owned());
+    }
+    Ok(u8::from(!all_landed))
+}
+
+/// The message of the argument or the file. Of a file, one byte more than `most` is read at most.
+fn one_message(matches: &ArgMatches, most: usize) -> Result<Option<Vec<u8>>, String> {
+    let Some(path) = matches.get_one::<PathBuf>("file") else {
+        return Ok(matches.get_one::<OsString>("message").cloned().map(OsString::into_vec));
+    };
+    let mut message = Vec::new();
+    let read =
+        std::fs::File::open(path).and_then(|file| file.take(most as u64 + 1).read_to_end(&mut message));
+    read.map(|_| Some(message)).map_err(|reason| format!("failed to read {}: {reason}", path.display()))
+}
+
+/// Publishes one message and prints its outcome. True if it landed.
+async fn publish(folder: &Path, message: Vec<u8>, matches: &ArgMatches) -> Result<bool, String> {
+    let within: Duration = *matches.get_one("within").expect("it has a default");
+    let queued = order_with(folder, &format!("/publish?within_ms={}", within.as_millis()), message).await?;
+    let path = format!("/publish/{}", queued.map_err(|sentence| format!("failed to {sentence}"))?["request"]);
+    let mut published = Published::named(PENDING);
+    while published.outcome == PENDING {
+        published = page(folder, &path).await.unwrap_or_else(|reason| {
+            flags::say(&format!(
+                "error: the client took the message, but did not report its outcome: {reason}"
+            ));
+            Published::named(Fate::Unknown.name())
+        });
+    }
+    let line = if standing::is_json(matches) {
+        serde_json::to_string(&published).expect("it is plain data")
+    } else {
+        let round = published.round.map(|round| format!(" round=r{round}")).unwrap_or_default();
+        let participants =
+            published.participants.map(|count| format!(" participants={count}")).unwrap_or_default();
+        format!("{}{round}{participants}", published.outcome)
+    };
+    flags::print_patiently(line + "\n").await;
+    let outcome = Fate::ALL.into_iter().find(|outcome| outcome.name() == published.outcome);
+    match outcome {
+        Some(Fate::Landed) => {}
+        Some(Fate::Dropped) => {
+            flags::say("note: the message was not read; zipnet status says what the client waits for")
+        }
+        Some(Fate::Collided | Fate::Unknown) | None => {
+            flags::say("note: the message may have been read; sending it again narrows down its author");
+        }
+    }
+    Ok(outcome == Some(Fate::Landed))
+}

@@ -1,0 +1,121 @@
+//! What container runtimes and systemd do to a node, and the files in `deploy/container`.
+
+use std::os::unix::net::UnixDatagram;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use nix::sys::stat::Mode;
+
+use crate::support::{Instance, binary, run, until, variables};
+
+#[test]
+fn the_variables_of_kubernetes_services_are_passed_over_and_typos_are_not() {
+    let instance = Instance::new(0, |_| {});
+    let mut settings = instance.aggregator.variables.clone();
+    for (service, host) in
+        [("ZIPNET", "10.96.0.9"), ("ZIPNET_SERVER_0", "fd00::9"), ("ZIPNET_METRICS", "10.96.0.8")]
+    {
+        let url = format!("udp://{host}:4100");
+        let links = [
+            ("SERVICE_HOST", host),
+            ("SERVICE_PORT", "4100"),
+            ("SERVICE_PORT_QUIC_PORT", "4100"),
+            ("PORT", &url),
+            ("PORT_4100_UDP", &url),
+            ("PORT_4100_UDP_PROTO", "udp"),
+            ("PORT_4100_UDP_PORT", "4100"),
+            ("PORT_4100_UDP_ADDR", host),
+        ];
+        settings.extend(links.map(|(name, value)| (format!("{service}_{name}"), value.to_owned())));
+    }
+    for command in [&["check"][..], &["config", "show"]] {
+        let checked = run("aggregator", command, &settings);
+        assert_eq!(checked.code, 0, "{}", checked.stderr);
+    }
+    settings.insert("ZIPNET_PORT".to_owned(), "4100".to_owned());
+    assert_eq!(run("aggregator", &["check"], &settings).code, 78);
+}
+
+#[test]
+fn a_signal_is_handled_while_the_secret_is_still_being_read() {
+    let mut instance = Instance::new(0, |_| {});
+    let pipe = instance.folder().join("secret");
+    nix::unistd::mkfifo(&pipe, Mode::S_IRWXU).unwrap();
+    let server = &mut instance.servers[0];
+    server
+        .variables
+        .extend(variables([("ZIPNET_SECRET", ""), ("ZIPNET_SECRET_FILE", pipe.to_str().unwrap())]));
+    server.begin();
+    // This returns once the node has opened the other end.
+    let _writer = std::fs::File::options().write(true).open(&pipe).unwrap();
+    server.process().signal(Signal::SIGTERM);
+    assert_eq!(server.process_mut().code(), 0, "without a handler, the signal would have killed it");
+}
+
+#[test]
+fn systemd_is_told_when_a_node_is_up_and_when_it_stops() {
+    let mut instance = Instance::new(1, |_| {});
+    let path = instance.folder().join("notify");
+    let systemd = UnixDatagram::bind(&path).unwrap();
+    systemd.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    let told = |state: &str| {
+        let mut text = [0; 256];
+        let len = systemd.recv(&mut text).unwrap();
+        String::from_utf8_lossy(&text[..len]).lines().any(|line| line == state).then_some(())
+    };
+    for node in instance.nodes_mut().skip(2) {
+        node.variables.insert("NOTIFY_SOCKET".to_owned(), path.display().to_string());
+        node.begin();
+        until("it is ready", || told("READY=1"));
+        assert_eq!(node.tool(&["status"]).code, 0);
+        node.process().signal(Signal::SIGTERM);
+        until("it stops", || told("STOPPING=1"));
+    }
+}
+
+#[test]
+fn setup_makes_settings_that_every_node_starts_with_and_that_both_manifests_mount() {
+    let (scratch, deploy) =
+        (tempfile::tempdir().unwrap(), Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/container"));
+    let folder = scratch.path().join("instance");
+    let path = format!("{}:/usr/bin:/bin", Path::new(binary("zipnet")).parent().unwrap().display());
+    let setup = || {
+        Command::new(deploy.join("setup"))
+            .args(["compose", "acme.demo"])
+            .arg(&folder)
+            .env("PATH", &path)
+            .output()
+            .unwrap()
+    };
+    assert!(setup().status.success());
+    assert!(!setup().status.success(), "it replaces no secrets");
+
+    let compose = std::fs::read_to_string(deploy.join("compose.yaml")).unwrap();
+    let mounted: Vec<_> =
+        compose.split("{ file: ").skip(1).map(|rest| rest.split(' ').next().unwrap()).collect();
+    assert!(
+        mounted.len() == 10 && mounted.iter().all(|file| scratch.path().join(file).is_file()),
+        "{mounted:?}"
+    );
+    let kubernetes = std::fs::read_to_string(deploy.join("kubernetes.yaml")).unwrap();
+    assert!(!kubernetes.contains("path: /readyz"));
+
+    for file in std::fs::read_dir(folder.join("settings")).unwrap().map(Result::unwrap) {
+        let name = file.file_name().into_string().unwrap();
+        let role = name.split('-').nth(1).unwrap();
+        assert!(kubernetes.contains(&format!("name: zipnet-{role}\n")));
+        let secret = |name: &str| folder.join("secrets").join(name).display().to_string();
+        let mut settings = variables([
+            ("ZIPNET_CONFIG", file.path().to_str().unwrap()),
+            ("HOME", scratch.path().to_str().unwrap()),
+        ]);
+        settings.extend((role != "client").then(|| ("ZIPNET_SECRET_FILE".to_owned(), secret(&name))));
+        settings.extend(
+            (role == "server").then(|| ("ZIPNET_COMMITTEE_SECRET_FILE".to_owned(), secret("committee"))),
+        );
+        let checked = run(role, &["check"], &settings);
+        assert_eq!((checked.code, checked.stderr.as_str()), (0, ""), "{name}");
+    }
+}

@@ -1,0 +1,121 @@
+//! A wrong setting is predicted by `check`, and costs nothing once it is corrected.
+
+use std::collections::BTreeMap;
+use std::net::{TcpListener, UdpSocket};
+use std::path::Path;
+
+use nix::sys::signal::Signal;
+
+use crate::support::{COMMITTEE_SECRET, Ended, Instance, Node, run, until};
+
+fn check(node: &Node, name: &str, value: &str) -> Ended {
+    let mut variables = node.variables.clone();
+    variables.insert(name.to_owned(), value.to_owned());
+    run(node.role, &["check"], &variables)
+}
+
+fn restart(server: &mut Node, name: &str, value: &str) {
+    server.process_mut().kill();
+    server.variables.insert(name.to_owned(), value.to_owned());
+    server.start();
+}
+
+fn contents(folder: &Path) -> BTreeMap<String, Vec<u8>> {
+    let files = std::fs::read_dir(folder).unwrap().map(Result::unwrap);
+    files
+        .map(|file| (format!("{:?}", file.file_name()), std::fs::read(file.path()).unwrap_or_default()))
+        .collect()
+}
+
+#[test]
+fn a_majority_takes_its_log_back_after_a_wrong_secret_and_after_new_log() {
+    let mut instance = Instance::start(2, |_| {});
+    let log = instance.servers[0].data("/status")["log"].clone();
+    let typo = "5a".repeat(32);
+    for (name, wrong, right) in
+        [("ZIPNET_COMMITTEE_SECRET", &*typo, COMMITTEE_SECRET), ("ZIPNET_NEW_LOG", "true", "")]
+    {
+        for server in &mut instance.servers[1..] {
+            restart(server, name, wrong);
+            if name == "ZIPNET_NEW_LOG" {
+                until("a reminder", || {
+                    server.data("/status")["notes"].to_string().contains("new-log-set").then_some(())
+                });
+            }
+        }
+        for server in &mut instance.servers[1..] {
+            restart(server, name, right);
+            server.process().wait_text("took back the log");
+        }
+        instance.wait_rounds(2);
+        assert!(instance.servers.iter().all(|server| server.data("/status")["log"] == log), "{name}");
+    }
+}
+
+#[test]
+fn a_lost_majority_is_named_on_every_server() {
+    let mut instance = Instance::start(2, |_| {});
+    instance.servers[1..].iter_mut().for_each(|server| server.process_mut().kill());
+    for server in &mut instance.servers[1..] {
+        std::fs::remove_dir_all(&server.folder).unwrap();
+        server.start();
+    }
+    for server in &instance.servers {
+        let status = until("the cause", || {
+            Some(server.data("/status").to_string()).filter(|it| it.contains("the majority is lost"))
+        });
+        assert!(status.contains("ZIPNET_NEW_LOG") && !status.contains("replace no other disk"), "{status}");
+    }
+}
+
+#[test]
+fn check_predicts_the_start_beside_a_running_node_and_changes_nothing() {
+    let mut server = Instance::new(0, |_| {}).servers.remove(0);
+    let (udp, tcp) = (UdpSocket::bind("127.0.0.1:0").unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (udp_taken, tcp_taken) =
+        (udp.local_addr().unwrap().to_string(), tcp.local_addr().unwrap().to_string());
+    let scratch = tempfile::tempdir().unwrap();
+    server.folder = scratch.path().join("state");
+    server.variables.insert("ZIPNET_STATE_DIR".to_owned(), server.folder.display().to_string());
+    assert_eq!(check(&server, "RUST_LOG", "info").code, 0);
+    assert!(!server.folder.exists());
+
+    let own = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    server.variables.insert("ZIPNET_METRICS".to_owned(), own);
+    server.start();
+    server.process().wait_event("leader");
+    let (other, below_a_file) = ("5a".repeat(32), server.folder.join("lock/x").display().to_string());
+    let own_address = server.peer.split_once('@').unwrap().1.to_owned();
+    let table = [
+        ("ZIPNET_LISTEN", own_address.as_str(), 0, "a node is running"),
+        ("ZIPNET_LISTEN", &udp_taken, 1, "failed to listen on"),
+        ("ZIPNET_METRICS", &tcp_taken, 1, "failed to listen on ZIPNET_METRICS"),
+        ("ZIPNET_SECRET", &other, 65, "belongs to another peer"),
+        ("ZIPNET_COMMITTEE_SECRET", &other, 0, "the start would set its log aside"),
+        ("ZIPNET_INSTANCE", "acme.tests  # production", 0, "put comments on lines of their own"),
+        ("ZIPNET_AUDIT_LOG", &below_a_file, 0, "cannot be written"),
+        ("ZIPNET_STATE_DIR", &below_a_file, 1, "failed to use the state folder"),
+        ("ZIPNET_ALLOWED_SERVERS", ",,", 78, "at least one peer id"),
+        ("ZIPNET_ALLOWED_SERVERS", &format!("{other},,{other}"), 0, "has an empty entry"),
+        ("RUST_LOG", "zipnet=loud", 78, "is not understood"),
+    ];
+    for (name, value, code, text) in table {
+        let checked = check(&server, name, value);
+        assert!(
+            checked.code == code && checked.stderr.contains(text),
+            "{name}={value}: {} {}",
+            checked.code,
+            checked.stderr
+        );
+    }
+
+    server.process().signal(Signal::SIGTERM);
+    assert_eq!(server.process_mut().code(), 0);
+    let before = contents(&server.folder);
+    assert_eq!(check(&server, "ZIPNET_COMMITTEE_SECRET", &other).code, 0);
+    assert!(contents(&server.folder) == before);
+
+    server.start();
+    std::fs::rename(&server.folder, scratch.path().join("elsewhere")).unwrap();
+    server.process().wait_text("was deleted or replaced");
+}

@@ -1,0 +1,153 @@
+//! Publishing and reading as `docs/publishing.md` describes them.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::support::{Ended, Instance, NAME, Node, run, until, variables};
+
+/// An instance whose clients pin its servers and have a participant floor.
+fn pinned(clients: usize) -> Instance {
+    let mut instance = Instance::new(clients, |_| {});
+    let id = |server: &Node| run("server", &["keys", "id"], &server.variables).stdout.trim().to_owned();
+    let pins = instance.servers.iter().map(id).collect::<Vec<_>>().join(",");
+    for client in &mut instance.clients {
+        client.variables.extend(variables([
+            ("ZIPNET_SERVERS", &pins),
+            ("ZIPNET_MIN_PARTICIPANTS", "2"),
+            ("RUST_LOG", "info"),
+        ]));
+    }
+    // No envelope is left out because the machine is busy.
+    instance.aggregator.variables.extend(variables([("ZIPNET_FOLD_DEADLINE", "4s"), ("RUST_LOG", "debug")]));
+    instance.start_all();
+    for client in &instance.clients {
+        until("a client has seen three rounds", || {
+            (client.data("/status")["finalized_count"].as_u64()? >= 3).then_some(())
+        });
+    }
+    instance
+}
+
+fn tail(instance: &Instance, more: &[&str]) -> Ended {
+    let pins = &instance.clients[0].variables["ZIPNET_SERVERS"];
+    let state = instance.folder().join("reader").display().to_string();
+    let common = ["tail", "--instance", NAME, "--bootstrap", &instance.servers[0].peer, "--servers", pins];
+    run("zipnet", &[&common[..], &["--state-dir", &state, "--format", "json"], more].concat(), &variables([]))
+}
+
+fn records(read: &Ended) -> Vec<Value> {
+    read.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+#[test]
+fn beside_three_cover_clients_nothing_changes_but_the_message() {
+    let instance = pinned(4);
+    let (writer, silent, aggregator) = (&instance.clients[0], &instance.clients[1], &instance.aggregator);
+    let (first, lines_before) = (instance.servers[0].round() + 1, aggregator.process().lines().len());
+    instance.wait_rounds(3);
+    let published = writer.tool(&["publish", "thanks \u{2764}\u{fe0f}", "--format", "json"]);
+    assert_eq!((published.code, published.stderr.as_str()), (0, ""));
+    let published: Value = serde_json::from_str(&published.stdout).unwrap();
+    assert_eq!((&published["outcome"], &published["participants"]), (&"landed".into(), &4.into()));
+    instance.wait_rounds(3);
+
+    let count = published["round"].as_u64().unwrap() - first + 3;
+    let read = records(&tail(&instance, &["--from", &first.to_string(), "--count", &count.to_string()]));
+    assert!(read.iter().all(|record| record["participants"] == 4 && record["collisions"] == 0), "{read:?}");
+    let written: Vec<_> = read.iter().filter(|record| record["slots"] != Value::Array(Vec::new())).collect();
+    let [record] = written[..] else { panic!("{written:?}") };
+    assert_eq!(
+        (&record["round"], &record["slots"][0]["text"]),
+        (&published["round"], &"thanks \u{2764}\u{fe0f}".into())
+    );
+
+    // The aggregator's most detailed log names no client, and has the same count in every round.
+    for line in &aggregator.process().lines()[lines_before..] {
+        assert!(instance.clients.iter().all(|client| !line.raw.contains(client.id())), "{}", line.raw);
+        assert!(
+            line.event != "aggregate-forwarded" || line.field("participants") == Some("4"),
+            "{}",
+            line.raw
+        );
+    }
+    let series = |client: &Node| -> BTreeSet<String> {
+        let (_, text) = client.page("/metrics").unwrap();
+        let own =
+            text.lines().filter(|line| line.starts_with("zipnet_") && !line.starts_with("zipnet_rejected"));
+        own.map(|line| line.rsplit_once(' ').unwrap().0.to_owned()).collect()
+    };
+    assert_eq!(series(writer), series(silent));
+    assert!(aggregator.metric("zipnet_envelopes_folded_total", "") >= 4 * count);
+    assert!(aggregator.metric("zipnet_aggregates_forwarded_total", "") >= count);
+    assert!(silent.metric("zipnet_envelopes_sealed_total", "") >= count);
+    assert_eq!(writer.data("/records")[0]["servers"].as_array().map(Vec::len), Some(3));
+}
+
+#[test]
+fn a_message_waits_below_the_clients_floor_until_its_deadline_and_is_never_sent_then() {
+    let mut instance = pinned(2);
+    instance.clients[0].process_mut().kill();
+    instance.clients[0].variables.insert("ZIPNET_MIN_PARTICIPANTS".to_owned(), "3".to_owned());
+    instance.clients[0].start();
+    let client = &instance.clients[0];
+    client.process().wait_text("sends only cover traffic");
+    let published = client.tool(&["publish", "secret", "--within", "2s"]);
+    assert_eq!((published.code, published.stdout.as_str()), (1, "dropped\n"), "{}", published.stderr);
+    assert!(published.stderr.contains("the servers guarantee only 2"), "{}", published.stderr);
+    instance.wait_rounds(2);
+
+    let refused = client.tool(&["publish", &"x".repeat(241)]);
+    assert_eq!(
+        (refused.code, refused.stderr.lines().last()),
+        (1, Some("error: a message has at most 240 bytes"))
+    );
+    let refused = instance.servers[0].tool(&["publish", "hello"]);
+    assert!(refused.code == 1 && refused.stderr.contains("is no client"), "{}", refused.stderr);
+}
+
+#[test]
+fn one_shot_use_warns() {
+    let mut client = Instance::new(1, |_| {}).clients.remove(0);
+    let ended = run("client", &["--stdin", "--within", "1s"], &client.variables);
+    assert!(ended.code == 0 && ended.stderr.contains("is identified as the author"), "{}", ended.stderr);
+    client.variables.insert("ZIPNET_MESSAGE".to_owned(), "hello".to_owned());
+    assert!(run("client", &["check"], &client.variables).stderr.contains("identifies its author"));
+}
+
+#[test]
+fn a_reader_resumes_without_a_gap_and_follows_a_new_log_from_its_start() {
+    let mut instance = pinned(2);
+    let file = instance.folder().join("position").display().to_string();
+    let before = records(&tail(&instance, &["--resume", &file, "--count", "2"]));
+    let resumed = tail(&instance, &["--resume", &file, "--count", "2"]);
+    assert_eq!(
+        (&records(&resumed)[0]["previous"], resumed.stderr.as_str()),
+        (&before.last().unwrap()["digest"], "")
+    );
+
+    instance.nodes_mut().for_each(|node| node.process_mut().kill());
+    for server in &mut instance.servers {
+        server.variables.insert("ZIPNET_COMMITTEE_SECRET".to_owned(), "5a".repeat(32));
+    }
+    instance.start_all();
+    let moved = tail(&instance, &["--resume", &file, "--count", "1"]);
+    assert!(moved.stderr.contains("has replaced log"), "{}", moved.stderr);
+    assert_ne!(records(&moved)[0]["log"], before[0]["log"]);
+    assert_eq!(records(&moved)[0]["previous"], "0".repeat(64));
+    let ahead = tail(&instance, &["--from", "r9000", "--within", "6s"]);
+    assert!(ahead.stderr.contains("waiting for r9000, but log"), "{}", ahead.stderr);
+
+    // Another peer answers at the address.
+    let (_, address) = instance.servers[0].peer.split_once('@').unwrap();
+    let wrong = format!("{}@{address}", "ab".repeat(32));
+    let state = instance.folder().join("lost").display().to_string();
+    let arguments =
+        ["tail", "--instance", NAME, "--bootstrap", &wrong, "--within", "4s", "--state-dir", &state];
+    let lost = run("zipnet", &arguments, &variables([]));
+    assert!(
+        lost.stderr.contains(&format!("another peer, {}, answers", &instance.servers[0].id()[..10])),
+        "{}",
+        lost.stderr
+    );
+}
