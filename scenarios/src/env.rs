@@ -132,7 +132,11 @@ fn read(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<Env> {
                 Kind::UnknownVariable,
                 key.span(),
                 format!("a variable of the {}", here.join(" or ")),
-                format!("`{name}`, which only the {} reads", readers.join(" and the ")),
+                format!(
+                    "`{name}`, which only the {} {}",
+                    readers.join(" and the "),
+                    if readers.len() == 1 { "reads" } else { "read" }
+                ),
                 None,
             );
             good = false;

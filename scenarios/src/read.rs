@@ -60,7 +60,8 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let generated = one(&mut body, "generated", |body| {
         let place = body.reader.place(body.span().start);
         let (actions, swarm) = (body.take("actions", None), body.take("swarm", Some("false")));
-        Some(Generated { place, actions: actions?, swarm: swarm? })
+        let mistakes = body.take("mistakes", Some("false"));
+        Some(Generated { place, actions: actions?, swarm: swarm?, mistakes: mistakes? })
     });
 
     collect_ids(&mut body);

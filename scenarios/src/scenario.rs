@@ -198,6 +198,8 @@ pub struct Generated {
     pub actions: Draw<Int<1, ACTIONS_MAX>>,
     /// Whether the seed also decides the size of the instance, and which faults there are.
     pub swarm: bool,
+    /// Whether the actions include starts with a wrong setting that is then corrected.
+    pub mistakes: bool,
 }
 
 /// What links do to messages, before any fault.

@@ -198,6 +198,19 @@ verbs! {
             /// How long the stop may take.
             within: Span = "'5s'",
         }
+        /// Starts nodes with other variables for this one start, and stops them after a while. They may refuse to run.
+        TryStart = "try-start" {
+            /// The nodes.
+            node: Nodes,
+            /// Variables on top of those that they have; later starts do not get them.
+            env: Env,
+            /// How long they may run.
+            r#for: Draw<Span>,
+            /// How they are ended.
+            signal: Signal = "'TERM'",
+            /// How long the stop may take.
+            within: Span = "'5s'",
+        }
         /// Lets time pass.
         Wait = "wait" {
             /// How much.
@@ -510,6 +523,15 @@ verbs! {
         }
         /// The group's id is as it was at the end of another step, or is not.
         GroupId = "group-id" {
+            /// On each of these servers.
+            node: Nodes = "'server:all'",
+            /// The step to compare with.
+            since: StepId,
+            /// Whether it must differ.
+            changed: bool,
+        }
+        /// The log's id is as it was at the end of another step, or is not.
+        LogId = "log-id" {
             /// On each of these servers.
             node: Nodes = "'server:all'",
             /// The step to compare with.

@@ -471,6 +471,12 @@ words! {
         NobodyLinked = "nobody-linked",
         /// Those that rounds need do not accept each other's evidence of what they run on.
         EvidenceRefused = "evidence-refused",
+        /// Too many voters have lost their disks.
+        MajorityLost = "majority-lost",
+        /// The log has another aggregator than a server's operator has named.
+        AggregatorNotNamed = "aggregator-not-named",
+        /// A client's participant floor is above that of the rounds.
+        CoverOnly = "cover-only",
     }
 }
 
@@ -733,6 +739,10 @@ words! {
         KeysRenewed = "keys-renewed",
         /// A leader lets no other server open a round.
         ProposalsJudged = "proposals-judged",
+        /// A server signs no header of an aggregator that its operator has not named.
+        AggregatorNamed = "aggregator-named",
+        /// A client writes in no round that allows fewer participants than its floor.
+        ClientParticipantFloor = "client-participant-floor",
     }
 }
 
@@ -779,6 +789,12 @@ words! {
         EvidenceEnding = "zipnet_evidence_ending",
         /// Messages and commands refused.
         Rejected = "zipnet_rejected_total",
+        /// Rounds that the aggregator has folded.
+        AggregatesForwarded = "zipnet_aggregates_forwarded_total",
+        /// Envelopes in those rounds.
+        EnvelopesFolded = "zipnet_envelopes_folded_total",
+        /// Envelopes that a client has made.
+        EnvelopesSealed = "zipnet_envelopes_sealed_total",
         /// No metric of a node: how many honest participants each finalized round hides. For thresholds of simulations.
         Anonymity = "anonymity",
     }

@@ -119,6 +119,7 @@ fn written(scenario: &Scenario) -> String {
         page.table("[generated]");
         page.key("actions", generated.actions.write());
         page.key("swarm", generated.swarm.write());
+        page.key("mistakes", generated.mistakes.write());
     }
 
     for workload in &scenario.workloads {

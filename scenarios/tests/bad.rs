@@ -348,12 +348,12 @@ fn each_slip_is_named_where_it_stands() {
         ),
         (
             "[topology.env]",
-            "[topology.client_env]",
+            "[topology.aggregator_env]",
             Kind::UnknownVariable,
             12,
             1,
-            "a variable of the client",
-            "only the server reads",
+            "a variable of the aggregator",
+            "only the server and the client read",
             None,
         ),
         (

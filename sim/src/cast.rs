@@ -40,6 +40,8 @@ pub(crate) struct Member {
     pub(crate) peer: PeerId,
     /// The variables as the scenario writes them.
     env: BTreeMap<&'static str, String>,
+    /// Its variables and its identity before a `try-start`.
+    before_trial: Option<(BTreeMap<&'static str, String>, PeerId)>,
     /// `ZIPNET_SECRET`, unless the variables have one.
     secret: String,
     /// How often it got a secret that nobody had before.
@@ -78,6 +80,7 @@ impl Cast {
                         role,
                         number,
                         peer: peer_of(&secret),
+                        before_trial: None,
                         env: env.map(|(name, setting)| (name, setting.text().to_owned())).collect(),
                         secret,
                         fresh: 0,
@@ -205,6 +208,20 @@ impl Cast {
     /// Changes a variable; the next process reads it.
     pub(crate) fn set_variable(&mut self, node: NodeId, name: &'static str, value: &str) {
         self.get_mut(node).env.insert(name, value.to_owned());
+    }
+
+    /// Remembers a node's variables until [`Cast::end_trial`].
+    pub(crate) fn begin_trial(&mut self, node: NodeId) {
+        let member = self.get_mut(node);
+        member.before_trial = Some((member.env.clone(), member.peer));
+    }
+
+    /// Gives a node its variables back.
+    pub(crate) fn end_trial(&mut self, node: NodeId) {
+        let member = self.get_mut(node);
+        if let Some(before) = member.before_trial.take() {
+            (member.env, member.peer) = before;
+        }
     }
 
     /// A process begins, told this.

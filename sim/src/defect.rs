@@ -83,6 +83,8 @@ const RULES: &[(Check, &str)] = &[
     (Check::LateForgiven, "zipnet-canary:late-forgiven"),
     (Check::KeysRenewed, "zipnet-canary:keys-renewed"),
     (Check::ProposalsJudged, "zipnet-canary:proposals-judged"),
+    (Check::AggregatorNamed, "zipnet-canary:aggregator-named"),
+    (Check::ClientParticipantFloor, "zipnet-canary:client-participant-floor"),
 ];
 
 /// The engine reads the clock of the machine that it runs on.

@@ -321,6 +321,18 @@ impl Disk for SimDisk {
         })
     }
 
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.act(|state| {
+            state.room(false)?;
+            state.counts.writes += 1;
+            state.power()?;
+            let file = state.files.remove(from).ok_or(io::ErrorKind::NotFound)?;
+            state.files.insert(to.to_owned(), file);
+            state.note(Kind::DiskWrite, &format!("rename {from}"));
+            Ok(())
+        })
+    }
+
     fn read(&self, name: &str) -> io::Result<Option<String>> {
         self.act(|state| state.files.get(name).map(File::text).transpose())
     }

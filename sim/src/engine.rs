@@ -147,6 +147,10 @@ struct Run<'a, S> {
     begun: BTreeMap<String, Time>,
     /// The group of each server at the end of each step.
     groups: BTreeMap<String, Vec<Option<String>>>,
+    /// The same for logs, of the steps that a `log-id` names.
+    logs: BTreeMap<String, Vec<Option<String>>>,
+    /// The nodes of the `try-start` that is under way.
+    on_trial: BTreeSet<NodeId>,
     /// How processes may end in the step that is carried out.
     allowed_exits: Vec<(NodeId, u64)>,
     /// Whom a step has told each node to start from. A restart changes nothing about that.
@@ -196,6 +200,8 @@ impl<'a, S: Site> Run<'a, S> {
             target: None,
             begun: BTreeMap::new(),
             groups: BTreeMap::new(),
+            logs: BTreeMap::new(),
+            on_trial: BTreeSet::new(),
             allowed_exits: Vec::new(),
             hints: BTreeMap::new(),
             damaged: BTreeSet::new(),
@@ -371,7 +377,12 @@ impl<'a, S: Site> Run<'a, S> {
         let mut allowed = self.allowed_exits.iter();
         let is_retired = self.witness.of(node).may_be_retired()
             && ended.is(zipnet_facts::ExitCode::Refused.number().into());
+        let refusals =
+            [zipnet_facts::ExitCode::Data, zipnet_facts::ExitCode::Refused, zipnet_facts::ExitCode::Config];
+        let refuses_to_run =
+            self.on_trial.contains(&node) && refusals.iter().any(|code| ended.is(code.number().into()));
         if asked && ended.is(0)
+            || refuses_to_run
             || self.has_noticed_damage(node)
             || is_retired
             || allowed.any(|(other, code)| *other == node && ended.is(*code))

@@ -18,6 +18,8 @@ use zipnet_scenarios::scenario::{Place, Step};
 use crate::random::Random;
 use crate::swarm;
 
+mod mistakes;
+
 /// The least committee that an action leaves: with two servers, one that is away stops everything.
 const SERVERS_MIN: usize = 3;
 
@@ -44,8 +46,13 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let mut random = Random::new(seed).fork("generated");
     let actions = generated.actions.0.draw(&mut |bound| random.below(bound)).get();
     let mut committee = Committee::new(scenario, random);
-    for _ in 0..actions {
-        committee.act();
+    for left in (0..actions).rev() {
+        // The last action is one, so that every procedure has a mistake.
+        if generated.mistakes && (left == 0 || committee.random.permille(400)) {
+            committee.mistake();
+        } else {
+            committee.act();
+        }
     }
     committee.settle();
     let mut whole = scenario.clone();
@@ -145,6 +152,8 @@ struct Committee {
     /// The steps so far, as a scenario file has them.
     text: String,
     steps: usize,
+    /// The id of the last one.
+    last_step: String,
     /// Ids that the file has.
     taken: BTreeSet<String>,
 }
@@ -164,6 +173,7 @@ impl Committee {
             is_settled: false,
             text: String::new(),
             steps: 0,
+            last_step: String::new(),
             taken: scenario.ids().map(str::to_owned).collect(),
         }
     }
@@ -557,6 +567,7 @@ impl Committee {
         self.is_settled = false;
         writeln!(self.text, "\n[[step]]\nid = \"{id}\"\nsay = \"{say}\"\n{body}")
             .expect("writing to a text does not fail");
+        self.last_step = id;
     }
 
     /// The verb that starts a node, which finds the committee through those who are in it.

@@ -219,7 +219,9 @@ fn patient(step: &Step) -> Step {
         until.within = longer(until.within, PATIENCE);
     }
     for act in &mut step.acts {
-        if let Do::Stop { within, .. } | Do::Restart { within, .. } = &mut act.verb {
+        if let Do::Stop { within, .. } | Do::Restart { within, .. } | Do::TryStart { within, .. } =
+            &mut act.verb
+        {
             *within = longer(*within, PATIENCE);
         }
     }

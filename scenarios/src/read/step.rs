@@ -287,6 +287,7 @@ fn check_fits(reader: &mut Reader<'_>, call: &Value<'_>, check: &Check) {
         | Check::Status { .. }
         | Check::Readiness { .. }
         | Check::GroupId { .. }
+        | Check::LogId { .. }
         | Check::SameLog { .. }
         | Check::Refused { .. }
         | Check::Wiped { .. }
@@ -353,6 +354,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         | Do::Stop { .. }
         | Do::Crash { .. }
         | Do::Restart { .. }
+        | Do::TryStart { .. }
         | Do::Wait { .. }
         | Do::SetEnv { .. }
         | Do::Wipe { .. }
@@ -372,7 +374,8 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
     if let Some(stranger) = stranger {
         reader.error(Kind::UnknownNode, call.span(), format!("a {role}"), format!("`{stranger}`"), None);
     }
-    let (Do::Start { node, env, .. } | Do::SetEnv { node, env }) = act else {
+    let (Do::Start { node, env, .. } | Do::TryStart { node, env, .. } | Do::SetEnv { node, env }) = act
+    else {
         return;
     };
     for node in &node.0 {

@@ -63,6 +63,15 @@ impl<S: Site> Run<'_, S> {
                 }
                 Ok(())
             }
+            Do::TryStart { node, env, r#for, signal, within } => {
+                let nodes = self.choose(node, Purpose::Start).await?;
+                self.try_start(&nodes, env)?;
+                self.pass(self.now().after(r#for.get().duration())).await?;
+                self.stop(&nodes, *signal, *within, line).await?;
+                self.on_trial.clear();
+                nodes.iter().for_each(|node| self.site.cast_mut().end_trial(*node));
+                Ok(())
+            }
             Do::Wait { r#for } => self.pass(self.now().after(r#for.get().duration())).await,
             Do::SetEnv { node, env } => {
                 for node in self.choose(node, Purpose::Install).await? {
@@ -241,6 +250,22 @@ impl<S: Site> Run<'_, S> {
             }
             self.set_env(node, env);
             self.start(node, &hint)?;
+        }
+        Ok(())
+    }
+
+    /// Starts nodes with variables that they do not keep.
+    fn try_start(&mut self, nodes: &[NodeId], env: &Env) -> Going {
+        self.on_trial.extend(nodes);
+        for node in nodes {
+            self.let_go(*node)?;
+            self.site.cast_mut().begin_trial(*node);
+            self.set_env(*node, env);
+            if env.get(zipnet_facts::variable::BOOTSTRAP).is_some() {
+                self.start(*node, &Hint::Default)?;
+            } else {
+                self.start_again(*node)?;
+            }
         }
         Ok(())
     }

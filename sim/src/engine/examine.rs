@@ -145,19 +145,14 @@ impl<S: Site> Run<'_, S> {
                 for node in &nodes {
                     groups.insert(*node, self.site.group(*node).await);
                 }
-                self.each_of(&nodes, |node| {
-                    let before = |node: NodeId| self.groups.get(since)?.get(node)?.as_ref();
-                    let home = self.site.cast().get(node).home;
-                    let shared = || self.site.cast().of_role(home, Role::Server).find_map(before);
-                    let before =
-                        before(node).or_else(shared).ok_or("no group was told at the end of that step")?;
-                    let now = groups.get(&node).and_then(Option::as_ref).ok_or("does not tell its group")?;
-                    match (before == now, changed) {
-                        (true, false) | (false, true) => Ok(()),
-                        (true, true) => Err("has the same group id".to_owned()),
-                        (false, false) => Err("has another group id".to_owned()),
-                    }
-                })
+                self.compare_ids("group", &groups, self.groups.get(since), *changed)
+            }
+            Check::LogId { node, since: StepId(since), changed } => {
+                let mut logs = BTreeMap::new();
+                for node in self.choose(node, Purpose::Look).await? {
+                    logs.insert(node, self.log_of(node).await);
+                }
+                self.compare_ids("log", &logs, self.logs.get(since), *changed)
             }
             Check::SameLog { node } => {
                 let nodes = self.choose(node, Purpose::Look).await?;
@@ -234,6 +229,37 @@ impl<S: Site> Run<'_, S> {
             }
             Check::RoundNumbersContinue {} => self.round_numbers_continue().into(),
             Check::RoundsWentOn { since: StepId(since), gap } => self.rounds_went_on(since, *gap).into(),
+        })
+    }
+
+    /// The log of a running server, as text.
+    pub(super) async fn log_of(&mut self, node: NodeId) -> Option<String> {
+        if self.site.cast().get(node).role != Role::Server || !self.site.is_up(node) {
+            return None;
+        }
+        self.site.status(node).await?.log
+    }
+
+    /// Compares the id of each server's group or log with the one that it had, or else another server of its instance.
+    fn compare_ids(
+        &self,
+        what: &str,
+        now: &BTreeMap<NodeId, Option<String>>,
+        then: Option<&Vec<Option<String>>>,
+        changed: bool,
+    ) -> Judged {
+        self.each_of(&Vec::from_iter(now.keys().copied()), |node| {
+            let before = |node: NodeId| then?.get(node)?.as_ref();
+            let home = self.site.cast().get(node).home;
+            let shared = || self.site.cast().of_role(home, Role::Server).find_map(before);
+            let before =
+                before(node).or_else(shared).ok_or(format!("no {what} was told at the end of that step"))?;
+            let now = now.get(&node).and_then(Option::as_ref).ok_or(format!("does not tell its {what}"))?;
+            match (before == now, changed) {
+                (true, false) | (false, true) => Ok(()),
+                (true, true) => Err(format!("has the same {what} id")),
+                (false, false) => Err(format!("has another {what} id")),
+            }
         })
     }
 

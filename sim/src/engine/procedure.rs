@@ -87,6 +87,15 @@ impl<S: Site> Run<'_, S> {
             groups.push(self.site.group(node).await);
         }
         self.groups.insert(step.id.clone(), groups);
+        // Asking for a status is an event, so it is done only where the answer is needed.
+        let mut checks = self.scenario.steps.iter().flat_map(|later| &later.checks);
+        if checks.any(|check| matches!(&check.verb, Examined::LogId { since, .. } if since.0 == step.id)) {
+            let mut logs = Vec::new();
+            for node in 0..self.site.cast().len() {
+                logs.push(self.log_of(node).await);
+            }
+            self.logs.insert(step.id.clone(), logs);
+        }
         for expect in 0..self.scenario.expects.len() {
             self.begin_eventually(expect, Some(&step.id)).await?;
         }
