@@ -31,6 +31,7 @@ use crate::wire;
 mod history;
 mod membership;
 mod publication;
+mod requests;
 mod round;
 
 /// What one server is told at its start. All but `committee` may differ between the servers of a committee.
@@ -761,129 +762,6 @@ impl<C: Checks> Server<C> {
 
     fn leads(&self) -> bool {
         self.leader == Some(self.config.me)
-    }
-
-    fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {
-        let Ok(message) = wire::decode(bytes) else {
-            return refuse(out, "message", Refused::Malformed, from);
-        };
-        let role = self.links.get(&from).copied();
-        match message {
-            Message::Propose(command) => self.proposed(from, role, command, out),
-            Message::Bundle(bundle) => self.offered(from, bundle, out),
-            Message::Aggregate(aggregate) => self.aggregated(from, aggregate, out),
-            Message::Turnout(turnout) => self.turned_out(from, turnout, out),
-            Message::RegistryWanted => {
-                if self.committee.aggregator().is_none_or(|aggregator| aggregator.peer != from) {
-                    refuse(out, "registry-wanted", Refused::NotAggregator, from);
-                } else if self.may_answer(from, Asked::Registry) {
-                    self.send_registry(from, out);
-                }
-            }
-            Message::RecordsWanted { from: round } => {
-                if self.may_answer(from, Asked::Records) {
-                    self.send_records(from, round, out);
-                }
-            }
-            Message::TestifyWanted { server } => {
-                if role != Some(Role::Server) {
-                    refuse(out, "testify-wanted", Refused::WrongRole, from);
-                } else if !self.committee.voters().contains(&from) {
-                    refuse(out, "testify-wanted", Refused::NotVoter, from);
-                } else if !self.committee.servers().contains_key(&server) {
-                    refuse(out, "testify-wanted", Refused::NotRegistered, from);
-                } else if !self.links.contains_key(&server) {
-                    self.reported_dead.entry(server).or_insert(self.now);
-                }
-            }
-            Message::BundleRefused { .. }
-            | Message::Live(_)
-            | Message::LiveFor { .. }
-            | Message::Envelope(_)
-            | Message::AggregateApplied { .. }
-            | Message::Registry { .. }
-            | Message::RegistryChanged { .. }
-            | Message::Record { .. }
-            | Message::RecordSigned { .. }
-            | Message::Retired { .. }
-            | Message::Disclaimed { .. }
-            | Message::Declined { .. } => refuse(out, "message", Refused::WrongRole, from),
-        }
-    }
-
-    /// Whether a request of a peer is answered: only so often within [`Config::resend`], after which whoever was honest
-    /// asks again. A request is a few bytes, and its answer can be megabytes. A new link changes nothing.
-    fn may_answer(&mut self, peer: PeerId, what: Asked) -> bool {
-        let (now, resend) = (self.now, self.config.resend);
-        while let Some((_, over)) = self.asked_since.pop_front_if(|(since, _)| since.after(resend) <= now) {
-            self.asked.remove(&over);
-        }
-        let count = self.asked.entry((peer, what)).or_insert_with(|| {
-            self.asked_since.push_back((now, (peer, what)));
-            0
-        });
-        if *count >= what.most() {
-            return false;
-        }
-        *count = count.saturating_add(1);
-        true
-    }
-
-    /// A proposal came over a link. Servers propose what they like, as long as it is no longer than it has to be and not the
-    /// leader's to say, since each command is judged when it is applied. The aggregator proposes only changes of the client
-    /// registry.
-    fn proposed(&mut self, from: PeerId, role: Option<Role>, command: Command, out: &mut Outbox) {
-        match role {
-            // Its links last until it is stopped.
-            Some(Role::Server) if self.is_retired(&from) => refuse(out, "propose", Refused::Retired, from),
-            Some(Role::Server) => {
-                self.entrust(from, &command);
-                if self.leads() {
-                    match self.judge_proposal(&command) {
-                        Err(reason) if self.checks.enforce(Check::ProposalsJudged) => {
-                            refuse(out, "propose", reason, from)
-                        }
-                        Ok(()) | Err(_) => out.push(Effect::Propose(command)),
-                    }
-                }
-            }
-            Some(Role::Aggregator) if matches!(command, Command::ChangeClients(_)) => {
-                if self.committee.aggregator().is_some_and(|aggregator| aggregator.peer == from) {
-                    if !self.turns_away(from, &command, out) {
-                        out.push(Effect::Propose(command));
-                    }
-                } else {
-                    refuse(out, "propose", Refused::NotAggregator, from);
-                }
-            }
-            Some(Role::Aggregator | Role::Client) | None => refuse(out, "propose", Refused::WrongRole, from),
-        }
-    }
-
-    /// Whether a command of another server may go into the log to be judged there: it stays there for a while, and a round
-    /// that is opened costs every client an envelope.
-    fn judge_proposal(&self, command: &Command) -> Result<(), Refused> {
-        let vector_bytes = self.config.committee.params.vector_bytes();
-        match command {
-            Command::StartLog { .. } | Command::OpenRound(_) => Err(Refused::WrongRole),
-            Command::SubmitAggregate(Aggregate { body, .. })
-            | Command::SubmitPartial(Partial { body, .. })
-                if body.len() != vector_bytes =>
-            {
-                Err(Refused::WrongLength)
-            }
-            Command::SignHeader(_)
-            | Command::SubmitAggregate(_)
-            | Command::SubmitPartial(_)
-            | Command::SignRecord(_)
-            | Command::RegisterServer { .. }
-            | Command::DepartServer(_)
-            | Command::RetireServer(_)
-            | Command::TestifyDead(_)
-            | Command::ApproveAggregator(_)
-            | Command::ChangeClients(_)
-            | Command::RefuseClient(_) => Ok(()),
-        }
     }
 
     fn linked(&mut self, peer: PeerId, role: Role, out: &mut Outbox) {
