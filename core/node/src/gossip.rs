@@ -34,6 +34,10 @@ pub const DATAGRAM_BYTES_MAX: usize = 1200;
 /// The longest that this node sends. QUIC guarantees packets of 1,200 bytes, and its own headers are part of them.
 pub const SENT_BYTES_MAX: usize = 1100;
 
+/// foca has one size limit for both directions. To keep sent datagrams below it, each begins with this padding, which is
+/// removed before sending.
+const PADDING: [u8; DATAGRAM_BYTES_MAX - SENT_BYTES_MAX] = [0; _];
+
 /// The most peers that are remembered, dead ones included, besides those that matter.
 pub const PEERS_MAX: usize = 256;
 
@@ -185,9 +189,7 @@ impl Gossip {
         out: &mut Vec<Effect>,
     ) {
         let packet = match bytes {
-            [GOSSIP_VERSION, packet @ ..] if bytes.len() <= SENT_BYTES_MAX => packet,
-            // A full datagram of release 8f9bb1c. foca has one limit for both directions, so it counts as lost.
-            [GOSSIP_VERSION, ..] if bytes.len() <= DATAGRAM_BYTES_MAX => return,
+            [GOSSIP_VERSION, packet @ ..] if bytes.len() <= DATAGRAM_BYTES_MAX => packet,
             _ => return out.push(Effect::Rejected { from }),
         };
         // The sender stands first. A rumour has to come from who claims to tell it.
@@ -272,9 +274,7 @@ impl Gossip {
             if to.peer == self.own {
                 continue;
             }
-            let mut bytes = Vec::with_capacity(packet.len().saturating_add(1));
-            bytes.push(GOSSIP_VERSION);
-            bytes.extend_from_slice(&packet);
+            let bytes = [&[GOSSIP_VERSION], &packet[PADDING.len()..]].concat();
             out.push(Effect::Send { to: to.peer, bytes: bytes.into() });
         }
         while let Some((after, timer)) = runtime.to_schedule() {
@@ -331,7 +331,7 @@ fn config() -> foca::Config {
         suspect_to_down_after: Duration::from_secs(4),
         // Bounded by `Gossip::named` instead, which admits no more than `PEERS_MAX` peers.
         remove_down_after: None,
-        max_packet_size: NonZeroUsize::new(SENT_BYTES_MAX - 1).expect("a datagram has room"),
+        max_packet_size: NonZeroUsize::new(DATAGRAM_BYTES_MAX - 1).expect("a datagram has room"),
         notify_down_members: true,
         periodic_announce: every(10, ONE),
         periodic_announce_to_down_members: every(15, ONE),
@@ -449,6 +449,7 @@ impl foca::Codec<Rumoured> for Codec {
     type Error = Malformed;
 
     fn encode_header(&mut self, header: &Header<Rumoured>, mut buf: impl BufMut) -> Result<(), Malformed> {
+        put(&PADDING, &mut buf)?;
         put_peer(&header.src, &mut buf)?;
         put(&header.src_incarnation.to_le_bytes(), &mut buf)?;
         put_peer(&header.dst, &mut buf)?;
@@ -559,6 +560,13 @@ mod tests {
 
     fn peer(number: u8) -> PeerId {
         PeerId([number; 32])
+    }
+
+    /// The start of a datagram, up to the number of members.
+    fn datagram(header: &Header<Rumoured>) -> Vec<u8> {
+        let mut padded = Vec::new();
+        Codec.encode_header(header, &mut padded).expect("a vector has room");
+        [&[GOSSIP_VERSION], &padded[PADDING.len()..]].concat()
     }
 
     /// Nodes with links between all of them, and a switch for each.
@@ -736,8 +744,7 @@ mod tests {
         for (message, end) in [(Message::Gossip, &[0_u8][..]), (about_me, &[])] {
             let src = Rumoured { peer: peer(2), incarnation: 1 };
             let header = Header { src, src_incarnation: 0, dst: me, message };
-            let mut bytes = vec![GOSSIP_VERSION];
-            Codec.encode_header(&header, &mut bytes).expect("a vector has room");
+            let mut bytes = datagram(&header);
             bytes.extend([&2_u16.to_be_bytes(), &rumour[..], end].concat());
             let mut out = Vec::new();
             let input = Input::Received { from: peer(2), bytes: bytes.into() };
@@ -759,8 +766,7 @@ mod tests {
             dst: me,
             message: Message::Gossip,
         };
-        let mut bytes = vec![GOSSIP_VERSION];
-        Codec.encode_header(&header, &mut bytes).expect("a vector has room");
+        let mut bytes = datagram(&header);
         bytes.extend(1_u16.to_be_bytes());
         let former = Member::new(Rumoured { incarnation: 0, ..me }, 0, State::Alive);
         Codec.encode_member(&former, &mut bytes).expect("a vector has room");
@@ -768,6 +774,27 @@ mod tests {
         cluster.run(Duration::from_secs(60));
         assert!(cluster.to_first.iter().all(|(from, _)| *from != peer(1)));
         assert_eq!(cluster.sees(1), [2]);
+    }
+
+    /// Release 8f9bb1c fills datagrams up to the limit for receiving.
+    #[test]
+    fn full_datagrams_are_received_and_shorter_ones_are_sent() {
+        let named = |number| Rumoured { peer: peer(number), incarnation: 1 };
+        let mut bytes =
+            datagram(&Header { src: named(2), src_incarnation: 0, dst: named(1), message: Message::Gossip });
+        bytes.extend(25_u16.to_be_bytes());
+        for number in 3..28 {
+            Codec.encode_member(&Member::alive(named(number)), &mut bytes).expect("a vector has room");
+        }
+        assert!((SENT_BYTES_MAX + 1..=DATAGRAM_BYTES_MAX).contains(&bytes.len()), "{}", bytes.len());
+        let mut cluster = Cluster::new(1, 0);
+        cluster.input(1, Input::Received { from: peer(2), bytes: bytes.into() });
+        assert_eq!(cluster.sees(1), Vec::from_iter(2..28));
+
+        cluster.now = cluster.now.after(Duration::from_secs(2));
+        cluster.input(1, Input::Tick);
+        let longest = cluster.queue.values().map(|(.., bytes)| bytes.len()).max().expect("it gossips");
+        assert!((SENT_BYTES_MAX - 50..=SENT_BYTES_MAX).contains(&longest), "{longest}");
     }
 
     #[test]
