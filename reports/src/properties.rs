@@ -146,6 +146,8 @@ pub enum Seen<'a> {
         /// From an opening until the round is given up.
         deadline: Duration,
     },
+    /// The node's `ZIPNET_STRANGERS_MAX` has no room for all nodes of the scenario.
+    Cramped,
     /// Something was done with the node's machine.
     Step(Step<'a>),
     /// A server gives its vote, or follows a leader.
@@ -243,6 +245,7 @@ impl<'a> Seen<'a> {
             | Self::Gauge { .. }
             | Self::Drifts { .. }
             | Self::Paces { .. }
+            | Self::Cramped
             | Self::Step(_)
             | Self::Acknowledges { .. }
             | Self::Vouches { .. }

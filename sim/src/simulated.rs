@@ -619,6 +619,11 @@ impl Site for Machines {
             }
             Some(Part::Aggregator(_) | Part::Reader(_)) | None => {}
         }
+        if config.is_some_and(|config| {
+            usize::try_from(config.strangers_max).is_ok_and(|most| most < self.cast.len())
+        }) {
+            self.ear.look(node, now, Seen::Cramped);
+        }
         let tap = self.tap(node, leaking.clone());
         let checks = self.checks(node).watched_by(self.onlooker(node, config, leaking.clone()));
         let attestation = self.attestation(node, gates_clients);

@@ -1,12 +1,12 @@
 //! A node names another one as what rounds wait for only if something was the matter with that one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use zipnet_core::id::PeerId;
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
-use zipnet_facts::Fact;
+use zipnet_facts::{Fact, Refusal};
 
 use super::{Property, Seen, Subject};
 
@@ -40,6 +40,8 @@ pub struct Blame {
     well: BTreeMap<PeerId, Option<Time>>,
     /// Until when a node is no judge of others, because something is the matter with itself.
     dazed: BTreeMap<PeerId, Time>,
+    /// Pairs of nodes whose settings have kept them from linking, as the first has reported.
+    mismatched: BTreeSet<(PeerId, PeerId)>,
     simulated: bool,
     /// Somebody deviates, and may keep others waiting.
     liars: bool,
@@ -72,12 +74,27 @@ impl Property for Blame {
             Seen::Fact(Fact::HeaderDeclined { reason: Refused::AggregatorNotConfigured, .. }) => {
                 self.well.insert(subject.peer, None);
             }
+            Seen::Fact(
+                Fact::PeerRefused {
+                    peer,
+                    reason: Refusal::Universe | Refusal::Instance | Refusal::GroupProof,
+                }
+                | Fact::RefusedByPeer {
+                    peer,
+                    reason: Refusal::Universe | Refusal::Instance | Refusal::GroupProof,
+                },
+            ) => _ = self.mismatched.insert((subject.peer, *peer)),
             Seen::Fact(Fact::Stalled { causes }) if self.simulated && !self.liars && !is_dazed => {
                 let blamed = causes.iter().filter(|stall| BLAMES.contains(&&*stall.cause));
                 for (cause, peer) in
                     blamed.flat_map(|stall| stall.peers.iter().map(move |peer| (&stall.cause, peer)))
                 {
-                    let since = self.well.get(peer).copied().flatten();
+                    let since = self
+                        .well
+                        .get(peer)
+                        .copied()
+                        .flatten()
+                        .filter(|_| !self.mismatched.contains(&(subject.peer, *peer)));
                     if since.is_some_and(|since| now >= since.after(SETTLED)) {
                         return Err(format!(
                             "{} names {} for {cause}, and nothing ever happened to it",

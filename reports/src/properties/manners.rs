@@ -34,6 +34,8 @@ pub struct Manners {
     logs: BTreeSet<LogId>,
     simulated: bool,
     liars: bool,
+    /// Nodes whose present process was given too little room for strangers.
+    cramped: BTreeSet<PeerId>,
     /// The last round that each server has declined for its past.
     declined: BTreeMap<PeerId, Round>,
     /// How often one server has found that another contradicts it.
@@ -58,6 +60,11 @@ impl Property for Manners {
         if let Some(Fact::LogStarted { log }) = seen.fact() {
             self.logs.insert(*log);
         }
+        match seen {
+            Seen::Cramped => _ = self.cramped.insert(subject.peer),
+            Seen::Exited { .. } | Seen::Killed => _ = self.cramped.remove(&subject.peer),
+            _ => {}
+        }
         let has_one_past = self.simulated && !self.liars && self.logs.len() == 1;
         let (kind, reason, from, explained) = match seen {
             // A header that was on its way while a round was finalized has an old past. The next one has not.
@@ -78,6 +85,11 @@ impl Property for Manners {
                 let times = self.contradictions.entry((subject.peer, *from)).or_default();
                 *times += 1;
                 (kind, &**reason, from, *times <= CONTRADICTIONS_MAX)
+            }
+            Seen::Fact(Fact::Rejected { kind, reason, from })
+                if kind == "link" && reason.ends_with("-full") =>
+            {
+                (kind, &**reason, from, self.cramped.contains(&subject.peer))
             }
             Seen::Fact(Fact::Rejected { kind, reason, from }) => {
                 (kind, &**reason, from, EXPLAINED.iter().any(|(of, why, _)| of == kind && why == reason))
