@@ -32,11 +32,11 @@ pub(super) fn notes(view: &View) -> Vec<Matter> {
     }
     for voter in &view.voters {
         let name = voter.short();
-        if view.old_disks.contains(voter) && *voter != view.me && !view.is_majority_lost() {
-            let text = format!(
-                "server {name} has a new disk, and its vote is still that of the old one: replace no other disk before it \
-                 votes"
-            );
+        if view.old_disks.contains(voter) && *voter != view.me {
+            // Without a majority it will never vote, so there is nothing to wait for.
+            let advice = if view.is_majority_lost() { "" } else { ": replace no other disk before it votes" };
+            let text =
+                format!("server {name} has a new disk, and its vote is still that of the old one{advice}");
             note("vote-of-old-disk", &[*voter], text);
         }
         if view.answers(voter) {

@@ -19,7 +19,12 @@ impl fmt::Display for Status {
         row("aggregator", self.aggregator.as_deref().unwrap_or("none"))?;
         // A client is told neither how many there are nor how many it takes.
         if self.role == Role::Server.name() || self.role == Role::Aggregator.name() {
-            row("clients", &format!("{} (a round needs {})", self.clients, self.min_participants))?;
+            // The aggregator learns the floor from a header.
+            let is_known =
+                self.role == Role::Server.name() || self.servers.iter().any(|server| server.in_roster);
+            let floor =
+                if is_known { format!(" (a round needs {})", self.min_participants) } else { String::new() };
+            row("clients", &format!("{}{floor}", self.clients))?;
         }
         if !self.refusals.is_empty() {
             let short = |server: &str| server.get(..10).unwrap_or(server).to_owned();

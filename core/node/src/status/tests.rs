@@ -265,7 +265,7 @@ fn what_else_keeps_rounds_from_being_opened_has_a_name() {
         causes(&refused),
         ["not approved yet: a majority of the servers must approve this aggregator; server-0202020202 says \
           aggregator-not-configured: its ZIPNET_AGGREGATOR names another one; to replace the aggregator of the log, run \
-          zipnet approve on a majority of the servers"]
+          zipnet approve on every server"]
     );
 }
 
