@@ -209,6 +209,9 @@ async fn approve(State(desk): State<Desk>, Segment(peer): Segment<String>) -> Re
     if view.role != Role::Server {
         return refused("approve an aggregator: only a server does that");
     }
+    if view.servers.contains_key(&peer) || peer == view.me {
+        return refused(&format!("approve {}: that is a server of this committee", peer.short()));
+    }
     handle.approve(peer);
     json(&serde_json::json!({
         "aggregator": view.aggregator.map(|known| known.to_string()),

@@ -123,7 +123,7 @@ pub fn command(role: Role) -> Command {
                 .long("within")
                 .value_name("TIME")
                 .requires("stdin")
-                .value_parser(crate::tool::duration)
+                .value_parser(duration)
                 .help("With --stdin: deadline of each line, like 60s [default: none]"),
         );
     }
@@ -351,9 +351,29 @@ pub fn binary(role: Role) -> String {
     format!("zipnet-{}", role.name())
 }
 
+/// Reads the value of a flag that takes a time.
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    let time = zipnet_node::config::parse_duration(text).filter(|time| *time <= TIME_MAX);
+    time.ok_or_else(|| "write a time like 500ms, 60s or 2m, up to a year (525600m)".to_owned())
+}
+
+/// The longest time that is waited for anything.
+const TIME_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn times_are_limited_to_a_year() {
+        assert_eq!(duration("525600m"), Ok(TIME_MAX));
+        assert_eq!(duration("8759h59m59.5s500ms"), Ok(TIME_MAX));
+        assert!(
+            ["525601m", "18446744073709551615s", "307445734561825860m"]
+                .iter()
+                .all(|text| duration(text).is_err())
+        );
+    }
 
     #[test]
     fn every_variable_has_a_flag() {

@@ -48,11 +48,11 @@ mod standing;
 mod tail;
 
 const EXIT_CODES: &str = "\
-Name the node by its state folder (--state-dir), or by --instance if only one node of that instance runs on this
-machine. zipnet talks to it through the socket in that folder, so run it as the node's user or as root.
-Commands that only read also take the address of a node's ZIPNET_METRICS (--endpoint).
+Name the node by its state folder (--state-dir), or by --instance if only one node of that instance runs on this \
+machine. zipnet talks to it through the socket in that folder, so run it as the node's user or as root. Commands that \
+only read also take the address of a node's ZIPNET_METRICS (--endpoint).
 
-Exit codes: 0 done, 1 not done (refused, timed out, no answer; for health: not ready), 2 a flag is wrong, 78 a value
+Exit codes: 0 done, 1 not done (refused, timed out, no answer; for health: not ready), 2 a flag is wrong, 78 a value \
 is wrong.";
 
 /// How a command of the tool ends.
@@ -178,7 +178,9 @@ fn command() -> Command {
         let watch =
             Arg::new("watch").long("watch").value_name("TIME").num_args(0..=1).default_missing_value("2s");
         reads(command).arg(
-            watch.value_parser(duration).help("Print it again and again until Ctrl-C [default: every 2s]"),
+            watch
+                .value_parser(flags::duration)
+                .help("Print it again and again until Ctrl-C [default: every 2s]"),
         )
     };
     let peer = |help: &'static str| Arg::new("peer").value_name("PEER").help(help);
@@ -242,7 +244,7 @@ fn command() -> Command {
                     .long("within")
                     .value_name("TIME")
                     .default_value("60s")
-                    .value_parser(duration)
+                    .value_parser(flags::duration)
                     .help("How long to wait, like 500ms, 60s or 2m"),
             ),
         )
@@ -290,7 +292,7 @@ fn command() -> Command {
                         .long("within")
                         .value_name("TIME")
                         .default_value("2m")
-                        .value_parser(duration)
+                        .value_parser(flags::duration)
                         .help("How long to wait for each step"),
                 ),
         )
@@ -387,14 +389,6 @@ fn command() -> Command {
         .subcommand(flags::man_command())
 }
 
-pub(crate) fn duration(text: &str) -> Result<std::time::Duration, String> {
-    let time = zipnet_node::config::parse_duration(text).filter(|time| *time <= TIME_MAX);
-    time.ok_or_else(|| "write a time like 500ms, 60s or 2m, up to a year (525600m)".to_owned())
-}
-
-/// The longest time that is waited for anything.
-const TIME_MAX: std::time::Duration = std::time::Duration::from_secs(365 * 24 * 60 * 60);
-
 /// Waits until this command is asked to end: by Ctrl-C, by SIGTERM, or because its terminal is gone. Take it before
 /// anything is started that must not be left behind.
 fn asked_to_end() -> Result<impl Future<Output = ()>, String> {
@@ -424,13 +418,6 @@ mod tests {
         let (one, other) = (fresh_secret(), fresh_secret());
         assert_ne!(one, other);
         assert_eq!(one.len(), 65);
-        assert_eq!(duration("525600m"), Ok(TIME_MAX));
-        assert_eq!(duration("8759h59m59.5s500ms"), Ok(TIME_MAX));
-        assert!(
-            ["525601m", "18446744073709551615s", "307445734561825860m"]
-                .iter()
-                .all(|text| duration(text).is_err())
-        );
         assert!(!zipnet_core::key::NodeSecret::is_short(one.trim()));
     }
 }

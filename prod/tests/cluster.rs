@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::support::{Ended, Instance, Node, Process, binary, exchange, run, until, variables};
 
 fn with_metrics(node: &mut Node) {
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let free = TcpListener::bind("127.0.0.1:0").and_then(|port| port.local_addr()).expect("a port is free");
     node.variables.insert("ZIPNET_METRICS".to_owned(), free.to_string());
 }
 

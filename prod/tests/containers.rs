@@ -12,8 +12,8 @@ use crate::support::{Instance, binary, run, until, variables};
 
 #[test]
 fn the_variables_of_kubernetes_services_are_passed_over_and_typos_are_not() {
-    let instance = Instance::new(0, |_| {});
-    let mut settings = instance.aggregator.variables.clone();
+    let mut instance = Instance::new(0, |_| {});
+    let mut settings = std::mem::take(&mut instance.aggregator.variables);
     for (service, host) in
         [("ZIPNET", "10.96.0.9"), ("ZIPNET_SERVER_0", "fd00::9"), ("ZIPNET_METRICS", "10.96.0.8")]
     {

@@ -21,7 +21,7 @@ fn restart(server: &mut Node, name: &str, value: &str) {
 }
 
 fn contents(folder: &Path) -> BTreeMap<String, Vec<u8>> {
-    let files = std::fs::read_dir(folder).unwrap().map(Result::unwrap);
+    let files = std::fs::read_dir(folder).expect("the folder exists").flatten();
     files
         .map(|file| (format!("{:?}", file.file_name()), std::fs::read(file.path()).unwrap_or_default()))
         .collect()
@@ -32,6 +32,7 @@ fn a_majority_takes_its_log_back_after_a_wrong_secret_and_after_new_log() {
     let mut instance = Instance::start(2, |_| {});
     let log = instance.servers[0].data("/status")["log"].clone();
     let typo = "5a".repeat(32);
+    assert!(check(&instance.servers[0], "ZIPNET_AGGREGATOR", &typo).stderr.contains("would sign no round"));
     for (name, wrong, right) in
         [("ZIPNET_COMMITTEE_SECRET", &*typo, COMMITTEE_SECRET), ("ZIPNET_NEW_LOG", "true", "")]
     {
@@ -49,6 +50,7 @@ fn a_majority_takes_its_log_back_after_a_wrong_secret_and_after_new_log() {
         }
         instance.wait_rounds(2);
         assert!(instance.servers.iter().all(|server| server.data("/status")["log"] == log), "{name}");
+        assert!(!instance.servers[0].data("/status")["notes"].to_string().contains("another log"));
     }
 }
 

@@ -37,7 +37,7 @@ fn tail(instance: &Instance, more: &[&str]) -> Ended {
 }
 
 fn records(read: &Ended) -> Vec<Value> {
-    read.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    read.stdout.lines().map(|line| serde_json::from_str(line).expect("each line is JSON")).collect()
 }
 
 #[test]
@@ -113,6 +113,15 @@ fn one_shot_use_warns() {
     assert!(ended.code == 0 && ended.stderr.contains("is identified as the author"), "{}", ended.stderr);
     client.variables.insert("ZIPNET_MESSAGE".to_owned(), "hello".to_owned());
     assert!(run("client", &["check"], &client.variables).stderr.contains("identifies its author"));
+}
+
+#[test]
+fn a_list_without_pins_is_refused() {
+    for pins in [",", ",,", " , "] {
+        let checked =
+            run("client", &["check"], &variables([("ZIPNET_INSTANCE", NAME), ("ZIPNET_SERVERS", pins)]));
+        assert!(checked.code == 78 && checked.stderr.contains("at least one peer id"), "{}", checked.stderr);
+    }
 }
 
 #[test]

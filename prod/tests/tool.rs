@@ -104,6 +104,7 @@ fn tail(server: &Node, instance: &Instance) {
     let strange = tail(&["--servers", instance.aggregator.id(), "--count", "1", "--within", "3s"]);
     assert_eq!((strange.code, strange.stdout.as_str()), (1, ""), "{}", strange.stderr);
     assert!(strange.stderr.contains(" was refused: pin-missing\n"), "{}", strange.stderr);
+    assert_eq!(strange.stderr.matches("change --servers").count(), 1, "{}", strange.stderr);
     let mistyped = tail(&["--min-servers", "0"]);
     assert_eq!((mistyped.code, mistyped.stdout.as_str()), (78, ""), "{}", mistyped.stderr);
     let left = fs::read_dir(home.join("zipnet").join(NAME)).unwrap().count();

@@ -44,10 +44,19 @@ spec:
         runAsNonRoot: true
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: { app.kubernetes.io/name: zipnet, app.kubernetes.io/component: server }
       containers:
         - name: server
           image: zipnet
           imagePullPolicy: IfNotPresent
+          resources: { requests: { cpu: 100m, memory: 128Mi } }
           command: [zipnet-server]
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
@@ -105,6 +114,7 @@ spec:
         - name: aggregator
           image: zipnet
           imagePullPolicy: IfNotPresent
+          resources: { requests: { cpu: 100m, memory: 128Mi } }
           command: [zipnet-aggregator]
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
@@ -158,6 +168,7 @@ spec:
         - name: client
           image: zipnet
           imagePullPolicy: IfNotPresent
+          resources: { requests: { cpu: 100m, memory: 128Mi } }
           command: [zipnet-client]
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }

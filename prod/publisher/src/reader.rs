@@ -130,7 +130,7 @@ impl Reader {
                             if let Some(old) = self.log.replace(record.log).filter(|old| *old != record.log) {
                                 let (old, new) = (old.short(), record.log.short());
                                 let text = format!(
-                                    "log {new} has replaced log {old}: its rounds are numbered from r1"
+                                    "log {new} has replaced log {old}: round numbers of the two are unrelated"
                                 );
                                 self.warn.tell(&Warning::new("new-log", text));
                             }

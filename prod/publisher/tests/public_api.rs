@@ -1,4 +1,4 @@
-//! Uses every public item of the library as of release 8f9bb1c, in the strictest way that a program can.
+//! Uses every public item of the library, in the strictest way that a program can.
 //!
 //! If this file stops compiling, so do users' programs: undo the change to the library, and add a new item instead. Only
 //! add to this file. Matches have no wildcard arm and structs are built from all their fields, so a new variant, a new
@@ -406,4 +406,32 @@ fn identifiers_keep_their_text() {
         format!("{digits}@example.org:7000").parse(),
         Ok(PeerAddress { peer: PeerId([0xab; 32]), address })
     );
+}
+
+#[test]
+fn what_came_after_8f9bb1c_keeps_its_types() {
+    use zipnet::{Delivery, NoPosition, Position, Status, Warning};
+
+    let _: fn(Config, NonZeroU32) -> Config = Config::min_participants;
+    let _: fn(Config, Position) -> Config = Config::resume_after;
+    let _: fn(Config, fn(&Warning)) -> Config = Config::on_warning;
+    let _: fn(&Config) -> Vec<Warning> = Config::warnings;
+    let _: fn(&Broadcast) -> Position = Broadcast::position;
+    let _: fn(&Position, &Position) -> bool = Position::follows;
+    let _: fn(&Warning) -> &str = Warning::name;
+    let _: fn(&Status) -> bool = Status::is_ready;
+    let _: [fn(&Status) -> Vec<Warning>; 2] = [Status::causes, Status::notes];
+    let _: fn(&Status) -> Option<Round> = Status::last_round;
+    let _: fn(&Status) -> Option<u32> = Status::last_participants;
+    let _: fn(&Status) -> Option<Duration> = Status::last_round_age;
+    let _uses = async |publisher: &Publisher, reader: &Reader| -> Result<(), SendError> {
+        let _: [Option<Status>; 2] = [publisher.status().await, reader.status().await];
+        let receipt: Receipt = publisher.send_within("", Duration::ZERO).await?;
+        let Delivery { outcome, round, participants, .. } = receipt.delivery().await;
+        let _: (Outcome, Option<Round>, Option<u32>) = (outcome, round, participants);
+        Ok(())
+    };
+    let text = format!("{}:r7:{}", "ab".repeat(32), "cd".repeat(32));
+    let parsed: Result<Position, NoPosition> = text.parse();
+    assert_eq!(parsed.map(|position| position.to_string()), Ok(text));
 }

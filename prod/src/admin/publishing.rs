@@ -73,10 +73,11 @@ async fn publish(
     RawQuery(query): RawQuery,
     payload: Bytes,
 ) -> Response {
+    let within = query.filter(|query| !query.is_empty());
     let within =
-        query.iter().flat_map(|query| query.split('&')).find_map(|pair| pair.strip_prefix("within_ms="));
-    let Ok(within) = within.map(str::parse).transpose() else {
-        return wrong("within_ms is not understood: write a number of milliseconds");
+        within.map(|query| query.strip_prefix("within_ms=").and_then(|millis| millis.parse().ok()).ok_or(()));
+    let Ok(within) = within.transpose() else {
+        return wrong("the query is not understood: write within_ms= and a number of milliseconds");
     };
     let request = requests.last.fetch_add(1, Ordering::Relaxed) + 1;
     let mut receipt = match requests.handle.submit(RequestId(request), payload.to_vec()).await {
@@ -107,7 +108,8 @@ async fn publish(
 
 async fn outcome(State(requests): State<Arc<Requests>>, Path(request): Path<u64>) -> Response {
     let Some(mut known) = requests.outcomes().get(&request).cloned() else {
-        return (StatusCode::NOT_FOUND, "this client does not know that request\n").into_response();
+        let error = json(&serde_json::json!({ "error": "this client does not know that request" }));
+        return (StatusCode::NOT_FOUND, error).into_response();
     };
     drop(tokio::time::timeout(POLL, known.wait_for(|known| known.outcome != PENDING)).await);
     json(&*known.borrow())

@@ -10,6 +10,7 @@ use zipnet_core::id::{PeerId, Role};
 use zipnet_facts::ExitCode;
 use zipnet_node::config::{Config, Part};
 use zipnet_node::kept::{self, Kept, Reason};
+use zipnet_node::status::Status;
 use zipnet_node::world::Address;
 use zipnet_world::attestation::Trust;
 use zipnet_world::disk::{Folder, FolderError, PORT};
@@ -47,7 +48,10 @@ pub(super) async fn run(
     let address = ports(&config, &path, running.as_ref())?;
     guess_warning(&config, &address).iter().for_each(warn);
     state(&config, &path, me, running.is_some())?;
-    if config.role() == Role::Server {
+    if let Part::Server(part) = &config.part {
+        if let Some(named) = part.aggregator.filter(|_| running.is_some()) {
+            compare_aggregator(&path, named).await;
+        }
         Refusals::check_in(&path).map_err(|sentence| NoStart::new(ExitCode::Config, sentence))?;
     }
     if let Some(folder) = config.audit_log.as_deref().filter(|_| config.role() != Role::Client)
@@ -90,6 +94,20 @@ async fn running_node(folder: &Path) -> Result<Option<Option<Listening>>, NoStar
     flags::say("note: a node is running in this state folder; checking a start after it has stopped");
     let answer = admin::ask(folder, "/listening", None).await.ok();
     Ok(Some(answer.and_then(|answer| serde_json::from_str(&answer.body).ok())))
+}
+
+/// Warns if the server that is running has another aggregator than the one that the settings name.
+async fn compare_aggregator(folder: &Path, named: PeerId) {
+    let answer = admin::ask(folder, "/status", None).await.ok();
+    let status = answer.and_then(|answer| serde_json::from_str::<Status>(&answer.body).ok());
+    if let Some(in_use) =
+        status.and_then(|status| status.aggregator).filter(|in_use| *in_use != named.short())
+    {
+        warn(format!(
+            "ZIPNET_AGGREGATOR names {}, but the log has {in_use}: this server would sign no round",
+            named.short()
+        ));
+    }
 }
 
 /// Binds both ports for a moment, and gives the address that others would dial.

@@ -58,7 +58,7 @@ pub(super) fn command() -> Command {
             .long(name)
             .value_name("TIME")
             .default_value(default)
-            .value_parser(super::duration)
+            .value_parser(flags::duration)
             .help(help)
     };
     Command::new("bench").about("Measure").subcommand_required(true).arg_required_else_help(true).subcommand(

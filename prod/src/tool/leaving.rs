@@ -83,11 +83,15 @@ async fn announce(folder: &Path, path: &str) -> Result<(), String> {
 /// If nobody answers, the committee would be lost, or a step takes too long.
 pub(super) async fn leave(folder: &Path, matches: &ArgMatches) -> Outcome {
     let within: Duration = *matches.get_one("within").expect("it has a default");
-    let me = page::<Value>(folder, "/status").await?["peer"].clone();
+    let status: Value = page(folder, "/status").await?;
+    if status["role"] != "server" {
+        return Err("only a server leaves the committee: use zipnet stop for this node".to_owned());
+    }
+    let me = &status["peer"];
     let own = |status: &Value, field: &str| {
         let mut servers = status["servers"].as_array().into_iter().flatten();
         servers
-            .find(|server| server["peer"] == me)
+            .find(|server| server["peer"] == *me)
             .and_then(|server| server[field].as_str())
             .unwrap_or_default()
             .to_owned()
@@ -95,7 +99,7 @@ pub(super) async fn leave(folder: &Path, matches: &ArgMatches) -> Outcome {
     let other = matches.get_one::<String>("confirm-at").cloned().map(Target::Endpoint);
     if let Some(other) = &other {
         let status: Value = other.page("/status").await?;
-        if status["role"] != "server" || status["peer"] == me || own(&status, "vote").is_empty() {
+        if status["role"] != "server" || status["peer"] == *me || own(&status, "vote").is_empty() {
             return Err(format!("--confirm-at {other} is not another server of this committee"));
         }
     }

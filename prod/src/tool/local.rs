@@ -38,7 +38,7 @@ pub(super) fn command() -> Command {
                 .long("period")
                 .value_name("TIME")
                 .default_value("2s")
-                .value_parser(super::duration)
+                .value_parser(flags::duration)
                 .help("How often a round is opened"),
         )
         .arg(bin_dir())
@@ -106,9 +106,11 @@ async fn go_on(
     let state =
         |name| format!("--state-dir '{}'", network.folder(name).display().to_string().replace('\'', "'\\''"));
     flags::say(&format!(
-        "try this in another terminal:\n    zipnet publish {} hello\n    zipnet nodes {} --watch",
+        "try this in another terminal:\n    zipnet publish {} hello\n    zipnet nodes {} --watch\n    zipnet tail --instance {} --bootstrap {}",
         state("client-1"),
-        state("server-1")
+        state("server-1"),
+        network.instance(),
+        network.bootstrap().unwrap_or_default()
     ));
     let clients = nodes.iter().filter(|node| node.name.starts_with("client"));
     let clients: Vec<_> = clients.map(|node| (node.name.clone(), node.folder.clone())).collect();

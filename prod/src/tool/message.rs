@@ -12,7 +12,7 @@ pub(super) fn shown(bytes: &[u8]) -> String {
         trimmed.strip_prefix("0x").is_some_and(|digits| digits.chars().all(|c| c.is_ascii_hexdigit()));
     let is_count = trimmed.starts_with('(') && trimmed.ends_with(" garbled)");
     let is_quoted = trimmed.starts_with('"') && trimmed.ends_with('"');
-    if is_plain(text) && !(is_hex || is_count || is_quoted) {
+    if is_plain(text) && !(trimmed.is_empty() || is_hex || is_count || is_quoted) {
         return text.to_owned();
     }
     let escaped = characters(text).map(|(c, is_safe)| match c {
@@ -77,7 +77,8 @@ mod tests {
 
     #[test]
     fn no_message_acts_on_a_terminal_or_looks_like_another() {
-        let table: [(&[u8], &str); 8] = [
+        let table: [(&[u8], &str); 9] = [
+            (b"", r#""""#),
             (b"\x1b[2Jgone", r#""\u{1b}[2Jgone""#),
             (b"two\nlines", r#""two\nlines""#),
             (br#""two\nlines""#, r#""\"two\\nlines\"""#),

@@ -197,10 +197,10 @@ fn only(mut found: Vec<PathBuf>, what: &str) -> Result<PathBuf, NotFound> {
     match found.len() {
         0 => Err(NotFound::Silent(format!("no {what}"))),
         1 => Ok(found.remove(0)),
-        several => {
+        _ => {
             let found: Vec<_> = found.iter().map(|path| path.display().to_string()).collect();
             let found = found.join(", ");
-            Err(NotFound::Wrong(format!("{several} times a {what}: choose one with --state-dir: {found}")))
+            Err(NotFound::Wrong(format!("more than one {what}: choose one with --state-dir: {found}")))
         }
     }
 }

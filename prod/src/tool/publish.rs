@@ -27,7 +27,7 @@ pub(super) fn command() -> Command {
         .after_help(
             "Keep the client running all the time: who takes part in a round is public, so a client that comes for one \
              message is identified as its author.\n\n\
-             Exit codes: 0 every message landed, 1 one did not or no client answers, 2 a flag is wrong.",
+             Exit codes: 0 every message landed, 1 one did not or no client answers, 2 a flag is wrong, 78 a value is wrong.",
         )
         .arg(Arg::new("message").value_name("MESSAGE").value_parser(clap::value_parser!(OsString)).help(
             "The message. Other users of this machine can read arguments: without one, each line of standard input is a \
@@ -39,14 +39,14 @@ pub(super) fn command() -> Command {
                 .value_name("FILE")
                 .value_parser(clap::value_parser!(PathBuf))
                 .conflicts_with("message")
-                .help("Publish the bytes of this file as one message"),
+                .help("Publish the bytes of this file as one message; - is standard input"),
         )
         .arg(
             Arg::new("within")
                 .long("within")
                 .value_name("TIME")
                 .default_value("2m")
-                .value_parser(super::duration)
+                .value_parser(flags::duration)
                 .help("Deadline of each message; afterwards it goes into no further round"),
         )
 }
@@ -95,8 +95,8 @@ fn one_message(matches: &ArgMatches, most: usize) -> Result<Option<Vec<u8>>, Str
         return Ok(matches.get_one::<OsString>("message").cloned().map(OsString::into_vec));
     };
     let mut message = Vec::new();
-    let read =
-        std::fs::File::open(path).and_then(|file| file.take(most as u64 + 1).read_to_end(&mut message));
+    let read = std::fs::File::open(if path == Path::new("-") { Path::new("/dev/stdin") } else { path })
+        .and_then(|file| file.take(most as u64 + 1).read_to_end(&mut message));
     read.map(|_| Some(message)).map_err(|reason| format!("failed to read {}: {reason}", path.display()))
 }
 

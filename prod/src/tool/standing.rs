@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use clap::ArgMatches;
 use serde::Deserialize;
 use serde_json::Value;
-use zipnet_node::config::parse_peer;
+use zipnet_node::config::parse_peer_address;
 use zipnet_node::status::{Nodes, ServerStatus};
 
 use super::Outcome;
@@ -42,7 +42,10 @@ pub(super) async fn show(
         let text = match what {
             "status" => target.text(if json { "/status" } else { "/status?table" }).await,
             "nodes" if json => target.text("/nodes").await,
-            "nodes" => target.page::<Nodes>("/nodes").await.map(|nodes| nodes.to_string()),
+            "nodes" => target.page::<Nodes>("/nodes").await.and_then(|table| match table.nodes.len() {
+                0 => Err("a client knows nothing of other nodes: ask a server".to_owned()),
+                _ => Ok(table.to_string()),
+            }),
             "members" => members(&target, json).await,
             _ => rounds(&target, json).await,
         };
@@ -293,8 +296,8 @@ fn server_or_aggregator(status: &Value, written: &str) -> Result<String, String>
 /// # Errors
 /// If there is none or there are several.
 pub(super) fn server(status: &Value, written: &str) -> Result<String, String> {
-    if parse_peer(written).is_some() {
-        return Ok(written.to_owned());
+    if let Ok(named) = parse_peer_address(written) {
+        return Ok(named.peer.to_string());
     }
     let written = written.trim_start_matches("server-");
     let members = members_of(status)?;

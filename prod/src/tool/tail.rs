@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
 use serde_json::{Value, json};
-use zipnet::{Broadcast, Config, ConnectError, Doubt, ExitCode, Message, Position, Reader, Round};
+use zipnet::{Broadcast, Config, ConnectError, Doubt, ExitCode, Message, Position, Reader, Refused, Round};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     BOOTSTRAP, COLLATERAL, INSTANCE, MANIFEST, MIN_SERVERS, RELEASE_KEY, SERVERS, UNIVERSE,
@@ -76,7 +76,7 @@ pub(super) fn command() -> Command {
                 .value_parser(clap::value_parser!(u64).range(1..))
                 .help("Stop after this many rounds"),
         )
-        .arg(Arg::new("within").long("within").value_name("TIME").value_parser(super::duration).help(
+        .arg(Arg::new("within").long("within").value_name("TIME").value_parser(flags::duration).help(
             "Stop after this time, like 500ms, 60s or 2m; with --count, it is an error if fewer rounds came",
         ))
         .arg(
@@ -113,6 +113,12 @@ pub(super) enum Style {
 /// If nobody answers, or the rounds do not come in time.
 pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let within: Option<Duration> = matches.get_one("within").copied();
+    if !matches.contains_id(BOOTSTRAP)
+        && !environment.contains_key(BOOTSTRAP)
+        && !matches.contains_id("state-dir")
+    {
+        flags::say("warning: --bootstrap is not set, so this reader knows no node to ask");
+    }
     let config = match config(matches, environment, within) {
         Ok(config) => config,
         Err(mistakes) => {
@@ -228,6 +234,12 @@ async fn follow(
                 let sentence = format!("{}: {doubt}", tally.weight(&doubt));
                 if tally.is_news(&sentence) {
                     flags::say(&sentence);
+                }
+                let hint =
+                    "note: a pinned server is not in the roster; if it has left for good, change --servers";
+                if matches!(doubt, Doubt::Refused { reason: Refused::PinMissing, .. }) && tally.is_news(hint)
+                {
+                    flags::say(hint);
                 }
                 keep_evidence(&doubt, folder);
             }

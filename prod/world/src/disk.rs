@@ -481,5 +481,11 @@ mod tests {
         assert!(Content::of(&path).unwrap().is_state(), "what was set aside is a node's");
         assert_eq!(folder.wipe().unwrap(), Content::default());
         assert!(!path.exists());
+
+        // Like a mount point, a path that ends with a dot cannot be removed.
+        fs::create_dir(&path).unwrap();
+        let folder = Folder::open(&path.join(".")).unwrap();
+        folder.open("log.redb").unwrap();
+        assert_eq!((folder.wipe().unwrap(), path.exists()), (Content::default(), true));
     }
 }

@@ -506,6 +506,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
             self.show_quote(id, quote);
         }
         self.turned_away.remove(&peer);
+        self.seat.other_log.take_if(|(other, ..)| *other == peer);
         self.world.observe(Event::Linked { peer, role });
         self.rumour_with(peer, role);
         if role != Role::Client {

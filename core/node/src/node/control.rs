@@ -110,7 +110,7 @@ impl fmt::Display for NoTransfer {
             Self::NotLeader(Some(leader)) => {
                 write!(f, "run this command on the leader, server {}", leader.short())
             }
-            Self::NotLeader(None) => f.write_str("this node knows no leader"),
+            Self::NotLeader(None) => f.write_str("this node knows no leader: ask a server that has one"),
             Self::NoCandidate(Some(to)) => write!(f, "server {} is not a linked voter", to.short()),
             Self::NoCandidate(None) => f.write_str("no other voter is linked"),
         }

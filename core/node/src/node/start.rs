@@ -293,8 +293,8 @@ impl<W: Observer, C: Checks> Start<'_, W, C> {
             let text = "took back the log that an earlier start with other settings had set aside";
             self.world.observe(Event::Warned(text.to_owned()));
         } else if let Some(read) = &settled.moved {
-            let text = "the state folder is of another committee secret, machine or round parameters: it was set aside, and \
-                        this server joins as a new one. If that is a mistake, restart it with the previous settings";
+            let text = "the state folder is of another committee secret, instance, machine or round parameters: it was set aside, \
+                        and this server joins as a new one. If that is a mistake, restart it with the previous settings";
             self.world.observe(Event::Warned(text.to_owned()));
             if let Err(reason) = read {
                 let text = format!("what was set aside names no voters: failed to {reason}");

@@ -60,15 +60,20 @@ impl<W: Observer, C: Checks> Node<W, C> {
 
     /// The table as far as answers have come. Asks again if the last ones are old.
     pub(super) fn nodes(&mut self) -> Nodes {
+        // A client is linked with no server, and is told nothing.
+        if self.own.role == Role::Client {
+            return Nodes { nodes: Vec::new(), complete: true };
+        }
         let (now, view) = (self.world.now(), self.view());
-        let servers: BTreeSet<_> = view.known_servers().collect();
+        let own = (view.role == Role::Server).then_some(view.me);
+        let servers: BTreeSet<_> = view.known_servers().chain(own).collect();
         let mut all: Vec<_> = servers.iter().map(|server| (*server, Role::Server)).collect();
         let aggregator = if view.role == Role::Aggregator { Some(view.me) } else { view.aggregator };
         all.extend(aggregator.map(|aggregator| (aggregator, Role::Aggregator)));
         if self.survey.asked_at.is_none_or(|at| now.since(at) >= FRESH) {
             let answers = [(view.me, self.vitals())].into();
             self.survey = Survey { asked_at: Some(now), pending: BTreeSet::new(), answers };
-            let is_wanted = |peer: &PeerId| view.role != Role::Client && all.iter().any(|(it, _)| it == peer);
+            let is_wanted = |peer: &PeerId| all.iter().any(|(it, _)| it == peer);
             for link in self.links.linked_entries().filter(|link| is_wanted(&link.entry.peer)) {
                 self.links.send(link.id, &Frame::Ping { nonce: VITALS_WANTED });
                 self.survey.pending.insert(link.entry.peer);
