@@ -166,7 +166,7 @@ variables! {
     BOOTSTRAP = "ZIPNET_BOOTSTRAP", ALL, Holds::Peers, Unset::Nothing,
         "Nodes to contact first: the peer= value that another node prints at its start";
     LISTEN = "ZIPNET_LISTEN", ALL, Holds::Address, Unset::Value("[::]:0"),
-        "Where to listen (UDP); [::] is IPv4 and IPv6; port 0: the system chooses, and the choice is kept";
+        "Where to listen (UDP), by default on IPv4 and IPv6; port 0: the system chooses, and the choice is kept";
     ADVERTISE = "ZIPNET_ADVERTISE", ALL, Holds::Address, Unset::Words("derived"),
         "Where others reach this node, if not at the address on which it listens";
     STATE_DIR = "ZIPNET_STATE_DIR", ALL, Holds::Folder, Unset::Words("per user, instance and peer"),

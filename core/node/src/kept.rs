@@ -5,7 +5,7 @@
 //! restart: the store id returns together with every vote and entry that was written under it.
 //!
 //! The file with the store id is moved out first and back last, so a store id never stands beside an incomplete log. The
-//! list names a move before it begins, and [`Kept::open`] completes one that a crash has interrupted.
+//! list names a move before it begins, and `Kept::open` completes one that a crash has interrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
