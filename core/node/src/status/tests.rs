@@ -74,6 +74,11 @@ fn a_new_disk_is_no_voter_before_it_has_the_vote() {
         "no leader: 1 of 3 voters are reachable and 2 are needed; lost with a disk: the vote of server-0202020202, \
          server-0303030303"
     );
+    // A new disk may have received the log from the leader just before that one stepped down.
+    let finalized = both.finalized.map(|last| Finalized { age: Duration::from_secs(600), ..last });
+    let learner =
+        View { me: peer(3), linked: [1, 2].map(peer).into(), leader: Some(peer(1)), finalized, ..both };
+    assert!(causes(&learner)[1].starts_with("the majority is lost"));
 }
 
 #[test]

@@ -305,7 +305,9 @@ impl View {
 
     /// Whether the voters that still have their disks can never be a majority again.
     pub(super) fn is_majority_lost(&self) -> bool {
-        self.leader.is_none() && is_majority_lost(self.voters.len(), self.old_disks.len())
+        // A server without a vote has no election timeout, so it keeps naming a leader that has stepped down.
+        (self.leader.is_none() || self.is_stalled())
+            && is_majority_lost(self.voters.len(), self.old_disks.len())
     }
 
     /// Whether this voter's vote can be cast, as far as this node knows.
