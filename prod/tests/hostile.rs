@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::Ipv4Addr;
+use std::process::Command as Program;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -39,7 +40,9 @@ use zipnet_world::network::QuicConnection;
 use crate::support::attacker::{Attacker, address, hear, identity, say, shown_out};
 use crate::support::disk::{Syncs, TestDisk};
 use crate::support::world::{Task, Watch};
-use crate::support::{COMMITTEE_SECRET, Instance, NAME, Node, PATIENCE, run, until, variables};
+use crate::support::{
+    COMMITTEE_SECRET, Instance, NAME, Node, PATIENCE, Process, binary, run, until, variables,
+};
 
 /// Bytes that mean nothing, the same in every run.
 fn rubbish(len: usize, seed: u32) -> Bytes {
@@ -1317,9 +1320,12 @@ fn a_server_that_signs_two_records_is_convicted_by_whoever_reads() {
     let kept = kept.to_str().unwrap();
     let environment = variables([("XDG_STATE_HOME", instance.folder().to_str().unwrap())]);
     let tail = ["tail", "--instance", NAME, "--bootstrap", &member.peer, "--evidence", kept];
-    let newest = ["--from", &from, "--count", "4", "--within", "60s"];
-    let read = run("zipnet", &[&tail[..], &newest].concat(), &environment);
-    assert!(read.stderr.contains("evidence against "), "{}{}", read.stdout, read.stderr);
+    // It asks one server after the other, so the number of rounds until it asks the liar varies.
+    let mut command = Program::new(binary("zipnet"));
+    let mut reader = Process::start("reader", command.args(tail).args(["--from", &from]), &environment);
+    reader.wait_text("evidence against ");
+    reader.signal(Signal::SIGTERM);
+    assert_eq!(reader.code(), 1);
     for file in fs::read_dir(kept).unwrap() {
         let file = file.unwrap().path();
         let verdict = run("zipnet", &["evidence", "verify", file.to_str().unwrap()], &BTreeMap::new());

@@ -144,7 +144,11 @@ fn an_instance_continues_from_its_state_folders() {
     };
     assert_contains(&tail(&instance, 1, records.len()).into(), &records.clone().into());
 
-    instance.clients.iter_mut().for_each(&mut start);
+    for client in &mut instance.clients {
+        // Without pins, a round can be finalized before the last server has registered again.
+        client.variables.insert("ZIPNET_SERVERS".to_owned(), stored_servers());
+        start(client);
+    }
     instance.wait_rounds(1);
     let next = &tail(&instance, last["round"].as_u64().unwrap() + 1, 1)[0];
     assert_eq!([&next["log"], &next["previous"]], [&last["log"], &last["digest"]]);

@@ -203,6 +203,10 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         self.kill();
+        // The cause of a failure is often in the log of another node than the one that was checked.
+        if std::thread::panicking() {
+            eprintln!("{}", self.tail());
+        }
     }
 }
 
