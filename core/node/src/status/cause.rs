@@ -380,7 +380,8 @@ fn of_server(view: &View) -> Vec<Cause> {
     let votes = view.voters.contains(&view.me);
     let agrees = causes.is_empty();
     if view.old_disks.contains(&view.me) {
-        causes.push(Cause::VoteOfOldDisk);
+        // Without a majority it will never catch up.
+        causes.extend((!view.is_majority_lost()).then_some(Cause::VoteOfOldDisk));
     } else if !votes {
         // In the part of the log that it has so far it may not even be a learner.
         causes.push(Cause::CatchingUp);

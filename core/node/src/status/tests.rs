@@ -79,6 +79,7 @@ fn a_new_disk_is_no_voter_before_it_has_the_vote() {
     let learner =
         View { me: peer(3), linked: [1, 2].map(peer).into(), leader: Some(peer(1)), finalized, ..both };
     assert!(causes(&learner)[1].starts_with("the majority is lost"));
+    assert!(!causes(&learner).concat().contains("replace no other disk"));
 }
 
 #[test]
