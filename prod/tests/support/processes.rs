@@ -205,7 +205,10 @@ impl Drop for Process {
         self.kill();
         // The cause of a failure is often in the log of another node than the one that was checked.
         if std::thread::panicking() {
-            eprintln!("{}", self.tail());
+            #[expect(clippy::print_stderr, reason = "the test harness shows it beside the failure")]
+            {
+                eprintln!("{}", self.tail());
+            }
         }
     }
 }
