@@ -59,7 +59,7 @@ runs:
         } >>"$GITHUB_OUTPUT"
 
     - if: inputs.binary == ''
-      uses: actions/cache@v4
+      uses: actions/cache@v6
       with:
         key: zipnet-sim-${{ runner.os }}-${{ runner.arch }}-${{ steps.prepare.outputs.key }}
         path: |
@@ -86,7 +86,7 @@ runs:
         echo "binary=$BINARY" >>"$GITHUB_OUTPUT"
 
     - if: inputs.merge == 'true'
-      uses: actions/download-artifact@v4
+      uses: actions/download-artifact@v8
       with:
         pattern: ${{ inputs.name }}.shard-*
         path: ${{ steps.prepare.outputs.folder }}
@@ -119,7 +119,7 @@ runs:
         "$BINARY" "${command[@]}" --traces "$FOLDER/traces" --format json >"$FOLDER/$results.jsonl" || code=$?
         echo "exit-code=$code" >>"$GITHUB_OUTPUT"
 
-    - uses: actions/upload-artifact@v4
+    - uses: actions/upload-artifact@v7
       with:
         name: ${{ steps.prepare.outputs.artifact }}
         path: ${{ steps.prepare.outputs.folder }}

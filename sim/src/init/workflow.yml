@@ -22,7 +22,7 @@ jobs:
       run:
         shell: bash
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
 
       - name: Find the zipnet commit
         id: zipnet
@@ -34,7 +34,7 @@ jobs:
           rev=${ZIPNET_GIT_REV:-$(git ls-remote --exit-code "$ZIPNET_GIT_URL" HEAD | awk 'NR == 1 { print $1 }')}
           echo "rev=$rev" >>"$GITHUB_OUTPUT"
 
-      - uses: actions/cache/restore@v4
+      - uses: actions/cache/restore@v6
         id: cache
         with:
           path: ~/.cargo/bin/zipnet-sim
@@ -50,7 +50,7 @@ jobs:
           RUSTFLAGS="--cfg madsim" cargo install --locked --git "$ZIPNET_GIT_URL" zipnet-sim --rev "$SOURCE_COMMIT"
 
       # Saved here, so that a failing scenario does not cost another build.
-      - uses: actions/cache/save@v4
+      - uses: actions/cache/save@v6
         if: steps.cache.outputs.cache-hit != 'true'
         with:
           path: ~/.cargo/bin/zipnet-sim
@@ -60,7 +60,7 @@ jobs:
         run: |
           zipnet-sim run scenarios --seeds 20 --junit out/junit.xml --report out/report.html --traces out/traces
 
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
           name: zipnet-scenarios
