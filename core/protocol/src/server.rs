@@ -285,6 +285,8 @@ pub struct Server<C> {
     disclaimers: VecDeque<Disclaimer>,
     /// When this server saw the open round opened, or took over the leadership.
     opened_at: Time,
+    /// When the leader last changed.
+    led_at: Time,
     /// When the open round came to wait for something else.
     advanced_at: Time,
     last_opened: Option<Time>,
@@ -400,6 +402,7 @@ impl<C: Checks> Server<C> {
             disclaiming: BTreeSet::new(),
             disclaimers: VecDeque::new(),
             opened_at: Time::default(),
+            led_at: Time::default(),
             advanced_at: Time::default(),
             last_opened: None,
             newcomer: false,
@@ -788,7 +791,7 @@ impl<C: Checks> Server<C> {
         if self.leader == leader {
             return;
         }
-        self.leader = leader;
+        (self.leader, self.led_at) = (leader, self.now);
         // Whatever was proposed to the last leader may be lost.
         self.tried.clear();
         if self.leads() {

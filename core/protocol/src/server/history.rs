@@ -8,6 +8,7 @@ use crate::committee::Transition;
 use crate::machine::{Abandonment, Outbox, Report};
 use crate::message::{Command, Message};
 use crate::refused::Refused;
+use crate::time::Time;
 use crate::wire;
 
 impl<C: Checks> Server<C> {
@@ -174,9 +175,13 @@ impl<C: Checks> Server<C> {
                     *reason = Abandonment::TooFewEnvelopes;
                 }
                 // What the round before waited for still holds if this one did not wait.
-                let waited = self.now.since(self.waits_since());
-                let is_long = waited >= LATE || waited.saturating_mul(2) >= self.config.round_deadline;
-                if !is_news || is_long {
+                let is_late = |since: Time| {
+                    let waited = self.now.since(since);
+                    waited >= LATE || waited.saturating_mul(2) >= self.config.round_deadline
+                };
+                let is_long = is_late(self.waits_since());
+                // During an election nothing gets into the log, so the status names no server for that time.
+                if !is_news || (is_long && is_late(self.led_at)) {
                     let (round, at, mut missing) = (*round, self.now, missing.clone());
                     if *reason == Abandonment::NoAggregate && self.held.is_some() {
                         missing.extend(self.held_under.or(self.leader));

@@ -246,3 +246,19 @@ fn hopeless_round_is_replaced_once_the_registry_has_changed() {
         assert_eq!(opened(&play.wait(PERIOD)).len(), usize::from(is_replaced));
     }
 }
+
+#[test]
+fn no_server_is_named_for_a_round_that_waited_for_an_election() {
+    for (elects, is_named) in [(false, true), (true, false)] {
+        let mut play = Play::at(Step::Enrolled);
+        play.lead(0);
+        play.settle();
+        play.wait(DEADLINE);
+        let next = play.proposed.pop_back().unwrap();
+        if elects {
+            play.lead(1);
+        }
+        play.commit(&next);
+        assert_eq!(play.server.abandoned().is_some(), is_named);
+    }
+}
