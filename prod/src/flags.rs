@@ -357,6 +357,21 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     time.ok_or_else(|| "write a time like 500ms, 60s or 2m, up to a year (525600m)".to_owned())
 }
 
+/// A flag with a list of peers, in any form that `ZIPNET_SERVERS` takes. Addresses are ignored.
+pub(crate) fn peers(name: &'static str) -> Arg {
+    let peer = |text: &str| {
+        zipnet_node::config::parse_peer_address(text.trim())
+            .map(|named| named.peer)
+            .map_err(|form| format!("write {form}"))
+    };
+    Arg::new(name)
+        .long(name)
+        .value_name("PEERS")
+        .action(ArgAction::Append)
+        .value_delimiter(',')
+        .value_parser(peer)
+}
+
 /// The longest time that is waited for anything.
 const TIME_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 

@@ -117,7 +117,7 @@ fn number(count: u64) -> f64 {
 /// In which line something else stands, and what is wrong with it.
 pub fn read(text: &str) -> Result<BTreeMap<String, Baseline>, String> {
     let mut baselines = BTreeMap::new();
-    for (number, line) in (1..).zip(text.lines()) {
+    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
         let baseline: Baseline =
             serde_json::from_str(line).map_err(|reason| format!("line {number} is no baseline: {reason}"))?;
         baselines.insert(baseline.scenario.clone(), baseline);

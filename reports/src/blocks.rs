@@ -10,7 +10,7 @@
 //! names what the file is. `reports/tests/verify_trace.py` reads the format with nothing but Python's standard library.
 
 use core::fmt;
-use std::io::{self, Read as _, Write};
+use std::io::{self, BufRead, Read as _, Write};
 
 use flate2::Compression;
 use flate2::read::ZlibDecoder;
@@ -20,8 +20,12 @@ use sha2::{Digest as _, Sha256};
 /// Text of a block, in bytes. Readers accept no more than this.
 pub(crate) const BLOCK_BYTES: usize = 1 << 20;
 
-/// Text of a file, in bytes. Readers accept no more than this.
-const TEXT_BYTES_MAX: usize = 1 << 30;
+/// A line, in bytes. Readers accept no more than this.
+const LINE_BYTES_MAX: usize = 256 << 20;
+
+/// Readers accept so many bytes of text for each byte of the file, beyond the first blocks. Real files have about ten.
+const RATIO_MAX: u64 = 64;
+const UNCOUNTED_BYTES: u64 = 16 << 20;
 
 /// The most bytes of a compressed block: text that does not compress grows by a few bytes.
 const STREAM_BYTES_MAX: usize = BLOCK_BYTES + (1 << 12);
@@ -32,23 +36,32 @@ pub struct Damage {
     /// The byte at which the first damaged block begins.
     pub offset: u64,
     /// What is wrong with it.
-    pub what: &'static str,
+    pub what: Flaw,
 }
 
-/// What is said of a file that lacks its end.
-const CUT: &str = "the file ends in the middle of a block";
-
-impl Damage {
-    /// Whether nothing is wrong but that the end is missing, as after a power failure.
-    #[must_use]
-    pub fn is_cut(&self) -> bool {
-        self.what == CUT
-    }
+/// What is wrong with a block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flaw {
+    /// The file lacks its end, or has zeros in its place, as after a power failure.
+    Cut,
+    /// Its bytes are not those that were written.
+    Altered,
+    /// It exceeds a limit of the reader.
+    TooLarge,
 }
 
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "damaged from byte {} on: {}", self.offset, self.what)
+        let offset = self.offset;
+        match self.what {
+            Flaw::Cut => write!(f, "cut short: the end is missing after byte {offset}"),
+            Flaw::Altered => write!(f, "damaged from byte {offset} on"),
+            Flaw::TooLarge => write!(
+                f,
+                "too large from byte {offset} on: the limits are 1 MiB of text in a block, {RATIO_MAX} times the file's size, \
+                 and 1 GiB in a trace"
+            ),
+        }
     }
 }
 
@@ -114,92 +127,184 @@ fn link(before: &[u8; 32], stream: &[u8]) -> [u8; 32] {
     Sha256::new().chain_update(before).chain_update(stream).finalize().into()
 }
 
-/// What could be read of a file.
-pub(crate) struct Text {
-    /// Whole lines.
-    pub(crate) text: String,
+/// Reads lines block by block, as far as the file is whole.
+#[derive(Debug)]
+pub(crate) struct Reader<R> {
+    from: R,
+    /// Where the next block begins.
+    offset: u64,
     /// The end of the chain, as far as it is whole.
     pub(crate) chain: [u8; 32],
+    /// Why no further block is read, unless the file ends regularly.
     pub(crate) damage: Option<Damage>,
+    /// Whether what remains of a cut block is read too, although its hash is missing.
+    salvages: bool,
+    text: Vec<u8>,
+    /// How much of `text` was returned, and how much has no line end.
+    taken: usize,
+    searched: usize,
+    /// Text of all blocks so far, in bytes.
+    total: u64,
 }
 
-/// Reads a file as far as it is whole. `None` if it does not begin with the magic.
-pub(crate) fn read(bytes: &[u8], magic: &[u8]) -> Option<Text> {
-    let mut rest = bytes.strip_prefix(magic)?;
-    let (mut text, mut chain, mut damage) = (Vec::new(), Sha256::digest(magic).into(), None);
-    while !rest.is_empty() {
-        match block(rest, &mut chain, &mut text) {
-            Ok(next) => rest = next,
-            Err(what) => {
-                damage = Some(Damage { offset: (bytes.len() - rest.len()) as u64, what });
-                break;
+impl<R: BufRead> Reader<R> {
+    /// `from` is behind the magic.
+    pub(crate) fn new(from: R, magic: &[u8], salvages: bool) -> Self {
+        let (offset, chain) = (magic.len() as u64, Sha256::digest(magic).into());
+        Self {
+            from,
+            offset,
+            chain,
+            damage: None,
+            salvages,
+            text: Vec::new(),
+            taken: 0,
+            searched: 0,
+            total: 0,
+        }
+    }
+
+    /// The next whole line, without its end.
+    pub(crate) fn line(&mut self) -> io::Result<Option<String>> {
+        loop {
+            if let Some(length) = self.text[self.searched..].iter().position(|byte| *byte == b'\n') {
+                let end = self.searched + length;
+                let line = String::from_utf8_lossy(&self.text[self.taken..end]).into_owned();
+                (self.taken, self.searched) = (end + 1, end + 1);
+                return Ok(Some(line));
+            }
+            self.text.drain(..core::mem::take(&mut self.taken));
+            self.searched = self.text.len();
+            if self.damage.is_some() {
+                return Ok(None);
+            }
+            match self.block() {
+                Ok(Ok(true)) => {}
+                Ok(Ok(false)) if self.text.is_empty() => return Ok(None),
+                Ok(Ok(false)) => self.stop(Flaw::Cut),
+                Ok(Err(what)) => self.stop(what),
+                // What gzip says of a file that lacks its end.
+                Err(reason) if reason.kind() == io::ErrorKind::UnexpectedEof => self.stop(Flaw::Cut),
+                Err(reason) => return Err(reason),
             }
         }
     }
-    // A character may go on in the next block, which is lost.
-    let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-    text.truncate(whole);
-    let text = String::from_utf8(text)
-        .unwrap_or_else(|wrong| String::from_utf8_lossy(wrong.as_bytes()).into_owned());
-    Some(Text { text, chain, damage })
-}
 
-/// Reads the first block and returns what follows it.
-fn block<'a>(bytes: &'a [u8], chain: &mut [u8; 32], text: &mut Vec<u8>) -> Result<&'a [u8], &'static str> {
-    let (length, bytes) = bytes.split_first_chunk().ok_or(CUT)?;
-    let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
-    if length > STREAM_BYTES_MAX {
-        return Err("a block is longer than blocks are");
+    /// Reads no further block.
+    pub(crate) fn stop(&mut self, what: Flaw) {
+        self.damage.get_or_insert(Damage { offset: self.offset, what });
     }
-    let (stream, bytes) = bytes.split_at_checked(length).ok_or(CUT)?;
-    let (end, bytes) = bytes.split_first_chunk().ok_or(CUT)?;
-    let linked = link(chain, stream);
-    if linked != *end {
-        return Err("the bytes of a block are not those that were written");
+
+    /// Appends the text of the next block. `false` at the end of the file.
+    fn block(&mut self) -> io::Result<Result<bool, Flaw>> {
+        let head = self.bytes(4)?;
+        let Ok(length) = <[u8; 4]>::try_from(&head[..]) else {
+            return Ok(if head.is_empty() { Ok(false) } else { Err(Flaw::Cut) });
+        };
+        let length = usize::try_from(u32::from_le_bytes(length)).unwrap_or(usize::MAX);
+        if length > STREAM_BYTES_MAX {
+            return Ok(Err(Flaw::Altered));
+        }
+        let bytes = self.bytes(length + 32)?;
+        let (stream, end) = bytes.split_at(length.min(bytes.len()));
+        let linked = link(&self.chain, stream);
+        if linked != *end {
+            let written = &bytes[..bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)];
+            let (stream, end) = written.split_at(length.min(written.len()));
+            if !linked.starts_with(end) || !self.only_zeros_follow()? {
+                return Ok(Err(Flaw::Altered));
+            }
+            if self.salvages {
+                // An error is expected: the stream is incomplete.
+                drop(self.inflate(stream));
+            }
+            return Ok(Err(Flaw::Cut));
+        }
+        let before = self.text.len();
+        let inflated = self.inflate(stream);
+        let added = self.text.len() - before;
+        self.total += added as u64;
+        let end = self.offset + 4 + bytes.len() as u64;
+        let is_too_large =
+            added > BLOCK_BYTES || before > LINE_BYTES_MAX || self.total > UNCOUNTED_BYTES + RATIO_MAX * end;
+        if is_too_large || inflated.is_err() {
+            self.text.truncate(before);
+            return Ok(Err(if is_too_large { Flaw::TooLarge } else { Flaw::Altered }));
+        }
+        (self.chain, self.offset) = (linked, end);
+        Ok(Ok(true))
     }
-    let before = text.len();
-    let most = BLOCK_BYTES as u64 + 1;
-    ZlibDecoder::new(stream).take(most).read_to_end(text).map_err(|_| "a block is no zlib stream")?;
-    if text.len() - before > BLOCK_BYTES {
-        return Err("a block holds more text than blocks do");
+
+    fn inflate(&mut self, stream: &[u8]) -> io::Result<usize> {
+        ZlibDecoder::new(stream).take(BLOCK_BYTES as u64 + 1).read_to_end(&mut self.text)
     }
-    if text.len() > TEXT_BYTES_MAX {
-        return Err("the file holds more text than files do");
+
+    /// Fewer at the end of the file.
+    fn bytes(&mut self, count: usize) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::with_capacity(count);
+        (&mut self.from).take(count as u64).read_to_end(&mut bytes)?;
+        Ok(bytes)
     }
-    *chain = linked;
-    Ok(bytes)
+
+    fn only_zeros_follow(&mut self) -> io::Result<bool> {
+        let other = (&mut self.from).bytes().find(|byte| !matches!(byte, Ok(0)));
+        Ok(other.transpose()?.is_none())
+    }
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     const MAGIC: &[u8] = b"a magic\n";
 
-    #[test]
-    fn blocks_that_hold_too_much_are_refused() {
-        let mut stream = ZlibEncoder::new(Vec::new(), Compression::default());
-        stream.write_all(&vec![b'a'; 64 * BLOCK_BYTES]).unwrap();
-        let stream = stream.finish().unwrap();
-        let mut bytes = MAGIC.to_vec();
-        bytes.extend(u32::try_from(stream.len()).unwrap().to_le_bytes());
-        bytes.extend(&stream);
-        bytes.extend(link(&Sha256::digest(MAGIC).into(), &stream));
-        let damage = read(&bytes, MAGIC).unwrap().damage.unwrap();
-        assert_eq!((damage.offset, damage.what), (8, "a block holds more text than blocks do"));
+    /// A file with a block for each text.
+    pub(crate) fn written(magic: &[u8], texts: &[&str]) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let mut writer = Writer::new(&mut bytes, magic).unwrap();
+        for text in texts {
+            writer.write_all(text.as_bytes()).and_then(|()| writer.end_block()).unwrap();
+        }
+        bytes
+    }
+
+    pub(crate) fn read(magic: &[u8], bytes: &[u8]) -> (Vec<String>, Option<Flaw>) {
+        let mut reader = Reader::new(&bytes[magic.len()..], magic, false);
+        let lines = core::iter::from_fn(|| reader.line().unwrap()).collect();
+        (lines, reader.damage.map(|damage| damage.what))
     }
 
     #[test]
-    fn what_was_put_into_blocks_is_there_whenever_a_block_ends() {
-        let mut bytes = Vec::new();
-        let mut writer = Writer::new(&mut bytes, MAGIC).unwrap();
-        writer.end_block().unwrap();
-        for line in ["one\n", "two\n"] {
-            writer.write_all(line.as_bytes()).unwrap();
-            writer.end_block().unwrap();
+    fn blocks_and_files_that_inflate_too_much_are_refused() {
+        let mut stream = ZlibEncoder::new(Vec::new(), Compression::default());
+        stream.write_all(&vec![b'a'; 2 * BLOCK_BYTES]).unwrap();
+        let stream = stream.finish().unwrap();
+        let length = u32::try_from(stream.len()).unwrap().to_le_bytes();
+        let bytes = [MAGIC, &length, &stream, &link(&Sha256::digest(MAGIC).into(), &stream)].concat();
+        assert_eq!(read(MAGIC, &bytes), (Vec::new(), Some(Flaw::TooLarge)));
+        let line = "a".repeat(BLOCK_BYTES - 1) + "\n";
+        let (lines, flaw) = read(MAGIC, &written(MAGIC, &[line.as_str(); 40]));
+        assert_eq!((lines.len(), flaw), (17, Some(Flaw::TooLarge)));
+    }
+
+    #[test]
+    fn a_line_may_span_blocks() {
+        let bytes = written(MAGIC, &["", "one\ntw", "o\n"]);
+        assert_eq!(read(MAGIC, &bytes), (vec!["one".to_owned(), "two".to_owned()], None));
+    }
+
+    #[test]
+    fn zeros_in_place_of_the_end_are_a_cut_and_a_changed_byte_is_not() {
+        let (first, whole) = (written(MAGIC, &["one\n"]).len(), written(MAGIC, &["one\n", "two\n"]));
+        for length in first + 1..=whole.len() {
+            let padded = [&whole[..length], &[0; 1_500]].concat();
+            assert_eq!(read(MAGIC, &padded).1, Some(Flaw::Cut), "{length}");
+            assert_eq!(read(MAGIC, &whole[..length]).1, (length < whole.len()).then_some(Flaw::Cut));
         }
-        let chain = writer.chain();
-        let read = read(&bytes, MAGIC).unwrap();
-        assert_eq!((read.text.as_str(), read.damage, read.chain), ("one\ntwo\n", None, chain));
+        for place in first + 4..whole.len() {
+            let mut changed = whole.clone();
+            changed[place] = changed[place].wrapping_add(1).max(1);
+            assert_eq!(read(MAGIC, &changed), (vec!["one".to_owned()], Some(Flaw::Altered)), "{place}");
+        }
     }
 }

@@ -14,11 +14,14 @@ pub mod audit_log;
 pub mod baseline;
 /// The container of traces and audit logs.
 mod blocks;
+pub mod broadcast;
 pub mod cluster;
 pub mod coverage;
+pub mod effect;
 pub mod events;
 /// Exit codes, and how several outcomes add up to one.
 mod exit;
+pub mod input;
 /// A JUnit file for CI.
 mod junit;
 pub mod properties;
@@ -40,7 +43,7 @@ pub mod words;
 pub use exit::Exit;
 pub use junit::{Case, Outcome, Suite, junit};
 pub use report::Report;
-pub use run::{Checkpoint, Counts, Failure, LineError, RunResult, Step, StepOutcome};
+pub use run::{Checkpoint, Class, Counts, Failure, LineError, Related, RunResult, Step, StepOutcome};
 pub use seconds::{Seconds, SecondsError};
-pub use sweep::{Build, Finding, Hunt, Line, Measured, ScenarioResult, Seen, SweepResult};
+pub use sweep::{Build, Finding, Hunt, Line, Measured, Plan, ScenarioResult, Seen, SweepResult};
 pub use verdict::Verdict;

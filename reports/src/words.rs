@@ -47,9 +47,63 @@ pub fn shortened(text: &str, letters: usize) -> String {
     text.char_indices().nth(letters).map_or_else(|| printable(text), |(end, _)| printable(&text[..end]) + "…")
 }
 
+/// A text in which nodes have their names. `name` is asked for each word, and for the first ten digits of a whole peer id.
+#[must_use]
+pub fn with_names<'n>(text: &str, name: impl Fn(&str) -> Option<&'n str>) -> String {
+    let is_gap = |letter: char| !letter.is_ascii_alphanumeric();
+    let mut named = String::with_capacity(text.len());
+    for part in text.split_inclusive(is_gap) {
+        let (word, gap) = part.split_at(part.trim_end_matches(is_gap).len());
+        let known = name(if word.len() == 64 { &word[..10] } else { word });
+        // Nodes write `server-0a1b2c3d4e` and `server 0a1b2c3d4e`, but the name has the role already.
+        if let Some((role, _)) = known.filter(|_| word.len() >= 10).and_then(|name| name.rsplit_once('-'))
+            && let Some(before) = named.strip_suffix(['-', ' ']).and_then(|before| before.strip_suffix(role))
+        {
+            named.truncate(before.len());
+        }
+        named.push_str(known.unwrap_or(word));
+        named.push_str(gap);
+    }
+    named
+}
+
+/// Text that stays text in a line of GitHub's Markdown, also in a table.
+pub(crate) fn markdown(text: &str) -> String {
+    let mut escaped = String::new();
+    for letter in printable(&one_line(text)).chars() {
+        escaped.extend("\\`*_[]<>|&~$#@!".contains(letter).then_some('\\'));
+        escaped.push(letter);
+    }
+    escaped
+}
+
+/// A command as code in Markdown, whatever backticks it has.
+pub(crate) fn markdown_code(text: &str) -> String {
+    let longest = text.split(|letter| letter != '`').map(str::len).max().unwrap_or(0);
+    let (fence, space) = ("`".repeat(longest + 1), if longest > 0 { " " } else { "" });
+    format!("{fence}{space}{}{space}{fence}", printable(text))
+}
+
+pub(crate) fn one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_has_one_name_however_its_id_is_written() {
+        let name = |word: &str| (word == "ababababab").then_some("server-3");
+        let text = format!("server-ababababab, server ababababab, by=ababababab, {}@x ü", "ab".repeat(32));
+        assert_eq!(with_names(&text, name), "server-3, server-3, by=server-3, server-3@x ü");
+    }
+
+    #[test]
+    fn text_does_not_become_markdown() {
+        assert_eq!(markdown("<!-- a|b\n[c](d) \x1b"), "\\<\\!-- a\\|b \\[c\\](d) \u{fffd}");
+        assert_eq!(markdown_code("run a`b"), "`` run a`b ``");
+    }
 
     #[test]
     fn times_are_written_as_people_read_them() {

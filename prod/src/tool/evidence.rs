@@ -151,11 +151,7 @@ fn sentence(pair: &Contradiction) -> String {
 }
 
 fn read(path: &Path) -> Result<Contradiction, String> {
-    let length = std::fs::metadata(path).map_err(|reason| reason.to_string())?.len();
-    if length > BYTES_MAX {
-        return Err(format!("it has {length} bytes"));
-    }
-    let text = std::fs::read_to_string(path).map_err(|reason| reason.to_string())?;
+    let text = zipnet_reports::input::text(path, BYTES_MAX).map_err(|reason| reason.to_string())?;
     let file: File = serde_json::from_str(&text).map_err(|reason| super::misplaced(&reason))?;
     let pair = file.contradiction()?;
     pair.verify().map_err(|reason| reason.to_string())?;

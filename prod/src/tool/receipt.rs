@@ -1,29 +1,19 @@
 //! Receipts: files that show to anybody that a message was broadcast.
 
-use std::fs::{self, File};
-use std::io::{self, Read as _};
 use std::path::Path;
+use std::{fs, io};
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet::{Broadcast, InclusionProof, PeerId};
 use zipnet_core::checkpoint::verifier_key;
-use zipnet_node::config::parse_peer;
+use zipnet_reports::input;
 
 use super::{Outcome, message};
 use crate::flags;
 
-/// The longest file that is read: one with three signatures has less than two kilobytes.
-const BYTES_MAX: u64 = 1 << 20;
-
 /// The command line.
 pub(super) fn command() -> Command {
-    let servers = Arg::new("servers")
-        .long("servers")
-        .required(true)
-        .value_name("PEERS")
-        .action(ArgAction::Append)
-        .value_delimiter(',')
-        .value_parser(|text: &str| parse_peer(text).ok_or("write peer ids of 64 hexadecimal digits"));
+    let servers = flags::peers("servers").required(true);
     Command::new("receipt")
         .about("Receipts, which show that a message was broadcast")
         .subcommand_required(true)
@@ -31,7 +21,7 @@ pub(super) fn command() -> Command {
             Command::new("verify")
                 .about("Check whether a file proves that a message was broadcast, and print the message; works offline")
                 .after_help("Exit codes: 0 it does, 1 it does not, 2 a flag is wrong, 78 a value is wrong.")
-                .arg(Arg::new("file").required(true).value_name("FILE").help("A file that zipnet tail --receipts has written"))
+                .arg(Arg::new("file").required(true).action(ArgAction::Append).value_name("FILE").help("Files that zipnet tail --receipts has written"))
                 .arg(servers.clone().help("Servers that must all have signed, separated by commas")),
         )
         .subcommand(
@@ -41,10 +31,7 @@ pub(super) fn command() -> Command {
         )
 }
 
-/// Judges a file, or prints keys.
-///
-/// # Errors
-/// If the file proves nothing.
+/// Judges files, or prints keys.
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let Some((name, matches)) = matches.subcommand() else { unreachable!("clap requires a command") };
     let servers: Vec<PeerId> = matches.get_many("servers").expect("it is required").copied().collect();
@@ -52,22 +39,32 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         servers.iter().for_each(|server| flags::print(&format!("{}\n", verifier_key(server))));
         return Ok(0);
     }
-    let path = matches.get_one::<String>("file").expect("it is required");
-    let proof = read(Path::new(path)).map_err(|reason| format!("{path} is no receipt: {reason}"))?;
-    let (log, round) = proof.verify(&servers).map_err(|reason| format!("{path} fails to {reason}"))?;
-    flags::print(&format!(
-        "every named server has signed that this message is in the record of {round} in log {log}:\n    {}\n",
-        message::shown(&proof.message)
-    ));
-    Ok(0)
+    let mut code = 0;
+    for path in matches.get_many::<String>("file").expect("it is required") {
+        match verify(path, &servers) {
+            Ok(said) => flags::print(&said),
+            Err(reason) => {
+                flags::say(&format!("error: {reason}"));
+                code = 1;
+            }
+        }
+    }
+    Ok(code)
 }
 
+fn verify(path: &str, servers: &[PeerId]) -> Result<String, String> {
+    let proof = read(Path::new(path)).map_err(|reason| format!("{path} is no receipt: {reason}"))?;
+    let (log, round) = proof.verify(servers).map_err(|reason| format!("{path} fails to {reason}"))?;
+    let message = message::shown(&proof.message);
+    Ok(format!(
+        "every named server has signed that this message is in the record of {round} in log {log}:\n    {message}\n"
+    ))
+}
+
+/// Mail and editors change line ends, and the space around lines and around the whole. No signature covers these.
 fn read(path: &Path) -> Result<InclusionProof, String> {
-    let mut file = File::open(path).map_err(|reason| reason.to_string())?.take(BYTES_MAX + 1);
-    let text = io::read_to_string(&mut file).map_err(|reason| reason.to_string())?;
-    if file.limit() == 0 {
-        return Err(format!("it has more than {BYTES_MAX} bytes"));
-    }
+    let text = input::text(path, input::MIB).map_err(|reason| reason.to_string())?;
+    let text: String = text.trim().lines().flat_map(|line| [line.trim(), "\n"]).collect();
     text.parse().map_err(|reason| format!("failed to {reason}"))
 }
 
