@@ -1,9 +1,11 @@
 //! The events of a trace: who is who in them, and what brought one about.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::Seconds;
-use crate::words::{printable, shortened};
+use crate::effect::{self, Effect, Milestone};
+use crate::words::{printable, shortened, with_names};
+use crate::{Failure, Seconds};
 
 /// Work of a machine, on its disk for example, takes up to this long in a simulation and ends with a timer.
 const WORK_NANOS: u64 = 2_000_000;
@@ -21,12 +23,14 @@ pub struct Event<'a> {
     pub number: u64,
     /// When it happened, in virtual nanoseconds.
     pub nanos: u64,
-    /// The machine at which it happened, as `n` and a number; `-` if it was none.
+    /// The node at which it happened; `-` if it was none. Traces of version 1 have `n` and a number.
     pub node: &'a str,
     /// What kind of thing happened.
     pub kind: &'a str,
-    /// The rest in words. Of a message: connection, machine at the other end, channel, name, and length.
+    /// The rest. Of a message: connection, machine at the other end, channel, name, and length. Of an effect: an [`Effect`].
     pub detail: &'a str,
+    /// The first digits of the hash of its bytes.
+    pub hash: &'a str,
 }
 
 /// All of them, in order.
@@ -34,7 +38,7 @@ pub struct Event<'a> {
 pub struct Events<'a> {
     all: Vec<Event<'a>>,
     /// What machines and peers are called in the scenario.
-    names: BTreeMap<&'a str, &'a str>,
+    names: BTreeMap<String, &'a str>,
     /// Which event sent what another one delivered, by their places.
     sent: BTreeMap<usize, usize>,
     messages: Vec<Message<'a>>,
@@ -79,12 +83,31 @@ impl Fate {
 }
 
 impl<'a> Event<'a> {
-    fn read(line: &'a str) -> Option<Self> {
+    /// `None` if the line is something else.
+    #[must_use]
+    pub fn read(line: &'a str) -> Option<Self> {
         let mut words = line.splitn(5, ' ');
         let (number, nanos) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
         let (node, kind, rest) = (words.next()?, words.next()?, words.next()?);
-        let (detail, _) = rest.rsplit_once('#')?;
-        Some(Self { number, nanos, node, kind, detail: detail.trim_end() })
+        let (detail, hash) = rest.rsplit_once('#')?;
+        Some(Self { number, nanos, node, kind, detail: detail.trim_end(), hash })
+    }
+
+    /// Of an effect: the name that it has in logs and scenarios, like `round-finalized`.
+    #[must_use]
+    pub fn name(&self) -> Option<Cow<'a, str>> {
+        effect::name(self.detail).filter(|_| self.kind == "effect")
+    }
+
+    pub(crate) fn milestone(&self) -> Option<Milestone> {
+        (self.kind == "effect").then(|| Milestone::of(self.detail))?
+    }
+
+    /// Whether later events cannot be understood without it: it says who is who, or what was done to whom.
+    #[must_use]
+    pub fn is_landmark(&self) -> bool {
+        matches!(self.kind, "note" | "fault" | "disk-crash")
+            || self.name().is_some_and(|name| name == "spawning")
     }
 
     /// Whether it happened at a machine, and not in the simulator around them.
@@ -135,12 +158,16 @@ impl<'a> Events<'a> {
         self.all.binary_search_by_key(&number, |event| event.number).ok()
     }
 
-    /// The machines at which something happened, in the order in which they were made.
+    /// The machines at which something happened, servers first, then aggregators, then clients.
     #[must_use]
     pub fn machines(&self) -> Vec<&'a str> {
         let at_machines = self.all.iter().filter(|event| event.is_at_machine());
-        let sorted: BTreeSet<_> = at_machines.map(|event| (event.node.len(), event.node)).collect();
-        sorted.into_iter().map(|(_, node)| node).collect()
+        let mut machines = Vec::from_iter(at_machines.map(|event| event.node).collect::<BTreeSet<_>>());
+        machines.sort_by_key(|node| {
+            let name = self.name(node);
+            (!name.contains("server"), name.contains("client"), name.len(), name)
+        });
+        machines
     }
 
     /// What the scenario calls a machine or a peer. Any other word stays as it is.
@@ -205,6 +232,16 @@ impl<'a> Events<'a> {
         causes.into_iter().filter_map(|place| self.all.get(place)).collect()
     }
 
+    /// The place of the event at which a failure was noticed, if that event is what failed. After a timeout it is not.
+    #[must_use]
+    pub fn noticed(&self, failure: &Failure) -> Option<usize> {
+        self.place(failure.event).filter(|place| {
+            let event = &self.all[*place];
+            failure.node.as_deref() == Some(self.name(event.node))
+                && failure.at_s == Seconds::from_nanos(event.nanos)
+        })
+    }
+
     /// The same as [`Events::led_to`], by places.
     #[must_use]
     pub fn causes(&self, place: usize) -> Vec<usize> {
@@ -247,44 +284,65 @@ impl<'a> Events<'a> {
         self.all.iter().enumerate().take(place + 1).rev().filter(move |(_, event)| Some(event.node) == node)
     }
 
-    /// An event for people, with the names of the scenario.
+    /// An event for people, with the names of the scenario. An effect is the node's log line.
     #[must_use]
     pub fn words(&self, event: &Event<'a>) -> String {
-        let Event { number, nanos, node, kind, .. } = event;
-        let (node, detail) = (self.name(node), self.detail(event));
-        let seconds = Seconds::from_nanos(*nanos).to_string();
-        shortened(format!("{number:>7} {seconds:>9} s  {node:<13} {kind} {detail}").trim_end(), LETTERS)
+        let (number, seconds) = (event.number, Seconds::from_nanos(event.nanos).to_string());
+        let line = format!("{number:>7} {seconds:>9} s  {:<13} {}", self.name(event.node), self.said(event));
+        shortened(line.trim_end(), LETTERS)
     }
 
-    /// Node, kind and the whole detail of an event, with a space between them: what a search looks at.
+    /// The same in full, without number and time.
     #[must_use]
     pub fn sentence(&self, event: &Event<'a>) -> String {
-        printable(format!("{} {} {}", self.name(event.node), event.kind, self.detail(event)).trim_end())
+        printable(format!("{} {}", self.name(event.node), self.said(event)).trim_end())
+    }
+
+    /// The line of an event with the names of the scenario, and with an effect in words.
+    #[must_use]
+    pub fn line(&self, event: &Event<'a>) -> String {
+        let Event { number, nanos, node, kind, hash, .. } = event;
+        let name = event.name().map(|name| format!("{name}: ")).unwrap_or_default();
+        format!("{number} {nanos} {} {kind} {name}{} #{hash}", self.name(node), self.detail(event))
+    }
+
+    /// Whether a search finds an event: by its [sentence](Self::sentence), or by the other spellings of an effect.
+    #[must_use]
+    pub fn matches(&self, event: &Event<'a>, is_match: impl Fn(&str) -> bool) -> bool {
+        let Some(name) = event.name() else { return is_match(&self.sentence(event)) };
+        let (node, detail) = (self.name(event.node), printable(&self.detail(event)));
+        [format!("{name}:"), format!("effect {name}:"), format!("effect {}", effect::alias(&name))]
+            .iter()
+            .any(|name| is_match(&format!("{node} {name} {detail}")))
     }
 
     /// The detail of an event with the names of the scenario.
     #[must_use]
     pub fn detail(&self, event: &Event<'a>) -> String {
-        let mut detail = String::new();
-        for part in event.detail.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric()) {
-            let word = part.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric());
-            detail.push_str(self.name(word));
-            detail.push_str(part.strip_prefix(word).unwrap_or_default());
-        }
-        detail
+        let logged = (event.kind == "effect").then(|| Effect::read(event.detail)).flatten();
+        let text = logged.map_or(Cow::Borrowed(event.detail), |effect| effect.text().into());
+        with_names(&text, |word| self.names.get(word).copied())
+    }
+
+    /// The kind of an event or the name of an effect, and its detail.
+    #[must_use]
+    pub fn said(&self, event: &Event<'a>) -> String {
+        let detail = self.detail(event);
+        event.name().map_or_else(|| format!("{} {detail}", event.kind), |name| format!("{name}: {detail}"))
     }
 }
 
 /// Machines are named when they start, and peers when their nodes do.
-fn names<'a>(all: &[Event<'a>]) -> BTreeMap<&'a str, &'a str> {
+fn names<'a>(all: &[Event<'a>]) -> BTreeMap<String, &'a str> {
     let mut names = BTreeMap::new();
     for event in all {
         if let ("note", Some(start)) = (event.kind, event.detail.strip_prefix("start ")) {
-            names.insert(event.node, start.split(' ').next().unwrap_or(start));
+            names.insert(event.node.to_owned(), start.split(' ').next().unwrap_or(start));
         }
-        let peer = event.detail.strip_prefix("Spawning ").and_then(|spawning| spawning.split_once("PeerId("));
-        if let Some(((_, peer), name)) = peer.zip(names.get(event.node).copied()) {
-            names.insert(peer.split(')').next().unwrap_or(peer), name);
+        if event.is_landmark()
+            && let Some(Milestone::Spawned { peer }) = event.milestone()
+        {
+            names.insert(peer, names.get(event.node).copied().unwrap_or(event.node));
         }
     }
     names.retain(|_, name| name.len() <= NAME_LEN_MAX);
@@ -372,12 +430,34 @@ mod tests {
     }
 
     #[test]
+    fn an_effect_is_shown_as_its_log_line_and_found_by_each_of_its_names() {
+        let peer = "ab".repeat(32);
+        let lines = format!(
+            "0 0 server-3 effect {{\"event\":\"spawning\",\"role\":\"server\",\"peer\":\"{peer}\"}} #00\n\
+             1 5 server-1 effect {{\"event\":\"server-departed\",\"server\":\"{peer}\",\"more\":1}} #00\n"
+        );
+        let events = Events::read(&lines);
+        let departed = &events.all()[1];
+        assert_eq!(
+            events.sentence(departed),
+            "server-1 server-departed: committee: server departed server=server-3"
+        );
+        for pattern in
+            ["server-1 server-departed", "effect server-departed", "effect ServerDeparted", "=server-3"]
+        {
+            assert!(events.matches(departed, |text| text.contains(pattern)), "{pattern}");
+        }
+        let old = Events::read("0 0 n0 effect Core(Applied(HeaderLive { round: Round(1) })) #00");
+        assert!(old.matches(&old.all()[0], |text| text.contains("round-live")));
+    }
+
+    #[test]
     fn names_are_those_of_the_scenario() {
         let events = Events::read(SAMPLE);
         let [opened, sent] = events.last(2, 7) else { panic!("two were asked for") };
         assert_eq!(
             events.words(opened),
-            "      6     0.002 s  server-1      effect Opened { of: PeerId(client-1) }"
+            "      6     0.002 s  server-1      opened: Opened { of: PeerId(client-1) }"
         );
         assert_eq!(
             events.words(sent),

@@ -1,7 +1,8 @@
-//! What lasts for a while in a run: steps, rounds and faults, as its events tell of them.
+//! What lasts for a while in a run: steps, rounds, leaders and faults, as its events tell of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::effect::Milestone;
 use crate::events::{Event, Events};
 use crate::words::printable;
 
@@ -12,6 +13,8 @@ pub struct Span<'a> {
     pub track: Track<'a>,
     /// In a few words.
     pub label: String,
+    /// Whether it is a round that was abandoned.
+    pub is_abandoned: bool,
     /// The place of the event with which it begins.
     pub from: usize,
     /// The place of the event with which it ends; the last one if it never does.
@@ -25,6 +28,11 @@ pub enum Track<'a> {
     Steps,
     /// A round, from the first server that opens it to the first one that ends it.
     Rounds,
+    /// A server leads, as it says itself.
+    Leads {
+        /// As events name it.
+        node: &'a str,
+    },
     /// Something is wrong with a machine.
     Faults {
         /// As events name it.
@@ -64,7 +72,7 @@ struct Timeline<'a> {
     /// Where among the spans those are that have not ended.
     open: BTreeMap<Track<'a>, usize>,
     /// Every server says the same when a round opens.
-    openings: BTreeSet<&'a str>,
+    openings: BTreeSet<String>,
     cut: Links<'a>,
     bad: Links<'a>,
 }
@@ -80,8 +88,10 @@ impl<'a> Timeline<'a> {
         };
         match (event.kind, verb) {
             ("note", "step") => self.begin(Track::Steps, rest),
-            ("note", "kill") => self.begin(faults("process"), "crashed"),
-            ("note", "exit") => self.begin(faults("process"), "stopped"),
+            ("note", "kill" | "exit") => {
+                self.end(Track::Leads { node: event.node });
+                self.begin(faults("process"), if verb == "kill" { "crashed" } else { "stopped" });
+            }
             ("note", "pause") => self.begin(faults("process"), "paused"),
             ("note", "start" | "resume") => self.end(faults("process")),
             ("fault", _) if event.detail == "the disk is sound" => self.end(faults("disk")),
@@ -90,26 +100,31 @@ impl<'a> Timeline<'a> {
             ("fault", "mend") => drop(self.cut.remove(&link())),
             ("fault", "model") => self.bad.extend([link()]),
             ("fault", "default") => self.bad.clear(),
-            // What a server reads again from its log happened long ago.
-            ("effect", _) if !verb.starts_with("Past(") => self.round(event.detail),
+            ("effect", _) => event.milestone().into_iter().for_each(|it| self.reach(event.node, it)),
             _ => {}
         }
     }
 
-    fn round(&mut self, detail: &'a str) {
-        let Some((_, applied)) = detail.split_once("Applied(Round") else { return };
-        let Some((_, number)) = applied.split_once("round: Round(") else { return };
-        let round = format!("r{}", number.split(')').next().unwrap_or_default());
-        match applied.split(' ').next() {
-            Some("Opened") if self.openings.insert(detail) => self.begin(Track::Rounds, &round),
-            Some(end @ ("Finalized" | "Abandoned")) => {
+    fn reach(&mut self, node: &'a str, milestone: Milestone) {
+        match milestone {
+            Milestone::Opened { round, header } => {
+                if self.openings.insert(header) {
+                    self.begin(Track::Rounds, &round.to_string());
+                }
+            }
+            Milestone::Ended { round, is_abandoned } => {
                 let open = self.open.get(&Track::Rounds).map(|open| &mut self.spans[*open]);
-                if let Some(span) = open.filter(|span| span.label == round) {
-                    span.label = format!("{round} {}", end.to_lowercase());
+                if let Some(span) = open.filter(|span| span.label == round.to_string()) {
+                    span.label = format!("{round} {}", if is_abandoned { "abandoned" } else { "finalized" });
+                    span.is_abandoned = is_abandoned;
                     self.end(Track::Rounds);
                 }
             }
-            Some(_) | None => {}
+            Milestone::Leader { term, local: true } => {
+                self.begin(Track::Leads { node }, &format!("leads term {term}"));
+            }
+            Milestone::Leader { local: false, .. } => self.end(Track::Leads { node }),
+            Milestone::Spawned { .. } => {}
         }
     }
 
@@ -129,7 +144,13 @@ impl<'a> Timeline<'a> {
     fn begin(&mut self, track: Track<'a>, label: &str) {
         self.end(track);
         self.open.insert(track, self.spans.len());
-        self.spans.push(Span { track, label: printable(label), from: self.place, to: self.last });
+        self.spans.push(Span {
+            track,
+            label: printable(label),
+            is_abandoned: false,
+            from: self.place,
+            to: self.last,
+        });
     }
 
     fn end(&mut self, track: Track<'a>) {
@@ -172,6 +193,8 @@ mod tests {
 11 11 n2 effect Past(Applied(RoundOpened { header: Header { round: Round(1) } })) #00
 12 12 n0 fault the disk is full #00
 13 13 - note step second #00
+14 14 n1 effect {\"event\":\"leader\",\"leader\":null,\"store\":null,\"term\":4,\"local\":true} #00
+15 15 n1 effect Consensus(Leader { term: 5, leader: None, me: false }) #00
 ",
         );
         let spans = spans(&events);
@@ -182,8 +205,9 @@ mod tests {
             (Track::Rounds, "r7 abandoned", 1, 6),
             (Track::Faults { node: "n1", part: "cut links" }, "cut links", 4, 8),
             (Track::Faults { node: "n2", part: "process" }, "crashed", 9, 10),
-            (Track::Faults { node: "n0", part: "disk" }, "the disk is full", 12, 13),
-            (Track::Steps, "second", 13, 13),
+            (Track::Faults { node: "n0", part: "disk" }, "the disk is full", 12, 15),
+            (Track::Steps, "second", 13, 15),
+            (Track::Leads { node: "n1" }, "leads term 4", 14, 15),
         ];
         assert_eq!(spans, expected);
     }

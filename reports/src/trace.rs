@@ -1,20 +1,25 @@
 //! One run in one file that travels: the scenario, the seed, the build, its events in words, its choices, and what the run came to.
 //!
-//! The file is text in blocks (`reports/src/blocks.rs`) behind the line `zipnet trace 1`. The first line is a [`Header`], the last one
-//! a result line of the kind `run`, and the lines between are events as in an event log.
+//! The file is text in blocks (`reports/src/blocks.rs`) behind the line `zipnet trace 2`. The first line is a [`Header`], the last one
+//! a result line of the kind `run`, and the lines between are events as in an event log. Version 1 differs in how
+//! [effects](crate::effect) and nodes are written.
 
 use core::fmt;
-use std::io::{self, Read, Write};
+use std::io::{self, BufReader, Read, Write};
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::blocks::Damage;
-use crate::blocks::{self, Text};
+use crate::blocks;
+pub use crate::blocks::{Damage, Flaw};
 use crate::run::LineError;
 use crate::{Build, RunResult};
 
-const MAGIC: &[u8] = b"zipnet trace 1\n";
+const MAGIC: &[u8] = b"zipnet trace 2\n";
+const MAGIC_1: &[u8] = b"zipnet trace 1\n";
 const _: () = assert!(zipnet_facts::formats::TRACE.is_named_by(MAGIC));
+
+/// Text of a trace, in bytes. Readers accept no more than this.
+const TEXT_BYTES_MAX: usize = 1 << 30;
 
 /// What was run, and by what.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +87,8 @@ impl<W: Write> Writer<W> {
         let mut writer = blocks::Writer::new(to, MAGIC)?;
         writer.write_all(serde_json::to_string(header).map_err(io::Error::other)?.as_bytes())?;
         writer.write_all(b"\n")?;
+        // In a block of its own: the header is all that a replay needs.
+        writer.end_block()?;
         Ok(Self(writer))
     }
 
@@ -108,31 +115,43 @@ impl<W: Write> Write for Writer<W> {
 }
 
 impl Trace {
-    /// Reads a trace as far as it is whole.
+    /// Reads a trace up to the first damaged block, or up to where the file was cut.
     ///
     /// # Errors
     /// If it does not even say what was run.
-    pub fn read(mut from: impl Read) -> Result<Self, TraceError> {
-        let mut bytes = Vec::new();
-        from.read_to_end(&mut bytes).map_err(TraceError::Io)?;
-        let Text { text, damage, .. } = blocks::read(&bytes, MAGIC).ok_or(TraceError::Foreign)?;
-        let Some((header, lines)) = text.split_once('\n') else {
-            let missing =
-                Damage { offset: MAGIC.len() as u64, what: "the file ends before its first line does" };
-            return Err(TraceError::Headless(damage.unwrap_or(missing)));
+    pub fn read(from: impl Read) -> Result<Self, TraceError> {
+        let (mut from, mut magic) = (BufReader::new(from), Vec::new());
+        (&mut from).take(MAGIC.len() as u64).read_to_end(&mut magic).map_err(TraceError::Io)?;
+        if ![MAGIC, MAGIC_1].contains(&&magic[..]) {
+            return Err(TraceError::Foreign);
+        }
+        let mut lines = blocks::Reader::new(from, &magic, true);
+        let Some(header) = lines.line().map_err(TraceError::Io)? else {
+            let empty = Damage { offset: magic.len() as u64, what: Flaw::Cut };
+            return Err(TraceError::Headless(lines.damage.unwrap_or(empty)));
         };
-        let header = serde_json::from_str(header).map_err(TraceError::Header)?;
-        if damage.is_some() {
-            return Ok(Self { header, events: lines.to_owned(), result: None, damage });
+        let header = serde_json::from_str(&header).map_err(TraceError::Header)?;
+        let (mut events, mut last) = (String::new(), 0);
+        while let Some(line) = lines.line().map_err(TraceError::Io)? {
+            if events.len() + line.len() >= TEXT_BYTES_MAX {
+                lines.stop(Flaw::TooLarge);
+                break;
+            }
+            last = events.len();
+            events.push_str(&line);
+            events.push('\n');
         }
-        let last = lines.trim_end_matches('\n').rfind('\n').map_or(0, |end| end + 1);
-        let (events, last) = lines.split_at(last);
-        if !last.starts_with('{') {
-            let damage = Damage { offset: bytes.len() as u64, what: "the file ends before the run does" };
-            return Ok(Self { header, events: lines.to_owned(), result: None, damage: Some(damage) });
+        let result = events[last..].starts_with('{').then(|| events.split_off(last));
+        if result.is_none() {
+            lines.stop(Flaw::Cut);
         }
-        let result = RunResult::from_line(last).map_err(TraceError::Result)?;
-        Ok(Self { header, events: events.to_owned(), result: Some(result), damage: None })
+        let result = result.filter(|_| lines.damage.is_none()).map(|line| RunResult::from_line(&line));
+        Ok(Self {
+            header,
+            events,
+            result: result.transpose().map_err(TraceError::Result)?,
+            damage: lines.damage,
+        })
     }
 }
 
@@ -140,7 +159,7 @@ impl fmt::Display for TraceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Io(reason) => reason.fmt(f),
-            Self::Foreign => f.write_str("this is no trace of version 1"),
+            Self::Foreign => f.write_str("it is not a trace of version 1 or 2"),
             Self::Headless(damage) => damage.fmt(f),
             Self::Header(reason) => write!(f, "its first line does not say what was run: {reason}"),
             Self::Result(reason) => write!(f, "its last line: {reason}"),
@@ -219,6 +238,17 @@ mod tests {
             }
         }
         assert!(matches!(Trace::read(&b"something else"[..]), Err(TraceError::Foreign)));
+    }
+
+    #[test]
+    fn a_cut_trace_is_read_up_to_the_cut() {
+        let events = events(4_000);
+        let bytes = written(&events);
+        for percent in [30, 60, 90] {
+            let trace = Trace::read(&bytes[..bytes.len() * percent / 100]).unwrap();
+            assert!(trace.events.lines().count() > 40 * (percent - 10), "{percent}");
+        }
+        assert_eq!(Trace::read(&bytes[..bytes.len() - 1]).unwrap().events, events);
     }
 
     #[test]

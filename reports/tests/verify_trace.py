@@ -10,12 +10,13 @@ import struct
 import sys
 import zlib
 
-MAGIC = b"zipnet trace 1\n"
+MAGICS = (b"zipnet trace 1\n", b"zipnet trace 2\n")
 
 
 def blocks(data):
     """Yields the text of each block; stops with an error at the first that is not what was written."""
-    chain, at = hashlib.sha256(MAGIC).digest(), len(MAGIC)
+    at = len(MAGICS[0])
+    chain = hashlib.sha256(data[:at]).digest()
     while at < len(data):
         (length,) = struct.unpack_from("<I", data.ljust(at + 4, b"\0"), at)
         stream, end = data[at + 4 : at + 4 + length], data[at + 4 + length : at + 36 + length]
@@ -34,8 +35,8 @@ def fail(reason):
 def main():
     with open(sys.argv[1], "rb") as file:
         data = file.read()
-    if not data.startswith(MAGIC):
-        fail("this is no trace of version 1")
+    if not data.startswith(MAGICS):
+        fail("this is not a trace of version 1 or 2")
     lines = b"".join(blocks(data)).decode().splitlines()
     header, result = json.loads(lines[0]), json.loads(lines[-1])
     if result.get("kind") != "run":

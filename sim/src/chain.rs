@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use zipnet_core::time::Time;
+use zipnet_reports::words::with_names;
 
 use crate::random::{self, Branch};
 
@@ -185,6 +186,11 @@ impl Recorder {
     #[must_use]
     pub fn with_view(log: Log, view: View) -> Self {
         Self { view, ..Self::new(log) }
+    }
+
+    /// What a machine is called in the lines of events.
+    pub fn name(&self, node: NodeIndex, name: &str) {
+        self.inner().names.insert(node.to_string(), name.to_owned());
     }
 
     /// Behind this event, everything is drawn anew.
@@ -357,6 +363,8 @@ struct Inner {
     counts: BTreeMap<Kind, u64>,
     /// One for every finished block.
     checkpoints: Vec<Checkpoint>,
+    /// By how a [`NodeIndex`] is written.
+    names: BTreeMap<String, String>,
     log: Log,
     kept: VecDeque<String>,
     write_error: Option<std::io::Error>,
@@ -376,6 +384,7 @@ impl Inner {
             time: Time::default(),
             counts: BTreeMap::new(),
             checkpoints: Vec::new(),
+            names: BTreeMap::new(),
             log,
             kept: VecDeque::new(),
             write_error: None,
@@ -420,8 +429,11 @@ impl Inner {
             Log::Window(range) => range.contains(&self.events),
         };
         if keep {
-            let detail = detail();
-            self.keep(&line(self.events, at, node, kind, &detail, body));
+            let named = |text: &str| with_names(text, |word| self.names.get(word).map(String::as_str));
+            // Notes and effects have the text of users and nodes, which stays as it is.
+            let detail = if matches!(kind, Kind::Note | Kind::Effect) { detail() } else { named(&detail()) };
+            let line = line(self.events, at, &named(&node.to_string()), kind, &detail, body);
+            self.keep(&line);
         }
 
         if matches!(self.stop, Stop::At(event, _) if event <= self.events)
@@ -481,7 +493,7 @@ fn begin(previous: &[u8; 32]) -> blake3::Hasher {
 }
 
 /// `<number> <t_ns> <node> <kind> <detail> #<first 8 hexadecimal digits of the hash of the body>`
-fn line(number: u64, at: Time, node: NodeIndex, kind: Kind, detail: &str, body: &[&[u8]]) -> String {
+fn line(number: u64, at: Time, node: &str, kind: Kind, detail: &str, body: &[&[u8]]) -> String {
     let mut hasher = blake3::Hasher::new();
     for part in body {
         hasher.update(part);

@@ -80,7 +80,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         }
     };
     let events = Events::read(&lines);
-    trace::led_to("what led to it, each by what stands above it:", &events, end, usize::MAX);
+    result.failure.iter().for_each(|failure| trace::causal_chain(&events, failure));
     if let Some(event) = first_effect(&job, &lines, end) {
         say("\nthe first event that would be another one without the planted defect:");
         events.last(1, event).iter().for_each(|event| say(&events.words(event)));

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
+use serde_json::{Map, Value};
 use zipnet_reports::events::{Events, Fate};
 use zipnet_reports::words::printable;
 use zipnet_reports::{Exit, Seconds, report};
@@ -62,6 +63,11 @@ pub(crate) struct Exported {
     node: Option<String>,
     kind: String,
     detail: String,
+    /// Of an effect: its name in logs and scenarios, and the JSON object of its log line.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fields: Option<Map<String, Value>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<ExportedMessage>,
 }
@@ -87,7 +93,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     }
     let Some(trace) = trace::read(&flags.file) else { return Exit::Configuration };
     if let Some(damage) = &trace.damage {
-        warn(&format!("warning: {damage}"));
+        warn(&format!("warning: the trace is {damage}"));
     }
     let events = Events::read(&trace.events);
     let places = match places(flags, &events) {
@@ -181,7 +187,7 @@ fn shiviz(events: &Events<'_>, places: Range<usize>, to: &mut impl Write) -> io:
             carried.insert(arrival, clock.clone());
         }
         // ShiViz is a page, and is not relied on to keep markup from being markup.
-        let said = printable(&format!("{} {}", event.kind, events.detail(event))).replace('<', "‹");
+        let said = printable(&events.said(event)).replace('<', "‹");
         writeln!(to, "{host} {} {} {} {said}", serde_json::to_string(clock)?, event.number, event.nanos)?;
     }
     Ok(())
@@ -208,6 +214,8 @@ impl Exported {
             node: event.is_at_machine().then(|| printable(events.name(event.node))),
             kind: printable(event.kind),
             detail: printable(&events.detail(event)),
+            name: event.name().map(|name| printable(&name)),
+            fields: event.name().and_then(|_| serde_json::from_str(event.detail).ok()),
             message,
         }
     }

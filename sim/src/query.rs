@@ -37,7 +37,7 @@ pub(crate) struct Flags {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("order").multiple(true).requires("event"))]
 struct Question {
-    /// Only traces with an event like this: a regular expression for its node, kind and detail, such as 'server-. note kill'.
+    /// Only traces with an event like this: a regular expression for its node, name and text, such as 'server-. round-abandoned'.
     #[arg(long, value_name = "PATTERN", value_parser = pattern)]
     event: Option<Regex>,
     /// The event must come after one like this.
@@ -123,7 +123,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     if matching == 0 && exit == Exit::Held { Exit::NothingSelected } else { exit }
 }
 
-/// A regular expression for [`Events::sentence`]. Case matters only if it has a capital letter.
+/// A regular expression for [`Events::matches`]. Case matters only if it has a capital letter.
 pub(crate) fn pattern(text: &str) -> Result<Regex, regex_lite::Error> {
     RegexBuilder::new(text).case_insensitive(!text.contains(char::is_uppercase)).build()
 }
@@ -136,9 +136,11 @@ impl Question {
         let all = events.all();
         let mut places = [Vec::new(), Vec::new(), Vec::new()];
         for (place, event) in all.iter().enumerate() {
-            let sentence = events.sentence(event);
             for (pattern, places) in [&self.after, &self.event, &self.before].into_iter().zip(&mut places) {
-                if pattern.as_ref().is_some_and(|pattern| pattern.is_match(&sentence)) {
+                if pattern
+                    .as_ref()
+                    .is_some_and(|pattern| events.matches(event, |text| pattern.is_match(text)))
+                {
                     places.push(place);
                 }
             }

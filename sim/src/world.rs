@@ -13,11 +13,10 @@ use openraft_rt::AsyncRuntime;
 use zipnet_core::id::PeerId;
 use zipnet_core::step::Step;
 use zipnet_core::time::Time;
-use zipnet_facts::Fact;
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::world::{Address, World};
 
-use crate::chain::{Kind, NodeIndex, Recorder, View, without_digests};
+use crate::chain::{Kind, NodeIndex, Recorder};
 use crate::chance::Chance;
 use crate::disk::{Crash, Platter, SimDisk};
 use crate::network::{Network, NetworkConfig, SimLink, Tap};
@@ -25,6 +24,8 @@ use crate::panics;
 use crate::processor::Processor;
 use crate::random::Random;
 use crate::runtime::{Local, SimRuntime, enrol, now};
+
+mod effect;
 
 /// Is told everything that nodes observe, in order: which node, when by virtual time, what.
 pub type Sink = Arc<dyn Fn(NodeIndex, Time, &Event) + Send + Sync>;
@@ -77,6 +78,7 @@ impl Simulation {
         };
         let random = self.random.fork(&format!("host {name}"));
         self.network.name(index, name);
+        self.recorder.name(index, name);
         let platter = Platter::new(index, name, self.recorder.clone(), &self.chance);
         let id = madsim::runtime::Handle::current().create_node().name(name).build().id();
         let processor = Processor::default();
@@ -539,15 +541,7 @@ impl Observer for SimWorld {
     }
 
     fn observe(&self, event: Event) {
-        let shown = match self.0.recorder.view() {
-            View::Whole => Some(format!("{event:?}")),
-            // Whoever asks a client for this line wants to know what became of messages.
-            View::Outside => event
-                .fact()
-                .filter(|fact| !matches!(fact, Fact::Published { .. }))
-                .map(|fact| without_digests(&format!("{fact:?}"))),
-        };
-        if let Some(shown) = shown {
+        if let Some(shown) = effect::detail(&event, self.0.recorder.view()) {
             self.0.recorder.note(now(), self.0.node, Kind::Effect, &shown);
         }
         (self.0.sink)(self.0.node, now(), &event);

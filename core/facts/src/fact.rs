@@ -56,6 +56,9 @@ macro_rules! facts {
         }
 
         impl Fact {
+            /// The name of every fact, and what it means.
+            pub const ALL: &[(&str, &str)] = &[$(($event, concat!($($doc),+)),)+];
+
             /// The stable name: the tag `event`.
             #[must_use]
             pub const fn name(&self) -> &'static str {

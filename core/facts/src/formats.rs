@@ -64,8 +64,8 @@ pub const EVIDENCE: Format<'static> = Format::new("evidence", 1);
 pub const MANIFEST: Format<'static> = Format::new("manifest", 1);
 /// Scenario files.
 pub const SCENARIO: Format<'static> = Format::new("scenario", 1);
-/// Traces of simulated runs.
-pub const TRACE: Format<'static> = Format::new("trace", 1);
+/// Traces of simulated runs. Version 1 has Rust debug text in place of typed effects.
+pub const TRACE: Format<'static> = Format::new("trace", 2).reads_from(1);
 /// Result lines of `zipnet-sim run --format json`.
 pub const RESULTS: Format<'static> = Format::new("results", 1);
 /// Files of `zipnet-sim run --save-baseline`. They do not contain their version.

@@ -146,6 +146,8 @@ pub enum Event {
     },
     /// Something that works but that an operator should know.
     Warned(String),
+    /// A warning that a small file of the state folder could not be read or written. The node goes on.
+    FileFailed(String),
     /// An invariant broke or the disk failed; the node stops on purpose.
     Fatal(String),
 }
@@ -258,7 +260,7 @@ impl Event {
             }
             Self::Departing => Fact::Departing,
             Self::Exiting { code, reason } => Fact::Exiting { code: *code, reason: reason.clone() },
-            Self::Warned(text) => Fact::Warning { text: text.clone() },
+            Self::Warned(text) | Self::FileFailed(text) => Fact::Warning { text: text.clone() },
             Self::Fatal(text) => Fact::Fatal { text: text.clone() },
             Self::EvidenceEnding(_) | Self::Holds(_) => return None,
         })

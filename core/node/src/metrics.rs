@@ -250,6 +250,7 @@ impl Metrics {
             | Event::Departing
             | Event::Exiting { .. }
             | Event::Warned(_)
+            | Event::FileFailed(_)
             | Event::Fatal(_) => {}
         }
     }

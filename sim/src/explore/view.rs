@@ -264,8 +264,9 @@ impl<'a> View<'a> {
         let all = self.events.all();
         let mut around = (1..=all.len())
             .map(|steps| (self.place + if forward { steps } else { all.len() - steps }) % all.len());
-        let found =
-            around.find(|place| self.shows(*place) && search.is_match(&self.events.sentence(&all[*place])));
+        let found = around.find(|place| {
+            self.shows(*place) && self.events.matches(&all[*place], |text| search.is_match(text))
+        });
         self.jump(found, "No event matches.");
     }
 

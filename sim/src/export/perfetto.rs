@@ -28,6 +28,7 @@ pub(super) fn write(events: &Events<'_>, places: Range<usize>, to: &mut impl Wri
         let track = match span.track {
             Track::Steps => "steps".to_owned(),
             Track::Rounds => "rounds".to_owned(),
+            Track::Leads { node } => format!("{}: leader", events.name(node)),
             Track::Faults { node, part } => format!("{}: {part}", events.name(node)),
         };
         let begin = TrackEvent { r#type: SLICE_BEGIN, name: span.label, ..TrackEvent::default() };
@@ -41,10 +42,8 @@ pub(super) fn write(events: &Events<'_>, places: Range<usize>, to: &mut impl Wri
     for place in places.clone() {
         let (event, message) = (&all[place], events.message(place));
         let detail = printable(&events.detail(event));
-        let name = message.map_or_else(
-            || name(event, &detail).to_owned(),
-            |message| format!("{} {}", event.kind, message.name),
-        );
+        let name = message
+            .map_or_else(|| name(event, &detail), |message| format!("{} {}", event.kind, message.name));
         let mut instant = TrackEvent {
             r#type: INSTANT,
             name: shortened(&name, NAME_LETTERS),
@@ -74,16 +73,10 @@ pub(super) fn write(events: &Events<'_>, places: Range<usize>, to: &mut impl Wri
     Ok(())
 }
 
-/// Events of one name have one colour, so that of an effect leaves out its values: `Sealed` for `Core(Sealed { … })`.
-fn name<'a>(event: &Event<'a>, detail: &'a str) -> &'a str {
-    match event.kind {
-        "effect" => {
-            let variants = detail.split([' ', ')', '"']).next().unwrap_or(detail);
-            variants.rsplit('(').find(|word| word.starts_with(char::is_uppercase)).unwrap_or(event.kind)
-        }
-        "note" | "fault" => detail,
-        _ => event.kind,
-    }
+/// Events of one name have one colour, so that of an effect leaves out its values.
+fn name(event: &Event<'_>, detail: &str) -> String {
+    let other = if matches!(event.kind, "note" | "fault") { detail } else { event.kind };
+    event.name().map_or_else(|| other.to_owned(), Into::into)
 }
 
 struct Writer<W> {

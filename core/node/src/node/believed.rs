@@ -31,7 +31,7 @@ pub(super) async fn load<W: Observer>(world: &W, instance: UniqueId) -> Believed
         let text = format!(
             "failed to read whom this aggregator believed: {reason}; it believes as at its first start"
         );
-        world.observe(Event::Warned(text));
+        world.observe(Event::FileFailed(text));
         Believed::default()
     })
 }
@@ -109,7 +109,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
             let text = format!(
                 "failed to keep whom this aggregator believes: {reason}; check the disk of the state folder"
             );
-            self.world.observe(Event::Warned(text));
+            self.world.observe(Event::FileFailed(text));
         }
     }
 }
