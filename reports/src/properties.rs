@@ -54,8 +54,10 @@ pub mod complete_roster;
 pub mod consent;
 pub mod disclaimers;
 pub mod durability;
+mod faults;
 pub mod fresh_keys;
 pub mod gauges;
+pub mod history;
 pub mod keystream_once;
 pub mod manners;
 pub mod model;
@@ -66,6 +68,7 @@ pub mod pace;
 pub mod participant_floor;
 pub mod participation;
 pub mod receipts;
+mod recent;
 pub mod round_numbers;
 pub mod slots;
 pub mod validity;
@@ -207,6 +210,8 @@ pub enum Seen<'a> {
     Killed,
     /// The node's disk was emptied or set back on purpose: what was on it is gone.
     DiskLost,
+    /// The node has failed to read or write one of its small files.
+    FileFailed,
     /// The node, its disk, its clock or what connects it is slowed down, stopped or changed, or is no longer. Shown by
     /// simulations only.
     Hindered {
@@ -259,7 +264,21 @@ impl<'a> Seen<'a> {
             | Self::Exited { .. }
             | Self::Killed
             | Self::DiskLost
+            | Self::FileFailed
             | Self::Hindered { .. } => None,
+        }
+    }
+
+    /// What kind of observation it is: the name of a fact, or a word for what only a simulation shows.
+    #[must_use]
+    pub fn kind(self) -> &'static str {
+        match self {
+            Self::Mixed(_) | Self::PadsGuessed(_) | Self::SlotGuessed { .. } => "vector",
+            Self::Drawn(_) => "round-key",
+            Self::Sealed { .. } => "request",
+            Self::Record(_) => "record",
+            Self::Gauge { .. } => "gauge",
+            _ => self.fact().map_or("step", Fact::name),
         }
     }
 
@@ -283,6 +302,8 @@ pub struct Violation {
     pub property: &'static str,
     /// What was seen, as a sentence fragment that fits behind "violated: ".
     pub detail: String,
+    /// Tells the ways apart in which the property can break: its [rule](Property::rule), or the [kind](Seen::kind) of observation.
+    pub rule: String,
 }
 
 /// A property of all runs.
@@ -306,6 +327,17 @@ pub trait Property: std::fmt::Debug + Send {
 
     /// Why nothing can be said so far, if that is so.
     fn cannot_tell(&self) -> Option<&'static str>;
+
+    /// How many cases it has checked so far: rounds, votes, partials, or what else it is about.
+    fn cases(&self) -> u64;
+
+    /// Which of its rules was broken last, if it tells them apart.
+    fn rule(&self) -> Option<String> {
+        None
+    }
+
+    /// Drops what it knows of the rounds before the previous call. Only an audit calls this, to bound its memory.
+    fn forget(&mut self) {}
 
     /// How many finalized rounds had a crowd of each size, if it looks at that.
     fn crowds(&self) -> Option<&BTreeMap<u64, u64>> {
@@ -397,6 +429,7 @@ pub struct Watch {
     properties: Vec<Box<dyn Property>>,
     /// Those that are not judged any more.
     waived: BTreeSet<&'static str>,
+    named: Named,
 }
 
 impl Default for Watch {
@@ -410,7 +443,19 @@ impl Watch {
     #[must_use]
     pub fn new(named: Named) -> Self {
         let properties = all().into_iter().chain(named.properties()).collect();
-        Self { properties, waived: BTreeSet::new() }
+        Self { properties, waived: BTreeSet::new(), named }
+    }
+
+    /// One of its properties, which has seen nothing yet.
+    #[must_use]
+    pub fn fresh(&self, name: &str) -> Option<Box<dyn Property>> {
+        Self::new(self.named).properties.into_iter().find(|property| property.name() == name)
+    }
+
+    /// How many cases each property has checked, unless it was waived.
+    #[must_use]
+    pub fn cases(&self) -> BTreeMap<String, u64> {
+        self.properties.iter().map(|property| (property.name().to_owned(), property.cases())).collect()
     }
 
     /// Shows something to every property.
@@ -422,7 +467,8 @@ impl Watch {
         let is_step = matches!(seen, Seen::Step(_) | Seen::Acknowledges { .. });
         for property in self.properties.iter_mut().filter(|property| !is_step || property.follows_steps()) {
             if let Err(detail) = property.see(now, subject, seen) {
-                return Err(Violation { property: property.name(), detail });
+                let rule = property.rule().unwrap_or_else(|| seen.kind().to_owned());
+                return Err(Violation { property: property.name(), detail, rule });
             }
         }
         Ok(())

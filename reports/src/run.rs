@@ -73,6 +73,9 @@ pub struct RunResult {
     /// How many finalized rounds hid their messages among so many honest clients, by that number.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub crowds: BTreeMap<u64, u64>,
+    /// How many cases each property has checked, by its name. A property that was waived is missing.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub checked: BTreeMap<String, u64>,
     /// The steps in the order in which they were reached.
     #[serde(default)]
     pub steps: Vec<Step>,
@@ -177,6 +180,51 @@ pub struct Failure {
     pub detail: String,
     /// The command that shows it again.
     pub reproduce: String,
+    /// In which way it was not met.
+    #[serde(default)]
+    pub class: Class,
+    /// The events that a violation is about, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<Related>,
+}
+
+/// In which way a property or a step has failed. Shrinking preserves it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Class {
+    /// The verb that failed, the kind of event that broke a property, or the rule of a model.
+    pub rule: String,
+    /// After a timeout: the causes of a stall that nodes report, and the reasons for which they refuse each other.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub causes: BTreeSet<String>,
+}
+
+impl Class {
+    /// A failure without causes.
+    #[must_use]
+    pub fn of(rule: &str) -> Self {
+        Self { rule: rule.to_owned(), causes: BTreeSet::new() }
+    }
+}
+
+/// An event that a violation is about.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Related {
+    /// Its number in the chain.
+    pub event: u64,
+    /// When it happened, in simulated time.
+    pub at_s: Seconds,
+    /// At which node.
+    pub node: String,
+    /// What happened: the node's log line, or what was done to the node.
+    pub text: String,
+}
+
+impl fmt::Display for Related {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "event {}, {} s, {}: {}", self.event, self.at_s, self.node, self.text)
+    }
 }
 
 /// The chain after a number of events.
@@ -433,6 +481,7 @@ pub(crate) fn sample() -> RunResult {
         sometimes: [("abandoned".into(), true)].into(),
         thresholds: [("duration".into(), vec![1, 2])].into(),
         crowds: [(4, 3)].into(),
+        checked: [("agreement".into(), 9), ("durability".into(), 0)].into(),
         steps: vec![Step {
             id: "swap[server-1]".into(),
             say: "Stop it.\nWait.".into(),
@@ -454,6 +503,13 @@ pub(crate) fn sample() -> RunResult {
             line: 12,
             detail: "1 participant, floor 2".into(),
             reproduce: "zipnet-sim run scenarios/runbooks/cold-start.toml --seed 1".into(),
+            class: Class::of("partial-made"),
+            events: vec![Related {
+                event: 4_095,
+                at_s: Seconds::from_millis(61_000),
+                node: "server-1".into(),
+                text: "made partial unblind round=r2 participants=1".into(),
+            }],
         }),
         checkpoints: vec![Checkpoint { events: 1_024, at_ns: 5, chain: "aa".into() }],
         window: vec!["7 timer".into()],

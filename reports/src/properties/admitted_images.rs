@@ -27,8 +27,7 @@ pub struct AdmittedImages {
     /// By who it is: the image of the latest process; `None` if it runs none that its evidence could prove.
     runs: BTreeMap<PeerId, Option<String>>,
     judges: BTreeMap<PeerId, Judge>,
-    /// A link was judged.
-    judged: bool,
+    cases: u64,
 }
 
 /// A node that asks for evidence.
@@ -65,7 +64,7 @@ impl AdmittedImages {
         let before = core::mem::take(&mut judge.rounds);
         for (other, _) in mixed.pads {
             let Some(image) = self.runs.get(other) else { continue };
-            self.judged = true;
+            self.cases += 1;
             if image.as_ref().is_some_and(|image| judge.images.contains(image)) {
                 continue;
             }
@@ -98,7 +97,7 @@ impl AdmittedImages {
         judge.told = now;
         for (peer, unfit) in &mut judge.links {
             let Some(image) = self.runs.get(peer) else { continue };
-            self.judged = true;
+            self.cases += 1;
             if image.as_ref().is_some_and(|image| judge.images.contains(image)) {
                 *unfit = Duration::ZERO;
                 continue;
@@ -143,8 +142,12 @@ impl Property for AdmittedImages {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        if self.judged {
+        if self.cases > 0 {
             None
         } else if self.judges.is_empty() {
             Some("nobody said which images anybody admits")

@@ -1,20 +1,20 @@
 //! No two nodes ever disagree about the output of a finished round.
 
-use std::collections::BTreeMap;
-
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
 /// One record per (log, round), on every server and every client, for ever.
 #[derive(Debug, Default)]
 pub struct Agreement {
     /// The first record that was told of, and at which node.
-    outputs: BTreeMap<(LogId, Round), (Digest, String)>,
+    outputs: Recent<(LogId, Round), (Digest, String)>,
     /// By record: its header, its number of participants and its roster, as they were told first.
-    contents: BTreeMap<Digest, (Digest, u32, Vec<PeerId>)>,
+    contents: Recent<Digest, (Digest, u32, Vec<PeerId>)>,
+    cases: u64,
 }
 
 impl Property for Agreement {
@@ -44,6 +44,7 @@ impl Property for Agreement {
             Some(Fact::RecordSeen { log, round, record, .. }) => (*log, *round, *record),
             _ => return Ok(()),
         };
+        self.cases += 1;
         let first = self.outputs.entry((log, round)).or_insert_with(|| (record, subject.name.clone()));
         if first.0 == record {
             return Ok(());
@@ -57,8 +58,17 @@ impl Property for Agreement {
         ))
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn forget(&mut self) {
+        self.outputs.forget();
+        self.contents.forget();
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        self.outputs.is_empty().then_some("no record was told of")
+        (self.cases == 0).then_some("no record was told of")
     }
 }
 

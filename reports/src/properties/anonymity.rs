@@ -149,6 +149,10 @@ impl Property for Anonymity {
         }
     }
 
+    fn cases(&self) -> u64 {
+        self.crowds.values().sum()
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
         (self.next == 0).then_some("nothing shows what is mixed")
     }

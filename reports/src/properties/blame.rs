@@ -8,6 +8,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_facts::{Fact, Refusal};
 
+use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// The causes that say of whom they name that it is away, late, or lacks something. Others point to whoever knows more.
@@ -38,13 +39,10 @@ const DAZED: Duration = Duration::from_secs(1);
 pub struct Blame {
     /// Since when each node runs; `None` once something has happened to it.
     well: BTreeMap<PeerId, Option<Time>>,
-    /// Until when a node is no judge of others, because something is the matter with itself.
-    dazed: BTreeMap<PeerId, Time>,
     /// Pairs of nodes whose settings have kept them from linking, as the first has reported.
     mismatched: BTreeSet<(PeerId, PeerId)>,
-    simulated: bool,
-    /// Somebody deviates, and may keep others waiting.
-    liars: bool,
+    faults: Faults,
+    cases: u64,
 }
 
 impl Property for Blame {
@@ -57,12 +55,7 @@ impl Property for Blame {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.simulated |= matches!(seen, Seen::Drawn(_));
-        self.liars |= subject.liar;
-        if let Seen::Hindered { over } = seen {
-            self.dazed.insert(subject.peer, if over { now.after(DAZED) } else { Time::NEVER });
-        }
-        let is_dazed = self.dazed.get(&subject.peer).is_some_and(|until| now < *until);
+        self.faults.see(now, subject, seen);
         match seen {
             Seen::Started(_) => {
                 self.well.entry(subject.peer).or_insert(Some(now));
@@ -84,7 +77,11 @@ impl Property for Blame {
                     reason: Refusal::Universe | Refusal::Instance | Refusal::GroupProof,
                 },
             ) => _ = self.mismatched.insert((subject.peer, *peer)),
-            Seen::Fact(Fact::Stalled { causes }) if self.simulated && !self.liars && !is_dazed => {
+            // A node that has a fault itself is no judge of others.
+            Seen::Fact(Fact::Stalled { causes })
+                if self.faults.are_benign() && !self.faults.affected_within(subject.node, DAZED, now) =>
+            {
+                self.cases += 1;
                 let blamed = causes.iter().filter(|stall| BLAMES.contains(&&*stall.cause));
                 for (cause, peer) in
                     blamed.flat_map(|stall| stall.peers.iter().map(move |peer| (&stall.cause, peer)))
@@ -109,8 +106,12 @@ impl Property for Blame {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.simulated).then_some("only a simulation knows all that happens to a node")
+        (!self.faults.simulated).then_some("only a simulation knows all that happens to a node")
     }
 }
 

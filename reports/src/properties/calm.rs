@@ -8,6 +8,7 @@ use zipnet_core::machine::{Abandonment, Outcome};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// How long after a trouble or a change its effects may last.
@@ -24,16 +25,14 @@ const AT_ONCE: Duration = Duration::from_secs(3);
 pub struct Calm {
     /// When something last happened to a node, or somebody came or went.
     since: Time,
-    /// Those to whom something still happens, and those who know why rounds stall.
-    hindered: BTreeSet<usize>,
+    faults: Faults,
+    /// The nodes that report a stall.
     stalled: BTreeSet<usize>,
     /// The newest round that somebody has seen opened, and when.
     opened: Option<(Round, Time)>,
     /// The newest one that was opened while something was the matter. Clients wait long for what became of it.
     troubled: Round,
-    simulated: bool,
-    liars: bool,
-    judged: bool,
+    cases: u64,
 }
 
 impl Property for Calm {
@@ -42,30 +41,21 @@ impl Property for Calm {
     }
 
     fn sentence(&self) -> &'static str {
-        "While nothing happens to anybody, rounds are finished and the leader stays."
+        "While nothing happens to anybody, rounds are finished, and the leader and the links of servers stay."
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.simulated |= matches!(seen, Seen::Drawn(_));
-        self.liars |= subject.liar;
-        let is_calm = self.hindered.is_empty() && self.stalled.is_empty() && now >= self.since.after(SETTLED);
+        let is_calm = !self.faults.any() && self.stalled.is_empty() && now >= self.since.after(SETTLED);
+        self.faults.see(now, subject, seen);
         if let Some((round, _)) = self.opened.filter(|_| !is_calm) {
             self.troubled = round;
         }
         match seen {
-            Seen::Hindered { over } => {
-                self.since = now;
-                if over {
-                    self.hindered.remove(&subject.node);
-                } else {
-                    self.hindered.insert(subject.node);
-                }
-            }
             Seen::Started(_) | Seen::Exited { .. } | Seen::Killed => {
                 self.stalled.remove(&subject.node);
                 self.since = now;
             }
-            Seen::DiskLost | Seen::Deviates | Seen::Admits { .. } => self.since = now,
+            Seen::Hindered { .. } | Seen::DiskLost | Seen::Deviates | Seen::Admits { .. } => self.since = now,
             Seen::Fact(fact) => match fact {
                 Fact::ServerDeparted { .. }
                 | Fact::ServerLeaving { .. }
@@ -91,8 +81,8 @@ impl Property for Calm {
                 Fact::RoundOpened { round, .. } if self.opened.is_none_or(|(newest, _)| newest < *round) => {
                     self.opened = Some((*round, now));
                 }
-                _ if !is_calm || !self.simulated || self.liars => {}
-                Fact::RoundFinalized { .. } => self.judged = true,
+                _ if !is_calm || !self.faults.are_benign() => {}
+                Fact::RoundFinalized { .. } => self.cases += 1,
                 Fact::RoundAbandoned { round, reason, .. }
                     if *reason != Abandonment::TooFewEnvelopes
                         && self
@@ -100,8 +90,11 @@ impl Property for Calm {
                             .is_some_and(|(last, at)| last == *round && now >= at.after(AT_ONCE)) =>
                 {
                     return Err(format!(
-                        "{round} was given up ({reason:?}), and nothing had happened to anybody"
+                        "{round} was abandoned ({}) without any fault", reason.name()
                     ));
+                }
+                Fact::Unlinked { peer, role: Role::Server | Role::Aggregator, .. } if subject.role == Role::Server => {
+                    return Err(format!("{} lost its link to {} without any fault", subject.name, peer.short()));
                 }
                 Fact::Leader { term, local: true, .. } => {
                     return Err(format!(
@@ -124,8 +117,15 @@ impl Property for Calm {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.judged).then_some("there was always something the matter with somebody")
+        if !self.faults.simulated {
+            return Some("only a simulation knows all that happens to a node");
+        }
+        (self.cases == 0).then_some("no round was finalized 45 s or more after the last fault or change")
     }
 }
 

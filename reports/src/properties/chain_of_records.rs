@@ -6,6 +6,7 @@ use zipnet_core::id::{Digest, LogId, Round};
 use zipnet_core::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
+use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
 /// So a reader who trusts one record cannot be shown another past.
@@ -18,7 +19,7 @@ pub struct ChainOfRecords {
     /// By log: the digest of each record that was told of.
     known: BTreeMap<LogId, BTreeMap<Round, Digest>>,
     /// By record: the one before it, as it was told first.
-    links: BTreeMap<Digest, Digest>,
+    links: Recent<Digest, Digest>,
     /// By node: the log and, if its process has told of one and nothing is missing since, the round of its last record.
     told: BTreeMap<usize, (LogId, Round)>,
     /// Nodes whose processes were started by whoever watches.
@@ -27,8 +28,7 @@ pub struct ChainOfRecords {
     shown: BTreeMap<usize, (LogId, BTreeSet<Round>)>,
     /// Something was not told: it was lost, or the process was there before the watch.
     missing: bool,
-    /// Some record had a record before it that is known, or none because it is the first.
-    judged: bool,
+    cases: u64,
 }
 
 impl ChainOfRecords {
@@ -66,12 +66,12 @@ impl ChainOfRecords {
             return Ok(());
         }
         let follows = told.is_some_and(|(log, round)| log == end.log && round < end.round);
-        let is_other = known.values().any(|digest| *digest == end.previous)
+        let is_other = end.previous != before && known.values().any(|digest| *digest == end.previous)
             || end.previous == Digest::default()
             || end.round == Round(1);
         known.insert(end.round, end.record);
         if end.previous == before {
-            self.judged = true;
+            self.cases += 1;
             return Ok(());
         }
         if self.missing && !follows && !is_other {
@@ -131,8 +131,20 @@ impl Property for ChainOfRecords {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn forget(&mut self) {
+        self.links.forget();
+        for known in self.known.values_mut() {
+            let newest = known.last_key_value().map(|(round, _)| *round);
+            known.retain(|round, record| Some(*round) == newest || self.links.contains(record));
+        }
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.judged).then_some("no record was told of with the one before it")
+        (self.cases == 0).then_some("no record was told of with the one before it")
     }
 }
 

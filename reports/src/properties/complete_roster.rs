@@ -6,6 +6,7 @@ use zipnet_core::id::{Digest, PeerId, Role, Round};
 use zipnet_core::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
+use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// As long as one server of the roster is honest, nobody can unblind without it: so nobody may, and a partial that was
@@ -18,10 +19,9 @@ pub struct CompleteRoster {
     unsigned: BTreeMap<usize, Vec<Unsigned>>,
     /// When each server was last interrupted, if whoever starts it shows when: a log alone may begin late.
     interrupted: BTreeMap<PeerId, Time>,
-    hindered: BTreeSet<PeerId>,
+    faults: Faults,
     liars: bool,
-    /// A record was told of.
-    told: bool,
+    cases: u64,
 }
 
 /// A log takes signatures under so many of its newest records.
@@ -65,7 +65,7 @@ impl CompleteRoster {
     }
 
     fn see_end(&mut self, subject: &Subject, end: &RoundEnd) -> Result<(), String> {
-        self.told = true;
+        self.cases += 1;
         let roster: BTreeSet<_> = end.servers.iter().collect();
         for (what, have) in [("signatures", &end.signed), ("partials", &end.partials)] {
             let have: BTreeSet<_> = have.iter().collect();
@@ -108,8 +108,7 @@ impl CompleteRoster {
             return Ok(());
         };
         let is_whole = |server: &PeerId| {
-            !self.hindered.contains(server)
-                && self.interrupted.get(server).is_some_and(|last| *last < open.at)
+            !self.faults.affect(server) && self.interrupted.get(server).is_some_and(|last| *last < open.at)
         };
         if !self.liars && end.servers.iter().all(is_whole) {
             let servers = end.servers.iter().copied().collect();
@@ -153,10 +152,7 @@ impl Property for CompleteRoster {
             self.interrupt(now, subject, matches!(seen, Seen::Started(_)));
         }
         // Its signatures may not get through for as long as it is hindered.
-        if let Seen::Hindered { over } = seen
-            && (!over || self.hindered.remove(&subject.peer))
-        {
-            self.hindered.extend((!over).then_some(subject.peer));
+        if self.faults.see(now, subject, seen) || matches!(seen, Seen::Hindered { over: false }) {
             self.interrupt(now, subject, false);
         }
         match seen.fact() {
@@ -187,8 +183,12 @@ impl Property for CompleteRoster {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.told).then_some("no record was told of")
+        (self.cases == 0).then_some("no record was told of")
     }
 }
 

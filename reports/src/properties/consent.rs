@@ -19,7 +19,7 @@ pub struct Consent {
     /// Whoever deviates may sign without saying so.
     liars: BTreeSet<PeerId>,
     farewells: BTreeSet<PeerId>,
-    judged: bool,
+    cases: u64,
 }
 
 /// One process of a client.
@@ -84,7 +84,7 @@ impl Property for Consent {
                 (client.pins, client.cadence) = (pins.clone(), cadence);
             }
             (Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { payload }, .. }), _) if !subject.liar => {
-                self.judged = true;
+                self.cases += 1;
                 let judged = self.sealed(subject.node, mixed, payload.is_some());
                 return judged
                     .map_err(|how| format!("in {}, {} seals {how}", mixed.header.round, subject.name));
@@ -98,8 +98,12 @@ impl Property for Consent {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.judged).then_some("nothing shows under which headers clients seal")
+        (self.cases == 0).then_some("nothing shows under which headers clients seal")
     }
 }
 

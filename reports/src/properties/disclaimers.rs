@@ -6,15 +6,17 @@ use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
 /// Clients seal a message again because the whole roster has disclaimed the round in which it was. One false disclaimer,
 /// and both rounds can be read and compared. It binds the server and not its process: a restart takes nothing back.
 #[derive(Debug, Default)]
 pub struct Disclaimers {
-    /// By server and header.
-    partials: BTreeSet<(PeerId, Digest)>,
-    disclaimed: BTreeSet<(PeerId, Digest)>,
+    /// By server and header: whether it has made a partial, and whether it has disclaimed the round.
+    said: Recent<(PeerId, Digest), (bool, bool)>,
+    byzantine: BTreeSet<PeerId>,
+    cases: u64,
 }
 
 impl Property for Disclaimers {
@@ -27,27 +29,45 @@ impl Property for Disclaimers {
     }
 
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        let (round, header) = match seen.fact() {
-            Some(Fact::PartialMade { round, header, .. }) => {
-                self.partials.insert((subject.peer, *header));
-                (round, header)
+        if subject.liar {
+            self.byzantine.insert(subject.peer);
+        }
+        let (server, round, header, is_partial) = match seen.fact() {
+            Some(Fact::PartialMade { round, header, .. }) => (subject.peer, round, header, true),
+            // A server's own log need not admit it.
+            Some(Fact::PartialApplied { round, header, server, .. }) if !self.byzantine.contains(server) => {
+                (*server, round, header, true)
             }
-            Some(Fact::Disclaimed { round, header }) => {
-                self.disclaimed.insert((subject.peer, *header));
-                (round, header)
-            }
+            Some(Fact::Disclaimed { round, header }) => (subject.peer, round, header, false),
             _ => return Ok(()),
         };
-        let said = (subject.peer, *header);
-        if !subject.liar && self.partials.contains(&said) && self.disclaimed.contains(&said) {
-            return Err(format!("{} has disclaimed {round} and made a partial in it", subject.name));
+        self.cases += 1;
+        let (has_made, has_disclaimed) = self.said.entry((server, *header)).or_default();
+        *has_made |= is_partial;
+        *has_disclaimed |= !is_partial;
+        if subject.liar || !(*has_made && *has_disclaimed) {
+            Ok(())
+        } else if server == subject.peer {
+            Err(format!("{} has disclaimed {round} and made a partial in it", subject.name))
+        } else {
+            Err(format!(
+                "{} has disclaimed {round}, and {} applied its partial",
+                server.short(),
+                subject.name
+            ))
         }
-        Ok(())
+    }
+
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn forget(&mut self) {
+        self.said.forget();
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {
-        let told = !self.partials.is_empty() || !self.disclaimed.is_empty();
-        (!told).then_some("no partial and no disclaimer was told of")
+        (self.cases == 0).then_some("no partial and no disclaimer was told of")
     }
 }
 

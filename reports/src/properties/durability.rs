@@ -20,6 +20,7 @@ pub struct Durability {
     lost: BTreeSet<(PeerId, StoreId)>,
     /// Entries were acknowledged.
     told: bool,
+    cases: u64,
 }
 
 impl Durability {
@@ -48,6 +49,7 @@ impl Property for Durability {
         match seen.fact() {
             Some(Fact::Opened { store, last_log, term }) => {
                 self.store.insert(peer, *store);
+                self.cases += u64::from(self.acknowledged.contains_key(&(peer, *store)));
                 if self.lost.contains(&(peer, *store)) {
                     return Err(format!(
                         "{} lost its disk and came back as the same store {:x}",
@@ -88,6 +90,10 @@ impl Property for Durability {
             _ => {}
         }
         Ok(())
+    }
+
+    fn cases(&self) -> u64 {
+        self.cases
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {

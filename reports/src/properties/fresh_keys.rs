@@ -77,6 +77,10 @@ impl Property for FreshKeys {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.drawn.len() as u64
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
         self.drawn.is_empty().then_some("nothing shows which round keys are drawn")
     }

@@ -14,6 +14,7 @@ const LAG_S: u64 = 8;
 pub struct Gauges {
     /// What each gauge showed and should have shown when it was read last, and since when.
     read: BTreeMap<(usize, &'static str), ([u64; 2], Time)>,
+    cases: u64,
 }
 
 impl Property for Gauges {
@@ -30,6 +31,7 @@ impl Property for Gauges {
             self.read.retain(|(node, _), _| *node != subject.node);
         }
         let Seen::Gauge { name, shown, held } = seen else { return Ok(()) };
+        self.cases += 1;
         let (last, since) = self.read.entry((subject.node, name)).or_insert(([shown, held], now));
         if core::mem::replace(last, [shown, held]) != [shown, held] {
             *since = now;
@@ -42,6 +44,10 @@ impl Property for Gauges {
             ));
         }
         Ok(())
+    }
+
+    fn cases(&self) -> u64 {
+        self.cases
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {

@@ -7,6 +7,7 @@ use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
 /// A pad is a function of client, server and header. So a client seals one vector per header, a server unblinds one
@@ -20,15 +21,21 @@ pub struct KeystreamOnce {
     /// By client and header: the hash of the first vector.
     vectors: BTreeMap<(PeerId, Digest), [u8; 32]>,
     /// By server and header: the first aggregate.
-    unblinded: BTreeMap<(PeerId, Digest), Digest>,
+    unblinded: Recent<(PeerId, Digest), Digest>,
     nonces: BTreeMap<[u8; 32], Digest>,
-    /// An envelope or a partial was told of.
-    told: bool,
+    byzantine: BTreeSet<PeerId>,
+    cases: u64,
 }
 
 impl KeystreamOnce {
+    /// Whether the server has unblinded another aggregate under this header.
+    fn is_second(&mut self, server: PeerId, header: &Digest, aggregate: &Digest) -> bool {
+        self.cases += 1;
+        self.unblinded.entry((server, *header)).or_insert(*aggregate) != aggregate
+    }
+
     fn see_mixed(&mut self, subject: &Subject, mixed: &Mixed<'_>) -> Result<(), String> {
-        self.told = true;
+        self.cases += 1;
         let round = mixed.header.round;
         if *self.nonces.entry(mixed.header.nonce).or_insert(mixed.digest) != mixed.digest {
             return Err(format!(
@@ -76,6 +83,7 @@ impl Property for KeystreamOnce {
             self.sealed.remove(&subject.node);
         }
         if subject.liar {
+            self.byzantine.insert(subject.peer);
             return Ok(());
         }
         if let Seen::Mixed(mixed) = seen {
@@ -83,28 +91,44 @@ impl Property for KeystreamOnce {
         }
         match seen.fact() {
             Some(Fact::Sealed { header, round, .. }) => {
-                self.told = true;
+                self.cases += 1;
                 if !self.sealed.entry(subject.node).or_default().insert(*header) {
                     return Err(format!("{} sealed twice under the header of {round}", subject.name));
                 }
             }
-            Some(Fact::PartialMade { header, aggregate, round, .. }) => {
-                self.told = true;
-                let first = self.unblinded.entry((subject.peer, *header)).or_insert(*aggregate);
-                if first != aggregate {
-                    return Err(format!(
-                        "{} unblinded two aggregates under the header of {round}",
-                        subject.name
-                    ));
+            Some(Fact::PartialMade { header, aggregate, round, .. })
+                if self.is_second(subject.peer, header, aggregate) =>
+            {
+                return Err(format!("{} unblinded two aggregates under the header of {round}", subject.name));
+            }
+            // A server's own log need not admit it.
+            Some(Fact::PartialApplied { header, aggregate, round, server, .. })
+                if !self.byzantine.contains(server) =>
+            {
+                if !self.is_second(*server, header, aggregate) {
+                    return Ok(());
                 }
+                return Err(format!(
+                    "{} applied a partial of {} in {round}, which has unblinded two aggregates under that header",
+                    subject.name,
+                    server.short()
+                ));
             }
             _ => {}
         }
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn forget(&mut self) {
+        self.unblinded.forget();
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.told).then_some("no envelope and no partial was told of")
+        (self.cases == 0).then_some("no envelope and no partial was told of")
     }
 }
 

@@ -1,12 +1,15 @@
-//! Honest nodes refuse nothing from each other but what delays, restarts and mistakes of operators explain.
+//! Honest nodes refuse nothing from each other but what delays, restarts and mistakes of operators explain. They link only
+//! within their instance, and servers only within their committee.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::{LogId, PeerId, Round};
+use zipnet_core::id::{GroupId, LogId, PeerId, Round};
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// What may be refused all the same: its kind, the reason, and how it comes about.
@@ -25,21 +28,49 @@ const EXPLAINED: [(&str, &str, &str); 9] = [
 /// A server that catches up on changes of the voters refuses a request now and then, and takes the next one.
 const CONTRADICTIONS_MAX: u32 = 5;
 
+/// How long a node that was paused takes to work through the connections that have queued up.
+const BACKLOG: Duration = Duration::from_secs(5);
+
 /// A node that refuses what others need in order to go on is rarely noticed: they send it again, or ask somebody else.
 #[derive(Debug, Default)]
 pub struct Manners {
     /// Who each peer is, and whether it deviates on purpose or repeats what is old.
     peers: BTreeMap<PeerId, (String, bool)>,
-    /// The logs that were started, and whether these are all: only a simulation shows what keyrings draw.
+    /// The logs that were started. In a simulation these are all.
     logs: BTreeSet<LogId>,
-    simulated: bool,
-    liars: bool,
+    faults: Faults,
+    /// Every instance that each peer has run in, and every committee of a server. A link may be reported after a restart.
+    instances: BTreeMap<PeerId, BTreeSet<(String, String)>>,
+    groups: BTreeMap<PeerId, BTreeSet<GroupId>>,
     /// Nodes whose present process was given too little room for strangers.
     cramped: BTreeSet<PeerId>,
     /// The last round that each server has declined for its past.
     declined: BTreeMap<PeerId, Round>,
     /// How often one server has found that another contradicts it.
     contradictions: BTreeMap<(PeerId, PeerId), u32>,
+    cases: u64,
+}
+
+impl Manners {
+    /// Judges the handshake by its result.
+    fn linked(&mut self, subject: &Subject, peer: &PeerId) -> Result<(), String> {
+        fn differ<T: Ord>(known: &BTreeMap<PeerId, BTreeSet<T>>, pair: [&PeerId; 2]) -> bool {
+            let [one, other] = pair.map(|peer| known.get(peer).filter(|all| !all.is_empty()));
+            one.zip(other).is_some_and(|(one, other)| one.is_disjoint(other))
+        }
+        self.cases += 1;
+        let pair = [&subject.peer, peer];
+        let what = if subject.liar || self.peers.get(peer).is_some_and(|(_, is_byzantine)| *is_byzantine) {
+            return Ok(());
+        } else if differ(&self.instances, pair) {
+            "instance"
+        } else if differ(&self.groups, pair) {
+            "committee"
+        } else {
+            return Ok(());
+        };
+        Err(format!("{} has linked with {}, which belongs to another {what}", subject.name, peer.short()))
+    }
 }
 
 impl Property for Manners {
@@ -51,21 +82,25 @@ impl Property for Manners {
         "Honest nodes refuse nothing from each other that delays and restarts do not explain."
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         let known = self.peers.entry(subject.peer).or_insert_with(|| (subject.name.clone(), false));
         // What it sent before it is honest again may still be under way.
         known.1 |= subject.liar || matches!(seen, Seen::Repeats);
-        self.simulated |= matches!(seen, Seen::Drawn(_));
-        self.liars |= subject.liar;
+        self.faults.see(now, subject, seen);
         if let Some(Fact::LogStarted { log }) = seen.fact() {
             self.logs.insert(*log);
         }
         match seen {
+            Seen::Started(start) => self.groups.entry(subject.peer).or_default().extend(start.group),
+            Seen::Fact(Fact::Up { network, instance, .. }) => {
+                self.instances.entry(subject.peer).or_default().insert((network.clone(), instance.clone()));
+            }
+            Seen::Fact(Fact::Linked { peer, .. }) => return self.linked(subject, peer),
             Seen::Cramped => _ = self.cramped.insert(subject.peer),
             Seen::Exited { .. } | Seen::Killed => _ = self.cramped.remove(&subject.peer),
             _ => {}
         }
-        let has_one_past = self.simulated && !self.liars && self.logs.len() == 1;
+        let has_one_past = self.faults.are_benign() && self.logs.len() == 1;
         let (kind, reason, from, explained) = match seen {
             // A header that was on its way while a round was finalized has an old past. The next one has not.
             Seen::Fact(Fact::HeaderDeclined { round, reason: Refused::WrongPrevious, .. })
@@ -89,7 +124,10 @@ impl Property for Manners {
             Seen::Fact(Fact::Rejected { kind, reason, from })
                 if kind == "link" && reason.ends_with("-full") =>
             {
-                (kind, &**reason, from, self.cramped.contains(&subject.peer))
+                // Each dial that has timed out during a pause arrives when the node goes on.
+                let has_backlog = reason == "peer-full"
+                    && (!self.faults.simulated || self.faults.affected_within(subject.node, BACKLOG, now));
+                (kind, &**reason, from, has_backlog || self.cramped.contains(&subject.peer))
             }
             Seen::Fact(Fact::Rejected { kind, reason, from }) => {
                 (kind, &**reason, from, EXPLAINED.iter().any(|(of, why, _)| of == kind && why == reason))
@@ -98,15 +136,20 @@ impl Property for Manners {
                 kind,
                 reason: reason @ (Refused::Equivocation | Refused::Malformed),
                 from: Some(from),
-            }) => (kind, reason.name(), from, self.liars || !self.simulated),
+            }) => (kind, reason.name(), from, !self.faults.are_benign()),
             _ => return Ok(()),
         };
+        self.cases += 1;
         match self.peers.get(from) {
             Some((sender, false)) if !subject.liar && !explained => {
                 Err(format!("{} has refused a message of {sender}: {kind}, {reason}", subject.name))
             }
             Some(_) | None => Ok(()),
         }
+    }
+
+    fn cases(&self) -> u64 {
+        self.cases
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {
@@ -146,7 +189,9 @@ mod tests {
 
     #[test]
     fn servers_of_one_log_do_not_contradict_each_other() {
-        let mut judge = Judge::new(Manners { simulated: true, ..Manners::default() });
+        let mut judge = Judge::new(Manners::default());
+        let paces = Seen::Paces { period: Default::default(), deadline: Default::default() };
+        judge.see("server-1", paces).expect("a simulation");
         let declined = |round| Fact::HeaderDeclined {
             round: Round(round),
             header: Default::default(),

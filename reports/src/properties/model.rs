@@ -23,9 +23,11 @@ mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_core::id::Round;
 use zipnet_core::server::Input::Committed;
 use zipnet_core::step::{Input, Step};
 use zipnet_core::time::Time;
+use zipnet_facts::Fact;
 
 use self::aggregator::Aggregator;
 use self::client::Client;
@@ -44,6 +46,11 @@ pub struct Model {
     snapshots: Snapshots,
     /// Those whose process has broken a rule on purpose.
     excused: BTreeSet<usize>,
+    /// The round that a server has opened last.
+    round: Option<Round>,
+    /// The rule that was broken last.
+    broken: Option<String>,
+    cases: u64,
 }
 
 #[derive(Debug)]
@@ -99,7 +106,11 @@ impl Property for Model {
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         let mut verdict = self.disks.entry(subject.node).or_default().see(now, seen);
         if let Seen::Step(step) = seen {
+            self.cases += 1;
             verdict = verdict.and(self.follow(subject.node, step));
+        }
+        if let Seen::Fact(Fact::RoundOpened { round, .. }) = seen {
+            self.round = Some(*round);
         }
         if seen.begins() {
             self.excused.remove(&subject.node);
@@ -112,11 +123,25 @@ impl Property for Model {
             }
             return Ok(());
         }
-        verdict.map_err(|what| format!("{} {what}", subject.name))
+        verdict.map_err(|broken| {
+            let rule = self.broken.insert(broken.rule());
+            let when = self
+                .round
+                .map_or_else(|| "before the first round".to_owned(), |round| format!("during {round}"));
+            format!("{} {broken} ({when}; the rule is at {rule})", subject.name)
+        })
     }
 
     fn follows_steps(&self) -> bool {
         true
+    }
+
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn rule(&self) -> Option<String> {
+        self.broken.clone()
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {

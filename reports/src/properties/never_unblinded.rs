@@ -17,15 +17,14 @@ pub struct NeverUnblinded {
     rosters: BTreeMap<Digest, Vec<PeerId>>,
     /// By header and aggregate: who has made a partial of it. Only of aggregates with too few participants.
     made: BTreeMap<(Digest, Digest), BTreeSet<PeerId>>,
-    /// A partial or a record was told of.
-    told: bool,
+    cases: u64,
 }
 
 impl NeverUnblinded {
     /// No aggregate of fewer participants than this.
     #[must_use]
     pub const fn new(below: u32) -> Self {
-        Self { below, rosters: BTreeMap::new(), made: BTreeMap::new(), told: false }
+        Self { below, rosters: BTreeMap::new(), made: BTreeMap::new(), cases: 0 }
     }
 
     /// Whether there is an aggregate of too few participants under a header of which all have made a partial.
@@ -62,7 +61,7 @@ impl Property for NeverUnblinded {
                 self.judge(header, *round)
             }
             Some(Fact::PartialMade { header, aggregate, participants, round, .. }) => {
-                self.told = true;
+                self.cases += 1;
                 if *participants >= self.below {
                     return Ok(());
                 }
@@ -70,7 +69,7 @@ impl Property for NeverUnblinded {
                 self.judge(header, *round)
             }
             Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) if !subject.liar => {
-                self.told = true;
+                self.cases += 1;
                 if end.participants >= self.below {
                     return Ok(());
                 }
@@ -80,8 +79,12 @@ impl Property for NeverUnblinded {
         }
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.told).then_some("no partial and no record was told of")
+        (self.cases == 0).then_some("no partial and no record was told of")
     }
 }
 

@@ -15,8 +15,7 @@ use super::{Property, Seen, Start, Subject};
 #[derive(Debug, Default)]
 pub struct NoMixedGroups {
     members: BTreeMap<PeerId, Member>,
-    /// A record of somebody was judged whose group is known.
-    judged: bool,
+    cases: u64,
 }
 
 /// What is known of one server.
@@ -33,7 +32,7 @@ impl NoMixedGroups {
         let Some(group) = self.members.get(&subject.peer).and_then(|member| member.group) else {
             return Ok(());
         };
-        self.judged = true;
+        self.cases += 1;
         let belongs = |peer: &PeerId| {
             self.members.get(peer).is_some_and(|member| {
                 member.group == Some(group) && member.log.is_none_or(|log| log == end.log)
@@ -83,8 +82,12 @@ impl Property for NoMixedGroups {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        if self.judged {
+        if self.cases > 0 {
             None
         } else if self.members.values().any(|member| member.group.is_some()) {
             Some("no record was told of")

@@ -6,6 +6,7 @@ use zipnet_core::id::{Digest, LogId, PeerId, RaftId, StoreId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
 /// Terms and indexes belong to a log. A server learns the name of its log from the log, so what it said before that is
@@ -13,13 +14,14 @@ use super::{Property, Seen, Subject};
 #[derive(Debug, Default)]
 pub struct OneLeader {
     leaders: BTreeMap<(LogId, u64), RaftId>,
-    commands: BTreeMap<(LogId, u64), (u64, Digest)>,
+    commands: Recent<(LogId, u64), (u64, Digest)>,
     votes: BTreeMap<(PeerId, StoreId, u64), RaftId>,
     servers: BTreeMap<PeerId, Server>,
     /// What earlier processes of a server knew, by their disks: a server may take back a log that it had set aside.
     earlier: BTreeMap<(PeerId, StoreId), Server>,
     /// A leader was told of.
     told: bool,
+    cases: u64,
 }
 
 /// What is known of one server.
@@ -42,6 +44,7 @@ enum Claim {
 
 impl OneLeader {
     fn judge(&mut self, log: LogId, claim: Claim, name: &str) -> Result<(), String> {
+        self.cases += 1;
         match claim {
             Claim::Leads { term, leader } => {
                 let first = self.leaders.entry((log, term)).or_insert(leader);
@@ -158,6 +161,14 @@ impl Property for OneLeader {
             }
             _ => Ok(()),
         }
+    }
+
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn forget(&mut self) {
+        self.commands.forget();
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {

@@ -1,13 +1,14 @@
 //! A round gets its time, and does not wait for what is there.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use zipnet_core::id::{Digest, PeerId, Role, Round};
 use zipnet_core::machine::Abandonment;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// A proposal that was lost is in the log after so long, unless something else happens.
@@ -21,13 +22,12 @@ const SLACK: Duration = Duration::from_millis(10);
 #[derive(Debug, Default)]
 pub struct Pace {
     servers: BTreeMap<PeerId, Server>,
-    /// When something last happened to a server or between two, and to whom something still does.
+    /// When something last happened to a server or between two.
     troubled_at: Time,
-    hindered: BTreeSet<usize>,
+    faults: Faults,
     /// Until when the clock of a server was wrong.
     drifted: BTreeMap<usize, Time>,
-    simulated: bool,
-    liars: bool,
+    cases: u64,
 }
 
 /// One process.
@@ -103,7 +103,7 @@ impl Pace {
             });
             made.is_some_and(|(under, at)| under == *header && now.since(at.max(self.troubled_at)) >= RESENT)
         };
-        let server = missing.iter().find(had_it).filter(|_| self.hindered.is_empty())?;
+        let server = missing.iter().find(had_it).filter(|_| !self.faults.affect_a_server())?;
         Some(format!("gives up {round} for lack of what {} has made long ago", server.short()))
     }
 }
@@ -118,13 +118,12 @@ impl Property for Pace {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.liars |= subject.liar;
-        if self.liars || subject.role != Role::Server {
+        self.faults.see(now, subject, seen);
+        if self.faults.byzantine || subject.role != Role::Server {
             return Ok(());
         }
         match seen {
             Seen::Paces { period, deadline } => {
-                self.simulated = true;
                 self.servers.insert(subject.peer, Server { period, deadline, ..Server::default() });
             }
             Seen::Started(_) | Seen::Exited { .. } | Seen::Killed => {
@@ -134,12 +133,9 @@ impl Property for Pace {
             Seen::Drifts { over } => {
                 self.drifted.extend([(subject.node, if over { now } else { Time::NEVER })])
             }
-            Seen::Hindered { over } => {
-                self.hindered.remove(&subject.node);
-                self.hindered.extend((!over).then_some(subject.node));
-                self.troubled_at = now;
-            }
+            Seen::Hindered { .. } => self.troubled_at = now,
             Seen::Fact(fact) => {
+                self.cases += u64::from(self.faults.simulated && matches!(fact, Fact::RoundOpened { .. }));
                 if matches!(
                     fact,
                     Fact::Leader { .. }
@@ -163,8 +159,12 @@ impl Property for Pace {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.simulated).then_some("only a simulation knows all that happens to a node")
+        (!self.faults.simulated).then_some("only a simulation knows all that happens to a node")
     }
 }
 

@@ -3,18 +3,21 @@
 
 use std::collections::BTreeMap;
 
+use zipnet_core::id::Digest;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
 /// A crowd of one is no crowd.
 #[derive(Debug, Default)]
 pub struct ParticipantFloor {
-    /// A partial was told of.
-    told: bool,
+    cases: u64,
     /// How many servers each client wants.
     clients: BTreeMap<usize, usize>,
+    /// By header: the floor that its whole roster has signed.
+    floors: Recent<Digest, u32>,
 }
 
 impl Property for ParticipantFloor {
@@ -39,8 +42,26 @@ impl Property for ParticipantFloor {
             let (name, servers) = (&subject.name, servers.len());
             return Err(format!("{name} sealed in {round} for {servers} servers, its floor is {floor}"));
         }
+        match seen.fact().filter(|_| !subject.liar) {
+            Some(Fact::RoundOpened { header, min_participants, .. }) => {
+                self.floors.entry(*header).or_insert(*min_participants);
+            }
+            // A server's own log need not admit it.
+            Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end })
+                if self.floors.contains(&end.header) =>
+            {
+                let floor = *self.floors.entry(end.header).or_default();
+                if end.participants < floor {
+                    let (name, round, participants) = (&subject.name, end.round, end.participants);
+                    return Err(format!(
+                        "{name} finalized {round} with {participants} participants, its floor is {floor}"
+                    ));
+                }
+            }
+            _ => {}
+        }
         let Some(Fact::PartialMade { round, participants, floor, .. }) = seen.fact() else { return Ok(()) };
-        self.told = true;
+        self.cases += 1;
         if participants >= floor || subject.liar {
             return Ok(());
         }
@@ -50,8 +71,16 @@ impl Property for ParticipantFloor {
         ))
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn forget(&mut self) {
+        self.floors.forget();
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.told).then_some("no partial was told of")
+        (self.cases == 0).then_some("no partial was told of")
     }
 }
 

@@ -8,6 +8,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// How long after a trouble a node may still be on its way back.
@@ -25,8 +26,8 @@ pub struct Participation {
     nodes: BTreeMap<PeerId, Node>,
     /// The newest rounds that somebody has finished.
     finished: BTreeMap<LogId, Round>,
-    simulated: bool,
-    liars: bool,
+    faults: Faults,
+    cases: u64,
 }
 
 #[derive(Debug, Default)]
@@ -35,8 +36,7 @@ struct Node {
     runs: bool,
     /// Its part is to show records.
     reads: bool,
-    hindered: bool,
-    /// When either changed.
+    /// When it started, or when a fault last began or ended there.
     since: Time,
     /// The log in whose rounds it takes part, and how many it has missed in a row since it is well.
     log: Option<(LogId, u64)>,
@@ -46,13 +46,14 @@ impl Participation {
     /// A round is over. Who had a part in it has told that before.
     fn finished(&mut self, now: Time, log: LogId, round: Round) -> Result<(), String> {
         let newest = self.finished.entry(log).or_default();
-        if round <= *newest || !self.simulated || self.liars {
+        if round <= *newest || !self.faults.are_benign() {
             return Ok(());
         }
         *newest = round;
-        for node in self.nodes.values_mut() {
-            let is_well = node.runs && !node.hindered && now >= node.since.after(SETTLED);
+        for (peer, node) in &mut self.nodes {
+            let is_well = node.runs && !self.faults.affect(peer) && now >= node.since.after(SETTLED);
             let Some((_, missed)) = node.log.as_mut().filter(|(own, _)| *own == log) else { continue };
+            self.cases += u64::from(is_well);
             *missed = if is_well { *missed + 1 } else { 0 };
             if *missed > MISSED_MAX {
                 return Err(format!(
@@ -82,8 +83,7 @@ impl Property for Participation {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.simulated |= matches!(seen, Seen::Drawn(_));
-        self.liars |= subject.liar;
+        let has_changed = self.faults.see(now, subject, seen);
         let node = self.nodes.entry(subject.peer).or_default();
         match seen {
             Seen::Started(start) => {
@@ -95,7 +95,7 @@ impl Property for Participation {
             }
             Seen::Exited { .. } | Seen::Killed => node.runs = false,
             // Who only hears of the trouble of others goes on.
-            Seen::Hindered { over } if over == node.hindered => (node.hindered, node.since) = (!over, now),
+            Seen::Hindered { .. } if has_changed => node.since = now,
             Seen::Fact(fact) => match fact {
                 Fact::PartialMade { log, .. } | Fact::Sealed { log, .. } => node.log = Some((*log, 0)),
                 Fact::RecordSeen { log, .. } if node.reads => node.log = Some((*log, 0)),
@@ -130,8 +130,12 @@ impl Property for Participation {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.simulated).then_some("only a simulation knows all that happens to a node")
+        (!self.faults.simulated).then_some("only a simulation knows all that happens to a node")
     }
 }
 

@@ -30,7 +30,7 @@ pub struct Receipts {
     /// Who has signed a record. Empty where nobody can see that.
     signed: Newest<BTreeSet<PeerId>>,
     liars: bool,
-    told: bool,
+    cases: u64,
 }
 
 /// What one process of a client has told.
@@ -178,7 +178,7 @@ impl Receipts {
         subject: &Subject,
         (request, outcome, round): (RequestId, Outcome, Round),
     ) -> Result<(), String> {
-        self.told = true;
+        self.cases += 1;
         let client = self.clients.entry(subject.node).or_default();
         let name = &subject.name;
         if !client.outcomes.insert(request) {
@@ -240,8 +240,12 @@ impl Property for Receipts {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.told).then_some("no client told what became of a message")
+        (self.cases == 0).then_some("no client told what became of a message")
     }
 }
 

@@ -6,15 +6,17 @@ use zipnet_core::id::{Digest, LogId, Round};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
 /// Within a log, a number belongs to one header in one place, and every server sees the numbers rise.
 #[derive(Debug, Default)]
 pub struct RoundNumbers {
     /// By log and number: the header, and the entry that holds it.
-    headers: BTreeMap<(LogId, Round), (Digest, u64)>,
+    headers: Recent<(LogId, Round), (Digest, u64)>,
     /// By node: the last number of each log that its process has seen.
     last: BTreeMap<(usize, LogId), Round>,
+    cases: u64,
 }
 
 impl Property for RoundNumbers {
@@ -32,6 +34,7 @@ impl Property for RoundNumbers {
             self.last.retain(|(node, _), _| *node != subject.node);
         }
         let Some(Fact::RoundOpened { log, round, index, header, .. }) = seen.fact() else { return Ok(()) };
+        self.cases += 1;
         let (first, place) = *self.headers.entry((*log, *round)).or_insert((*header, *index));
         if first != *header {
             return Err(format!("{} saw {round} opened with a second header", subject.name));
@@ -48,8 +51,16 @@ impl Property for RoundNumbers {
         }
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn forget(&mut self) {
+        self.headers.forget();
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        self.headers.is_empty().then_some("no round was told of")
+        (self.cases == 0).then_some("no round was told of")
     }
 }
 

@@ -142,6 +142,10 @@ impl Property for Slots {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.messages
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
         (self.messages == 0).then_some("nothing shows who wrote a message of a record")
     }

@@ -23,6 +23,10 @@ impl Property for Box<dyn Property> {
     fn cannot_tell(&self) -> Option<&'static str> {
         self.as_ref().cannot_tell()
     }
+
+    fn cases(&self) -> u64 {
+        self.as_ref().cases()
+    }
 }
 
 /// Every property that there is.

@@ -100,6 +100,10 @@ impl Property for Validity {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.judged.len() as u64
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
         if !self.judged.is_empty() {
             return None;

@@ -6,6 +6,8 @@ use zipnet_core::id::{Digest, LogId, PeerId, Role, StoreId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use super::faults::Faults;
+use super::recent::Recent;
 use super::{Property, Seen, Subject, hash};
 
 /// Each server is judged by what it applied itself, in order. While anybody deviates nothing is judged: Raft trusts
@@ -17,13 +19,13 @@ pub struct Votes {
     disks: BTreeMap<PeerId, StoreId>,
     kept: BTreeMap<(PeerId, StoreId), u64>,
     /// By the log, place and digest of a command: which entry had made the members for the first server that applied it.
-    members: BTreeMap<(LogId, u64, Digest), u64>,
+    members: Recent<(LogId, u64, Digest), u64>,
     /// Which one has for each server.
     members_of: BTreeMap<usize, u64>,
-    /// It is shown what keyrings draw. Only a simulation does that, and only there one clock says what came first.
-    one_clock: bool,
-    liars: bool,
-    told: bool,
+    /// Every server that has had a vote.
+    ever: BTreeSet<PeerId>,
+    faults: Faults,
+    cases: u64,
 }
 
 /// A leader decides by what it has applied. So many entries may be behind that, and before the change that it decides on.
@@ -106,12 +108,11 @@ impl Property for Votes {
         "A server gets one vote when it has the log, and keeps it until it leaves for good or a majority says it is dead."
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.liars |= subject.liar;
-        if self.liars || subject.role != Role::Server {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        self.faults.see(now, subject, seen);
+        if self.faults.byzantine || subject.role != Role::Server {
             return Ok(());
         }
-        self.one_clock |= matches!(seen, Seen::Drawn(_));
         if seen.begins() || seen.is_gap() {
             self.servers.remove(&subject.node);
             self.members_of.remove(&subject.node);
@@ -135,16 +136,28 @@ impl Property for Votes {
         let applied = self.servers.entry(subject.node).or_default();
         match fact {
             Fact::MembersChanged { voters, stores, joint, index, .. } => {
-                self.told = true;
+                self.cases += 1;
                 self.members_of.insert(subject.node, *index);
+                self.ever.extend(voters);
                 for new in applied.newcomers(voters, stores) {
-                    let kept = self.kept.get(&new).copied().filter(|_| self.one_clock);
+                    let kept = self.kept.get(&new).copied().filter(|_| self.faults.simulated);
                     let behind = kept.map_or(0, |kept| index.saturating_sub(kept));
                     if behind > BEHIND_MAX {
                         return Err(format!("{} got a vote while it lacked {behind} entries", new.0.short()));
                     }
                 }
                 return applied.members(voters, *joint, *index, &subject.name);
+            }
+            Fact::Founding { voters } if self.faults.simulated && !self.ever.is_empty() => {
+                if let Some(stranger) =
+                    voters.iter().find(|voter| **voter != subject.peer && !self.ever.contains(voter))
+                {
+                    return Err(format!(
+                        "{} founds a log with {}, which never had a vote",
+                        subject.name,
+                        stranger.short()
+                    ));
+                }
             }
             Fact::LogStarted { log } | Fact::RoundOpened { log, .. } => applied.log = Some(*log),
             Fact::ServerTestified { server, witness } => {
@@ -189,8 +202,16 @@ impl Property for Votes {
         Ok(())
     }
 
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn forget(&mut self) {
+        self.members.forget();
+    }
+
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.told).then_some("no membership was told of")
+        (self.cases == 0).then_some("no membership was told of")
     }
 }
 

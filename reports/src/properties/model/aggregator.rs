@@ -164,10 +164,8 @@ impl Aggregator {
                     let is_told = turn.tells(&from, |told| matches!(told, Message::BundleRefused { last: Some(last), .. } if is_stale(last)));
                     return need(!is_sound || is_told, "refuses a bundle without naming a later one");
                 }
-                need(
-                    is_sound && !client.bundle.iter().chain(registered).any(is_stale),
-                    "takes a bundle that is false or old",
-                )?;
+                need(is_sound, "takes an invalid bundle")?;
+                need(!client.bundle.iter().chain(registered).any(is_stale), "takes an outdated bundle")?;
                 if client.bundle.replace(bundle.clone()).as_ref() != Some(bundle) {
                     self.log.is_stirred = true;
                     let folds = self
@@ -272,7 +270,8 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         let (log, header, digest) = (&mut self.log, &live.header, live.header.digest());
         let is_own = (Some(header.log), header.aggregator, header.params)
             == (log.id, self.config.me, self.config.params);
-        need(is_own && is_live(live, digest), "takes a header that is not live, or not its own")?;
+        need(is_own, "takes a header that is not its own")?;
+        need(is_live(live, digest), "takes a header that is not live")?;
         need(
             self.newest.insert(header.log, header.round) < Some(header.round),
             "goes back to an earlier round",
@@ -409,7 +408,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
             let is_due = |client| log.absent.get(client).is_some_and(|since| expiry(since) <= turn.now);
             return need(
                 expire.iter().all(|(client, _)| is_due(client)),
-                "expires a client that is linked, or has only just gone",
+                "expires a client that has not been away for long enough",
             );
         }
         // It asks for the registry when it gives up a batch, and a client that is barred has to wait.

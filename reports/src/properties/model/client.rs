@@ -13,7 +13,7 @@ use zipnet_core::slot::{SlotContent, read_slots, trimmed};
 use zipnet_core::step;
 use zipnet_core::time::Time;
 
-use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
+use super::turn::{Broken, PAUSE_MAX, Turn, Verdict, exactly, need};
 use super::words::{Shown, disclaim, fits, is_farewell, is_live, is_signed, roster, signatures, signers};
 
 const ATTEMPTS_MAX: u32 = 3;
@@ -103,7 +103,7 @@ impl Client {
         self.told.stop |= matches!(turn.common, Some(machine::Input::Stop));
         let (step::Input::Client(input), false) = (turn.input, self.told.stop) else { return Ok(()) };
         let seals = turn.jobs().find(|job| matches!(job, Job::Seal { .. }));
-        let shown = self.hear(input, turn)?.ok_or_else(|| "it was shown no new header".to_owned());
+        let shown = self.hear(input, turn)?.ok_or_else(|| Broken::from("it was shown no new header"));
         if let Input::Publish { .. } = input {
             return need(
                 turn.sent.is_empty() && turn.jobs().next().is_none(),
@@ -112,8 +112,8 @@ impl Client {
         }
         match (shown.and_then(|(live, place)| self.consider(live, place, turn)), seals) {
             (Ok(envelope), Some(job)) => self.seal(envelope, job)?,
-            (Ok(_), None) => return Err("fails to seal under a header that it has to trust".to_owned()),
-            (Err(why), Some(_)) => return Err(format!("seals, although {why}")),
+            (Ok(_), None) => return Err(Broken::from("fails to seal under a header that it has to trust")),
+            (Err(why), Some(_)) => return Err(why.after("seals, although")),
             (Err(_), None) => {}
         }
         for report in turn.reports() {
@@ -132,7 +132,7 @@ impl Client {
         &mut self,
         input: &Input,
         turn: &Turn<'_>,
-    ) -> Result<Option<(LiveHeader, Option<Proof>)>, String> {
+    ) -> Result<Option<(LiveHeader, Option<Proof>)>, Broken> {
         let (told, own) = (&mut self.told, &mut self.own);
         let named = own.current.as_ref().map(|current| current.header.aggregator);
         match input {
@@ -226,7 +226,7 @@ impl Client {
         live: LiveHeader,
         place: Option<Proof>,
         turn: &Turn<'_>,
-    ) -> Result<Envelope, String> {
+    ) -> Result<Envelope, Broken> {
         let (header, digest, servers) = (live.header.clone(), live.header.digest(), roster(&live.header));
         self.told.held = None;
         let is_same_log = self.told.log == Some(header.log);
@@ -246,7 +246,11 @@ impl Client {
         need(!is_enough || is_same_log || own.is_some(), "the header may be of a former log")?;
         if !is_enough || !self.has_evidence(&header, turn) {
             self.told.held = Some((live, place));
-            return Err("the roster is too small, or has not shown what it runs".to_owned());
+            return Err(Broken::from(if is_enough {
+                "a server has not shown what it runs"
+            } else {
+                "the roster is too small"
+            }));
         }
         self.trust(&header, digest, turn.now);
         self.own.enrolled = own.is_some();
@@ -352,10 +356,8 @@ impl Client {
     /// Why a record that is new to it does not fit what it knows, if it does not.
     fn may_believe(&self, record: &Record) -> Verdict {
         let Told { headers, records, log, .. } = &self.told;
-        need(
-            *log == Some(record.log) && !records.contains_key(&record.round),
-            "of another log, or a second one of its round",
-        )?;
+        need(*log == Some(record.log), "of another log")?;
+        need(!records.contains_key(&record.round), "of a round that has one already")?;
         let before = record.round.0.checked_sub(1).and_then(|round| records.get(&Round(round)));
         need(
             before.is_none_or(|(digest, _)| *digest == record.previous),
@@ -394,7 +396,7 @@ impl Client {
             "believes a record without the signatures for that",
         )?;
         if !matches!(self.told.records.get(&record.round), Some((known, Some(_))) if *known == digest) {
-            self.may_believe(record).map_err(|what| format!("believes a record {what}"))?;
+            self.may_believe(record).map_err(|what| what.after("believes a record"))?;
             self.own.is_needed &=
                 self.own.current.as_ref().is_some_and(|current| current.header.round != record.round);
         }
@@ -443,7 +445,7 @@ impl Client {
             if let Message::Envelope(one) = &**sent { Some((*to, one.header)) } else { None }
         });
         exactly(is_due, sent.clone().next().is_some(), "send its envelope")?;
-        need(sent.eq(due), "sends an envelope to somebody whom the header does not name, or an old one")
+        need(sent.eq(due), "sends another envelope than that of the open round to its aggregator")
     }
 
     fn judge_outcomes(&mut self, turn: &Turn<'_>) -> Verdict {
@@ -455,7 +457,11 @@ impl Client {
                 None => self.outcomes.extract_if(.., |due| *due == (request, outcome)).count() == 1,
             };
             if !has_grounds {
-                return Err(format!("calls message {} {} without a reason", request.0, outcome.name()));
+                return Err(Broken::from(format!(
+                    "calls message {} {} without a reason",
+                    request.0,
+                    outcome.name()
+                )));
             }
         }
         need(self.outcomes.is_empty(), "fails to tell what became of a message")?;
@@ -472,7 +478,7 @@ impl Client {
             own.bundle.is_none() || matches!(turn.common, Some(machine::Input::Done(Done::Withheld { .. })));
         if makes == Some(false) {
             let Some((_, Message::BundleRefused { last: Some(last), .. })) = &turn.received else {
-                return Err("announces its old round key again".to_owned());
+                return Err(Broken::from("announces its old round key again"));
             };
             need(
                 last.peer == self.config.me && is_signed(last),

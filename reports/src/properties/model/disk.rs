@@ -62,7 +62,7 @@ impl Disk {
                 self.is_hindered = !over;
                 self.believed.take_if(|(_, written)| !over && now < *written);
             }
-            Seen::DiskLost => self.believed = None,
+            Seen::DiskLost | Seen::FileFailed => self.believed = None,
             Seen::Killed | Seen::Exited { .. } => _ = self.believed.take_if(|(_, written)| now < *written),
             // It keeps nothing of another instance.
             Seen::Step(Step::Aggregator(config))
@@ -86,7 +86,6 @@ impl Disk {
         match fact {
             Fact::Opened { last_log, .. } => *self = Self { reached: *last_log, ..Self::default() },
             Fact::Spawning { .. } => (self.term, self.snapshot, self.signed) = Default::default(),
-            Fact::Warning { text } if text.starts_with("failed to") => self.believed = None,
             Fact::VoteSynced { term, .. } => self.term = *term,
             Fact::Appended { index, .. } => self.reached = self.reached.max(Some(*index)),
             Fact::Truncated { after } => self.cut = Some(*after),
@@ -103,10 +102,9 @@ impl Disk {
 
     fn compare(&mut self, stored: &Stored) -> Verdict {
         let first = stored.purged.map_or(0, |purged| purged + 1);
-        need(
-            stored.entries.iter().zip(first..).all(|(index, due)| *index == due),
-            "has a gap in its log, or entries that it has purged",
-        )?;
+        if let Some((index, due)) = stored.entries.iter().zip(first..).find(|(index, due)| *index != due) {
+            return Err(format!("has stored entry {index} where entry {due} belongs").into());
+        }
         need(stored.purged <= stored.snapshot, "has purged entries that no stored snapshot covers")?;
         need(stored.term >= self.term, "has not stored its vote")?;
         need(stored.snapshot >= self.snapshot, "has not stored its newest snapshot")?;

@@ -12,7 +12,7 @@ use zipnet_core::registry::ClientRegistry;
 use zipnet_core::server::kind;
 use zipnet_core::signed::Signed as _;
 
-use super::turn::{Turn, Verdict, need};
+use super::turn::{Broken, Turn, Verdict, need};
 use super::words::{are_most, is_roster, is_signed, refused_max, roster, signers};
 use crate::remembered::Remembering;
 
@@ -81,6 +81,21 @@ pub(super) enum Change {
 }
 
 impl Change {
+    /// In words.
+    fn list(changes: &[Self]) -> String {
+        let words = changes.iter().map(|change| match change {
+            Self::Live => "a live round".to_owned(),
+            Self::Finalized => "a finalized round".to_owned(),
+            Self::Abandoned => "an abandoned round".to_owned(),
+            Self::Confirmed => "a confirmed record".to_owned(),
+            Self::Retired { server, forced: true } => format!("the forced retirement of {}", server.short()),
+            Self::Retired { server, forced: false } => format!("the retirement of {}", server.short()),
+            Self::Aggregator => "a new aggregator".to_owned(),
+            Self::Clients(count) => format!("{count} registered clients"),
+        });
+        if changes.is_empty() { "no change".to_owned() } else { words.collect::<Vec<_>>().join(" and ") }
+    }
+
     fn told(report: &Report) -> Option<Self> {
         let Report::Applied(transition) = report else { return None };
         Some(match *transition {
@@ -103,17 +118,20 @@ impl Log {
         config: &Config,
         command: &Command,
         turn: &Turn<'_>,
-    ) -> Result<Option<Vec<Change>>, String> {
+    ) -> Result<Option<Vec<Change>>, Broken> {
         let kind = kind(command);
         match (self.allows(config, command), turn.refusal()) {
-            (Err(why), None) => return Err(format!("applies {kind}, although {why}")),
-            (Ok(()), Some(reason)) => return Err(format!("refuses a valid {kind}: {}", reason.name())),
+            (Err(why), None) => return Err(why.after(&format!("applies {kind}, although"))),
+            (Ok(()), Some(reason)) => {
+                return Err(Broken::from(format!("refuses a valid {kind}: {}", reason.name())));
+            }
             (Err(_), Some(_)) => return Ok(None),
             (Ok(()), None) => {}
         }
         let (due, told) = (self.apply(command), Vec::from_iter(turn.reports().filter_map(Change::told)));
         if due != told {
-            return Err(format!("makes {told:?} of {kind}, instead of {due:?}"));
+            let (told, due) = (Change::list(&told), Change::list(&due));
+            return Err(Broken::from(format!("applies {kind} and reports {told}, but the rules give {due}")));
         }
         for report in turn.reports() {
             let Report::Applied(Transition::RoundFinalized { record, digest, .. }) = report else { continue };
@@ -261,7 +279,13 @@ impl Log {
         )?;
         need(header.servers.len() >= self.roster_floor(), "its roster is too small")?;
         let floors = self.participant_floor(&roster(header))..=header.clients.count;
-        need(floors.contains(&header.min_participants), "its floor is too low, or out of reach")
+        if floors.contains(&header.min_participants) {
+            return Ok(());
+        }
+        let (floor, least, most) = (header.min_participants, floors.start(), floors.end());
+        Err(Broken::from(format!(
+            "its floor is {floor}, while its servers require {least} and {most} clients are registered"
+        )))
     }
 
     /// Why a server's word about its leaving does not count, if it does not.
@@ -438,7 +462,7 @@ impl Log {
         self.open.as_ref().filter(is_named).ok_or("it is not of the open round")
     }
 
-    fn member(&self, log: LogId, server: &PeerId) -> Result<&Member, String> {
+    fn member(&self, log: LogId, server: &PeerId) -> Result<&Member, Broken> {
         self.is(log)?;
         Ok(self.servers.get(server).ok_or("that server is not registered")?)
     }
@@ -501,9 +525,8 @@ fn is_last(missing: &mut Vec<PeerId>, server: &PeerId) -> bool {
 }
 
 fn sound(config: &Config, bundle: &Bundle, role: Role) -> Verdict {
-    need(
-        (bundle.role, bundle.instance) == (role, config.instance),
-        "a bundle is for another role or instance",
-    )?;
-    need(bundle.round_key.is_contributory() && is_signed(bundle), "a bundle has a weak key, or is not signed")
+    need(bundle.role == role, "a bundle is for another role")?;
+    need(bundle.instance == config.instance, "a bundle is for another instance")?;
+    need(bundle.round_key.is_contributory(), "a bundle has a weak key")?;
+    need(is_signed(bundle), "a bundle is not signed")
 }

@@ -16,7 +16,7 @@ use zipnet_core::time::Time;
 use zipnet_core::wire;
 
 use super::log::{Change, Log};
-use super::turn::{Turn, Verdict, exactly, need};
+use super::turn::{Broken, Turn, Verdict, exactly, need};
 use super::words::{are_most, refused_max, roster, signatures};
 use crate::properties::hash;
 
@@ -111,7 +111,7 @@ impl Server {
         step: Step<'_>,
         node: usize,
         snapshots: &mut Snapshots,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, Broken> {
         let name = match step {
             Step::Follows(followed) => {
                 self.own.followed = followed;
@@ -435,10 +435,9 @@ impl Server {
                     digest == aggregate && ends.eq(clients.iter().copied()),
                     "unblinds other clients than the participants",
                 )?;
-                need(
-                    self.own.promise.replace(Promise::Unblinding) == Some(Promise::Signed),
-                    "unblinds without a promise, or twice",
-                )
+                let promise = self.own.promise.replace(Promise::Unblinding);
+                need(promise.is_some(), "unblinds a round whose header it has not signed")?;
+                need(promise == Some(Promise::Signed), "unblinds a round that it has already dealt with")
             }
             (Job::Approve { bundle, .. }, _) => {
                 let may = self
@@ -505,7 +504,7 @@ impl Server {
 
     fn tells(&self, turn: &Turn<'_>, what: &str, is_it: impl Fn(&Message) -> bool) -> Verdict {
         let is_told = self.aggregator().is_none_or(|aggregator| turn.tells(&aggregator, is_it));
-        if is_told { Ok(()) } else { Err(format!("fails to tell the aggregator {what}")) }
+        if is_told { Ok(()) } else { Err(Broken::from(format!("fails to tell the aggregator {what}"))) }
     }
 
     fn tells_live(&self, turn: &Turn<'_>) -> Verdict {

@@ -1,5 +1,7 @@
 //! One step of a machine, and the three things that a model says about it: may, must, and by when.
 
+use core::fmt;
+use core::panic::Location;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -11,22 +13,64 @@ use zipnet_core::step::Input;
 use zipnet_core::time::Time;
 use zipnet_core::{client, server, wire};
 
-/// What is wrong, as words that follow the name of the node.
-pub(super) type Verdict = Result<(), String>;
+pub(super) type Verdict = Result<(), Broken>;
+
+/// A rule of a model that a step breaks.
+#[derive(Debug)]
+pub(super) struct Broken {
+    /// What is wrong, as words that follow the name of the node.
+    what: String,
+    /// Where the model states the rule.
+    place: &'static Location<'static>,
+}
+
+impl Broken {
+    /// The same, behind other words.
+    pub(super) fn after(self, words: &str) -> Self {
+        Self { what: format!("{words} {}", self.what), ..self }
+    }
+
+    /// Like `log.rs:120`.
+    pub(super) fn rule(&self) -> String {
+        format!("{}:{}", self.place.file().rsplit('/').next().unwrap_or_default(), self.place.line())
+    }
+}
+
+impl From<String> for Broken {
+    #[track_caller]
+    fn from(what: String) -> Self {
+        Self { what, place: Location::caller() }
+    }
+}
+
+impl From<&str> for Broken {
+    #[track_caller]
+    fn from(what: &str) -> Self {
+        Self::from(what.to_owned())
+    }
+}
+
+impl fmt::Display for Broken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.what)
+    }
+}
 
 /// Whatever is repeated is repeated within so many times `resend`.
 pub(super) const PAUSE_MAX: u32 = 5;
 
 /// Fails with these words unless something holds.
+#[track_caller]
 pub(super) fn need(holds: bool, otherwise: &str) -> Verdict {
-    if holds { Ok(()) } else { Err(otherwise.to_owned()) }
+    if holds { Ok(()) } else { Err(Broken::from(otherwise)) }
 }
 
 /// Something is done if it is due, and only then.
+#[track_caller]
 pub(super) fn exactly(is_due: bool, is_done: bool, what: &str) -> Verdict {
     match (is_due, is_done) {
-        (true, false) => Err(format!("fails to {what}")),
-        (false, true) => Err(format!("has no reason to {what}, and does")),
+        (true, false) => Err(Broken::from(format!("fails to {what}"))),
+        (false, true) => Err(Broken::from(format!("has no reason to {what}, and does"))),
         _ => Ok(()),
     }
 }
@@ -67,12 +111,14 @@ impl<'a> Turn<'a> {
     }
 
     /// Something is still to be done after this step. It must not be due yet, and the machine must wake up for it.
+    #[track_caller]
     pub(super) fn by(&self, due: Time, what: &str) -> Verdict {
         exactly(due <= self.now, false, what)?;
-        if self.wakes <= due { Ok(()) } else { Err(format!("sets no timer to {what}")) }
+        if self.wakes <= due { Ok(()) } else { Err(Broken::from(format!("sets no timer to {what}"))) }
     }
 
     /// Something is done as soon as it is due, and no sooner.
+    #[track_caller]
     pub(super) fn at(&self, due: Time, is_done: bool, what: &str) -> Verdict {
         if is_done { exactly(due <= self.now, true, what) } else { self.by(due, what) }
     }
@@ -113,7 +159,8 @@ mod tests {
     fn a_duty_is_done_neither_early_nor_late_and_is_not_overslept() {
         let (input, effects) = (Input::Common(machine::Input::Tick), Outbox::new());
         let turn = Turn::new(Time(10), &input, &effects, Time(20));
-        let verdict = |due, is_done| turn.at(Time(due), is_done, "act").err();
+        let verdict =
+            |due, is_done| turn.at(Time(due), is_done, "act").err().map(|broken| broken.to_string());
         assert_eq!([verdict(10, true), verdict(20, false)], [None, None]);
         assert_eq!(verdict(10, false).unwrap(), "fails to act");
         assert_eq!(verdict(11, true).unwrap(), "has no reason to act, and does");

@@ -193,7 +193,7 @@ impl Server {
 
     fn judge_opening(&self, header: &Header) -> Verdict {
         let allowed = self.log.allows(&self.config.committee, &Command::OpenRound(header.clone()));
-        allowed.map_err(|why| format!("proposes a header, although {why}"))?;
+        allowed.map_err(|why| why.after("proposes a header, although"))?;
         let (roster, near) = (roster(header), self.within_reach());
         need(
             (header.previous.round, header.previous.record) == self.log.previous(),

@@ -1,0 +1,34 @@
+//! A map for what is known of rounds, from which an audit drops the old ones.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+/// Keeps what was used since the last but one call of [`Recent::forget`].
+#[derive(Debug)]
+pub(super) struct Recent<K, V> {
+    new: BTreeMap<K, V>,
+    old: BTreeMap<K, V>,
+}
+
+impl<K, V> Default for Recent<K, V> {
+    fn default() -> Self {
+        Self { new: BTreeMap::new(), old: BTreeMap::new() }
+    }
+}
+
+impl<K: Ord, V> Recent<K, V> {
+    pub(super) fn entry(&mut self, key: K) -> Entry<'_, K, V> {
+        if let Some((key, value)) = self.old.remove_entry(&key) {
+            self.new.insert(key, value);
+        }
+        self.new.entry(key)
+    }
+
+    pub(super) fn contains(&self, key: &K) -> bool {
+        self.new.contains_key(key) || self.old.contains_key(key)
+    }
+
+    pub(super) fn forget(&mut self) {
+        self.old = core::mem::take(&mut self.new);
+    }
+}
