@@ -304,9 +304,10 @@ mod tests {
         log.close();
         log.tell(&Fact::Departing);
         let [file] = &files(&folder)[..] else { panic!("one file") };
-        let read = audit_log::AuditLog::read(&fs::read(file).unwrap()).unwrap().unwrap();
-        assert_eq!((read.entries.len(), read.damage), (100, None));
-        assert!(read.entries.iter().zip(0..).all(|(entry, seq)| entry.account.seq == seq));
+        let mut read = audit_log::Reader::open(io::Cursor::new(fs::read(file).unwrap())).unwrap().unwrap();
+        let entries = read.entries().unwrap();
+        assert_eq!((entries.len(), read.damage()), (100, None));
+        assert!(entries.iter().zip(0..).all(|(entry, seq)| entry.account.seq == seq));
     }
 
     #[test]

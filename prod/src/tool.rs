@@ -127,7 +127,7 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         Some(("tail", matches)) => tail::run(matches, environment).await,
         Some(("evidence", matches)) => evidence::run(matches),
         Some(("receipt", matches)) => receipt::run(matches),
-        Some(("audit", matches)) => audit::run(matches),
+        Some(("audit", matches)) => Ok(audit::run(matches)),
         Some(("parts", matches)) => standing::parts(&node::find(matches, environment).await?, matches).await,
         Some(("local", matches)) => local::run(matches).await,
         Some(("bench", matches)) => bench::run(matches).await,

@@ -13,7 +13,7 @@ use zipnet_core::checkpoint::{Note, Origin};
 use zipnet_core::id::Digest;
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_facts::{Fact, RoundEnd};
-use zipnet_reports::audit_log::{AuditLog, Entry, Writer};
+use zipnet_reports::audit_log::{Entry, Header, Reader, Writer};
 
 use crate::support::{Ended, Instance, NAME, run, secret_of, until};
 
@@ -29,6 +29,11 @@ struct Run {
     files: BTreeMap<String, Vec<Vec<u8>>>,
     /// What a reader has printed.
     broadcasts: Vec<Value>,
+}
+
+struct AuditLog {
+    header: Header,
+    entries: Vec<Entry>,
 }
 
 type Change = fn(&mut Vec<Entry>);
@@ -49,12 +54,11 @@ fn honest_logs_are_verified_also_those_of_a_killed_server() {
     ] {
         finds(&honest, 0, "verified", check, "");
     }
-    finds(&honest, 0, "cannot tell", "validity", "");
     let mut alone = RUN.clone();
     alone.files.retain(|node, _| node == CULPRIT);
     finds(&alone.audit(&[]), 0, "cannot tell", "witnesses", "no other log vouches");
     let nowhere = run("zipnet", &["audit", "/nowhere"], &BTreeMap::new());
-    assert!(nowhere.code == 1 && nowhere.stderr.contains("failed to read /nowhere"), "{}", nowhere.stderr);
+    assert!(nowhere.code == 3 && nowhere.stdout.contains("/nowhere"), "{}", nowhere.stdout);
 }
 
 #[test]
@@ -245,7 +249,7 @@ fn what_happened_becomes_a_scenario() {
     let extract = |run: &Run, name: &str| {
         let file = folder.path().join(name);
         let flags = ["--extract", file.to_str().unwrap()];
-        assert_eq!([run.audit(&flags).code, run.audit(&flags).code], [0, 1], "no file is replaced");
+        assert_eq!([run.audit(&flags).code, run.audit(&flags).code], [0, 78], "no file is replaced");
         let text = fs::read_to_string(&file).unwrap();
         zipnet_scenarios::read(name, &text).unwrap_or_else(|mistakes| panic!("{mistakes:?}\n{text}"));
         for part in ["servers = 3\naggregators = 1\nclients = 2\n", r#"ZIPNET_ROUND_PERIOD = "300ms""#] {
@@ -346,7 +350,8 @@ fn files_beside(state: &Path) -> Vec<Vec<u8>> {
 }
 
 fn read(bytes: &[u8]) -> AuditLog {
-    AuditLog::read(bytes).unwrap().unwrap()
+    let mut reader = Reader::open(std::io::Cursor::new(bytes)).unwrap().unwrap();
+    AuditLog { entries: reader.entries().unwrap(), header: reader.header }
 }
 
 fn identity(name: &str) -> Identity {

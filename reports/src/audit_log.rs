@@ -5,23 +5,23 @@
 //! of the chain of the one before. Besides these lines, each block ends with a [`Checkpoint`] of all of them so far.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::io::{self, BufRead, Read as _, Write};
 
 use serde::{Deserialize, Serialize};
 use zipnet_core::checkpoint::{Checkpoint, Note, Origin};
 use zipnet_core::id::{Digest, PeerId, Role};
 use zipnet_core::key::{Identity, Signature};
-use zipnet_core::tree::{Frontier, leaf};
+use zipnet_core::tree::{Frontier, Tree, leaf};
 use zipnet_facts::Account;
 
-use crate::blocks::{self, BLOCK_BYTES, Damage, Text};
+use crate::blocks::{self, BLOCK_BYTES, Damage, Flaw};
 
 /// The first line of every audit log.
 pub const MAGIC: &[u8] = b"zipnet audit log 1\n";
 const _: () = assert!(zipnet_facts::formats::AUDIT_LOG.is_named_by(MAGIC));
 
-/// A line takes memory however short it is. Nodes begin another file long before this.
-const LINES_MAX: usize = 1 << 22;
+/// The most lines between two checkpoints. A node signs at least every half block, and no line is that short.
+const UNSIGNED_MAX: usize = BLOCK_BYTES / 16;
 
 /// How the names of such files end.
 pub const SUFFIX: &str = ".audit";
@@ -154,89 +154,108 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// A file that was read.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AuditLog {
-    /// Whose it is.
+/// Reads a file from checkpoint to checkpoint.
+#[derive(Debug)]
+pub struct Reader<R> {
+    /// Whose it is. Nothing vouches for it before the first checkpoint.
     pub header: Header,
-    /// What could be read, as far as the node has signed it.
-    pub entries: Vec<Entry>,
-    /// Lines that this version does not understand.
-    pub unknown: u64,
-    /// The [`leaf`] of each line that the node has signed, the header first.
-    pub leaves: Vec<Digest>,
-    /// Whether the file has more than that. No node writes such a file.
+    /// Of the lines that were returned.
+    pub tree: Tree,
+    /// Whether the file has more than its node has signed. No node writes such a file.
     pub is_forged: bool,
-    /// The end of its chain.
-    pub chain: Digest,
-    /// Where the file stops being what was written, and why. What stands before is whole.
-    pub damage: Option<Damage>,
+    lines: blocks::Reader<R>,
+    frontier: Frontier,
+    unsigned: Vec<Signed>,
 }
 
-impl AuditLog {
-    /// Reads a file as far as it is whole. `None` if it ends before it says whose it is, as after a power failure.
+/// A line that its node has signed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Signed {
+    /// Its [`leaf`].
+    pub leaf: Digest,
+    /// `None` for the header, and for a line that this version does not understand.
+    pub entry: Option<Entry>,
+}
+
+impl<R: BufRead> Reader<R> {
+    /// Reads the header. `None` if the file ends before it says whose it is, as after a power failure.
     ///
     /// # Errors
     /// Why nothing of it can be used.
-    pub fn read(bytes: &[u8]) -> Result<Option<Self>, String> {
-        if MAGIC.starts_with(bytes) {
-            return Ok(None);
+    pub fn open(mut from: R) -> Result<Option<Self>, String> {
+        let mut magic = Vec::new();
+        (&mut from).take(MAGIC.len() as u64).read_to_end(&mut magic).map_err(|reason| reason.to_string())?;
+        if magic.strip_suffix(b"\r") == MAGIC.strip_suffix(b"\n") {
+            return Err("its line ends were converted to CRLF: copy it as a binary file".to_owned());
+        } else if !MAGIC.starts_with(&magic) {
+            return Err("it is not an audit log of version 1".to_owned());
         }
-        let Text { text, chain, damage } =
-            blocks::read(bytes, MAGIC).ok_or("it is no audit log of version 1")?;
-        let mut lines = text.split_terminator('\n');
-        if lines.clone().nth(LINES_MAX).is_some() {
-            return Err("it has more lines than a node writes into one file".to_owned());
-        }
-        let Some(first) = lines.next() else {
-            return match damage {
-                Some(damage) if !damage.is_cut() => Err(damage.to_string()),
-                Some(_) | None => Ok(None),
-            };
+        let mut lines = blocks::Reader::new(from, MAGIC, false);
+        let Some(first) = lines.line().map_err(|reason| reason.to_string())? else {
+            let damage = lines.damage.filter(|damage| damage.what != Flaw::Cut);
+            return damage.map_or(Ok(None), |damage| Err(format!("it is {damage}")));
         };
-        let header: Header = serde_json::from_str(first)
-            .map_err(|reason| format!("its first line does not say whose log it is: {reason}"))?;
-        let (mut entries, mut unknown) = (Vec::new(), 0);
-        let (signed, leaves, is_forged) = signed(&header, first, lines);
-        for line in signed.into_iter().skip(1) {
-            match serde_json::from_str(line) {
-                Ok(entry) => entries.push(entry),
-                Err(_) => unknown += 1,
-            }
-        }
-        Ok(Some(Self { header, entries, unknown, leaves, is_forged, chain: Digest(chain), damage }))
+        let header =
+            serde_json::from_str(&first).map_err(|_| "its first line does not say whose log it is")?;
+        let (leaf, mut frontier) = (leaf(first.as_bytes()), Frontier::default());
+        let tree = frontier.tree();
+        frontier.push(leaf);
+        let unsigned = vec![Signed { leaf, entry: None }];
+        Ok(Some(Self { header, tree, is_forged: false, lines, frontier, unsigned }))
     }
-}
 
-/// The lines that the node has signed, their leaves, and whether there is anything else.
-fn signed<'a>(
-    header: &Header,
-    first: &'a str,
-    rest: impl Iterator<Item = &'a str>,
-) -> (Vec<&'a str>, Vec<Digest>, bool) {
-    let (mut lines, mut leaves, mut frontier) = (Vec::new(), Vec::new(), Frontier::default());
-    let (mut count, mut is_sealed) = (0, false);
-    for line in [first].into_iter().chain(rest) {
-        if let Ok(Seal { checkpoint }) = serde_json::from_str(line) {
-            let expected = header.origin().map(|origin| Checkpoint { origin, tree: frontier.tree() });
-            is_sealed = checkpoint
-                .parse()
-                .is_ok_and(|note: Note| Some(note.checkpoint) == expected && note.is_signed_by(&header.node));
-            if !is_sealed {
-                break;
+    /// The lines up to the next checkpoint. `None` at the end of what the node has signed.
+    ///
+    /// # Errors
+    /// What the reader says.
+    pub fn signed(&mut self) -> io::Result<Option<Vec<Signed>>> {
+        let mut bytes = 0;
+        while !self.is_forged
+            && let Some(line) = self.lines.line()?
+        {
+            if let Ok(Seal { checkpoint }) = serde_json::from_str(&line) {
+                let tree = self.frontier.tree();
+                let expected = self.header.origin().map(|origin| Checkpoint { origin, tree });
+                let fits =
+                    |note: Note| Some(note.checkpoint) == expected && note.is_signed_by(&self.header.node);
+                if checkpoint.parse().is_ok_and(fits) {
+                    self.tree = tree;
+                    return Ok(Some(core::mem::take(&mut self.unsigned)));
+                }
+                self.is_forged = true;
+            } else {
+                let leaf = leaf(line.as_bytes());
+                self.frontier.push(leaf);
+                self.unsigned.push(Signed { leaf, entry: serde_json::from_str(&line).ok() });
+                bytes += line.len();
+                self.is_forged = self.unsigned.len() > UNSIGNED_MAX || bytes > 8 * BLOCK_BYTES;
             }
-            count = lines.len();
-        } else {
-            let hash = leaf(line.as_bytes());
-            frontier.push(hash);
-            leaves.push(hash);
-            lines.push(line);
-            is_sealed = false;
         }
+        self.is_forged |= !self.unsigned.is_empty();
+        Ok(None)
     }
-    lines.truncate(count);
-    leaves.truncate(count);
-    (lines, leaves, !is_sealed)
+
+    /// The end of its chain, as far as it was read.
+    pub fn chain(&self) -> Digest {
+        Digest(self.lines.chain)
+    }
+
+    /// Where the file stops being what was written, once that was reached.
+    pub fn damage(&self) -> Option<Damage> {
+        self.lines.damage.clone()
+    }
+
+    /// All further entries that the node has signed.
+    ///
+    /// # Errors
+    /// What the reader says.
+    pub fn entries(&mut self) -> io::Result<Vec<Entry>> {
+        let mut entries = Vec::new();
+        while let Some(lines) = self.signed()? {
+            entries.extend(lines.into_iter().filter_map(|line| line.entry));
+        }
+        Ok(entries)
+    }
 }
 
 #[cfg(test)]
@@ -272,12 +291,17 @@ pub(crate) mod tests {
         Entry { at, account: Account { process: header.process.clone(), seq, node: Some(header.node), fact } }
     }
 
+    fn read(bytes: &[u8]) -> (Vec<Entry>, Reader<&[u8]>) {
+        let mut reader = Reader::open(bytes).unwrap().unwrap();
+        (reader.entries().unwrap(), reader)
+    }
+
     #[test]
-    fn a_flood_of_empty_lines_is_refused() {
-        let mut bytes = Vec::new();
-        let mut writer = blocks::Writer::new(&mut bytes, MAGIC).unwrap();
-        writer.write_all(&vec![b'\n'; LINES_MAX + 1]).and_then(|()| writer.end_block()).unwrap();
-        assert!(AuditLog::read(&bytes).unwrap_err().contains("more lines"));
+    fn a_flood_of_empty_lines_is_not_read_to_its_end() {
+        let first = serde_json::to_string(&signing(1)).unwrap();
+        let bytes = blocks::tests::written(MAGIC, &[&first, &"\n".repeat(BLOCK_BYTES)]);
+        let (_, reader) = read(&bytes);
+        assert!(reader.is_forged && reader.unsigned.len() == UNSIGNED_MAX + 1);
     }
 
     #[test]
@@ -294,15 +318,16 @@ pub(crate) mod tests {
             }
         }
         let chain = writer.chain();
-        let log = AuditLog::read(&bytes).unwrap().unwrap();
-        assert_eq!((log.header, log.entries, log.chain), (header, entries, chain));
-        assert_eq!((log.unknown, log.leaves.len(), log.is_forged, log.damage), (0, 51, false, None));
-        let cut = AuditLog::read(&bytes[..bytes.len() - 1]).unwrap().unwrap();
-        assert_eq!((cut.entries.len(), cut.damage.is_some()), (40, true));
+        let (all, log) = read(&bytes);
+        assert_eq!((&log.header, all, log.chain()), (&header, entries, chain));
+        assert_eq!((log.tree.size, log.is_forged, log.damage()), (51, false, None));
+        let (some, cut) = read(&bytes[..bytes.len() - 1]);
+        assert_eq!((some.len(), cut.damage().is_some()), (40, true));
         for length in [0, 5, MAGIC.len(), MAGIC.len() + 9] {
-            assert_eq!(AuditLog::read(&bytes[..length]), Ok(None), "{length} bytes");
+            assert!(Reader::open(&bytes[..length]).unwrap().is_none(), "{length} bytes");
         }
-        assert!(AuditLog::read(b"something else").is_err());
+        assert!(Reader::open(&b"something else"[..]).is_err());
+        assert!(Reader::open(&b"zipnet audit log 1\r\n"[..]).unwrap_err().contains("CRLF"));
     }
 
     #[test]
@@ -313,7 +338,7 @@ pub(crate) mod tests {
             writer.tell(&entry(&header, 7, seq, Fact::SnapshotTaken { index: seq })).unwrap();
             writer.flush().unwrap();
         }
-        let text = blocks::read(&bytes, MAGIC).unwrap().text;
+        let text = blocks::tests::read(MAGIC, &bytes).0.join("\n") + "\n";
         let lines: Vec<_> = text.split_inclusive('\n').collect();
         let of = |places: &[usize]| places.iter().map(|place| lines[*place]).collect::<String>();
         for (text, expected) in [
@@ -325,11 +350,9 @@ pub(crate) mod tests {
             (of(&[0, 1, 3, 5]), (0, true)),
             (text.clone() + lines[1], (3, true)),
         ] {
-            let mut bytes = Vec::new();
-            let mut blocks = blocks::Writer::new(&mut bytes, MAGIC).unwrap();
-            blocks.write_all(text.as_bytes()).and_then(|()| blocks.end_block()).unwrap();
-            let log = AuditLog::read(&bytes).unwrap().unwrap();
-            assert_eq!(((log.entries.len(), log.is_forged), log.damage), (expected, None), "{text}");
+            let bytes = blocks::tests::written(MAGIC, &[&text]);
+            let (entries, log) = read(&bytes);
+            assert_eq!(((entries.len(), log.is_forged), log.damage()), (expected, None), "{text}");
         }
     }
 
@@ -342,17 +365,18 @@ pub(crate) mod tests {
                 .tell(&entry(&header, 7, seq, Fact::Warning { text: "w".repeat(BLOCK_BYTES / 100) }))
                 .unwrap();
         }
-        let log = AuditLog::read(&bytes).unwrap().unwrap();
-        assert!(!log.is_forged && log.entries.len() >= 100);
+        let (entries, log) = read(&bytes);
+        assert!(!log.is_forged && entries.len() >= 100);
     }
 
     #[test]
-    fn what_a_later_version_tells_is_counted() {
+    fn what_a_later_version_tells_is_signed_and_skipped() {
         let header = signing(1);
         let mut bytes = Vec::new();
         let mut writer = Writer::new(&mut bytes, &header, identity(1)).unwrap();
         writer.line(&serde_json::json!({ "at": 1, "seq": 0, "event": "new-in-the-next" })).unwrap();
         writer.flush().unwrap();
-        assert_eq!(AuditLog::read(&bytes).unwrap().unwrap().unknown, 1);
+        let (entries, log) = read(&bytes);
+        assert_eq!((entries.len(), log.tree.size, log.is_forged), (0, 2, false));
     }
 }

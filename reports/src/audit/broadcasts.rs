@@ -1,135 +1,118 @@
 //! Compares what a reader was given with what the servers have signed, and with what their logs say.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
-use serde::Deserialize;
-use zipnet_core::checkpoint::{Note, Origin};
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
-use zipnet_core::signed::is_majority;
-use zipnet_core::slot::trimmed;
-use zipnet_core::tree::Tree;
 use zipnet_facts::{Fact, RoundEnd};
 
 use super::check::{Check, Judgement};
+use crate::broadcast::Broadcast;
 
-/// A line of `zipnet tail --format json`.
-#[derive(Clone, Debug, Deserialize)]
-pub struct Broadcast {
-    log: LogId,
-    round: Round,
-    digest: Digest,
+/// What a line says of its record, without the messages.
+#[derive(PartialEq, Eq)]
+struct Claim {
+    record: Digest,
     previous: Digest,
     participants: u32,
-    servers: Vec<PeerId>,
-    confirmed: bool,
-    slots: Vec<Slot>,
-    checkpoint: String,
+    /// Its place among the rosters.
+    roster: usize,
 }
 
-#[derive(Clone, Debug, Deserialize)]
-struct Slot {
-    text: Option<String>,
-    hex: Option<String>,
+#[derive(Default)]
+pub(super) struct Broadcasts {
+    /// And whether a log has the round.
+    claims: BTreeMap<(LogId, Round), (Claim, bool)>,
+    rosters: Vec<Vec<PeerId>>,
+    /// By node: the log of the round that it has opened last.
+    logs: BTreeMap<usize, LogId>,
+    violation: Option<String>,
+    unreadable: Option<String>,
 }
 
-/// What the logs say became of each round, every one of them: nothing if it was abandoned.
-type Ends<'a> = BTreeMap<(LogId, Round), Vec<&'a RoundEnd>>;
+impl Broadcasts {
+    pub(super) fn read(path: &Path) -> Self {
+        let mut this = Self::default();
+        for line in Broadcast::read(path) {
+            match line {
+                Ok(line) => this.add(line),
+                Err(reason) => drop(this.unreadable.get_or_insert(reason)),
+            }
+        }
+        this
+    }
 
-pub(super) fn check<'a>(broadcasts: &[Broadcast], facts: impl Iterator<Item = &'a Fact>) -> Check {
-    let sentence = "The reader was given what the servers have signed, and what their logs say.";
-    Check { name: "broadcasts", sentence, judgement: judge(broadcasts, &ends(facts)) }
-}
+    fn add(&mut self, line: Broadcast) {
+        let (place, verified) = ((line.log, line.round), line.verify());
+        if self.rosters.last() != Some(&line.servers) {
+            self.rosters.push(line.servers);
+        }
+        let roster = self.rosters.len() - 1;
+        let claim =
+            Claim { record: line.digest, previous: line.previous, participants: line.participants, roster };
+        // A provisional record is printed again when it is confirmed.
+        let content = |it: &Claim| (it.record, it.previous, it.participants, &self.rosters[it.roster]);
+        let differs = self.claims.get(&place).is_some_and(|(before, _)| content(before) != content(&claim));
+        self.claims.insert(place, (claim, false));
+        self.violate(place, verified.err().or(differs.then_some("the file has two versions of it")));
+    }
 
-fn ends<'a>(facts: impl Iterator<Item = &'a Fact>) -> Ends<'a> {
-    let (mut ends, mut opened) = (Ends::new(), BTreeMap::new());
-    for fact in facts {
+    /// Every log is compared: one that agrees may be the forger's.
+    pub(super) fn see(&mut self, node: usize, fact: &Fact) {
         match if let Fact::ReadAgain { again } = fact { again } else { fact } {
-            Fact::RoundOpened { log, round, header, .. } => drop(opened.insert(header, (*log, *round))),
-            Fact::RoundAbandoned { header, .. } => {
-                if let Some(place) = opened.get(header) {
-                    ends.entry(*place).or_default();
+            Fact::RoundOpened { log, .. } => drop(self.logs.insert(node, *log)),
+            Fact::Spawning { .. } | Fact::SnapshotInstalled { .. } | Fact::LogYielded { .. } => {
+                self.logs.remove(&node);
+            }
+            Fact::RoundAbandoned { round, .. } => {
+                let place = self.logs.get(&node).map(|log| (*log, *round));
+                if let Some(place) = place.filter(|place| self.claims.contains_key(place)) {
+                    self.violate(place, Some("the logs say that it was abandoned"));
                 }
             }
-            Fact::RoundFinalized { end } | Fact::RoundApplied { end } => {
-                ends.entry((end.log, end.round)).or_default().push(end);
-            }
+            Fact::RoundFinalized { end } | Fact::RoundApplied { end } => self.compare(end),
             _ => {}
         }
     }
-    ends
-}
 
-fn judge(broadcasts: &[Broadcast], ends: &Ends<'_>) -> Judgement {
-    let mut why = broadcasts.is_empty().then(|| "the file has no broadcast".to_owned());
-    let read: BTreeMap<_, _> = broadcasts.iter().map(|it| ((it.log, it.round), it)).collect();
-    for broadcast in broadcasts {
-        let Broadcast { log, round, .. } = *broadcast;
-        let end = ends.get(&(log, round));
-        if let Err(reason) = broadcast.verify().and(end.map_or(Ok(()), |end| broadcast.compare_all(end))) {
-            return Judgement::Violated {
-                detail: format!("{round} of log {}: {reason}", log.short()),
-                at: None,
-            };
-        }
-        if end.is_none() {
-            why.get_or_insert_with(|| format!("no log tells how {round} of log {} ended", log.short()));
-        }
-    }
-    for (one, next) in read.values().zip(read.values().skip(1)) {
-        if one.log == next.log && next.previous != one.digest {
-            why.get_or_insert_with(|| {
-                format!("the file lacks records between {} and {}", one.round, next.round)
-            });
-        }
-    }
-    why.map_or(Judgement::Verified, |why| Judgement::CannotTell { why })
-}
-
-impl Broadcast {
-    /// Whether the servers that it names have signed it.
-    fn verify(&self) -> Result<(), &'static str> {
-        let note: Note = self.checkpoint.parse().map_err(|_| "its checkpoint cannot be read")?;
-        if note.checkpoint.origin != (Origin::Round { log: self.log, round: self.round, record: self.digest })
-        {
-            return Err("its checkpoint is that of another record");
-        }
-        let signed = self.servers.iter().filter(|server| note.is_signed_by(server)).count();
-        if !is_majority(signed, self.servers.len()) || (self.confirmed && signed < self.servers.len()) {
-            return Err("it lacks signatures of its roster");
-        }
-        let messages: Option<Vec<_>> = self.slots.iter().map(Slot::payload).collect();
-        let messages = messages.ok_or("a slot cannot be read")?;
-        if Tree::of(messages.iter().map(|payload| trimmed(payload))) != note.checkpoint.tree {
-            return Err("the servers have signed other messages");
-        }
-        Ok(())
-    }
-
-    /// One log that agrees proves nothing: it may be the forger's.
-    fn compare_all(&self, ends: &[&RoundEnd]) -> Result<(), &'static str> {
-        if ends.is_empty() {
-            return Err("the logs say that it was abandoned");
-        }
-        ends.iter().try_for_each(|end| self.compare(end))
-    }
-
-    fn compare(&self, end: &RoundEnd) -> Result<(), &'static str> {
+    fn compare(&mut self, end: &RoundEnd) {
+        let Some((claim, is_logged)) = self.claims.get_mut(&(end.log, end.round)) else { return };
+        *is_logged = true;
         let differences = [
-            (end.record != self.digest, "the logs have another record"),
-            (end.previous != self.previous, "the logs have another record before it"),
-            (end.servers != self.servers, "the logs have another roster"),
-            (end.participants != self.participants, "the logs have another number of participants"),
+            (end.record != claim.record, "the logs have another record"),
+            (end.previous != claim.previous, "the logs have another record before it"),
+            (end.servers != self.rosters[claim.roster], "the logs have another roster"),
+            (end.participants != claim.participants, "the logs have another number of participants"),
         ];
-        differences.into_iter().find(|(differs, _)| *differs).map_or(Ok(()), |(_, reason)| Err(reason))
+        self.violate(
+            (end.log, end.round),
+            differences.into_iter().find(|(differs, _)| *differs).map(|it| it.1),
+        );
     }
-}
 
-impl Slot {
-    fn payload(&self) -> Option<Vec<u8>> {
-        match (&self.text, &self.hex) {
-            (Some(text), None) => Some(text.clone().into_bytes()),
-            (None, Some(digits)) => hex::decode(digits).ok(),
-            (Some(_), Some(_)) | (None, None) => None,
+    fn violate(&mut self, (log, round): (LogId, Round), reason: Option<&str>) {
+        if let Some(reason) = reason {
+            self.violation.get_or_insert_with(|| format!("{round} of log {}: {reason}", log.short()));
         }
+    }
+
+    pub(super) fn check(self) -> Check {
+        let claims = &self.claims;
+        let unlogged = claims.iter().find(|(_, (_, is_logged))| !is_logged);
+        let unlogged = unlogged
+            .map(|((log, round), _)| format!("no log tells how {round} of log {} ended", log.short()));
+        let gap = claims.iter().zip(claims.iter().skip(1)).find_map(
+            |(((log, one), before), ((same, next), after))| {
+                (log == same && after.0.previous != before.0.record)
+                    .then(|| format!("the file lacks records between {one} and {next}"))
+            },
+        );
+        let empty = claims.is_empty().then(|| "the file has no broadcast".to_owned());
+        let judgement = match (self.violation, self.unreadable.or(empty).or(unlogged).or(gap)) {
+            (Some(detail), _) => Judgement::Violated { detail, at: None },
+            (None, Some(why)) => Judgement::CannotTell { why },
+            (None, None) => Judgement::Verified,
+        };
+        Check::new("broadcasts", "the reader got the signed records", claims.len() as u64, judgement)
     }
 }

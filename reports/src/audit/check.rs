@@ -2,19 +2,34 @@
 
 use core::fmt;
 
+use serde::Serialize;
+
 /// Something that was looked at.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Check {
     /// The stable name; properties have the names that scenarios use.
     pub name: &'static str,
-    /// What should hold, as a sentence.
-    pub sentence: &'static str,
+    /// What should hold, in a few words.
+    pub claim: &'static str,
+    /// How many files, checkpoints, rounds or facts were checked.
+    pub cases: u64,
     /// Whether it does.
+    #[serde(flatten)]
     pub judgement: Judgement,
 }
 
+impl Check {
+    /// Nothing is verified without a case.
+    pub(super) fn new(name: &'static str, claim: &'static str, cases: u64, judgement: Judgement) -> Self {
+        let judgement =
+            if cases == 0 && judgement == Judgement::Verified { Judgement::NoCases } else { judgement };
+        Self { name, claim, cases, judgement }
+    }
+}
+
 /// What can be said.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "result", rename_all = "kebab-case")]
 pub enum Judgement {
     /// It held in everything that was read.
     Verified,
@@ -25,19 +40,22 @@ pub enum Judgement {
         /// When, by the clock of the node that told it: microseconds since 1970. None of a file.
         at: Option<u64>,
     },
-    /// What was read does not show it.
+    /// Evidence for it is missing.
     CannotTell {
-        /// Why not.
+        /// Which.
         why: String,
     },
+    /// Nothing happened that it is about, such as a restart.
+    NoCases,
 }
 
 impl fmt::Display for Judgement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        f.pad(match self {
             Self::Verified => "verified",
             Self::Violated { .. } => "VIOLATED",
             Self::CannotTell { .. } => "cannot tell",
+            Self::NoCases => "no cases",
         })
     }
 }

@@ -8,7 +8,7 @@ use zipnet_core::id::{PeerId, Role};
 use zipnet_facts::variable::{FIRST_VOTERS, Holds};
 use zipnet_facts::{ExitCode, Fact, Farewell, Variable};
 
-use super::Process;
+use crate::audit_log::Header;
 
 /// The longest time that a scenario can name, and the most nodes of a role.
 const MILLIS_MAX: u64 = 24 * 60 * 60 * 1_000;
@@ -20,6 +20,12 @@ const STOP_MILLIS: u64 = 5_000;
 const UNWRITTEN_MICROS: i64 = 10_000_000;
 
 type Settings = BTreeMap<String, u64>;
+
+/// The facts of one process, each with its time by the clock that all have in common: microseconds.
+pub(super) struct Process {
+    pub(super) header: Header,
+    pub(super) facts: Vec<(i64, Fact)>,
+}
 
 /// What was done to a node.
 #[derive(Clone, Copy)]
@@ -203,8 +209,8 @@ fn lives<'a>(processes: &'a [Process], role: Role, facts: &[(i64, &Fact)]) -> Ve
             disk = stores.last().or(opened).or(disk);
             let start = Deed::Start { is_wiped, settings: Some(&process.header.settings) };
             life.peer = Some(process.header.node);
-            life.deeds.extend(process.times.first().map(|time| (*time, start)));
-            life.deeds.extend(end(process, own.peek().and_then(|next| next.times.first().copied()), facts));
+            life.deeds.extend(process.facts.first().map(|(time, _)| (*time, start)));
+            life.deeds.extend(end(process, own.peek().and_then(|next| Some(next.facts.first()?.0)), facts));
         }
         lives.extend(life.peer.is_some().then_some(life));
     }
@@ -223,7 +229,7 @@ fn end(process: &Process, next: Option<i64>, facts: &[(i64, &Fact)]) -> Option<(
         None => {}
     }
     // Its last seconds were not written, but others tell what it did in them.
-    let (node, written) = (process.header.node, *process.times.last()?);
+    let (node, written) = (process.header.node, process.facts.last()?.0);
     let (mut alive, mut is_lost) = (written, false);
     let mut folds = process.header.role == Role::Aggregator;
     let later = facts.iter().skip(facts.partition_point(|(time, _)| *time < written));
@@ -284,7 +290,7 @@ impl<'a> Life<'a> {
 }
 
 fn told(process: &Process) -> impl Iterator<Item = (i64, &Fact)> {
-    process.times.iter().copied().zip(process.entries.iter().map(|entry| &entry.account.fact))
+    process.facts.iter().map(|(time, fact)| (*time, fact))
 }
 
 fn millis(from: i64, to: i64) -> u64 {

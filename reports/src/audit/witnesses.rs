@@ -1,290 +1,279 @@
 //! Compares each file with the checkpoints that its node has shown to other servers while it wrote it.
+//!
+//! A witness logs a checkpoint moments after it was made, so the last few of each file settle nearly all comparisons. For the rest,
+//! the file is read once more at the end.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zipnet_core::checkpoint::{Note, Origin};
 use zipnet_core::id::{PeerId, Role};
 use zipnet_core::tree::{Frontier, Tree};
 use zipnet_facts::Fact;
 
-use super::check::{Check, Judgement};
-use crate::audit_log::{AuditLog, Entry, Header};
+use super::check::Judgement;
+use super::files::{Files, Summary};
+use crate::audit_log::{Entry, Header};
 
 /// How much of the end of a file may lack a witness, in microseconds: checkpoints are seconds apart, and the last ones of a
-/// process reach nobody.
+/// process reach no witness.
 const UNSEEN_MICROS_MAX: u64 = 60_000_000;
 
+/// How many checkpoints of a file are remembered.
+const RECENT: usize = 16;
+
 /// What the logs say about each other.
-pub(super) struct Witnesses {
-    pub(super) check: Check,
+pub(super) struct Testimony {
+    pub(super) judgement: Judgement,
+    /// How many checkpoints were compared.
+    pub(super) cases: u64,
+    /// Copies of a file that differ from it.
+    pub(super) altered: Vec<String>,
     /// What a witness has seen, and is not in the files.
     pub(super) missing: Vec<String>,
-    /// The same for what nobody has to hand in: old files, and the logs of other nodes.
-    pub(super) beyond: BTreeSet<String>,
+    /// Nodes of which witnesses have seen a log that is not here.
+    pub(super) absent: BTreeSet<PeerId>,
+    /// Nodes that have deleted their oldest files, as the others have.
+    pub(super) pruned: Vec<String>,
     /// By node and the name of a witness: how many facts of the node that one vouches for.
     pub(super) vouched: BTreeMap<PeerId, BTreeMap<String, usize>>,
 }
 
-/// A checkpoint that a server tells of.
-struct Sighting<'a> {
-    witness: &'a Header,
+/// A checkpoint that a server has logged.
+#[derive(Clone, Copy)]
+struct Sighting<'f> {
+    witness: &'f Header,
     /// By the clock of the witness.
     at: u64,
-    node: PeerId,
-    origin: Origin,
     tree: Tree,
 }
 
-impl Witnesses {
-    pub(super) fn of(logs: &[AuditLog]) -> Self {
-        let (sightings, mut violation) = sightings(logs);
-        let mut by_file: BTreeMap<(Origin, u64), Vec<&Sighting<'_>>> = BTreeMap::new();
-        for seen in &sightings {
-            let alike = by_file.entry((seen.origin, seen.tree.size)).or_default();
-            if let Some(other) = alike.first().filter(|other| other.tree != seen.tree) {
-                let (node, one, other) = (seen.node.short(), other.witness.name(), seen.witness.name());
-                let detail = format!("{node} has signed two versions of its log, for {one} and for {other}");
-                violation.get_or_insert(Judgement::Violated { detail, at: Some(seen.at) });
-            }
-            alike.push(seen);
+/// A place in a file: the tree up to it, the number of facts, and the time of the last one.
+type Mark = (Tree, (usize, u64));
+
+/// What is known of a file, whether it is here or not.
+#[derive(Default)]
+struct Watched<'f> {
+    file: Option<&'f Summary<'f>>,
+    marks: VecDeque<Mark>,
+    recent: VecDeque<Sighting<'f>>,
+    /// Not compared yet, by size.
+    open: BTreeMap<u64, Vec<Sighting<'f>>>,
+    /// By witness: when it saw the file first, and the largest checkpoint that it saw.
+    seen: BTreeMap<PeerId, (u64, Sighting<'f>)>,
+    /// By witness: its largest checkpoint that fits the file, and where.
+    confirmed: BTreeMap<PeerId, (Sighting<'f>, (usize, u64))>,
+}
+
+#[derive(Default)]
+pub(super) struct Witnesses<'f> {
+    watched: BTreeMap<Origin, Watched<'f>>,
+    violation: Option<Judgement>,
+    cases: u64,
+}
+
+impl<'f> Witnesses<'f> {
+    pub(super) fn new(files: &'f Files<'_>) -> Self {
+        let watched = files.all().filter_map(|file| {
+            Some((file.header.origin()?, Watched { file: Some(file), ..Watched::default() }))
+        });
+        Self { watched: watched.collect(), ..Self::default() }
+    }
+
+    /// A file was read up to one of its checkpoints.
+    pub(super) fn reached(&mut self, file: &Summary<'_>, tree: Tree, place: (usize, u64)) {
+        let Some(origin) = file.header.origin() else { return };
+        let watched = self.watched.entry(origin).or_default();
+        remember(&mut watched.marks, (tree, place));
+        self.compare(origin, (tree, place));
+    }
+
+    /// A node has logged something.
+    pub(super) fn told(&mut self, witness: &'f Header, entry: &Entry) {
+        let (Fact::Witnessed { peer, checkpoint }, Role::Server) = (&entry.account.fact, witness.role) else {
+            return;
+        };
+        let is_genuine = |note: &Note| {
+            matches!(note.checkpoint.origin, Origin::Audit { node, .. } if node == *peer && node != witness.node)
+                && note.is_signed_by(peer)
+        };
+        let Some(Note { checkpoint, .. }) = checkpoint.parse().ok().filter(is_genuine) else {
+            return self.violate(
+                format!("{} has made up a checkpoint of {}", witness.name(), peer.short()),
+                entry.at,
+            );
+        };
+        let (sighting, size) =
+            (Sighting { witness, at: entry.at, tree: checkpoint.tree }, checkpoint.tree.size);
+        let watched = self.watched.entry(checkpoint.origin).or_default();
+        let rival = watched
+            .recent
+            .iter()
+            .find(|other| other.tree.size == size && other.tree != sighting.tree)
+            .copied();
+        remember(&mut watched.recent, sighting);
+        let (_, largest) = watched.seen.entry(witness.node).or_insert((entry.at, sighting));
+        if largest.tree.size <= size {
+            *largest = sighting;
         }
-        // Of several copies of a file, each is compared, and the longest counts.
-        let mut files = BTreeMap::new();
-        let mut sizes: BTreeMap<Origin, BTreeMap<String, usize>> = BTreeMap::new();
-        for log in logs {
-            let Some(origin) = log.header.origin() else { continue };
-            let longest = files.entry(origin).or_insert(log);
-            if longest.leaves.len() < log.leaves.len() {
-                *longest = log;
+        if watched.file.is_some_and(|file| size <= file.tree.size) {
+            watched.open.entry(size).or_default().push(sighting);
+        }
+        let mark = watched.marks.iter().find(|(tree, _)| tree.size == size).copied();
+        if let Some(rival) = rival {
+            let (node, one, other) = (peer.short(), rival.witness.name(), witness.name());
+            self.violate(
+                format!("{node} has signed two versions of its log, for {one} and for {other}"),
+                entry.at,
+            );
+        }
+        mark.into_iter().for_each(|mark| self.compare(checkpoint.origin, mark));
+    }
+
+    /// After the last fact.
+    pub(super) fn conclude(mut self, files: &Files<'_>) -> Testimony {
+        let altered = files.all().flat_map(|file| self.read_again(file, &files.copies)).collect();
+        let mut vouched: BTreeMap<PeerId, BTreeMap<String, usize>> = BTreeMap::new();
+        let (mut unseen, mut short) = (BTreeSet::new(), BTreeMap::<String, u64>::new());
+        for (file, watched) in self.watched.values().filter_map(|watched| Some((watched.file?, watched))) {
+            for (Sighting { witness, .. }, (facts, _)) in watched.confirmed.values() {
+                *vouched.entry(file.header.node).or_default().entry(witness.name()).or_default() += facts;
             }
-            let mut frontier = Frontier::default();
-            for (leaf, size) in log.leaves.iter().zip(1_usize..) {
-                frontier.push(*leaf);
-                for seen in by_file.get(&(origin, size as u64)).into_iter().flatten() {
-                    let witness = seen.witness.name();
-                    if seen.tree == frontier.tree() {
-                        let most = sizes.entry(origin).or_default().entry(witness).or_default();
-                        *most = size.max(*most);
-                    } else {
-                        let file = log.header.file_name();
-                        let detail = format!(
-                            "{file} was rewritten: {witness} has that node's signature over other lines 1 to {size}"
-                        );
-                        violation.get_or_insert(Judgement::Violated { detail, at: Some(seen.at) });
-                    }
+            let covered =
+                watched.confirmed.values().map(|(_, place)| *place).max().filter(|(facts, _)| *facts > 0);
+            let lasts = file.between.1.saturating_sub(covered.map_or(file.between.0, |(_, at)| at));
+            if lasts > UNSEEN_MICROS_MAX {
+                unseen.insert(format!("the last {} s of {}", lasts / 1_000_000, file.header.file_name()));
+            } else if covered.is_none() {
+                // Many short processes could be made up instead of a long one.
+                *short.entry(file.header.name()).or_default() += lasts;
+            }
+        }
+        short.retain(|_, lasts| *lasts > UNSEEN_MICROS_MAX);
+        unseen.extend(
+            short.iter().map(|(node, lasts)| format!("{} s in short files of {node}", lasts / 1_000_000)),
+        );
+        unseen.extend(
+            files.all().filter(|it| !vouched.contains_key(&it.header.node)).map(|it| it.header.name()),
+        );
+        let judgement = match self.violation.take() {
+            Some(violation) => violation,
+            None if unseen.is_empty() => Judgement::Verified,
+            None => Judgement::CannotTell {
+                why: format!("no other log vouches for {}", Vec::from_iter(unseen).join("; ")),
+            },
+        };
+        let (missing, absent, pruned) = Default::default();
+        let mut testimony =
+            Testimony { judgement, cases: self.cases, altered, missing, absent, pruned, vouched };
+        self.miss(files, &mut testimony);
+        testimony
+    }
+
+    /// Compares the checkpoints that are still open, and the copies of the file. Returns the copies that differ.
+    fn read_again(&mut self, file: &Summary<'_>, copies: &[Summary<'_>]) -> Vec<String> {
+        let Some(origin) = file.header.origin() else { return Vec::new() };
+        let mut copies: Vec<_> = copies.iter().filter(|copy| copy.header.origin() == Some(origin)).collect();
+        copies.retain(|copy| copy.tree != file.tree);
+        let is_needed = !copies.is_empty() || !self.watched[&origin].open.is_empty();
+        let (mut frontier, mut size, mut place) = (Frontier::default(), 0, (0, 0));
+        let mut reader = is_needed.then(|| file.input.open().ok()).flatten();
+        while let Some(lines) = reader.as_mut().and_then(|reader| reader.signed().ok()?) {
+            for line in lines {
+                frontier.push(line.leaf);
+                size += 1;
+                place = line.entry.map_or(place, |entry| (place.0 + 1, entry.at));
+                copies.retain(|copy| copy.tree.size != size || copy.tree != frontier.tree());
+                if self.watched[&origin].open.contains_key(&size) {
+                    self.compare(origin, (frontier.tree(), place));
                 }
             }
         }
-        let mut vouched: BTreeMap<PeerId, BTreeMap<String, usize>> = BTreeMap::new();
-        let (mut unseen, mut unknown) = (BTreeSet::new(), BTreeMap::<String, u64>::new());
-        for (origin, log) in &files {
-            let mut covered = 0;
-            for (witness, size) in sizes.remove(origin).unwrap_or_default() {
-                // The header is no fact, nor is a line that is not understood.
-                let facts = size.saturating_sub(log.leaves.len().saturating_sub(log.entries.len()));
-                *vouched.entry(log.header.node).or_default().entry(witness).or_default() += facts;
-                covered = facts.max(covered);
-            }
-            let lasts = span(log.entries.get(covered..).unwrap_or_default());
-            if lasts > UNSEEN_MICROS_MAX {
-                unseen.insert(format!("the last {} s of {}", lasts / 1_000_000, log.header.file_name()));
-            } else if covered == 0 {
-                // Many short processes could be made up instead of a long one.
-                *unknown.entry(log.header.name()).or_default() += lasts;
-            }
-        }
-        unknown.retain(|_, lasts| *lasts > UNSEEN_MICROS_MAX);
-        unseen.extend(
-            unknown.iter().map(|(node, lasts)| format!("{} s in short files of {node}", lasts / 1_000_000)),
-        );
-        let alone = logs.iter().filter(|log| !vouched.contains_key(&log.header.node));
-        unseen.extend(alone.map(|log| log.header.name()));
-        let judgement = violation.unwrap_or_else(|| {
-            if unseen.is_empty() {
-                return Judgement::Verified;
-            }
-            Judgement::CannotTell {
-                why: format!("no other log vouches for {}", Vec::from_iter(unseen).join("; ")),
-            }
-        });
-        let (missing, beyond) = missing(&sightings, &files);
-        let sentence = "No node has rewritten what it had shown to other servers.";
-        Self { check: Check { name: "witnesses", sentence, judgement }, missing, beyond, vouched }
+        let (path, name) = (file.input.name(), file.header.file_name());
+        copies
+            .iter()
+            .map(|copy| format!("{path} and {} are two versions of {name}", copy.input.name()))
+            .collect()
     }
-}
 
-/// All that are signed by the node that they are about, by time; and the finding against a witness that has made one up.
-fn sightings(logs: &[AuditLog]) -> (Vec<Sighting<'_>>, Option<Judgement>) {
-    let (mut sightings, mut violation) = (Vec::new(), None);
-    for log in logs.iter().filter(|log| log.header.role == Role::Server) {
-        let witness = &log.header;
-        for Entry { at, account } in &log.entries {
-            let Fact::Witnessed { peer, checkpoint } = &account.fact else { continue };
-            if let Ok(note) = checkpoint.parse::<Note>()
-                && let origin @ Origin::Audit { node, .. } = note.checkpoint.origin
-                && node == *peer
-                && node != witness.node
-                && note.is_signed_by(&node)
-            {
-                sightings.push(Sighting { witness, at: *at, node, origin, tree: note.checkpoint.tree });
-            } else {
-                let detail = format!("{} has made up a checkpoint of {}", witness.name(), peer.short());
-                violation.get_or_insert(Judgement::Violated { detail, at: Some(*at) });
+    fn compare(&mut self, origin: Origin, (tree, place): Mark) {
+        let Some(watched) = self.watched.get_mut(&origin) else { return };
+        let (Some(file), Some(sightings)) = (watched.file, watched.open.remove(&tree.size)) else { return };
+        self.cases += sightings.len() as u64;
+        for sighting in sightings.iter().filter(|sighting| sighting.tree == tree) {
+            let largest = watched.confirmed.entry(sighting.witness.node).or_insert((*sighting, place));
+            if largest.0.tree.size < tree.size {
+                *largest = (*sighting, place);
             }
         }
-    }
-    sightings.sort_by_key(|seen| seen.at);
-    (sightings, violation)
-}
-
-/// What was seen and is not in the files: what should be there, and what need not.
-fn missing(
-    sightings: &[Sighting<'_>],
-    files: &BTreeMap<Origin, &AuditLog>,
-) -> (Vec<String>, BTreeSet<String>) {
-    let begin = |log: &AuditLog| log.entries.first().map_or(u64::MAX, |entry| entry.at);
-    let mut oldest: BTreeMap<PeerId, &AuditLog> = BTreeMap::new();
-    for log in files.values() {
-        let known = oldest.entry(log.header.node).or_insert(log);
-        if begin(log) < begin(known) {
-            *known = log;
-        }
-    }
-    // What each witness saw first of the files that are here.
-    let mut first = BTreeMap::new();
-    for seen in sightings.iter().filter(|seen| files.contains_key(&seen.origin)) {
-        first.entry((seen.witness.node, seen.node)).or_insert(seen);
-    }
-    // When the files that are here claim to begin, by the clock of each witness.
-    let mut claimed = BTreeMap::new();
-    for seen in sightings {
-        // The first line of a file is no entry.
-        let last = usize::try_from(seen.tree.size.saturating_sub(2)).ok();
-        let Some(entry) = files.get(&seen.origin).zip(last).and_then(|(log, last)| log.entries.get(last))
-        else {
-            continue;
-        };
-        let since = seen.at.saturating_sub(entry.at.saturating_sub(begin(oldest[&seen.node])));
-        let earliest = claimed.entry((seen.witness.node, seen.node)).or_insert(since);
-        *earliest = since.min(*earliest);
-    }
-    let (mut missing, mut beyond) = (BTreeMap::new(), BTreeSet::new());
-    for seen in sightings {
-        let Some(oldest) = oldest.get(&seen.node) else {
-            beyond.insert(format!("the log of {}, which other servers have seen", seen.node.short()));
-            continue;
-        };
-        let Origin::Audit { process, file, .. } = seen.origin else { continue };
-        let have = files.get(&seen.origin).map_or(0, |log| log.leaves.len() as u64);
-        // Old files are deleted. The witness says which are old: their node could claim any time.
-        let is_old = first
-            .get(&(seen.witness.node, seen.node))
-            .is_some_and(|first| seen.at < first.at && Some(first.origin) == oldest.header.origin());
-        let since = claimed.get(&(seen.witness.node, seen.node));
-        let is_claimed = since.is_some_and(|since| seen.at > since.saturating_add(UNSEEN_MICROS_MAX));
-        if have < seen.tree.size && is_old && !is_claimed {
-            beyond.insert(format!("older files of {}, which other servers have seen", oldest.header.name()));
-        } else if have < seen.tree.size {
-            let file =
-                Header { process: format!("{process:016x}"), file, ..oldest.header.clone() }.file_name();
-            let (witness, size) = (seen.witness.name(), seen.tree.size);
-            missing.insert(
-                seen.origin,
-                format!("{witness} has seen {size} lines of {file}, and {have} are here"),
+        if let Some(other) = sightings.iter().find(|sighting| sighting.tree != tree) {
+            let (file, witness, size) = (file.header.file_name(), other.witness.name(), tree.size);
+            let detail = format!(
+                "{file} was rewritten: {witness} has that node's signature over other lines 1 to {size}"
             );
+            self.violate(detail, other.at);
         }
     }
-    (missing.into_values().collect(), beyond)
+
+    fn violate(&mut self, detail: String, at: u64) {
+        self.violation.get_or_insert(Judgement::Violated { detail, at: Some(at) });
+    }
+
+    /// Finds what witnesses have seen and is not in the files.
+    fn miss(&self, files: &Files<'_>, testimony: &mut Testimony) {
+        let mut oldest: BTreeMap<PeerId, &Summary<'_>> = BTreeMap::new();
+        for file in files.all() {
+            oldest.entry(file.header.node).or_insert(file);
+        }
+        // By witness and node, and by the witness's clock: when it first saw a file that is here, and when the files claim to begin.
+        let mut first: BTreeMap<(PeerId, PeerId), (u64, Origin)> = BTreeMap::new();
+        let mut claimed: BTreeMap<(PeerId, PeerId), u64> = BTreeMap::new();
+        for (origin, watched) in &self.watched {
+            let Some(node) = watched.file.map(|file| file.header.node) else { continue };
+            for (witness, (at, _)) in &watched.seen {
+                let earliest = first.entry((*witness, node)).or_insert((*at, *origin));
+                *earliest = (*at, *origin).min(*earliest);
+            }
+            for (witness, (seen, (_, at))) in &watched.confirmed {
+                let since = seen.at.saturating_sub(at.saturating_sub(oldest[&node].between.0));
+                claimed.entry((*witness, node)).and_modify(|it| *it = since.min(*it)).or_insert(since);
+            }
+        }
+        let mut lacking = Vec::new();
+        for (origin, watched) in &self.watched {
+            let Origin::Audit { node, process, file } = *origin else { continue };
+            let Some(oldest) = oldest.get(&node) else {
+                testimony.absent.insert(node);
+                continue;
+            };
+            let have = watched.file.map_or(0, |file| file.tree.size);
+            let name =
+                Header { process: format!("{process:016x}"), file, ..oldest.header.clone() }.file_name();
+            for (witness, (_, seen)) in watched.seen.iter().filter(|(_, (_, seen))| have < seen.tree.size) {
+                // The witness says which files are old: their node could claim any time.
+                let is_old = first
+                    .get(&(*witness, node))
+                    .is_some_and(|(at, origin)| seen.at < *at && Some(*origin) == oldest.header.origin())
+                    && claimed
+                        .get(&(*witness, node))
+                        .is_none_or(|it| seen.at <= it.saturating_add(UNSEEN_MICROS_MAX));
+                let (by, size) = (seen.witness.name(), seen.tree.size);
+                let text = format!("{by} has seen {size} lines of {name}, and {have} are here");
+                lacking.push((*origin, node, *witness, is_old, text));
+            }
+        }
+        // Nodes delete old files. That explains nothing to a witness which still has all of its own.
+        let mut pruned: BTreeSet<_> = lacking.iter().filter(|it| it.3).map(|(_, node, ..)| *node).collect();
+        testimony.pruned.extend(pruned.iter().map(|node| oldest[node].header.name()));
+        pruned.extend(oldest.values().filter(|file| file.header.file > 0).map(|file| file.header.node));
+        lacking.retain(|(_, _, witness, is_old, _)| !is_old || !pruned.contains(witness));
+        lacking.dedup_by_key(|(origin, ..)| *origin);
+        testimony.missing.extend(lacking.into_iter().map(|(.., text)| text));
+    }
 }
 
-/// From the earliest to the latest, in microseconds.
-fn span(entries: &[Entry]) -> u64 {
-    let times = || entries.iter().map(|entry| entry.at);
-    times().max().unwrap_or(0) - times().min().unwrap_or(0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::audit_log::Writer;
-    use crate::audit_log::tests::{entry, identity, signing};
-
-    const SECOND: u64 = 1_000_000;
-
-    #[test]
-    fn only_the_oldest_files_may_be_gone() {
-        let files: Vec<_> =
-            (0..3).map(|process| file(process, &[process * 100, process * 100 + 5])).collect();
-        let witness = witness(files.iter().flat_map(|(_, shown)| shown));
-        for (given, missing) in [(&[0, 1, 2][..], 0), (&[1, 2], 0), (&[], 0), (&[0, 2], 1), (&[0], 2)] {
-            let logs: Vec<_> = given.iter().map(|it| files[*it].0.clone()).chain([witness.clone()]).collect();
-            assert_eq!(Witnesses::of(&logs).missing.len(), missing, "{given:?}");
-        }
-        // Another file in the place of the oldest does not make that one old.
-        let logs = [file(9, &[0, 5]).0, files[1].0.clone(), files[2].0.clone(), witness];
-        assert_eq!(Witnesses::of(&logs).missing.len(), 1);
+fn remember<T>(recent: &mut VecDeque<T>, item: T) {
+    if recent.len() == RECENT {
+        recent.pop_front();
     }
-
-    #[test]
-    fn a_node_that_stops_showing_checkpoints_is_not_vouched_for() {
-        let (log, shown) = file(0, &[0, 5, 50, 100]);
-        for (count, is_said) in [(1, true), (2, false)] {
-            let witness = witness(&shown[..count]);
-            let found = Witnesses::of(&[log.clone(), log.clone(), witness.clone()]);
-            assert_eq!(found.vouched[&log.header.node][&witness.header.name()], count);
-            let Judgement::CannotTell { why } = found.check.judgement else { panic!("the witness has none") };
-            assert_eq!(why.contains("the last "), is_said, "{why}");
-        }
-    }
-
-    #[test]
-    fn a_past_that_was_witnessed_is_not_replaced_by_one_that_is_made_up() {
-        let (_, real) = file(0, &[100, 200, 300]);
-        let (late, shown) = file(1, &[400, 405]);
-        let found = Witnesses::of(&[late, witness(real.iter().chain(&shown))]);
-        assert!(found.missing.is_empty() && found.beyond.iter().any(|what| what.starts_with("older files")));
-
-        let (backdated, shown) = file(1, &[0, 405]);
-        let made_up = [file(2, &[100, 150]).0, file(3, &[200, 250]).0];
-        let found = Witnesses::of(&[made_up, [backdated, witness(real.iter().chain(&shown[1..]))]].concat());
-        assert_eq!(found.missing.len(), 1);
-        assert!(
-            matches!(found.check.judgement, Judgement::CannotTell { why } if why.contains("100 s in short files"))
-        );
-    }
-
-    #[test]
-    fn two_versions_of_a_log_convict_without_that_log() {
-        let (one, other) = (file(0, &[1]).1, file(0, &[2]).1);
-        let found = Witnesses::of(&[witness(one.iter().chain(&other))]);
-        assert!(matches!(found.check.judgement, Judgement::Violated { .. }));
-        assert!(found.beyond.iter().any(|what| what.starts_with("the log of")));
-    }
-
-    /// A file with a fact at each of these seconds, and what a witness tells after each.
-    fn file(process: u64, seconds: &[u64]) -> (AuditLog, Vec<(u64, Fact)>) {
-        written(1, process, seconds.iter().map(|second| (second * SECOND, Fact::GoesOn)))
-    }
-
-    fn witness<'a>(shown: impl IntoIterator<Item = &'a (u64, Fact)>) -> AuditLog {
-        written(2, 0, shown.into_iter().cloned()).0
-    }
-
-    fn written(
-        node: u8,
-        process: u64,
-        facts: impl Iterator<Item = (u64, Fact)>,
-    ) -> (AuditLog, Vec<(u64, Fact)>) {
-        let header = Header { process: format!("{process:016x}"), ..signing(node) };
-        let (mut bytes, mut shown) = (Vec::new(), Vec::new());
-        let mut writer = Writer::new(&mut bytes, &header, identity(node)).unwrap();
-        for ((at, fact), seq) in facts.zip(0..) {
-            writer.tell(&entry(&header, at, seq, fact)).unwrap();
-            let (checkpoint, signature) = writer.flush().unwrap();
-            let note = Note { checkpoint, signatures: vec![(header.node, signature)] };
-            shown.push((at, Fact::Witnessed { peer: header.node, checkpoint: note.to_string() }));
-        }
-        drop(writer);
-        (AuditLog::read(&bytes).unwrap().unwrap(), shown)
-    }
+    recent.push_back(item);
 }

@@ -1,0 +1,86 @@
+//! Shows the facts of the logs to those properties that facts suffice for.
+
+use zipnet_core::time::Time;
+use zipnet_facts::Fact;
+
+use super::check::{Check, Judgement};
+use super::merge::{Event, Placed};
+use crate::properties::{self, Property, Seen, Subject};
+
+/// These properties, each with the part of it that the logs of servers and aggregators show.
+const CLAIMS: [(&str, &str); 11] = [
+    ("complete-roster", "each server gives its partial"),
+    ("participant-floor", "no round is below its floor"),
+    ("round-numbers", "round numbers only rise"),
+    ("keystream-once", "a server unblinds a round once"),
+    ("chain", "a record names the one before it"),
+    ("agreement", "one record per round"),
+    ("durability", "a restart loses no log entry"),
+    ("one-leader", "one leader and one log per term"),
+    ("disclaimers", "no disclaimer after a partial"),
+    ("votes", "a server keeps its one vote"),
+    ("manners", "no unexplained refusal or link"),
+];
+
+/// The names of the properties that only a simulation can judge.
+#[must_use]
+pub fn need_simulation() -> Vec<&'static str> {
+    let names = properties::all().into_iter().map(|property| property.name());
+    names.filter(|name| CLAIMS.iter().all(|(known, _)| known != name)).collect()
+}
+
+/// Each property is judged up to its first violation.
+pub(super) struct Properties {
+    all: Vec<(Box<dyn Property>, &'static str, Option<Judgement>)>,
+    subjects: Vec<Option<Subject>>,
+    begin: Option<i64>,
+}
+
+impl Properties {
+    pub(super) fn new() -> Self {
+        let claim = |name| CLAIMS.iter().find(|(known, _)| *known == name).map(|(_, claim)| *claim);
+        let all =
+            properties::all().into_iter().filter_map(|it| claim(it.name()).map(|claim| (it, claim, None)));
+        Self { all: all.collect(), subjects: Vec::new(), begin: None }
+    }
+
+    pub(super) fn see(&mut self, placed: &Placed<'_>) {
+        let Placed { time, node, header, ref event, .. } = *placed;
+        if self.subjects.len() <= node {
+            self.subjects.resize(node + 1, None);
+        }
+        let subject = self.subjects[node].get_or_insert_with(|| Subject {
+            node,
+            name: header.name(),
+            peer: header.node,
+            role: header.role,
+            liar: false,
+        });
+        let since = u64::try_from(time.saturating_sub(*self.begin.get_or_insert(time))).unwrap_or_default();
+        let lost;
+        let (seen, at) = match event {
+            Event::Told(entry) => (Seen::Fact(&entry.account.fact), Some(entry.at)),
+            Event::Missing(count) => {
+                lost = Fact::LinesLost { count: *count };
+                (Seen::Fact(&lost), None)
+            }
+            Event::Replaced => (Seen::DiskLost, None),
+            Event::Ended(Some(code)) => (Seen::Exited { code: *code }, None),
+            Event::Ended(None) => (Seen::Killed, None),
+        };
+        for (property, _, violation) in self.all.iter_mut().filter(|(.., violation)| violation.is_none()) {
+            let broken = property.see(Time(since.saturating_mul(1_000)), subject, seen).err();
+            *violation = broken.map(|detail| Judgement::Violated { detail, at });
+        }
+    }
+
+    pub(super) fn forget(&mut self) {
+        self.all.iter_mut().for_each(|(property, ..)| property.forget());
+    }
+
+    pub(super) fn checks(self) -> impl Iterator<Item = Check> {
+        self.all.into_iter().map(|(property, claim, violation)| {
+            Check::new(property.name(), claim, property.cases(), violation.unwrap_or(Judgement::Verified))
+        })
+    }
+}

@@ -1,0 +1,214 @@
+//! Which rounds the logs cover, and whether these were as the auditor expects.
+
+use core::fmt;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+use zipnet_core::id::{LogId, PeerId, Round};
+use zipnet_facts::{Fact, RoundEnd};
+
+use super::check::{Check, Judgement};
+use crate::audit_log::{Entry, Header};
+
+/// Rounds are compared with each other for at least so many rounds, and then forgotten.
+pub(super) const WINDOW: u64 = 1_024;
+
+/// The most changes of roster and aggregator that are listed.
+const CHANGES_MAX: usize = 100;
+
+/// What the auditor expects of every round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Expected {
+    /// Servers that are in every roster, and whose logs are here.
+    pub servers: BTreeSet<PeerId>,
+    /// If there are any, every round has one of these aggregators.
+    pub aggregators: BTreeSet<PeerId>,
+    /// No round has fewer.
+    pub min_participants: u32,
+}
+
+impl Default for Expected {
+    /// Only that no round has a single participant.
+    fn default() -> Self {
+        Self { servers: BTreeSet::new(), aggregators: BTreeSet::new(), min_participants: 2 }
+    }
+}
+
+/// What an audit has covered.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Coverage {
+    /// Servers that were in a roster, were expected, or have a log here.
+    pub servers: usize,
+    /// Those of them whose logs are here.
+    pub servers_audited: usize,
+    /// The finalized rounds of each log, from when every server's log has begun.
+    pub rounds: Vec<Range>,
+    /// The fewest participants of a finalized round. Dishonest clients count too, so the true anonymity set may be smaller.
+    pub smallest_anonymity_set: Option<u32>,
+    /// When the roster or the aggregator changed.
+    pub changes: Vec<String>,
+}
+
+/// Rounds of one log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Range {
+    /// Which log.
+    pub log: LogId,
+    /// The first of them.
+    pub first: Round,
+    /// The last one.
+    pub last: Round,
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {} servers, ", self.servers_audited, self.servers)?;
+        let ranges: Vec<_> = self.rounds.iter().map(|it| format!("{} to {}", it.first, it.last)).collect();
+        if ranges.is_empty() {
+            f.write_str("no finalized round")?;
+        } else {
+            write!(f, "rounds {}", ranges.join(" and "))?;
+        }
+        self.smallest_anonymity_set.map_or(Ok(()), |size| write!(f, ", smallest anonymity set {size}"))
+    }
+}
+
+/// Follows the rounds, whichever server logs them.
+pub(super) struct Rounds<'e> {
+    expected: &'e Expected,
+    /// The servers whose logs are here, and whether each has begun.
+    present: BTreeMap<PeerId, bool>,
+    rostered: BTreeSet<PeerId>,
+    newest: BTreeMap<LogId, Round>,
+    roster: Vec<PeerId>,
+    aggregator: Option<PeerId>,
+    coverage: Coverage,
+    /// How many different rounds were opened, and finalized.
+    pub(super) opened: u64,
+    finalized: u64,
+    /// A server whose account of a round came after the others' were forgotten.
+    late: Option<String>,
+    /// The first violation of each expectation, by the name of its check.
+    violations: BTreeMap<&'static str, Judgement>,
+}
+
+impl<'e> Rounds<'e> {
+    pub(super) fn new(expected: &'e Expected, servers: impl Iterator<Item = PeerId>) -> Self {
+        Self {
+            expected,
+            present: servers.map(|server| (server, false)).collect(),
+            rostered: BTreeSet::new(),
+            newest: BTreeMap::new(),
+            roster: Vec::new(),
+            aggregator: None,
+            coverage: Coverage::default(),
+            opened: 0,
+            finalized: 0,
+            late: None,
+            violations: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn see(&mut self, header: &Header, entry: &Entry) {
+        self.present.entry(header.node).and_modify(|has_begun| *has_begun = true);
+        let fact = &entry.account.fact;
+        match if let Fact::ReadAgain { again } = fact { again } else { fact } {
+            Fact::RoundOpened { log, round, aggregator, .. } => {
+                self.open(*log, *round, *aggregator, entry.at)
+            }
+            Fact::RoundFinalized { end } | Fact::RoundApplied { end } => self.finalize(end, entry.at),
+            _ => {}
+        }
+        if let Fact::RoundFinalized { end } = fact
+            && self.newest.get(&end.log).is_some_and(|newest| newest.0.saturating_sub(end.round.0) >= WINDOW)
+        {
+            let (name, round) = (header.name(), end.round);
+            self.late.get_or_insert_with(|| {
+                format!("{name} logged {round} too long after the others to be compared; its clock may have jumped")
+            });
+        }
+    }
+
+    fn open(&mut self, log: LogId, round: Round, aggregator: PeerId, at: u64) {
+        if !self.expected.aggregators.is_empty() && !self.expected.aggregators.contains(&aggregator) {
+            self.violate("aggregator", format!("{round} has the aggregator {aggregator}"), at);
+        }
+        let newest = self.newest.entry(log).or_default();
+        if *newest < round {
+            (*newest, self.opened) = (round, self.opened + 1);
+            if self.aggregator.replace(aggregator).is_some_and(|before| before != aggregator) {
+                self.change(format!("{round}: the aggregator is now {}", aggregator.short()));
+            }
+        }
+    }
+
+    fn finalize(&mut self, end: &RoundEnd, at: u64) {
+        let RoundEnd { log, round, participants, ref servers, .. } = *end;
+        self.rostered.extend(servers);
+        let smallest = self.coverage.smallest_anonymity_set.get_or_insert(participants);
+        *smallest = participants.min(*smallest);
+        let least = self.expected.min_participants;
+        if participants < least {
+            let detail =
+                format!("{round} has {participants} of at least {least} participants (--min-participants)");
+            self.violate("anonymity-set", detail, at);
+        }
+        if let Some(server) = self.expected.servers.iter().find(|server| !servers.contains(server)) {
+            self.violate("servers", format!("the roster of {round} lacks {server}"), at);
+        }
+        let ranges = &mut self.coverage.rounds;
+        match ranges.iter_mut().find(|range| range.log == log) {
+            Some(range) if round <= range.last => return,
+            _ if servers.iter().any(|server| self.present.get(server) == Some(&false)) => {
+                ranges.retain(|range| range.log != log);
+            }
+            Some(range) => range.last = round,
+            None => ranges.push(Range { log, first: round, last: round }),
+        }
+        self.finalized += 1;
+        let before = core::mem::replace(&mut self.roster, servers.clone());
+        if !before.is_empty() && before != *servers {
+            let names: Vec<_> = servers.iter().map(PeerId::short).collect();
+            self.change(format!("{round}: the roster is now {}", names.join(", ")));
+        }
+    }
+
+    fn change(&mut self, text: String) {
+        match self.coverage.changes.len() {
+            ..CHANGES_MAX => self.coverage.changes.push(text),
+            CHANGES_MAX => self.coverage.changes.push("further changes are not listed".to_owned()),
+            _ => {}
+        }
+    }
+
+    fn violate(&mut self, check: &'static str, detail: String, at: u64) {
+        self.violations.entry(check).or_insert(Judgement::Violated { detail, at: Some(at) });
+    }
+
+    /// What was covered, the checks of the expectations, the servers without a log, and what else is missing.
+    pub(super) fn conclude(mut self) -> (Coverage, Vec<Check>, BTreeSet<PeerId>, Option<String>) {
+        let Expected { servers, aggregators, .. } = self.expected;
+        let checks = [
+            (true, "anonymity-set", "every round has enough participants", self.finalized),
+            (!servers.is_empty(), "servers", "every roster has the named servers", self.finalized),
+            (!aggregators.is_empty(), "aggregator", "every round has a named aggregator", self.opened),
+        ];
+        let checks = checks.into_iter().filter(|(is_asked, ..)| *is_asked).map(|(_, name, claim, cases)| {
+            Check::new(name, claim, cases, self.violations.remove(name).unwrap_or(Judgement::Verified))
+        });
+        let checks = checks.collect();
+        let absent: BTreeSet<_> = self
+            .rostered
+            .union(servers)
+            .filter(|server| !self.present.contains_key(server))
+            .copied()
+            .collect();
+        let servers_audited = self.present.len();
+        (
+            Coverage { servers: servers_audited + absent.len(), servers_audited, ..self.coverage },
+            checks,
+            absent,
+            self.late,
+        )
+    }
+}
