@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::{env, fs, io};
 
-#[expect(unreachable_pub, reason = "the library exports this module")]
+#[expect(unreachable_pub, dead_code, reason = "the library exports this module")]
 #[path = "src/folder.rs"]
 mod folder;
 

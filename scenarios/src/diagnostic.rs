@@ -4,6 +4,9 @@ use core::fmt;
 
 use serde::Serialize;
 
+/// The most characters of a line that are shown.
+const SHOWN_MAX: usize = 160;
+
 /// Which rule of the format was broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -69,9 +72,16 @@ impl fmt::Display for Diagnostic {
         let gutter = self.line.to_string().len();
         writeln!(f, "{:gutter$}--> {}:{}:{}", "", self.file, self.line, self.column)?;
         writeln!(f, "{:gutter$} |", "")?;
-        writeln!(f, "{} | {}", self.line, self.snippet)?;
-        let indent = usize::try_from(self.column.saturating_sub(1)).unwrap_or(0);
-        let carets = "^".repeat(usize::try_from(self.len).unwrap_or(1).max(1));
+        // Of a long line, the part around the mistake.
+        let column = usize::try_from(self.column.saturating_sub(1)).unwrap_or(0);
+        let skipped = if column < SHOWN_MAX { 0 } else { column - SHOWN_MAX / 4 };
+        let mut rest = self.snippet.chars().skip(skipped);
+        let shown: String = rest.by_ref().take(SHOWN_MAX).collect();
+        let (before, after) = (if skipped > 0 { "…" } else { "" }, rest.next().map_or("", |_| "…"));
+        writeln!(f, "{} | {before}{shown}{after}", self.line)?;
+        let indent = column - skipped + before.chars().count();
+        let carets =
+            "^".repeat(usize::try_from(self.len).unwrap_or(1).clamp(1, SHOWN_MAX - (column - skipped)));
         write!(f, "{:gutter$} | {:indent$}{carets}", "", "")?;
         if let Some(name) = &self.suggestion {
             write!(f, " did you mean `{name}`?")?;

@@ -30,6 +30,18 @@ pub fn list(path: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(all)
 }
 
+/// The files in and directly below a folder that [`list`] leaves out, apart from the canaries. Not all of them are scenarios.
+#[must_use]
+pub fn left_out(path: &Path) -> Vec<PathBuf> {
+    let is_suite = FOLDERS.iter().any(|folder| path.join(folder).is_dir());
+    let entries = path.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+    let others = entries.filter(|folder| !FOLDERS.iter().any(|known| folder.ends_with(known)));
+    let folders = others.chain(is_suite.then(|| path.to_owned()));
+    let mut all: Vec<_> = folders.flat_map(|folder| files(&folder).unwrap_or_default()).collect();
+    all.sort();
+    all
+}
+
 fn files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in folder.read_dir()? {

@@ -60,16 +60,19 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let generated = one(&mut body, "generated", |body| {
         let place = body.reader.place(body.span().start);
         let (actions, swarm) = (body.take("actions", None), body.take("swarm", Some("false")));
-        let mistakes = body.take("mistakes", Some("false"));
-        Some(Generated { place, actions: actions?, swarm: swarm?, mistakes: mistakes? })
+        let (mistakes, features) =
+            (body.take("mistakes", Some("false")), body.take("features", Some("false")));
+        Some(Generated { place, actions: actions?, swarm: swarm?, mistakes: mistakes?, features: features? })
     });
 
     collect_ids(&mut body);
-    // With a broken topology every node would be unknown; one error is better than fifty.
-    let deployments = deployments?;
-
-    collect_images(&mut body, &deployments);
-    let room = deployments.iter().map(|deployment| deployment.params.payload_len()).min().unwrap_or(0);
+    collect_images(&mut body);
+    let room = deployments
+        .iter()
+        .flatten()
+        .map(|deployment| deployment.params.payload_len())
+        .min()
+        .unwrap_or(u64::MAX);
     let workloads = each(&mut body, "workload", |body, place| workload(body, place, room));
     let faults = each(&mut body, "fault", fault);
     let steps = step::steps(&mut body);
@@ -121,7 +124,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         seeds: seeds?.into_iter().flatten().map(Int::get).collect(),
         choices: choices?,
         limits: limits?,
-        deployments,
+        deployments: deployments?,
         network: network?,
         tuning: tuning?,
         generated: generated?,
@@ -253,9 +256,10 @@ fn collect_ids(body: &mut Body<'_, '_, '_>) {
 }
 
 /// Finds the images that nodes boot, before anybody admits them.
-fn collect_images(body: &mut Body<'_, '_, '_>, deployments: &[Deployment]) {
-    let first = deployments.iter().filter_map(|deployment| deployment.gated.as_ref());
-    body.reader.images = first.map(|gated| gated.image.0.clone()).collect();
+fn collect_images(body: &mut Body<'_, '_, '_>) {
+    let deployments = [calls(body.value("topology")), calls(body.value("instance"))].concat();
+    let first = deployments.into_iter().filter_map(|deployment| deployment.get_ref().get("image"));
+    body.reader.images = first.map(|image| image.get_ref().as_str().unwrap_or_default().to_owned()).collect();
     if body.reader.images.is_empty() {
         return;
     }

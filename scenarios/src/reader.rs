@@ -1,6 +1,6 @@
 //! The walk over a parsed file: where things stand, what is known so far, and what was wrong.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use toml::Spanned;
@@ -20,11 +20,23 @@ pub struct Place {
 
 pub(crate) type Value<'t> = Spanned<DeValue<'t>>;
 
+/// The most nodes of a role.
+pub(crate) const NODES_MAX: u32 = 10_000;
+
+/// The most mistakes that are reported for a file.
+const DIAGNOSTICS_MAX: usize = 200;
+
 /// How many nodes of each role a deployment has.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sizes(pub(crate) BTreeMap<Role, u32>);
 
 impl Sizes {
+    /// A number that could not be read allows every node: its mistake is reported once, not wherever a node is named.
+    pub(crate) fn new(servers: Option<u32>, aggregators: Option<u32>, clients: Option<u32>) -> Self {
+        let counts = [(Role::Server, servers), (Role::Aggregator, aggregators), (Role::Client, clients)];
+        Self(counts.map(|(role, count)| (role, count.unwrap_or(NODES_MAX))).into())
+    }
+
     pub(crate) fn of(&self, role: Role) -> u32 {
         self.0.get(&role).copied().unwrap_or(0)
     }
@@ -33,6 +45,8 @@ impl Sizes {
 pub(crate) struct Reader<'t> {
     file: &'t str,
     text: &'t str,
+    /// Where each line begins.
+    lines: Vec<usize>,
     /// Per deployment; the main one has the empty name.
     pub(crate) sizes: BTreeMap<String, Sizes>,
     /// The steps' ids in the order of the file.
@@ -57,6 +71,7 @@ impl<'t> Reader<'t> {
         Self {
             file,
             text,
+            lines: [0].into_iter().chain(text.match_indices('\n').map(|(end, _)| end + 1)).collect(),
             sizes: BTreeMap::new(),
             steps: Vec::new(),
             faults: Vec::new(),
@@ -74,10 +89,9 @@ impl<'t> Reader<'t> {
         while !self.text.is_char_boundary(offset) {
             offset -= 1;
         }
-        let before = &self.text[..offset];
-        let start = before.rfind('\n').map_or(0, |newline| newline + 1);
+        let line = self.lines.partition_point(|start| *start <= offset) - 1;
         let count = |n: usize| u32::try_from(n + 1).unwrap_or(u32::MAX);
-        Place { line: count(before.matches('\n').count()), column: count(before[start..].chars().count()) }
+        Place { line: count(line), column: count(self.text[self.lines[line]..offset].chars().count()) }
     }
 
     /// Notes an error. The reading goes on, so that a file's errors are found in one go.
@@ -89,10 +103,12 @@ impl<'t> Reader<'t> {
         found: impl Into<String>,
         suggestion: Option<String>,
     ) {
+        if self.diagnostics.len() == DIAGNOSTICS_MAX {
+            return;
+        }
         let place = self.place(span.start);
         let index = usize::try_from(place.line - 1).unwrap_or(0);
-        let snippet =
-            self.text.split('\n').nth(index).unwrap_or("").trim_end_matches('\r').replace('\t', " ");
+        let snippet = self.text[self.lines[index]..].lines().next().unwrap_or("").replace('\t', " ");
         let rest = snippet.chars().count() + 1;
         let column = usize::try_from(place.column).unwrap_or(1);
         let wanted = self.text.get(span.start..span.end).map_or(1, |meant| meant.chars().count());
@@ -155,7 +171,8 @@ impl<'t> Reader<'t> {
         written: &str,
         known: impl IntoIterator<Item = &'a str>,
     ) {
-        let known: Vec<&str> = known.into_iter().collect();
+        let mut seen = BTreeSet::new();
+        let known: Vec<&str> = known.into_iter().filter(|name| seen.insert(*name)).collect();
         let expected = if known.is_empty() {
             format!("{what}, of which there are none here")
         } else if known.len() <= 24 {

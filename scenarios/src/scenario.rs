@@ -200,6 +200,8 @@ pub struct Generated {
     pub swarm: bool,
     /// Whether the actions include starts with a wrong setting that is then corrected.
     pub mistakes: bool,
+    /// Whether the seed also draws attestation, pins, new releases and Byzantine nodes.
+    pub features: bool,
 }
 
 /// What links do to messages, before any fault.

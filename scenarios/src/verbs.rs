@@ -216,6 +216,13 @@ verbs! {
             /// How much.
             r#for: Draw<Span>,
         }
+        /// Suspends processes for a while, as SIGSTOP does, and lets them go on.
+        Pause = "pause" {
+            /// Which.
+            node: Nodes,
+            /// For how long.
+            r#for: Draw<Span>,
+        }
         /// Changes variables of nodes; a process reads them at its next start.
         SetEnv = "set-env" {
             /// The nodes, up or down.
@@ -430,6 +437,24 @@ verbs! {
             node: Nodes,
             /// Which.
             equals: Outcome,
+        }
+        /// A metric has a value.
+        Metric = "metric" {
+            /// On each of these nodes.
+            node: Nodes,
+            /// Which metric.
+            name: Metric,
+            /// Exactly this value.
+            equals: Option<Int<0, 1000000000>>,
+            /// At least this value.
+            at_least: Option<Int<0, 1000000000>>,
+        }
+        /// Nodes are ready, or are not, as `/readyz` says.
+        Readiness = "readiness" {
+            /// Each of these nodes.
+            node: Nodes,
+            /// Whether the node is ready.
+            ready: bool,
         }
     }
 }
@@ -924,13 +949,21 @@ pub(crate) fn read_call<V: Verbs, C>(
     for (key, body) in keys {
         let name: &str = key.get_ref();
         if !verbs.iter().any(|verb| verb.name == name) {
-            reader.unknown(
-                Kind::UnknownVerb,
-                key.span(),
-                &format!("a verb of `{place}`"),
-                name,
-                verbs.iter().map(|verb| verb.name),
-            );
+            let (expected, all) = (format!("a verb of `{place}`"), tables());
+            let elsewhere = all.iter().filter(|other| other.verbs.iter().any(|verb| verb.name == name));
+            let elsewhere: Vec<_> = elsewhere.map(|other| format!("`{}`", other.name)).collect();
+            if elsewhere.is_empty() {
+                reader.unknown(
+                    Kind::UnknownVerb,
+                    key.span(),
+                    &expected,
+                    name,
+                    verbs.iter().map(|verb| verb.name),
+                );
+            } else {
+                let found = format!("`{name}`, which is a verb of {}", elsewhere.join(" and "));
+                reader.error(Kind::UnknownVerb, key.span(), expected, found, None);
+            }
         } else if known.is_some() {
             reader.error(
                 Kind::UnknownKey,

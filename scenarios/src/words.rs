@@ -1,5 +1,7 @@
 //! The closed lists of names.
 
+use zipnet_facts::Fact;
+
 /// A closed list of names, each with the sentence that explains it.
 pub trait Word: Copy + Eq + 'static {
     /// Every name with its value and its sentence, in the order of the documentation.
@@ -274,67 +276,29 @@ words! {
     }
 }
 
-words! {
-    /// The stable `event` fields of the log lines.
-    LogEvent {
-        /// `spawning zipnet server …`
-        Spawning = "spawning",
-        /// `zipnet up: …`
-        Up = "up",
-        /// `server booting; waiting for collections + group`, and its like of the other roles.
-        Booting = "booting",
-        /// `committee: opening round at index …`; on the leader.
-        OpeningRound = "opening-round",
-        /// `submitted partial unblind at …`; on each server.
-        PartialSubmitted = "partial-submitted",
-        /// `committee: round finalized round=… participants=…`; on each server.
-        RoundFinalized = "round-finalized",
-        /// A round was given up: its deadline passed, or a rostered server left it.
-        RoundAbandoned = "round-abandoned",
-        /// `aggregator: forwarded aggregate round=… participants=…`
-        AggregateForwarded = "aggregate-forwarded",
-        /// A majority has approved an aggregator.
-        AggregatorRegistered = "aggregator-registered",
-        /// Too few clients take part in a round; the line says why.
-        TurnoutLow = "turnout-low",
-        /// Rounds stall; the line says why.
-        Stalled = "stalled",
-        /// Rounds were stalled, and are no more.
-        GoesOn = "goes-on",
-        /// `registering client bundle client=…`; on the aggregator.
-        ClientSeen = "client-seen",
-        /// `committee: client refused client=… by server=…`; on each server.
-        ClientRefused = "client-refused",
-        /// `committee: refusal withdrawn client=… by server=…`; on each server.
-        RefusalWithdrawn = "refusal-withdrawn",
-        /// A client was told that servers refuse it.
-        ClientBarred = "client-barred",
-        /// `departing: finishing the round and saying goodbye`
-        Departing = "departing",
-        /// A server founds a log with the others that had a vote in the one that was set aside.
-        Founding = "founding",
-        /// A committee begins its log.
-        LogStarted = "log-started",
-        /// Who gets the log, or votes, is changed; on the leader.
-        MembershipChange = "membership-change",
-        /// What else an operator should know.
-        Warning = "warning",
-        /// This server's log has no records and yields to another.
-        LogYielded = "log-yielded",
-        /// This node refuses a peer; the line says whom and why.
-        PeerRefused = "peer-refused",
-        /// A peer refuses this node; the line says who and why.
-        RefusedByPeer = "refused-by-peer",
-        /// What a peer shows of its platform is not accepted; the line says why.
-        EvidenceRejected = "evidence-rejected",
-        /// A second node with a linked peer's identity appeared, and the first one is probed.
-        Challenged = "challenged",
-        /// A client takes no part in a round; the line says why.
-        HeaderUntrusted = "header-untrusted",
-        /// A server does not sign a header; the line says why.
-        HeaderDeclined = "header-declined",
-        /// Whoever reads records was shown that servers signed two of one round; the line says which servers.
-        RecordContradicted = "record-contradicted",
+/// The `event` field of a log line: the name of any [`Fact`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogEvent(&'static str);
+
+impl Word for LogEvent {
+    const ALL: &'static [(Self, &'static str, &'static str)] = &{
+        let (mut all, mut place) = ([(Self(""), "", ""); Fact::ALL.len()], 0);
+        while place < all.len() {
+            let (name, meaning) = Fact::ALL[place];
+            all[place] = (Self(name), name, meaning);
+            place += 1;
+        }
+        all
+    };
+
+    fn name(self) -> &'static str {
+        self.0
+    }
+}
+
+impl core::fmt::Display for LogEvent {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str(self.0)
     }
 }
 

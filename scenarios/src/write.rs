@@ -1,13 +1,13 @@
 //! A scenario as a file that can be read again.
 
-use core::fmt::Write as _;
+use core::fmt::{self, Write as _};
 
 use crate::argument::{StepId, quoted};
 use crate::body::Argument;
 use crate::env::{Env, write_setting};
 use crate::node::Nodes;
 use crate::scenario::{Amount, Deployment, Expectation, ForEach, Resolved, Scenario, Step};
-use crate::verbs::Verbs as _;
+use crate::verbs::{Do, Verbs as _};
 use crate::words::Word as _;
 
 /// Lines of `key = value`, and tables.
@@ -57,6 +57,28 @@ fn inline(arguments: &[(String, String)]) -> String {
     }
     out.push_str(" }");
     out
+}
+
+/// On one line and without its defaults, like `start server-3 env={ ZIPNET_INSTANCE = "acme" }`.
+impl fmt::Display for Do {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (verb, arguments) = self.write();
+        let rows = Self::table()
+            .into_iter()
+            .find(|known| known.name == verb)
+            .map(|it| it.arguments)
+            .unwrap_or_default();
+        f.write_str(verb)?;
+        for (name, value) in arguments {
+            let default = rows.iter().find(|row| row.name == name).and_then(|row| row.default);
+            if name == "node" {
+                write!(f, " {}", value.replace(['"', '[', ']'], ""))?;
+            } else if value != "{}" && default.is_none_or(|default| default.replace('\'', "\"") != value) {
+                write!(f, " {name}={value}")?;
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Resolved {
@@ -120,6 +142,7 @@ fn written(scenario: &Scenario) -> String {
         page.key("actions", generated.actions.write());
         page.key("swarm", generated.swarm.write());
         page.key("mistakes", generated.mistakes.write());
+        page.key("features", generated.features.write());
     }
 
     for workload in &scenario.workloads {

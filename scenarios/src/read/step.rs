@@ -73,7 +73,7 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before, down: &[
         body.reader.each_unknown = body.reader.each.is_none() || with.is_none();
     }
 
-    let acts = placed::<Do>(body, "do", "step.do");
+    let acts = placed(body, "do", "step.do", act_fits);
     let untils: Vec<Option<Until>> = calls(body.value("until"))
         .into_iter()
         .map(|call| {
@@ -84,14 +84,10 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before, down: &[
         })
         .collect();
     let untils: Option<Vec<Until>> = untils.into_iter().collect();
-    let checks = placed::<Check>(body, "check", "step.check");
-    for (check, call) in checks.iter().flatten().zip(calls(body.value("check"))) {
-        check_fits(body.reader, call, &check.verb);
-    }
-    for (act, call) in acts.iter().flatten().zip(calls(body.value("do"))) {
-        act_fits(body.reader, call, &act.verb);
-        before.started |= matches!(act.verb, Do::Start { .. });
-    }
+    let checks = placed(body, "check", "step.check", check_fits);
+    // After a mistake in `do`, any node may be up.
+    before.started |=
+        acts.as_ref().is_none_or(|acts| acts.iter().any(|act| matches!(act.verb, Do::Start { .. })));
     if body.key("do").is_none() && body.key("until").is_none() && body.key("check").is_none() {
         body.reader.error(
             Kind::Missing,
@@ -247,7 +243,12 @@ pub(super) fn condition_fits(reader: &mut Reader<'_>, call: &Value<'_>, conditio
         Condition::Registered { servers, clients } => {
             registry_fits(reader, call, servers.map(Int::get), clients.map(Int::get));
         }
+        Condition::Metric { equals: None, at_least: None, .. } => {
+            asks_for_nothing(reader, call, "`equals` or `at_least`")
+        }
         Condition::RoundsFinalized { .. }
+        | Condition::Metric { .. }
+        | Condition::Readiness { .. }
         | Condition::LogEvent { .. }
         | Condition::Leader { .. }
         | Condition::Exited { .. }
@@ -356,6 +357,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         | Do::Restart { .. }
         | Do::TryStart { .. }
         | Do::Wait { .. }
+        | Do::Pause { .. }
         | Do::SetEnv { .. }
         | Do::Wipe { .. }
         | Do::Partition { .. }

@@ -4,7 +4,7 @@ use toml::de::DeValue;
 
 use crate::body::{Argument as _, Body};
 use crate::diagnostic::Kind;
-use crate::reader::{Place, Value};
+use crate::reader::{Place, Reader, Value};
 use crate::scenario::Placed;
 use crate::verbs::{Verbs, read_call};
 
@@ -102,16 +102,18 @@ pub(super) fn calls<'a, 't>(value: Option<&'a Value<'t>>) -> Vec<&'a Value<'t>> 
     }
 }
 
-/// The verbs of a list, all of them read even after an error.
+/// The verbs of a list, all of them read and given to `fits` even after an error.
 pub(super) fn placed<V: Verbs>(
     body: &mut Body<'_, '_, '_>,
     key: &'static str,
     place: &str,
+    fits: fn(&mut Reader<'_>, &Value<'_>, &V),
 ) -> Option<Vec<Placed<V>>> {
     let read: Vec<Option<Placed<V>>> = calls(body.value(key))
         .into_iter()
         .map(|call| {
             let (place, verb, ()) = read_call(body.reader, call, place, |_| Some(()))?;
+            fits(body.reader, call, &verb);
             Some(Placed { place, verb })
         })
         .collect();

@@ -1,13 +1,11 @@
 //! Who there is: `[topology]` and `[[instance]]`.
 
-use std::collections::BTreeMap;
-
 use super::tables::each;
 use crate::body::{Argument as _, Body};
 use crate::diagnostic::Kind;
 use crate::env::{Env, Setting};
 use crate::node::{NodeRef, Nodes, Role, Which};
-use crate::reader::Sizes;
+use crate::reader::{NODES_MAX, Sizes};
 use crate::scenario::{Deployment, Gated, Image, Params};
 use crate::value::Int;
 
@@ -48,6 +46,7 @@ fn instance_name(body: &mut Body<'_, '_, '_>, others: &[Deployment]) -> Option<S
 }
 
 pub(super) fn deployments(body: &mut Body<'_, '_, '_>) -> Option<Vec<Deployment>> {
+    body.reader.sizes.insert(String::new(), Sizes::new(None, None, None));
     let Some(value) = body.value("topology") else {
         body.reader.error(
             Kind::Missing,
@@ -76,7 +75,7 @@ pub(super) fn deployments(body: &mut Body<'_, '_, '_>) -> Option<Vec<Deployment>
 
 fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
     let mut count = |key: &'static str, least: u64, why: &str| {
-        let read = body.take::<Int<0, 10_000>>(key, None)?;
+        let read = body.take::<Int<0, { NODES_MAX as u64 }>>(key, None)?;
         if read.get() < least {
             let span = body.value(key).map_or_else(|| body.span(), toml::Spanned::span);
             body.reader.error(
@@ -93,30 +92,16 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
     let servers = count("servers", 1, "without a server there is no committee");
     let aggregators = count("aggregators", 1, "without an aggregator no round gets its aggregate");
     let clients = count("clients", 1, "without a client there is nothing to broadcast");
-    let sizes = Sizes(BTreeMap::from([
-        (Role::Server, servers.unwrap_or(0)),
-        (Role::Aggregator, aggregators.unwrap_or(0)),
-        (Role::Client, clients.unwrap_or(0)),
-    ]));
-    let known = servers.is_some() && aggregators.is_some() && clients.is_some();
-    if known {
-        body.reader.sizes.insert(name.clone(), sizes);
-    }
-    let mut nodes = |key: &'static str| {
-        if known {
-            return body.take::<Option<Nodes>>(key, None);
-        }
-        body.value(key);
-        None
-    };
-    let (down, readers) = (nodes("down"), nodes("readers"));
+    body.reader.sizes.insert(name.clone(), Sizes::new(servers, aggregators, clients));
+    let (down, readers) =
+        (body.take::<Option<Nodes>>("down", None), body.take::<Option<Nodes>>("readers", None));
     if let Some(Some(readers)) = &readers
         && let Some(other) = readers.0.iter().find(|node| node.role != Role::Client)
     {
         let span = body.value("readers").map_or_else(|| body.span(), toml::Spanned::span);
         body.reader.error(Kind::UnknownNode, span, "clients", format!("`{other}`"), None);
     }
-    let gated = gated(body, known, &name);
+    let gated = gated(body, &name);
     let first = body.take::<Int<1, 64>>("first_voters", Some("3"));
     if let (Some(first), Some(servers)) = (first, servers)
         && first.get() > u64::from(servers)
@@ -135,10 +120,6 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
     }
     let params = params(body);
     let mut env = |key: &'static str, roles: &[Role]| {
-        if !known {
-            body.value(key);
-            return None;
-        }
         body.reader.env_of = roles.to_vec();
         let env = body.take::<Env>(key, None);
         body.reader.env_of = Role::ALL.to_vec();
@@ -167,13 +148,9 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
     Some(deployment)
 }
 
-/// `known`: the nodes of the deployment with this name are.
-fn gated(body: &mut Body<'_, '_, '_>, known: bool, name: &str) -> Option<Option<Gated>> {
+fn gated(body: &mut Body<'_, '_, '_>, name: &str) -> Option<Option<Gated>> {
     let image = body.take::<Option<Image>>("image", None);
-    if !known {
-        body.value("guests");
-        return None;
-    }
+    body.value("guests");
     let Some(image) = image? else {
         if let Some(guests) = body.value("guests") {
             let expected = "`image` beside `guests`: what they boot";
