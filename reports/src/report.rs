@@ -8,15 +8,17 @@ use crate::cluster::{Alike, Clusters, Example};
 use crate::events::Events;
 use crate::sweep::{Line, Measured, ScenarioResult, Seen, SweepResult};
 use crate::trace::Trace;
-use crate::words::{amount, counted_len, printable};
+use crate::words::{amount, counted_len, markdown, markdown_code, one_line, printable};
 pub use crate::words::{counted, time};
 use crate::{Failure, RunResult, Seconds, StepOutcome, Verdict};
 
 mod diagram;
+mod overview;
 mod spread;
 mod statement;
 
 use diagram::End;
+use overview::Checked;
 use spread::Spreads;
 
 /// No further diagram is begun once they take so many bytes: half of what a page about 500 runs may take.
@@ -50,6 +52,12 @@ pub struct Report {
     failures: Clusters,
     /// The smallest run of each cluster, or why it is not drawn.
     diagrams: BTreeMap<Alike, Result<Markup, String>>,
+    /// What each property has checked, by its name.
+    properties: BTreeMap<String, Checked>,
+    /// The text of each scenario file.
+    sources: BTreeMap<String, String>,
+    /// By scenario file and seed: the kept trace, relative to the page.
+    traces: BTreeMap<(String, u64), String>,
     /// Of all runs.
     chains: BTreeSet<String>,
     diverged: u64,
@@ -63,6 +71,9 @@ struct Runs {
     spreads: Spreads,
     /// The first seed in which each `sometimes` happened, by its id.
     sometimes: BTreeMap<String, u64>,
+    /// How many there are, and the seeds of those that failed.
+    count: u64,
+    failed: BTreeSet<u64>,
 }
 
 /// A step over all runs. Times are in milliseconds since the beginning of the run.
@@ -87,7 +98,7 @@ impl Report {
 
     /// Takes in what one run came to.
     pub fn add_run(&mut self, run: &RunResult) {
-        let Runs { stages, spreads, sometimes } =
+        let Runs { stages, spreads, sometimes, count, failed } =
             self.runs.entry(run.scenario.clone()).or_default().entry(run.defect.clone()).or_default();
         for step in &run.steps {
             let place = stages.iter().position(|stage| stage.id == step.id).unwrap_or_else(|| {
@@ -106,6 +117,11 @@ impl Report {
             stage.failed += u64::from(step.outcome == StepOutcome::Failed);
         }
         spreads.add(run);
+        *count += 1;
+        failed.extend((run.verdict != Verdict::Held).then_some(run.seed));
+        for (name, cases) in &run.checked {
+            self.properties.entry(name.clone()).or_default().add(*cases);
+        }
         for (id, _) in run.sometimes.iter().filter(|(_, happened)| **happened) {
             let first = sometimes.entry(id.clone()).or_insert(run.seed);
             *first = run.seed.min(*first);
@@ -114,6 +130,16 @@ impl Report {
         self.chains.insert(run.chain.clone());
         self.diverged += u64::from(run.verdict == Verdict::Diverged);
         self.unlinked += u64::from(run.unlinked);
+    }
+
+    /// Takes in the text of a scenario file, so that a failure can show its line.
+    pub fn add_source(&mut self, scenario: &str, text: &str) {
+        self.sources.insert(scenario.to_owned(), text.to_owned());
+    }
+
+    /// Takes in where the trace of a run is, as a path relative to the page.
+    pub fn add_trace(&mut self, scenario: &str, seed: u64, path: &str) {
+        self.traces.insert((scenario.to_owned(), seed), path.to_owned());
     }
 
     /// Failures that nobody expected: those of a planted defect that was searched for are not among them.
@@ -172,6 +198,7 @@ impl Report {
         let body = html! {
             header {
                 h1 class=(if held { "held" } else { "failed" }) { (capitalized(outcome)) }
+                (self.totals())
                 p {
                     (counted(sum(|sweep| sweep.scenarios), "scenario")) ", "
                     (counted(sum(|sweep| sweep.runs), "run")) ", "
@@ -180,10 +207,12 @@ impl Report {
                 @for sweep in self.sweeps.iter().filter(|sweep| sweep.stopped.is_some()) {
                     p class="failed" { "Stopped early: " (sweep.stopped.as_deref().unwrap_or_default()) }
                 }
+                @for command in self.sweeps.iter().filter_map(|sweep| sweep.command.as_ref()) { (verbatim(command)) }
             }
             main {
-                (self.failed())
                 (self.overview())
+                (self.properties())
+                (self.failed())
                 (self.anonymity())
                 @for scenario in &self.scenarios { (self.scenario(scenario)) }
                 @if !is_live {
@@ -204,7 +233,7 @@ impl Report {
         let clusters = self.unexpected();
         html! {
             @if clusters.runs() > 0 {
-                section {
+                section id="failures" class="is-failed" {
                     h2 { "What failed" }
                     p { (clusters.headline()) "." }
                     @for (alike, cluster) in clusters.by_size() {
@@ -214,7 +243,9 @@ impl Report {
                                 (counted(cluster.runs, "run")) " in " (counted_len(cluster.scenarios.len(), "scenario")) "."
                                 @if cluster.runs > 1 { " This is the one with the fewest events." }
                             }
-                            (found(&cluster.smallest.failure))
+                            @let Example { scenario, seed, failure, .. } = &cluster.smallest;
+                            (found(failure, self.sources.get(scenario).map_or("", String::as_str)))
+                            @if self.traces.contains_key(&(scenario.clone(), *seed)) { p { "Trace of seed " (self.seed(scenario, *seed)) } }
                             @match self.diagrams.get(alike) {
                                 Some(Ok(diagram)) => { (diagram) }
                                 Some(Err(reason)) => { p class="note" { "There is no diagram: " (reason) "." } }
@@ -269,42 +300,16 @@ impl Report {
         }
     }
 
-    fn overview(&self) -> Markup {
-        html! {
-            section {
-                h2 { "Scenarios" }
-                div class="wide" {
-                    table {
-                        thead {
-                            tr { th { "scenario" } th { "outcome" } th class="number" { "seeds" } th class="number" { "rounds" }
-                                 th class="number" { "simulated" } }
-                        }
-                        tbody {
-                            @for scenario in &self.scenarios {
-                                tr {
-                                    td { a href={ "#" (scenario.name) } { (scenario.title) } }
-                                    td class=(class(&scenario.outcome)) { (scenario.outcome) }
-                                    td class="number" { (scenario.seeds) }
-                                    td class="number" { (scenario.counts.rounds_finalized) }
-                                    td class="number" { (time(scenario.simulated_s)) }
-                                }
-                            }
-                        }
-                    }
-                }
-            }
-        }
-    }
-
     fn scenario(&self, scenario: &ScenarioResult) -> Markup {
         let runs = self.runs_of(scenario).map(|(_, runs)| runs);
         html! {
-            section id=(scenario.name) {
+            section id=(scenario.name) class=(overview::filter(scenario)) {
                 h2 { (scenario.title) }
                 p {
-                    span class=(class(&scenario.outcome)) { (scenario.outcome) } " in "
-                    (counted(scenario.seeds, "seed")) " · " code { (scenario.scenario) }
+                    span class=(class(&scenario.outcome)) { (scenario.outcome) } ": " (self.passed(scenario))
+                    " · " code { (scenario.scenario) }
                 }
+                (self.failed_seeds(scenario))
                 @for finding in &scenario.findings {
                     p class="failed" { (finding) " (line " (finding.line) ")" }
                 }
@@ -332,15 +337,13 @@ impl Report {
         for (alike, cluster) in self.unexpected().by_size() {
             let Failure { sentence, reproduce, .. } = &cluster.smallest.failure;
             let runs = counted(cluster.runs, "run");
-            lines.push(format!("- **{}** in {runs}: {} `{reproduce}`", alike.property, one_line(sentence)));
+            let (property, sentence) = (markdown(&alike.property), markdown(sentence));
+            lines.push(format!("- **{property}** in {runs}: {sentence} {}", markdown_code(reproduce)));
         }
         for scenario in &self.scenarios {
-            lines.extend(
-                scenario
-                    .findings
-                    .iter()
-                    .map(|finding| format!("- **{}**: {}", scenario.name, one_line(&finding.to_string()))),
-            );
+            lines.extend(scenario.findings.iter().map(|finding| {
+                format!("- **{}**: {}", markdown(&scenario.name), markdown(&finding.to_string()))
+            }));
         }
         if lines.len() > 2 {
             lines.push(String::new());
@@ -349,7 +352,7 @@ impl Report {
         lines.push("|---|---|---:|---:|---:|".to_owned());
         lines.extend(self.scenarios.iter().map(|scenario| {
             let ScenarioResult { title, outcome, seeds, counts, simulated_s, .. } = scenario;
-            let title = one_line(title).replace('|', "\\|");
+            let title = markdown(title);
             format!(
                 "| {title} | {outcome} | {seeds} | {} | {} |",
                 counts.rounds_finalized,
@@ -376,7 +379,7 @@ pub fn of_trace(trace: &Trace, events: &Events<'_>, until: Option<usize>) -> Str
         header { h1 class=(class(outcome)) { (title) } }
         main {
             @if let Some(damage) = &trace.damage { p class="failed" { (capitalized(&damage.to_string())) "." } }
-            @if let Some(failure) = failure { (found(failure)) }
+            @if let Some(failure) = failure { (found(failure, &trace.header.text)) }
             @if let Some(end) = end { (diagram::draw(events, end)) }
             details { summary { "The scenario" } (verbatim(&trace.header.text)) }
             (not_modeled())
@@ -400,24 +403,44 @@ fn page(title: &str, body: &Markup) -> String {
             body { (diagram::definitions()) (body) }
         }
     };
-    page.into_string()
+    // Markup is escaped, but control characters and changes of direction would still act.
+    page.into_string().split('\n').map(printable).collect::<Vec<_>>().join("\n")
 }
 
 /// Where a failure was noticed. If time ran out, for example, the last event has nothing to do with it.
 fn noticed(events: &Events<'_>, failure: &Failure) -> Option<End> {
-    let place = events.place(failure.event)?;
-    let event = events.all().get(place)?;
-    let is_its_own = failure.node.as_deref() == Some(events.name(event.node))
-        && failure.at_s == Seconds::from_nanos(event.nanos);
-    Some(if is_its_own { End::Caused(place) } else { End::Moment(place) })
+    events.noticed(failure).map(End::Caused).or_else(|| events.place(failure.event).map(End::Moment))
 }
 
-fn found(failure: &Failure) -> Markup {
+/// `source` is the text of the scenario.
+fn found(failure: &Failure, source: &str) -> Markup {
     html! {
         p { "Expected: " (printable(&one_line(&failure.sentence))) }
         p { "Found after " (failure.at_s) " s" @if let Some(node) = &failure.node { ", on " (printable(node)) } ":" }
         (verbatim(&failure.detail))
+        @if !failure.events.is_empty() {
+            p { "It is about these events:" }
+            ol { @for event in &failure.events { li { (event) } } }
+        }
+        (excerpt(failure, source))
         (verbatim(&failure.reproduce))
+    }
+}
+
+/// The lines of the scenario around the one that failed. A property that is always on has none.
+fn excerpt(failure: &Failure, source: &str) -> Markup {
+    let around = failure.line.saturating_sub(3)..=failure.line.saturating_add(1);
+    let lines = (1..).zip(source.lines()).filter(|(number, _)| around.contains(number));
+    html! {
+        @if failure.line > 1 && !source.is_empty() {
+            p { code { (failure.file) ":" (failure.line) } }
+            pre {
+                @for (number, line) in lines {
+                    @let line = format!("{number:>4}  {}\n", crate::words::shortened(line, 400));
+                    @if number == failure.line { mark { (line) } } @else { (line) }
+                }
+            }
+        }
     }
 }
 
@@ -539,10 +562,6 @@ fn capitalized(text: &str) -> String {
     rest.next().map(|first| first.to_uppercase().chain(rest).collect()).unwrap_or_default()
 }
 
-fn one_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -558,6 +577,11 @@ mod tests {
         report.add(&Line::Run(Box::new(RunResult { defect: Some("hunted".into()), ..sample() })));
         report.add(&Line::Scenario(Box::new(scenario())));
         report.add(&Line::Sweep(Box::new(sweep())));
+        report.add_source(
+            &sample().scenario,
+            &(1..20).map(|number| format!("line {number}\n")).collect::<String>(),
+        );
+        report.add_trace(&sample().scenario, 1, "my traces/a#.trace");
         report
     }
 
@@ -584,6 +608,12 @@ mod tests {
             "Cold | start (9 rounds)",
             "From seed to seed",
             "No run was compared",
+            "3 of 3 failed",
+            "--seeds 12 --shard 1/4",
+            "<a href=\"my%20traces/a%23.trace\" download>1</a>",
+            "<mark>  12  line 12",
+            "event 4095, 61.000 s, server-1: made partial",
+            "<td class=\"number\">36</td>",
         ] {
             assert!(page.contains(part), "{part} is missing in {page}");
         }

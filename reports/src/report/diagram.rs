@@ -136,11 +136,12 @@ impl Diagram<'_, '_> {
         let extent = |span: &Span<'_>| match span.track {
             Track::Steps => Some((0, ROW - 2)),
             Track::Rounds => Some((ROW, bottom - ROW)),
+            Track::Leads { node } => self.lane(node).map(|lane| (top(lane) + ROW / 2 - 2, 4)),
             Track::Faults { node, .. } => self.lane(node).map(|lane| (top(lane) + 3, ROW - 6)),
         };
         html! {
             figure {
-                svg class="whole" height=(bottom + ROW) role="img" aria-label="Steps, rounds and faults over the time of the run" {
+                svg class="whole" height=(bottom + ROW) role="img" aria-label="Steps, rounds, leaders and faults over the time of the run" {
                     @for (row, name) in names.enumerate() {
                         text x="-8" y=(row * ROW + 14) text-anchor="end" { (shortened(name, LABEL_LETTERS_MAX)) }
                     }
@@ -151,7 +152,7 @@ impl Diagram<'_, '_> {
                         @let lasts = self.nanos(span.to).saturating_sub(self.nanos(span.from));
                         @let (x, width) = (share(self.nanos(span.from)), share(lasts));
                         rect class=(class(span)) x=(x) y=(y) width=(width) height=(height) { title { (self.about(span)) } }
-                        @if !is_fault(span) && lasts > end / 28 {
+                        @if is_labelled(span) && lasts > end / 28 {
                             svg.narrow[lasts < end / 8] x=(x) y=(y) width=(width) height=(ROW) {
                                 text x="3" y="13" { (first_word(span)) }
                             }
@@ -165,7 +166,7 @@ impl Diagram<'_, '_> {
                 }
                 figcaption class="note" {
                     "The run up to event " (self.events.all()[self.last].number) ". Rounds are bands, with a dashed edge if they "
-                    "were abandoned. A node is hatched while it is down, or its disk or links are bad. The red line marks the "
+                    "were abandoned. The leader has a green line. A node is hatched while it is down, or its disk or links are bad. The red line marks the "
                     "part below."
                 }
             }
@@ -186,6 +187,7 @@ impl Diagram<'_, '_> {
         let extent = |span: &Span<'_>| match span.track {
             Track::Steps => None,
             Track::Rounds => Some((0, right)),
+            Track::Leads { node } => self.x(node).map(|x| (x - 2, 4)),
             Track::Faults { node, .. } => self.x(node).map(|x| (x - 7, 14)),
         };
         let spans = self.spans.iter().filter(|span| span.to >= self.rows[0]);
@@ -207,7 +209,7 @@ impl Diagram<'_, '_> {
                                 @for (span, (x, width)) in spans.filter_map(|span| Some((span, extent(span)?))) {
                                     @let (from, to) = (self.y(span.from), self.y(span.to));
                                     rect class=(class(span)) x=(x) y=(from) width=(width) height=(to - from) { title { (self.about(span)) } }
-                                    @if !is_fault(span) && to - from >= ROW { text x="3" y=(from + 14) { (first_word(span)) } }
+                                    @if is_labelled(span) && to - from >= ROW { text x="3" y=(from + 14) { (first_word(span)) } }
                                 }
                                 @for (node, x) in self.involved.iter().filter_map(|node| Some((node, self.x(node)?))) {
                                     text transform={ "translate(" (x + 4) " " (HEAD - 5) ")rotate(-90)" } {
@@ -292,7 +294,9 @@ impl Diagram<'_, '_> {
 
     fn about(&self, span: &Span<'_>) -> String {
         let what = match span.track {
-            Track::Faults { node, .. } => format!("{}: {}", self.events.name(node), span.label),
+            Track::Faults { node, .. } | Track::Leads { node } => {
+                format!("{}: {}", self.events.name(node), span.label)
+            }
             Track::Steps | Track::Rounds => span.label.clone(),
         };
         let [from, to] = [span.from, span.to].map(|place| Seconds::from_nanos(self.nanos(place)));
@@ -304,11 +308,16 @@ const fn is_fault(span: &Span<'_>) -> bool {
     matches!(span.track, Track::Faults { .. })
 }
 
+const fn is_labelled(span: &Span<'_>) -> bool {
+    matches!(span.track, Track::Steps | Track::Rounds)
+}
+
 fn class(span: &Span<'_>) -> &'static str {
     match span.track {
         Track::Steps => "step",
-        Track::Rounds if span.label.ends_with("abandoned") => "round abandoned",
+        Track::Rounds if span.is_abandoned => "round abandoned",
         Track::Rounds => "round",
+        Track::Leads { .. } => "leads",
         Track::Faults { .. } => "fault",
     }
 }

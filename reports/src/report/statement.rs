@@ -1,8 +1,9 @@
 //! What a sweep came to as an in-toto statement, for tools that decide whether something may be released.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
+use sha2::{Digest as _, Sha256};
 
 use super::Report;
 use crate::{Build, ScenarioResult, Verdict};
@@ -13,12 +14,14 @@ impl Report {
     #[must_use]
     pub fn to_statement(&self, builds: &[Build]) -> String {
         let subjects = builds.iter().flat_map(|build| {
-            let source = build.commit.as_ref().map(|commit| ("zipnet", "gitCommit", commit));
-            source.into_iter().chain([("zipnet-sim", "blake3", &build.binary)])
+            let source = build.commit.as_deref().map(|commit| ("zipnet", vec![("gitCommit", commit)]));
+            let binary = [("blake3", Some(build.binary.as_str())), ("sha256", build.sha256.as_deref())];
+            let binary = binary.into_iter().filter_map(|(kind, digest)| Some((kind, digest?))).collect();
+            source.into_iter().chain([("zipnet-sim", binary)])
         });
         let subjects = subjects.collect::<BTreeSet<_>>().into_iter();
         let subjects =
-            subjects.map(|(name, kind, digest)| json!({ "name": name, "digest": { kind: digest } }));
+            subjects.map(|(name, digests)| json!({ "name": name, "digest": BTreeMap::from_iter(digests) }));
         let configuration = self.scenarios.iter().map(|scenario| {
             let ScenarioResult { scenario: name, text, outcome, seeds, .. } = scenario;
             let mut annotations = json!({ "outcome": outcome, "seeds": seeds });
@@ -28,7 +31,11 @@ impl Report {
             if let Some(shard) = self.sweeps.iter().find_map(|sweep| sweep.shard.as_ref()) {
                 annotations["shard"] = json!(shard);
             }
-            json!({ "name": name, "digest": { "blake3": text }, "annotations": annotations })
+            let mut digest = json!({ "blake3": text });
+            if let Some(source) = self.sources.get(name) {
+                digest["sha256"] = json!(hex::encode(Sha256::digest(source)));
+            }
+            json!({ "name": name, "digest": digest, "annotations": annotations })
         });
         let tests = |held: bool| -> Vec<&str> {
             let such =
