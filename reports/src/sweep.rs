@@ -17,6 +17,9 @@ pub(crate) const SCHEMA: u32 = zipnet_facts::formats::RESULTS.version;
 pub struct Build {
     /// Digest of the binary's file, in hexadecimal: the name of the build.
     pub binary: String,
+    /// The SHA-256 of the same file, for tools that know no BLAKE3. Only the last line of a sweep has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sha256: Option<String>,
     /// Of the package.
     pub version: String,
     /// The commit that it was built from, if known. Uncommitted changes are not reflected.
@@ -190,6 +193,12 @@ pub struct SweepResult {
     /// Which share of the seeds was run, like `1/4`; missing if all were.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard: Option<String>,
+    /// What all shards together were to run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<Plan>,
+    /// The command line of the sweep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
     /// Scenarios.
     pub scenarios: u64,
     /// Runs.
@@ -206,6 +215,17 @@ pub struct SweepResult {
     pub cpu_s: Seconds,
     /// How long the sweep took, measured.
     pub wall_s: Seconds,
+}
+
+/// What a sweep was to run. All its shards have the same one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Plan {
+    /// The scenario files.
+    pub scenarios: Vec<String>,
+    /// The first and the last seed with which each must be run, except canaries. Missing if the sweep is a search.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seeds: Option<[u64; 2]>,
 }
 
 /// A line with what every line begins with.
@@ -362,6 +382,7 @@ pub(crate) mod sample {
         SweepResult {
             build: Build {
                 binary: "0123456789abcdef0123".into(),
+                sha256: None,
                 version: "0.1.0".into(),
                 commit: Some("c0ffee".into()),
                 lock: "10c4".into(),
@@ -373,6 +394,11 @@ pub(crate) mod sample {
             stopped: None,
             live: None,
             shard: Some("1/4".into()),
+            plan: Some(Plan {
+                scenarios: vec!["scenarios/runbooks/cold-start.toml".into()],
+                seeds: Some([0, 11]),
+            }),
+            command: Some("zipnet-sim run scenarios --seeds 12 --shard 1/4".into()),
             scenarios: 1,
             runs: 4,
             passed: 1,

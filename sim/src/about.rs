@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 
 use serde_json::{Map, json};
+use sha2::{Digest as _, Sha256};
 use zipnet_facts::formats::{self, Format};
 use zipnet_reports::Build;
 
@@ -21,12 +22,19 @@ pub(crate) fn build() -> &'static Build {
     static BUILD: OnceLock<Build> = OnceLock::new();
     BUILD.get_or_init(|| Build {
         binary: binary().unwrap_or_else(|| "unknown".to_owned()),
+        sha256: None,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         commit: Some(COMMIT).filter(|commit| !commit.is_empty()).map(str::to_owned),
         lock: if LOCK_FILE.is_empty() { "unknown".to_owned() } else { digest(LOCK_FILE) },
         compiler: env!("COMPILER").to_owned(),
         profile: if IS_DEV { "dev" } else { "release" }.to_owned(),
     })
+}
+
+/// The same with the SHA-256 of the file, which takes longer.
+pub(crate) fn build_with_sha256() -> Build {
+    let bytes = own_binary().ok().and_then(|path| std::fs::read(path).ok());
+    Build { sha256: bytes.map(|bytes| hex::encode(Sha256::digest(bytes))), ..build().clone() }
 }
 
 /// What `--version` prints after the name, like `0.1.0 (8f9bb1c0a)`. Does not read the binary.
@@ -41,7 +49,7 @@ fn version_with(commit: &str) -> String {
 
 /// What `build-info` prints, without the final newline.
 pub(crate) fn build_info(output: say::Format) -> String {
-    let Build { binary, version, commit, lock, compiler, profile } = build();
+    let Build { binary, version, commit, lock, compiler, profile, .. } = build();
     let mut all = [formats::NETWORK, formats::STORED, formats::SIMULATOR].concat();
     all.sort_by_key(|format| format.name);
     match output {

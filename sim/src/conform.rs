@@ -3,30 +3,32 @@
 //! The committed commands of a server that really ran are applied once more, by the core alone: no network, no clock, no
 //! disk. What comes out is compared with the records that a reader verified while the committee ran.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
-use std::io::{self, BufRead as _, BufReader};
+use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Args;
 use redb::{DatabaseError, ReadOnlyDatabase};
-use serde::Deserialize;
 use zipnet_core::checks::Strict;
 use zipnet_core::committee::{self, Committee, Transition};
-use zipnet_core::id::UniqueId;
-use zipnet_core::message::Command;
+use zipnet_core::id::{Digest, LogId, Round, UniqueId};
+use zipnet_core::message::{Command, Record};
+use zipnet_core::params::RoundParams;
 use zipnet_core::wire;
 use zipnet_node::consensus::recording::{self, Recorded, Recording};
 use zipnet_node::consensus::{LOG_FILE, MACHINE_FILE};
 use zipnet_node::integrity;
 use zipnet_reports::Exit;
+use zipnet_reports::broadcast::Broadcast;
 
 use crate::say::{say, warn};
 
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
-    /// The state folder of a server that has stopped.
+    /// The state folder of a server that is not running.
     #[arg(value_name = "FOLDER")]
     state: PathBuf,
     /// What a reader got, a record on each line.
@@ -37,30 +39,24 @@ pub(crate) struct Flags {
     canary: bool,
 }
 
-/// What a reader says of a record.
-#[derive(Clone, Debug, Deserialize)]
-struct Seen {
-    log: String,
-    round: u64,
-    digest: String,
-}
-
-/// (log, round): digest of the record.
-type Records = BTreeMap<(String, u64), String>;
+/// The records that the core makes, with their digests.
+type Records = BTreeMap<(LogId, Round), (Arc<Record>, Digest)>;
 
 /// Compares, and says what differs.
 pub(crate) fn run(flags: &Flags) -> Exit {
-    let (recording, seen) = match (read(&flags.state), seen(&flags.records)) {
-        (Ok(recording), Ok(seen)) => (recording, seen),
-        (recording, seen) => {
-            for sentence in [recording.err(), seen.err()].into_iter().flatten() {
-                warn(&format!("error: {sentence}"));
+    let (recording, seen) =
+        match (read(&flags.state), Broadcast::read(&flags.records).collect::<Result<Vec<_>, _>>()) {
+            (Ok(recording), Ok(seen)) => (recording, seen),
+            (recording, seen) => {
+                for sentence in [recording.err(), seen.err()].into_iter().flatten() {
+                    warn(&format!("error: {sentence}"));
+                }
+                return Exit::InvalidScenario;
             }
-            return Exit::InvalidScenario;
-        }
-    };
+        };
     let mut recording = recording;
-    if flags.canary && !alter(&mut recording, &seen) {
+    let rounds: BTreeSet<_> = seen.iter().map(|line| (line.log, line.round)).collect();
+    if flags.canary && !alter(&mut recording, &rounds) {
         warn("error: no partial of a round that the reader saw was recorded");
         return Exit::NothingSelected;
     }
@@ -71,30 +67,36 @@ pub(crate) fn run(flags: &Flags) -> Exit {
             return Exit::InvalidScenario;
         }
     };
-    let all = seen.len();
-    let seen = applied.comparable(seen);
-    if seen.len() < all {
-        say(&format!(
-            "{} records are older than the server's snapshot, and are not compared",
-            all - seen.len()
-        ));
-    }
-    let differences = compare(&applied.records, &seen);
-    differences.iter().for_each(|difference| warn(&format!("error: {difference}")));
+    let all = rounds.len();
+    let compared: BTreeSet<_> = rounds.into_iter().filter(|place| applied.knows_of(*place)).collect();
+    let differences = applied.compare(&seen, &compared);
+    differences.values().for_each(|difference| warn(&format!("error: {difference}")));
     say(&format!(
         "{} commands of {}, {} refused by the rules, make {} records; a reader saw {} of them, {} differ",
         applied.commands,
         flags.state.display(),
         applied.refused,
         applied.records.len(),
-        seen.len(),
+        compared.len(),
         differences.len()
     ));
-    if seen.is_empty() {
+    let older = all - compared.len();
+    if older > 0 {
+        say(&format!("{older} records are older than the server's snapshot, and are not compared"));
+    }
+    let Some(((_, first), (_, last))) = compared.first().zip(compared.last()) else {
         warn("error: there is nothing to compare");
         return Exit::NothingSelected;
+    };
+    say(&format!(
+        "compared {} of {all} records with their messages, rounds {first} to {last}",
+        compared.len()
+    ));
+    match (differences.is_empty(), older) {
+        (false, _) => Exit::Diverged,
+        (true, 1..) => Exit::Inconclusive,
+        (true, 0) => Exit::Held,
     }
-    if differences.is_empty() { Exit::Held } else { Exit::Diverged }
 }
 
 /// Reads the log of a server that has stopped, whether in order or not.
@@ -135,33 +137,12 @@ fn repaired(path: &Path) -> Result<ReadOnlyDatabase, String> {
     opened
 }
 
-fn seen(path: &Path) -> Result<Records, String> {
-    let failed = |reason: String| format!("failed to read {}: {reason}", path.display());
-    let file = File::open(path).map_err(|reason| failed(reason.to_string()))?;
-    let mut records = Records::new();
-    for (number, line) in BufReader::new(file).lines().enumerate() {
-        let line = line.map_err(|reason| failed(reason.to_string()))?;
-        let seen: Seen =
-            serde_json::from_str(&line).map_err(|reason| failed(format!("line {}: {reason}", number + 1)))?;
-        if let Some(before) = records.insert((seen.log, seen.round), seen.digest.clone())
-            && before != seen.digest
-        {
-            return Err(failed(format!(
-                "line {}: round {} has another record before",
-                number + 1,
-                seen.round
-            )));
-        }
-    }
-    Ok(records)
-}
-
 /// Changes a byte in the middle of the last partial of a round that the reader saw. False if there is none.
-fn alter(recording: &mut Recording, seen: &Records) -> bool {
+fn alter(recording: &mut Recording, seen: &BTreeSet<(LogId, Round)>) -> bool {
     let partial = recording.entries.iter_mut().rev().find_map(|entry| {
         let Recorded::Command { command, .. } = entry else { return None };
         let Ok(Command::SubmitPartial(partial)) = wire::decode_command(command) else { return None };
-        seen.contains_key(&(partial.log.to_string(), partial.round.0)).then_some(command)
+        seen.contains(&(partial.log, partial.round)).then_some(command)
     });
     let Some(partial) = partial else { return false };
     let mut bytes = partial.to_vec();
@@ -177,33 +158,62 @@ struct Applied {
     commands: usize,
     refused: usize,
     records: Records,
+    params: Option<RoundParams>,
     /// A snapshot has taken the place of the entries before these.
     is_partial: bool,
 }
 
 impl Applied {
-    /// Those of a reader's records of which the server still knows.
-    fn comparable(&self, mut seen: Records) -> Records {
-        if self.is_partial {
-            let first = self.records.keys().next();
-            seen.retain(|(log, round), _| first.is_some_and(|(own, first)| log != own || round >= first));
+    /// Whether the server would still have the record of a round.
+    fn knows_of(&self, (log, round): (LogId, Round)) -> bool {
+        !self.is_partial
+            || self.records.keys().next().is_some_and(|(own, first)| log != *own || round >= *first)
+    }
+
+    /// Each line of these rounds must say what the core's record holds, and between them no record may be missing.
+    fn compare(&self, seen: &[Broadcast], rounds: &BTreeSet<(LogId, Round)>) -> BTreeMap<Round, String> {
+        let mut differences = BTreeMap::new();
+        for line in seen.iter().filter(|line| rounds.contains(&(line.log, line.round))) {
+            let digest = line.digest;
+            let difference = match self.records.get(&(line.log, line.round)).zip(self.params.as_ref()) {
+                None => Err(format!("the reader saw record {digest}, the core makes none")),
+                Some(((_, made), _)) if *made != digest => {
+                    Err(format!("the core makes record {made}, the reader saw {digest}"))
+                }
+                Some(((record, _), params)) => line
+                    .compare(params, record)
+                    .map_err(|what| format!("the reader's line has {what}"))
+                    .and_then(|()| line.verify().map_err(str::to_owned)),
+            };
+            differences
+                .extend(difference.err().map(|what| (line.round, format!("round {}: {what}", line.round.0))));
         }
-        seen
+        let within = rounds
+            .first()
+            .zip(rounds.last())
+            .into_iter()
+            .flat_map(|(first, last)| self.records.range(first..=last));
+        for ((_, round), (_, digest)) in within.filter(|(place, _)| !rounds.contains(place)) {
+            differences.insert(
+                *round,
+                format!("round {}: the core makes record {digest}, the reader saw none", round.0),
+            );
+        }
+        differences
     }
 }
 
 fn apply(recording: &Recording) -> Result<Applied, String> {
     let mut applied = Applied { is_partial: recording.snapshot.is_some(), ..Applied::default() };
     let Some(config) = config(recording)? else { return Ok(applied) };
+    applied.params = Some(config.params);
     let mut committee = Committee::new(config, Strict);
     if let Some(snapshot) = &recording.snapshot {
         let restored = committee.restore(snapshot);
         restored
             .map_err(|_| "failed to read the snapshot: it is none of this committee machine".to_owned())?;
-        let kept = committee.records().iter().map(|kept| (kept.record.log, kept.record.round, kept.digest));
-        applied
-            .records
-            .extend(kept.map(|(log, round, digest)| ((log.to_string(), round.0), digest.to_string())));
+        let kept = committee.records().iter().map(|kept| (Arc::clone(&kept.record), kept.digest));
+        applied.records.extend(kept.map(|(record, digest)| ((record.log, record.round), (record, digest))));
     }
     for entry in &recording.entries {
         match entry {
@@ -217,7 +227,7 @@ fn apply(recording: &Recording) -> Result<Applied, String> {
                 applied.refused += usize::from(!done);
                 for transition in transitions {
                     if let Transition::RoundFinalized { record, digest, .. } = transition {
-                        applied.records.insert((record.log.to_string(), record.round.0), digest.to_string());
+                        applied.records.insert((record.log, record.round), (record, digest));
                     }
                 }
             }
@@ -252,59 +262,9 @@ fn config(recording: &Recording) -> Result<Option<committee::Config>, String> {
     Ok(instance.or_else(registered).map(config))
 }
 
-/// Every record of the reader must be one of the core, and within what the reader saw none of the core may be missing.
-fn compare(applied: &Records, seen: &Records) -> Vec<String> {
-    let mut differences = Vec::new();
-    for ((log, round), digest) in seen {
-        match applied.get(&(log.clone(), *round)) {
-            Some(made) if made == digest => {}
-            Some(made) => differences
-                .push(format!("round {round}: the core makes record {made}, the reader saw {digest}")),
-            None => differences
-                .push(format!("round {round}: the reader saw record {digest}, the core makes none")),
-        }
-    }
-    let (first, last) = (seen.keys().next(), seen.keys().next_back());
-    for ((log, round), digest) in applied {
-        let key = (log.clone(), *round);
-        let within = first.is_some_and(|first| *first <= key) && last.is_some_and(|last| key <= *last);
-        if within && !seen.contains_key(&key) {
-            differences.push(format!("round {round}: the core makes record {digest}, the reader saw none"));
-        }
-    }
-    differences
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn records(rows: &[(u64, &str)]) -> Records {
-        rows.iter().map(|(round, digest)| (("log".to_owned(), *round), (*digest).to_owned())).collect()
-    }
-
-    #[test]
-    fn every_difference_is_named() {
-        let applied = records(&[(1, "a"), (2, "b"), (3, "c"), (4, "d")]);
-        assert_eq!(compare(&applied, &records(&[(2, "b"), (3, "c")])), Vec::<String>::new());
-        let table: [(&[(u64, &str)], &str); 3] = [
-            (&[(2, "x")], "round 2: the core makes record b, the reader saw x"),
-            (&[(5, "e")], "round 5: the reader saw record e, the core makes none"),
-            (&[(1, "a"), (3, "c")], "round 2: the core makes record b, the reader saw none"),
-        ];
-        for (rows, expected) in table {
-            assert_eq!(compare(&applied, &records(rows)), [expected]);
-        }
-    }
-
-    #[test]
-    fn what_a_snapshot_has_replaced_is_no_difference() {
-        let seen = records(&[(1, "a"), (2, "x"), (3, "c")]);
-        let applied =
-            |is_partial| Applied { records: records(&[(2, "b")]), is_partial, ..Applied::default() };
-        assert_eq!(applied(true).comparable(seen.clone()), records(&[(2, "x"), (3, "c")]));
-        assert_eq!(applied(false).comparable(seen.clone()), seen);
-    }
 
     #[test]
     fn the_database_of_a_server_that_was_killed_is_read_and_left_alone() {

@@ -6,17 +6,20 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use zipnet_reports::events::Events;
-use zipnet_reports::trace::{Header, Trace};
-use zipnet_reports::{Exit, RunResult, Seconds};
+use zipnet_reports::trace::{Header, Trace, TraceError};
+use zipnet_reports::{Exit, Failure, RunResult, Seconds};
 
+use crate::determinism::Parting;
 use crate::say::{say, warn};
 use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
 use crate::values::{self, Moment};
 use crate::{about, chance, determinism, output, terminal};
 
+mod compare;
+
 /// Events that `show` prints from before a failure.
-const BEFORE: usize = 30;
+const BEFORE: usize = 20;
 
 /// A trace to look into.
 #[derive(Debug, Args)]
@@ -67,20 +70,27 @@ pub(crate) struct DiffFlags {
 /// Says what a trace is of, and what led to the end.
 pub(crate) fn show(flags: &ShowFlags) -> Exit {
     let Some(trace) = read(&flags.file) else { return Exit::Configuration };
+    if let Some(damage) = &trace.damage {
+        warn(&format!("warning: the trace is {damage}"));
+    }
     if flags.events {
-        say(trace.events.trim_end());
+        let events = Events::read(&trace.events);
+        events.all().iter().for_each(|event| say(&events.line(event)));
     } else if flags.scenario {
         say(trace.header.text.trim_end());
     } else if flags.choices {
         trace.result.iter().flat_map(|result| &result.choices).for_each(|choice| say(choice));
     } else {
         introduce(&trace);
+        trace.result.iter().for_each(conclude);
         let events = Events::read(&trace.events);
         let failure = trace.result.as_ref().and_then(|result| result.failure.as_ref());
         let end = failure.map_or(u64::MAX, |failure| failure.event);
-        led_to("what led to it, each by what stands above it:", &events, end, usize::MAX);
-        say("\nthe last events before that, whatever they are about:");
-        events.last(BEFORE, end).iter().for_each(|event| say(&events.words(event)));
+        failure.inspect(|failure| causal_chain(&events, failure));
+        say("\nthe last log lines and actions:");
+        let notable = events.last(usize::MAX, end).iter().rev().filter(|event| event.is_notable());
+        let notable: Vec<_> = notable.take(BEFORE).collect();
+        notable.into_iter().rev().for_each(|event| say(&events.words(event)));
     }
     if trace.damage.is_some() { Exit::Inconclusive } else { Exit::Held }
 }
@@ -94,6 +104,8 @@ pub(crate) fn diff(flags: &DiffFlags) -> Exit {
     for (name, trace) in runs {
         say(&format!("{name}:"));
         introduce(trace);
+        trace.result.iter().for_each(conclude);
+        trace.damage.iter().for_each(|damage| warn(&format!("warning: the trace is {damage}")));
     }
     if first.header.text != second.header.text {
         say("\nThese are runs of two scenarios, or of two versions of one.");
@@ -110,10 +122,10 @@ pub(crate) fn diff(flags: &DiffFlags) -> Exit {
     }
     let lines = |trace: &Trace| lines(trace, &(from..u64::MAX));
     let names = runs.map(|(name, _)| name);
-    let Some((event, shown)) = determinism::first_line(names, &lines(&first), &lines(&second), from) else {
-        say("\nthe same events");
-        let whole = first.damage.is_none() && second.damage.is_none();
-        return if whole { Exit::Held } else { Exit::Inconclusive };
+    let Some(Parting { event, shown, .. }) =
+        determinism::first_line(names, &lines(&first), &lines(&second), from)
+    else {
+        return diff_results(&first, &second, from);
     };
     // A file that breaks off says nothing about what its run did next.
     let kept = |trace: &Trace| from.saturating_add(u64::try_from(lines(trace).len()).unwrap_or(u64::MAX));
@@ -129,8 +141,43 @@ pub(crate) fn diff(flags: &DiffFlags) -> Exit {
     Exit::Diverged
 }
 
+/// Compares what two traces with the same events say that their runs came to.
+fn diff_results(first: &Trace, second: &Trace, from: u64) -> Exit {
+    let (Some(one), Some(other)) = (&first.result, &second.result) else {
+        say("\nthe same events, but a result is missing");
+        return Exit::Inconclusive;
+    };
+    // Two files with other names or comments can give the same run.
+    let unnamed = |result: &RunResult| {
+        let failure = result.failure.clone().map(|it| Failure {
+            file: String::new(),
+            line: 0,
+            reproduce: String::new(),
+            ..it
+        });
+        RunResult { scenario: String::new(), text: String::new(), failure, ..result.clone() }
+    };
+    let differences = compare::fields(&unnamed(one), &unnamed(other));
+    if differences.is_empty() {
+        say(&format!(
+            "\n{}",
+            terminal::wrap("", &format!("the same events; compared {}", compare::covered(first, from)))
+        ));
+        return Exit::Held;
+    }
+    say(&format!("\nthe events agree, but the results differ in: {}", differences.join(", ")));
+    Exit::Diverged
+}
+
+/// Prints the messages and timers that led to a violation. The last event before a timeout has nothing to do with it.
+pub(crate) fn causal_chain(events: &Events<'_>, failure: &Failure) {
+    if events.noticed(failure).is_some() {
+        led_to("the causal chain:", events, failure.event, usize::MAX);
+    }
+}
+
 /// Says what led to an event, if anything is known of that, and of a long story the last so many events.
-pub(crate) fn led_to(title: &str, events: &Events<'_>, event: u64, most: usize) {
+fn led_to(title: &str, events: &Events<'_>, event: u64, most: usize) {
     let led_to = events.led_to(event);
     if led_to.len() > 1 {
         say(&format!("\n{title}"));
@@ -139,7 +186,7 @@ pub(crate) fn led_to(title: &str, events: &Events<'_>, event: u64, most: usize) 
     }
 }
 
-/// Makes the run of a trace again, and says whether it did the same.
+/// Makes the run of a trace again, and says whether the trace is true. Only the result of the new run is printed.
 pub(crate) fn replay(flags: &ReplayFlags) -> Exit {
     let Some(trace) = read(&flags.file) else { return Exit::Configuration };
     introduce(&trace);
@@ -147,13 +194,10 @@ pub(crate) fn replay(flags: &ReplayFlags) -> Exit {
         let text = format!("This is another build, which may do something else: {}", about::build());
         say(&format!("\n{}", terminal::wrap("", &text)));
     }
-    let Some(before) = &trace.result else {
-        warn("error: the trace does not say what its run came to");
-        return Exit::Inconclusive;
-    };
+    trace.damage.iter().for_each(|damage| warn(&format!("warning: the trace is {damage}")));
     let job = Job::of_trace(&trace.header);
     if flags.until.is_some() || flags.inspect.is_some() {
-        return match event_at(flags.until, &trace, before) {
+        return match event_at(flags.until, &trace) {
             Ok(event) => at_event(&job, event, flags.inspect.as_ref()),
             Err(reason) => {
                 warn(&format!("error: {reason}"));
@@ -165,51 +209,71 @@ pub(crate) fn replay(flags: &ReplayFlags) -> Exit {
     if let Some(Err(exit)) = flags.out.as_deref().map(prepare) {
         return exit;
     }
-    let fence = Fence::default();
-    let again = match &flags.out {
-        Some(out) => process::again_into(&job, out, &fence),
-        None => process::again(&Job { choices: true, ..job.clone() }, None, &fence),
+    let (now, result) = match again(&job, flags.out.as_deref(), trace.header.whole_from == 0) {
+        Ok(again) => again,
+        Err(exit) => return exit,
     };
-    if let Some(said) = fence.unwritten() {
-        warn(said.trim_end());
-        return Exit::Configuration;
-    }
-    match again {
-        Err(reason) => {
-            warn(&format!("error: {reason}"));
-            Exit::Internal
-        }
-        Ok(now) if determinism::agree(before, &now) => {
-            say(&format!("\nthe same run: {} events, chain {}", now.events, now.chain));
-            Exit::Held
-        }
-        Ok(now) => {
-            say(&format!("\nanother run, now {}", now.verdict));
-            if now.failure.is_some() {
-                say(&describe(&now));
-            }
-            let applied = chance::applied(&chance::read(&before.choices), &chance::read(&now.choices));
+    conclude(&result);
+    let differences = compare::differences(&trace, &now);
+    let covered = compare::covered(&trace, trace.header.whole_from);
+    let (exit, last) = match &trace.result {
+        Some(before) if !determinism::agree(before, &result) => {
+            let applied = chance::applied(&chance::read(&before.choices), &chance::read(&result.choices));
             if let Some(percent) = (100 * applied).checked_div(before.choices.len()) {
                 say(&format!(
                     "{applied} of the trace's {} choices applied ({percent} %)",
                     before.choices.len()
                 ));
             }
-            parted(&trace, before, &now, &job);
-            Exit::Diverged
+            parted(&trace, before, &result, &job);
+            (Exit::Diverged, format!("another run, now {}", result.verdict))
         }
+        _ if !differences.is_empty() => {
+            (Exit::Diverged, format!("the trace differs from this run in: {}", differences.join(", ")))
+        }
+        None => {
+            (Exit::Inconclusive, format!("the trace is incomplete, and agrees as far as it goes: {covered}"))
+        }
+        Some(_) => (
+            Exit::Held,
+            format!("the same run: {} events, chain {}\ncompared {covered}", result.events, result.chain),
+        ),
+    };
+    say(&format!("\n{last}"));
+    exit
+}
+
+/// Makes a run again, as a trace. What goes wrong is said.
+fn again(job: &Job, out: Option<&Path>, whole: bool) -> Result<(Trace, RunResult), Exit> {
+    let failed = |exit, reason: &dyn core::fmt::Display| {
+        warn(&format!("error: {reason}"));
+        exit
+    };
+    let scratch = tempfile::tempdir().map_err(|reason| failed(Exit::Configuration, &reason))?;
+    let path = out.map_or_else(|| scratch.path().join("again.trace"), Path::to_owned);
+    let (job, fence) = (Job { trace_all: whole || out.is_some(), ..job.clone() }, Fence::default());
+    let result =
+        process::again_into(&job, &path, &fence).map_err(|reason| failed(Exit::Internal, &reason))?;
+    if let Some(said) = fence.unwritten() {
+        warn(said.trim_end());
+        return Err(Exit::Configuration);
     }
+    let trace = File::open(&path).map_err(TraceError::Io).and_then(Trace::read);
+    let trace = trace.map_err(|reason| failed(Exit::Internal, &reason))?;
+    // Its result would be missing from the comparison.
+    trace.damage.as_ref().map_or(Ok(()), |damage| Err(failed(Exit::Inconclusive, damage)))?;
+    Ok((trace, result))
 }
 
 /// The last event by a moment; without one, the event at which the run failed.
-fn event_at(moment: Option<Moment>, trace: &Trace, result: &RunResult) -> Result<u64, String> {
+fn event_at(moment: Option<Moment>, trace: &Trace) -> Result<u64, String> {
+    let events = Events::read(&trace.events);
+    let end = trace.result.as_ref().map(|result| result.simulated_s);
+    let end = end.unwrap_or_else(|| Seconds::from_nanos(events.all().last().map_or(0, |last| last.nanos)));
     match moment {
         Some(Moment::Event(event)) => Ok(event),
-        Some(Moment::Time(time)) if time > result.simulated_s => {
-            Err(format!("the run ends after {} s, before {time} s", result.simulated_s))
-        }
+        Some(Moment::Time(time)) if time > end => Err(format!("the run ends after {end} s, before {time} s")),
         Some(Moment::Time(time)) => {
-            let events = Events::read(&trace.events);
             let mut all = events.all().iter();
             let event =
                 all.rfind(|event| Seconds::from_nanos(event.nanos) <= time).map_or(0, |event| event.number);
@@ -219,8 +283,11 @@ fn event_at(moment: Option<Moment>, trace: &Trace, result: &RunResult) -> Result
             Ok(event)
         }
         None => {
-            let failure =
-                result.failure.as_ref().ok_or("the run did not fail; say with --until when to look")?;
+            let failure = trace
+                .result
+                .as_ref()
+                .and_then(|result| result.failure.as_ref())
+                .ok_or("the trace has no failure; say with --until when to look")?;
             Ok(failure.event)
         }
     }
@@ -262,7 +329,8 @@ fn parted(trace: &Trace, before: &RunResult, now: &RunResult, job: &Job) {
     }
     let Ok(now) = process::again(job, Some(&window), &Fence::default()) else { return };
     let kept = lines(trace, &window);
-    if let Some((event, shown)) = determinism::first_line(["trace", "now"], &kept, &now.window, window.start)
+    if let Some(Parting { event, shown, .. }) =
+        determinism::first_line(["trace", "now"], &kept, &now.window, window.start)
     {
         say(&format!("the two part at event {event} of {}:\n{}", before.events, shown.trim_end()));
     }
@@ -315,13 +383,11 @@ fn introduce(trace: &Trace) {
     let defect = defect.as_ref().map(|defect| format!(" with the defect {defect}")).unwrap_or_default();
     say(&terminal::wrap("", &format!("{scenario} seed {seed}{defect}")));
     say(&terminal::wrap("run by ", &format!("zipnet-sim {build}")));
-    if let Some(damage) = &trace.damage {
-        warn(&format!("warning: {damage}"));
-    }
-    if let Some(result) = &trace.result {
-        say(&format!("{} after {} s and {} events", result.verdict, result.simulated_s, result.events));
-        if result.failure.is_some() {
-            say(&describe(result));
-        }
+}
+
+fn conclude(result: &RunResult) {
+    say(&format!("{} after {} s and {} events", result.verdict, result.simulated_s, result.events));
+    if result.failure.is_some() {
+        say(&describe(result));
     }
 }
