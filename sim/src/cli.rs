@@ -68,7 +68,7 @@ enum Command {
     ///
     /// `run --traces DIR` writes a trace for each run that fails.
     Show(trace::ShowFlags),
-    /// Run a trace again and check that the run is identical.
+    /// Run a trace again and check everything that it says.
     Replay(trace::ReplayFlags),
     /// Find the first difference between two traces.
     ///
@@ -89,7 +89,7 @@ enum Command {
     Explore(explore::Flags),
     /// Search traces for an event and group their failures.
     ///
-    /// Example: zipnet-sim query out/traces --event RoundAbandoned
+    /// Example: zipnet-sim query out/traces --event round-abandoned
     Query(query::Flags),
     /// Convert a trace to Perfetto, ShiViz, JSON lines or HTML.
     ///

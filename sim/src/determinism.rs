@@ -7,7 +7,8 @@ use core::fmt::Write as _;
 use core::ops::Range;
 
 use zipnet_core::time::Time;
-use zipnet_reports::{Failure, RunResult, Seconds, Verdict};
+use zipnet_reports::events::{Event, Events};
+use zipnet_reports::{Class, Failure, RunResult, Seconds, Verdict};
 
 use crate::chain::{self, Checkpoint};
 use crate::sweep::choice::Permille;
@@ -55,12 +56,14 @@ pub(crate) fn diverged<E>(
         "run: {} events, {}, chain {}; repeat: {} events, {}, chain {}",
         one.events, one.verdict, one.chain, other.events, other.verdict, other.chain
     );
-    let (event, shown) = parting(["run", "repeat"], (&one, other), pair)?;
+    let Parting { event, at_s, node, shown } = parting(["run", "repeat"], (&one, other), pair)?;
     let failure = Failure {
         property: PROPERTY.to_owned(),
         event,
-        at_s: Seconds::ZERO,
-        node: None,
+        at_s,
+        node,
+        class: Class::default(),
+        events: Vec::new(),
         sentence: "The same scenario with the same seed does the same thing every time.".to_owned(),
         file: one.scenario.clone(),
         line: 1,
@@ -77,12 +80,14 @@ pub(crate) fn told_apart<E>(
     reproduce: &str,
     pair: impl FnMut(Range<u64>) -> Result<(RunResult, RunResult), E>,
 ) -> Result<RunResult, E> {
-    let (event, shown) = parting(["writes", "silent"], (&writes, silent), pair)?;
+    let Parting { event, at_s, node, shown } = parting(["writes", "silent"], (&writes, silent), pair)?;
     let failure = Failure {
         property: "unlinkable".to_owned(),
         event,
-        at_s: Seconds::ZERO,
-        node: None,
+        at_s,
+        node,
+        class: Class::default(),
+        events: Vec::new(),
         sentence: "Nobody can tell from outside whether a client writes.".to_owned(),
         file: run.scenario.clone(),
         line: 1,
@@ -92,12 +97,20 @@ pub(crate) fn told_apart<E>(
     Ok(RunResult { verdict: Verdict::Violated, failure: Some(failure), ..run })
 }
 
-/// The number of the first event in which two runs differ, and both in words around it.
+/// The first event in which two runs differ.
+pub(crate) struct Parting {
+    pub(crate) event: u64,
+    at_s: Seconds,
+    node: Option<String>,
+    /// Both runs around it, in words.
+    pub(crate) shown: String,
+}
+
 fn parting<E>(
     names: [&str; 2],
     (one, other): (&RunResult, &RunResult),
     mut pair: impl FnMut(Range<u64>) -> Result<(RunResult, RunResult), E>,
-) -> Result<(u64, String), E> {
+) -> Result<Parting, E> {
     let mut window = difference(one, other).unwrap_or(0..one.events.max(other.events).max(1));
     for _ in 0..ATTEMPTS {
         let (left, right) = pair(window.clone())?;
@@ -111,7 +124,8 @@ fn parting<E>(
         }
     }
     let (start, end) = (window.start, window.end);
-    Ok((start, format!("between events {start} and {end}; further runs did not show which\n")))
+    let shown = format!("between events {start} and {end}; further runs did not show which\n");
+    Ok(Parting { event: start, at_s: Seconds::ZERO, node: None, shown })
 }
 
 fn checkpoints(result: &RunResult) -> Vec<Checkpoint> {
@@ -130,24 +144,28 @@ fn checkpoints(result: &RunResult) -> Vec<Checkpoint> {
 }
 
 /// The number of the first line in which two windows differ, and both with their surroundings.
-pub(crate) fn first_line(
-    names: [&str; 2],
-    left: &[String],
-    right: &[String],
-    start: u64,
-) -> Option<(u64, String)> {
+pub(crate) fn first_line(names: [&str; 2], left: &[String], right: &[String], start: u64) -> Option<Parting> {
     let longest = left.len().max(right.len());
     let first = (0..longest).find(|at| left.get(*at) != right.get(*at))?;
+    let all = left.join("\n");
+    let events = Events::read(&all);
+    // Two events can differ in their bytes alone.
+    let words = |line: &str| {
+        Event::read(line)
+            .map_or_else(|| line.to_owned(), |it| format!("{} #{}", events.words(&it).trim_start(), it.hash))
+    };
     let mut shown = String::new();
     for at in first.saturating_sub(CONTEXT)..first {
         if let Some(line) = left.get(at) {
-            writeln!(shown, "    both    {line}").expect("text grows without limit");
+            writeln!(shown, "    both    {}", words(line)).expect("text grows without limit");
         }
     }
     for (name, lines) in names.into_iter().zip([left, right]) {
         for at in first..first.saturating_add(CONTEXT) {
             match lines.get(at) {
-                Some(line) => writeln!(shown, "    {name:7} {line}").expect("text grows without limit"),
+                Some(line) => {
+                    writeln!(shown, "    {name:7} {}", words(line)).expect("text grows without limit")
+                }
                 None => {
                     writeln!(shown, "    {name:7} (nothing more)").expect("text grows without limit");
                     break;
@@ -155,7 +173,16 @@ pub(crate) fn first_line(
             }
         }
     }
-    Some((start.saturating_add(u64::try_from(first).unwrap_or(u64::MAX)), shown))
+    let earlier = [left, right]
+        .into_iter()
+        .filter_map(|lines| Event::read(lines.get(first)?))
+        .min_by_key(|it| it.nanos);
+    Some(Parting {
+        event: start.saturating_add(u64::try_from(first).unwrap_or(u64::MAX)),
+        at_s: Seconds::from_nanos(earlier.map_or(0, |event| event.nanos)),
+        node: earlier.filter(Event::is_at_machine).map(|event| event.node.to_owned()),
+        shown,
+    })
 }
 
 #[cfg(test)]
@@ -213,6 +240,15 @@ mod tests {
         for line in ["both    p", "run     q", "repeat  X"] {
             assert!(failure.detail.contains(line), "{line} is missing in {}", failure.detail);
         }
+    }
+
+    #[test]
+    fn a_difference_has_its_time_and_its_node() {
+        let (left, right) =
+            (lines(&["7 18002000000 client-2 timer  #aa"]), lines(&["7 19000000000 server-1 timer  #aa"]));
+        let Parting { at_s, node, shown, .. } = first_line(["a", "b"], &left, &right, 7).unwrap();
+        assert_eq!((at_s, node.as_deref()), (Seconds::from_millis(18_002), Some("client-2")));
+        assert!(shown.contains("18.002 s  client-2"), "{shown}");
     }
 
     #[test]

@@ -12,6 +12,7 @@
 //! - `select`: which nodes a name means
 //! - `fault`, `firing`, `workload`: what happens meanwhile
 //! - `witness`: what is known
+//! - `story`: what a failure says about its cause
 
 use core::iter;
 use core::time::Duration;
@@ -19,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
-use zipnet_reports::{Counts, Failure, RunResult, Seconds, Step, Verdict};
+use zipnet_reports::{Class, Counts, Failure, Related, RunResult, Seconds, Step, Verdict};
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::node::Role;
 use zipnet_scenarios::scenario::{Expectation, Resolved, StepId};
@@ -40,11 +41,13 @@ mod fault;
 mod firing;
 mod procedure;
 mod select;
+mod story;
 mod witness;
 mod workload;
 
 use condition::Wait;
 use fault::Faults;
+use story::Action;
 use witness::{Mark, Witness};
 
 /// How often metrics are compared with thresholds.
@@ -68,6 +71,8 @@ struct Found {
     detail: String,
     /// Where it was noticed, if that is not here and now.
     place: Option<(u64, Time)>,
+    class: Class,
+    events: Vec<Related>,
 }
 
 /// Why a run does not go on.
@@ -135,6 +140,8 @@ struct Run<'a, S> {
     answered: usize,
     /// The step that is carried out.
     step: Option<usize>,
+    /// The verb that it has come to.
+    verb: &'static str,
     /// When it began.
     mark: Mark,
     /// The nodes of its `do`.
@@ -167,6 +174,7 @@ struct Run<'a, S> {
     samples: BTreeMap<Metric, u64>,
     sampled_at: Time,
     steps: Vec<Step>,
+    actions: Vec<Action>,
     not_judged: Vec<NotJudged>,
     /// It goes on after the procedure.
     lingers: bool,
@@ -194,6 +202,7 @@ impl<'a, S: Site> Run<'a, S> {
             witness: Witness::new(site.cast()),
             site,
             step: None,
+            verb: "",
             mark: Mark::default(),
             acted: BTreeSet::new(),
             each: None,
@@ -213,9 +222,13 @@ impl<'a, S: Site> Run<'a, S> {
             samples: BTreeMap::new(),
             sampled_at: Time::default(),
             steps: Vec::new(),
+            actions: Vec::new(),
             not_judged: Vec::new(),
             lingers: S::LINGERS > Duration::ZERO
-                && chance.stream(Concern::Run, "end").decide(|end| end.happens(Aspect::Lingers, 250)),
+                && chance.stream(Concern::Run, "end").decide(|end| {
+                    // With the title, so that the few seeds of a suite do not decide the same for all its scenarios.
+                    end.count(Aspect::Lingers, |random| random.fork(&scenario.title).permille(250).into()) > 0
+                }),
             counted: None,
         }
     }
@@ -343,6 +356,8 @@ impl<'a, S: Site> Run<'a, S> {
                 node: None,
                 detail,
                 place: None,
+                class: Class::default(),
+                events: Vec::new(),
             })));
         }
         self.replace_damaged_disks()?;
@@ -395,16 +410,18 @@ impl<'a, S: Site> Run<'a, S> {
             String::new()
         } else {
             let lines: Vec<_> = self.witness.of(node).newest_lines(LINES_SHOWN).collect();
-            format!(". Its last lines: {}", lines.join("; "))
+            format!("\nits last lines:\n  {}", lines.join("\n  "))
         };
         Err(End::Found(Box::new(Found {
             verdict: Verdict::Violated,
             property: "unexpected-exit".to_owned(),
             sentence: "A process ends only when it is told to, or when a step says how.".to_owned(),
             line: 1,
-            detail: format!("{name} ended with {}{lines}", ended.how),
+            detail: format!("{name} ended with {}{}{lines}", ended.how, self.story()),
             node: Some(name),
             place: None,
+            class: Class::of(&ended.code.map_or_else(|| "signal".to_owned(), |code| format!("exit-{code}"))),
+            events: Vec::new(),
         })))
     }
 
@@ -413,7 +430,7 @@ impl<'a, S: Site> Run<'a, S> {
         match stop {
             Stop::Interrupted => End::Interrupted,
             Stop::Broken(reason) => End::Broken(reason),
-            Stop::Breach(breach) => self.broken_by(breach),
+            Stop::Breach(breach) => self.broken_by(*breach),
         }
     }
 
@@ -431,6 +448,8 @@ impl<'a, S: Site> Run<'a, S> {
             node: Some(breach.node),
             detail: breach.detail,
             place: breach.place,
+            class: Class::of(&breach.rule),
+            events: breach.events,
         }))
     }
 
@@ -462,6 +481,8 @@ impl<'a, S: Site> Run<'a, S> {
             node: None,
             detail: all.join("\n"),
             place: None,
+            class: Class::of("not-judged"),
+            events: Vec::new(),
         })
     }
 
@@ -569,7 +590,8 @@ impl<'a, S: Site> Run<'a, S> {
         let verdict = found.as_ref().map_or(Verdict::Held, |found| found.verdict);
         let failure = found.map(|found| self.failure(found));
         let (counts, sent, counted_at) = self.counted.take().unwrap_or_else(|| self.count());
-        let Outcome { live, chain, events, checkpoints, crowds, held_back, statuses } = self.site.outcome();
+        let Outcome { live, chain, events, checkpoints, crowds, checked, held_back, statuses } =
+            self.site.outcome();
         let thresholds = self.scenario.thresholds.iter().map(|threshold| {
             let samples = if threshold.metric == Metric::Anonymity {
                 let times = |rounds: u64| usize::try_from(rounds).unwrap_or(usize::MAX);
@@ -603,6 +625,7 @@ impl<'a, S: Site> Run<'a, S> {
             sometimes: self.sometimes.clone(),
             thresholds: thresholds.collect(),
             crowds: crowds.into_iter().collect(),
+            checked,
             steps: self.steps.clone(),
             draws: self.draws(),
             tuning: self.tuning(live),
@@ -639,8 +662,13 @@ impl<'a, S: Site> Run<'a, S> {
     fn failure(&self, found: Found) -> Failure {
         let here = (self.site.events().saturating_sub(1), self.now());
         let (event, at) = found.place.unwrap_or(here);
-        self.site.note(&format!("{} {}: {}", found.verdict, found.property, found.detail));
-        let mut detail = found.detail;
+        let mut detail = self.named(&found.detail);
+        self.site.note(&format!(
+            "{} {}: {}",
+            found.verdict,
+            found.property,
+            detail.lines().next().unwrap_or_default()
+        ));
         if let Some(more) = self.site.more() {
             let named = |name: &String| self.site.cast().all().find(|(_, member)| member.name == *name);
             if let Some((node, member)) = found.node.as_ref().and_then(named) {
@@ -661,6 +689,8 @@ impl<'a, S: Site> Run<'a, S> {
             line: u64::from(found.line),
             detail,
             reproduce: String::new(),
+            class: found.class,
+            events: found.events.into_iter().map(|it| Related { text: self.named(&it.text), ..it }).collect(),
         }
     }
 }

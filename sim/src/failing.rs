@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use zipnet_reports::cluster::Alike;
-use zipnet_reports::{Exit, RunResult};
+use zipnet_reports::{Class, Exit, RunResult};
 
 use crate::defect::Defect;
 use crate::input::Input;
@@ -15,9 +15,6 @@ use crate::say::warn;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::selection;
 use crate::{output, trace, values};
-
-/// How many words tell the ways apart in which a property breaks.
-const CLASS_WORDS: usize = 3;
 
 /// Which run is meant.
 #[derive(Debug, Args)]
@@ -53,6 +50,10 @@ impl Flags {
     /// The run, to be made again. What is wrong with the flags was said if there is none.
     pub(crate) fn job(&self) -> Result<Job, Exit> {
         let Some(seed) = self.seed else {
+            if self.input.path().extension().is_some_and(|extension| extension == "toml") {
+                warn("error: a scenario file needs --seed: say with which seed it fails");
+                return Err(Exit::Configuration);
+            }
             return Ok(Job::of_trace(&trace::read(self.input.path()).ok_or(Exit::Configuration)?.header));
         };
         let text = selection::read_text(self.input.path()).map_err(refuse)?;
@@ -81,10 +82,20 @@ pub(crate) fn refuse(refusal: selection::Unreadable) -> Exit {
 /// How a run failed, as far as another one has to fail in the same way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
-    /// A property or a step, the role of the node, and how the description begins.
-    Found { alike: Alike, class: String },
+    /// A property or a step, the role of the node, and in which way it failed.
+    Found { alike: Alike, class: Class },
     /// The run broke off: where, as its words say.
     Broken(String),
+}
+
+impl Failure {
+    /// Whether the same property or step fails at a node of the same role, for whatever cause.
+    pub(crate) fn is_at(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Found { alike, .. }, Self::Found { alike: other, .. }) => alike == other,
+            (Self::Found { .. } | Self::Broken(_), _) => self == other,
+        }
+    }
 }
 
 /// Makes a run, and says how it fails, if it does.
@@ -98,16 +109,10 @@ pub(crate) fn made(job: &Job) -> Option<(Failure, Option<RunResult>)> {
         Outcome::Finished(result) => {
             // With and without a defect, a run may fail in the same way.
             let alike = Alike { defect: None, ..Alike::of(&result)? };
-            let found = Failure::Found { alike, class: class(&result.failure.as_ref()?.detail) };
+            let found = Failure::Found { alike, class: result.failure.as_ref()?.class.clone() };
             Some((found, Some(*result)))
         }
     }
-}
-
-/// The first words of a description, without those that name nodes, rounds and digests: a property can break in several ways.
-fn class(detail: &str) -> String {
-    let words = detail.split_whitespace().filter(|word| word.bytes().all(|byte| byte.is_ascii_alphabetic()));
-    words.take(CLASS_WORDS).collect::<Vec<_>>().join(" ")
 }
 
 /// Says that there is no failure to look into.

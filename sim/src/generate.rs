@@ -18,7 +18,10 @@ use zipnet_scenarios::scenario::{Place, Step};
 use crate::random::Random;
 use crate::swarm;
 
+mod features;
 mod mistakes;
+
+use features::{Features, PINNED};
 
 /// The least committee that an action leaves: with two servers, one that is away stops everything.
 const SERVERS_MIN: usize = 3;
@@ -45,19 +48,21 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let Some(generated) = &scenario.generated else { return Cow::Borrowed(scenario) };
     let mut random = Random::new(seed).fork("generated");
     let actions = generated.actions.0.draw(&mut |bound| random.below(bound)).get();
-    let mut committee = Committee::new(scenario, random);
+    let mut whole = scenario.clone();
+    let features = if generated.features { Features::draw(&mut whole, &random) } else { Features::default() };
+    let mut committee = Committee { features, ..Committee::new(scenario, random) };
     for left in (0..actions).rev() {
         // The last action is one, so that every procedure has a mistake.
         if generated.mistakes && (left == 0 || committee.random.permille(400)) {
             committee.mistake();
-        } else {
+        } else if !(generated.features && committee.random.permille(400) && committee.use_feature()) {
             committee.act();
         }
     }
     committee.settle();
-    let mut whole = scenario.clone();
     whole.generated = None;
-    whole.steps.extend(committee.into_steps(scenario, generated.place));
+    let steps = committee.into_steps(&whole, generated.place);
+    whole.steps.extend(steps);
     Cow::Owned(whole)
 }
 
@@ -139,6 +144,7 @@ impl Action {
 /// What operators know.
 struct Committee {
     random: Random,
+    features: Features,
     /// The numbers of the nodes that belong to the instance, by role, and whether each is up.
     up: BTreeMap<(Role, u32), bool>,
     /// Those that could be added.
@@ -166,6 +172,7 @@ impl Committee {
         let (members, spare): (Vec<_>, Vec<_>) = all.partition(|(role, number)| main.starts(*role, *number));
         Self {
             random,
+            features: Features::default(),
             up: members.into_iter().map(|node| (node, true)).collect(),
             spare: spare.into_iter().collect(),
             refused: None,
@@ -596,7 +603,11 @@ impl Committee {
     /// A server without which there are still enough.
     fn one_too_many(&mut self) -> Option<(Role, u32)> {
         let servers = self.servers();
-        if servers.len() > SERVERS_MIN { self.random.pick(&servers).copied() } else { None }
+        if servers.len() > SERVERS_MIN {
+            self.random.pick(&servers).copied().filter(|server| !self.features.pins || *server != PINNED)
+        } else {
+            None
+        }
     }
 
     /// Somebody who is up, or down. Servers are chosen more often.
@@ -623,10 +634,8 @@ impl Committee {
 
     /// The steps as the scenario has them. A failure in one of them shows where they are asked for.
     fn into_steps(self, scenario: &Scenario, place: Place) -> Vec<Step> {
-        let mut frame = scenario.clone();
-        frame.generated = None;
-        let written = frame.steps.len();
-        let text = format!("{}{}", frame.to_toml(), self.text);
+        let written = scenario.steps.len();
+        let text = format!("{}{}", scenario.to_toml(), self.text);
         let whole = zipnet_scenarios::read("generated", &text).unwrap_or_else(|wrong| {
             panic!("a procedure was generated that is none: {}\n{text}", wrong[0]);
         });

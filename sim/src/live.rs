@@ -335,13 +335,15 @@ impl<'a> Machines<'a> {
             self.lines += 1;
             if let Some(what) = self.discretion.breach(&text) {
                 let node = machine.subject.name.clone();
-                return Err(Stop::Breach(Breach {
+                return Err(Stop::Breach(Box::new(Breach {
                     property: discretion::PROPERTY,
                     sentence: discretion::SENTENCE,
                     detail: format!("{node} printed {what} into its log"),
                     node,
                     place: None,
-                }));
+                    rule: String::new(),
+                    events: Vec::new(),
+                })));
             }
             let told = match Line::parse(&text) {
                 Some(line) => Told::Line { event: Some(line.event), text: line.message, fact: line.fact },
@@ -366,7 +368,9 @@ impl<'a> Machines<'a> {
                     _ => {}
                 }
                 let seen = self.properties.see(now, &machine.subject, Seen::Fact(fact));
-                seen.map_err(|violation| Stop::Breach(Breach::of(violation, &machine.subject.name)))?;
+                seen.map_err(|violation| {
+                    Stop::Breach(Box::new(Breach::of(violation, &machine.subject.name)))
+                })?;
                 if let Fact::JudgingBy { manifest, .. } = fact
                     && let Some((images, clients)) =
                         self.guests.as_ref().and_then(|guests| guests.admitted(node, *manifest))
@@ -386,7 +390,7 @@ impl<'a> Machines<'a> {
         let subject = &machine.expect("machines are never taken away").subject;
         self.properties
             .see(now, subject, seen)
-            .map_err(|violation| Stop::Breach(Breach::of(violation, &subject.name)))
+            .map_err(|violation| Stop::Breach(Box::new(Breach::of(violation, &subject.name))))
     }
 
     /// Takes in what the readers have printed.
@@ -855,7 +859,7 @@ impl Site for Machines<'_> {
     }
 
     fn outcome(&self) -> Outcome {
-        Outcome { live: true, events: self.lines, ..Outcome::default() }
+        Outcome { live: true, checked: self.properties.cases(), events: self.lines, ..Outcome::default() }
     }
 }
 

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use zipnet_reports::events::Event;
 use zipnet_reports::trace::{Header, Writer};
 use zipnet_reports::{Exit, RunResult, Seconds};
 use zipnet_scenarios::Scenario;
@@ -253,7 +254,7 @@ fn conclude(ran: Ran, text: &str, flags: &Flags) -> Result<Exit, String> {
             defect: result.defect.clone(),
             strike: flags.extra.strike,
             swarm: flags.extra.swarm,
-            whole_from: if flags.whole { 0 } else { result.events.saturating_sub(EVENTS_KEPT) },
+            whole_from: if flags.whole { 0 } else { whole_from(result.events) },
         };
         let kept = pack(path, &header, &events, &result)
             .and_then(|()| if flags.out.is_none() { fs::remove_file(&events) } else { Ok(()) })
@@ -277,17 +278,16 @@ fn pack(path: &Path, header: &Header, events: &Path, result: &RunResult) -> io::
     let mut writer = Writer::new(BufWriter::new(File::create(path)?), header)?;
     for (number, line) in (0..).zip(BufReader::new(File::open(events)?).lines()) {
         let line = line?;
-        if number >= header.whole_from || is_landmark(&line) {
+        if number >= header.whole_from || Event::read(&line).is_some_and(|event| event.is_landmark()) {
             writeln!(writer, "{line}")?;
         }
     }
     writer.finish(&RunResult { window: Vec::new(), ..result.clone() })
 }
 
-/// Whether later events cannot be understood without this one: it says who is who, or what was done to whom.
-fn is_landmark(event: &str) -> bool {
-    let mut words = event.split(' ').skip(3);
-    matches!((words.next(), words.next()), (Some("note" | "fault" | "disk-crash"), _) | (_, Some("Spawning")))
+/// From which event on a trace of so many events has all of them, unless all were asked for.
+pub(crate) const fn whole_from(events: u64) -> u64 {
+    events.saturating_sub(EVENTS_KEPT)
 }
 
 /// The command that shows a run again.

@@ -4,6 +4,10 @@
 //! in turns, many before few, as long as the same property breaks in the same way for a node of the same role (delta debugging,
 //! Zeller and Hildebrandt, 2002).
 //!
+//! A step that fails by an operator's mistake also fails in many scenarios that lack the mistake, for example if a node is never
+//! started. So the actions and settings without which the original run holds are found first, and are kept.
+//!
+//! - `mistakes`: those actions and settings
 //! - `choices`: what can be left out of the choices
 //! - `parts`: what can be left out of the rest
 
@@ -24,13 +28,19 @@ use crate::stopwatch::Stopwatch;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
-use crate::{chance, doctor, one, simulated, values};
+use crate::{chance, doctor, one, simulated, terminal, values};
 
 mod choices;
+mod mistakes;
 mod parts;
+
+use mistakes::Suspect;
 
 /// Seeds whose faults are tried if a failure seems to need the exact timing of its own.
 const OTHER_SEEDS: u64 = 40;
+
+/// Of so many mistakes, each smaller case must show that it still matters.
+const VERIFIED_MAX: usize = 3;
 
 /// More choices than people read on a screen.
 const SHOWN_MAX: usize = 20;
@@ -87,6 +97,10 @@ impl Case {
         Self { scenario: Scenario { choices: Some(choices), ..self.scenario.clone() }, ..*self }
     }
 
+    fn without(&self, suspect: &Suspect) -> Option<Self> {
+        Some(Self { scenario: suspect.removed_from(&self.scenario)?, ..*self })
+    }
+
     /// The same with the choices that its run made, and so without those that it did not get to. One that broke off tells none.
     fn as_made(&self, result: Option<&RunResult>) -> Self {
         let Some(result) = result else { return self.clone() };
@@ -103,6 +117,8 @@ pub(crate) struct Shrinker {
     first: Job,
     failure: Failure,
     case: Case,
+    /// Without any one of these, the run that it began with holds.
+    mistakes: Vec<Suspect>,
     jobs: usize,
     watch: Stopwatch,
     budget: Duration,
@@ -123,6 +139,7 @@ impl Shrinker {
             first: job.clone(),
             failure,
             case: Case { scenario, seed: job.seed, ends: Span::MAX }.as_made(result.as_ref()),
+            mistakes: Vec::new(),
             jobs,
             watch: Stopwatch::start(),
             budget: Duration::MAX,
@@ -135,6 +152,7 @@ impl Shrinker {
     pub(crate) fn shrink(&mut self, budget: Duration) {
         self.budget = budget;
         let before = (self.case.choices().len(), parts::size(&self.case.scenario));
+        self.find_mistakes();
         self.calm();
         while self.fewer_choices() | self.fewer_parts() | self.simpler_choices() {}
         let Case { scenario, .. } = &self.case;
@@ -150,6 +168,11 @@ impl Shrinker {
         if self.is_spent() {
             say("The time was up, so more could be left out.");
         }
+        if !self.mistakes.is_empty() {
+            say("These were kept, because the original run holds without any one of them:");
+            self.mistakes.iter().for_each(|mistake| say(&terminal::wrap("    ", &mistake.to_string())));
+            say("What is left:");
+        }
         for step in scenario.steps.iter().take(SHOWN_MAX) {
             let verbs = step.acts.iter().map(|act| act.verb.verb());
             let verbs = verbs.chain(step.untils.iter().map(|until| until.condition.verb()));
@@ -162,8 +185,12 @@ impl Shrinker {
         }
     }
 
-    /// What a run lacks that holds and is otherwise the smallest case: the latest choice that will do, or else the latest act.
+    /// What a run lacks that holds and is otherwise the smallest case: a mistake, the latest choice that will do, or else
+    /// the latest act.
     pub(crate) fn nearest_that_holds(&self) -> Option<String> {
+        if let Some(mistake) = self.mistakes.first() {
+            return Some(mistake.to_string());
+        }
         let all = self.case.choices();
         let choices = all.iter().enumerate().rev().take(SHOWN_MAX).map(|(place, choice)| {
             (
@@ -171,8 +198,8 @@ impl Shrinker {
                 self.case.with(choices::Cut::Span(place..place + 1).apply(all)),
             )
         });
-        let acts = parts::without_an_act(&self.case.scenario).take(SHOWN_MAX);
-        let acts = acts.map(|(what, scenario)| (what, Case { scenario, ..self.case }));
+        let acts = mistakes::suspects(&self.case.scenario).into_iter().take(SHOWN_MAX);
+        let acts = acts.filter_map(|suspect| Some((suspect.to_string(), self.case.without(&suspect)?)));
         let jobs = choices.chain(acts).map(|(what, case)| (what, self.job(&case)));
         let sound = |defect| (format!("the defect {defect}"), Job { defect: None, ..self.job(&self.case) });
         let mut jobs = jobs.chain(self.first.defect.as_ref().map(sound));
@@ -211,6 +238,40 @@ impl Shrinker {
 
     fn is_spent(&self) -> bool {
         self.watch.elapsed() >= self.budget
+    }
+
+    /// Where chance decides, any change may make a run hold. So this looks only at failures that other seeds have too.
+    fn find_mistakes(&mut self) {
+        let drawn = Scenario { choices: None, ..self.case.scenario.clone() };
+        let run = |case: &Case| {
+            self.runs.fetch_add(1, Relaxed);
+            failing::made(&self.job(case))
+        };
+        let fails = |offset: u64| {
+            let case =
+                Case { scenario: drawn.clone(), seed: self.case.seed.wrapping_add(offset), ..self.case };
+            run(&case).is_some_and(|(failure, _)| failure.is_at(&self.failure))
+        };
+        if self.first.defect.is_some() || !(1..=2).all(fails) {
+            return;
+        }
+        // Without the action, a step may have nothing to wait for.
+        let is_done = |result: RunResult| {
+            result.verdict == Verdict::Inconclusive && result.steps.iter().all(|step| step.ended_s.is_some())
+        };
+        let holds = |suspect: &Suspect| {
+            self.case
+                .without(suspect)
+                .is_some_and(|case| run(&case).is_none_or(|(_, result)| result.is_some_and(is_done)))
+        };
+        let suspects = mistakes::suspects(&self.case.scenario);
+        let held =
+            process::in_parallel(&suspects, self.jobs, || self.watch.elapsed() < self.budget / 2, holds);
+        for (suspect, _) in suspects.into_iter().zip(held).filter(|(_, holds)| *holds) {
+            if !self.mistakes.iter().any(|known| known.overlaps(&suspect)) {
+                self.mistakes.push(suspect);
+            }
+        }
     }
 
     /// Tries to do without the timing of messages and disks, which nearly all choices are about. That moves every event, so a
@@ -281,6 +342,8 @@ impl Shrinker {
     }
 
     fn fails_alike(&self, case: &Case) -> Option<Case> {
+        let corrected: Vec<_> =
+            self.mistakes.iter().map(|mistake| case.without(mistake)).collect::<Option<_>>()?;
         let job = self.attempt(case);
         let (failure, result) = failing::made(&job)?;
         // A step that waits for a node fails as well if the step that starts the node is left out. That is no fault of a defect.
@@ -288,7 +351,12 @@ impl Shrinker {
             let sound = || failing::made(&Job { defect: None, ..self.attempt(case) });
             job.defect.is_some() && sound().is_some_and(|(other, _)| other == failure)
         };
-        if failure != self.failure || fails_anyway() {
+        let fails_corrected =
+            |case: &Case| failing::made(&self.attempt(case)).is_some_and(|(other, _)| other.is_at(&failure));
+        if failure != self.failure
+            || fails_anyway()
+            || corrected.iter().take(VERIFIED_MAX).any(fails_corrected)
+        {
             let is_given_up = result.is_some_and(|result| result.verdict == Verdict::Inconclusive);
             self.otherwise.fetch_add((!is_given_up).into(), Relaxed);
             return None;

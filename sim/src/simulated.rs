@@ -10,6 +10,7 @@
 //! - `impostor`: what can be guessed without the memory of a client
 //! - `inspector`, `remains`: what a server promises about its disk, and what is on it
 //! - `burglar`: what a disk gives away
+//! - `submissions`: the messages of workloads
 
 use core::ops::Range;
 use core::time::Duration;
@@ -78,11 +79,13 @@ mod inspector;
 mod paths;
 mod platforms;
 mod remains;
+mod submissions;
 
 use ear::{Ear, Start};
 use impostor::Impostor;
 use inspector::Inspector;
 use remains::Remains;
+use submissions::Submissions;
 
 /// How long a node may take to say how it stands.
 const VIEW_WAIT: Duration = Duration::from_secs(1);
@@ -203,7 +206,9 @@ pub fn run(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResul
 
 /// The scenario with everything decided that the seed decides beforehand, also what nodes are told.
 pub(crate) fn resolve(scenario: &Scenario, seed: u64) -> Resolved {
-    engine::resolve(scenario, seed).tuned(|| tuning::draw(&mut Random::new(seed).fork("tuning")))
+    // With the title, so that the few seeds of a suite give each scenario other tunings.
+    engine::resolve(scenario, seed)
+        .tuned(|| tuning::draw(&mut Random::new(seed).fork("tuning").fork(&scenario.title)))
 }
 
 /// The defects of the simulator itself: words that depend on more than scenario and seed. Within a simulation, clock and
@@ -264,6 +269,7 @@ struct Machines {
     /// Whose paths these are.
     struck: BTreeSet<NodeId>,
     last_request: u64,
+    submissions: Submissions,
     /// Clients write nothing by themselves.
     silent: bool,
     /// How many messages they have not written.
@@ -344,6 +350,7 @@ impl Machines {
             paths: Paths::default(),
             struck: BTreeSet::new(),
             last_request: 0,
+            submissions: Submissions::default(),
             silent: false,
             held_back: 0,
             statuses: BTreeMap::new(),
@@ -827,7 +834,7 @@ impl Site for Machines {
             handle.refuse(BTreeSet::new());
             self.held_back += 1;
         } else {
-            handle.publish(request, payload);
+            self.submissions.submit(handle, request, payload);
         }
     }
 
@@ -1003,6 +1010,7 @@ impl Site for Machines {
                 })
                 .collect(),
             crowds: self.ear.crowds().into_iter().collect(),
+            checked: self.ear.cases(),
             held_back: self.held_back,
             statuses: self.statuses.clone(),
         }

@@ -15,7 +15,7 @@ use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 use zipnet_node::status::Status;
 use zipnet_reports::properties::{Named, Violation, sentence};
-use zipnet_reports::{Checkpoint, Counts};
+use zipnet_reports::{Checkpoint, Counts, Related};
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::scenario::{Expectation, Image};
 use zipnet_scenarios::verbs::Always;
@@ -474,7 +474,7 @@ pub(crate) struct Refusal(pub(crate) String);
 #[derive(Clone, Debug)]
 pub(crate) enum Stop {
     /// A property is broken.
-    Breach(Breach),
+    Breach(Box<Breach>),
     /// Somebody wants it to end.
     Interrupted,
     /// This machine does not do what it must; nothing is known about the nodes.
@@ -493,13 +493,17 @@ pub(crate) struct Breach {
     pub(crate) detail: String,
     /// The number and the time of the event at which it was noticed, where events are numbered.
     pub(crate) place: Option<(u64, Time)>,
+    /// In which way it is broken.
+    pub(crate) rule: String,
+    /// The events that it is about, where these are known.
+    pub(crate) events: Vec<Related>,
 }
 
 impl Breach {
     /// One of the properties is broken at a node.
-    pub(crate) fn of(Violation { property, detail }: Violation, node: &str) -> Self {
+    pub(crate) fn of(Violation { property, detail, rule }: Violation, node: &str) -> Self {
         let sentence = sentence(property).unwrap_or_default();
-        Self { property, sentence, node: node.to_owned(), detail, place: None }
+        Self { property, sentence, node: node.to_owned(), detail, place: None, rule, events: Vec::new() }
     }
 }
 
@@ -513,6 +517,8 @@ pub(crate) struct Outcome {
     pub(crate) checkpoints: Vec<Checkpoint>,
     /// How many finalized rounds had a crowd of each size.
     pub(crate) crowds: Vec<(u64, u64)>,
+    /// How many cases each property has checked.
+    pub(crate) checked: BTreeMap<String, u64>,
     /// Messages that a client was to write and did not, so that the run can be compared with one in which it does.
     pub(crate) held_back: u64,
     /// What each node said of itself at the event that was asked for, as `zipnet status` prints it.

@@ -9,7 +9,7 @@ use zipnet_scenarios::node::{NodeRef, Nodes, Role, Which};
 use zipnet_scenarios::scenario::{Expectation, Fault, Placed, Step, StepId};
 use zipnet_scenarios::value::{Draw, Drawn, Int, Span, Spread};
 use zipnet_scenarios::verbs::{Check, Condition, Do, FaultDo};
-use zipnet_scenarios::words::{DiskFate, LogEvent};
+use zipnet_scenarios::words::{DiskFate, Word as _};
 
 use crate::random::Random;
 
@@ -253,9 +253,9 @@ fn relax(step: &mut Step, struck: Option<Trouble>) {
     }
     if trouble.ends() {
         // A process that began in this step reads what happened before it, and does not print it.
-        let read_again = [LogEvent::AggregatorRegistered, LogEvent::GoesOn];
+        let read_again = ["aggregator-registered", "goes-on"];
         step.untils.retain(|until| {
-            !matches!(&until.condition, Condition::LogEvent { event, .. } if read_again.contains(event))
+            !matches!(&until.condition, Condition::LogEvent { event, .. } if read_again.contains(&event.name()))
         });
     }
 }

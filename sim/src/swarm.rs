@@ -12,7 +12,7 @@ use zipnet_scenarios::node::{NodeRef, Role, Which};
 use zipnet_scenarios::scenario::{Deployment, Expectation, Fault, Latency, Placed, Step, StepId};
 use zipnet_scenarios::value::{Draw, Drawn, Int, Span};
 use zipnet_scenarios::verbs::{Check, Condition, Do, FaultDo, WorkloadDo};
-use zipnet_scenarios::words::{DiskFate, LogEvent, Since};
+use zipnet_scenarios::words::{DiskFate, Since, Word as _};
 
 use crate::random::Random;
 use crate::strike::{anybody_may_end, longer, range, span, with_faults};
@@ -208,11 +208,15 @@ fn patient(step: &Step) -> Step {
     step.checks.retain(|check| matches!(check.verb, Check::Wiped { .. } | Check::OpensNoPastRound { .. }));
     step.untils.retain(|until| match &until.condition {
         Condition::LogEvent { event, since, .. } => {
-            (*event, *since) == (LogEvent::RoundFinalized, Since::Start)
+            (event.name(), *since) == ("round-finalized", Since::Start)
         }
         // A server that could not say that it goes is waited for.
         Condition::RoundsFinalized { node, .. } => node.0.iter().all(|node| node.which != Which::Rest),
-        Condition::Status { .. } | Condition::Stalled { .. } | Condition::Outcome { .. } => false,
+        Condition::Status { .. }
+        | Condition::Stalled { .. }
+        | Condition::Outcome { .. }
+        | Condition::Metric { .. }
+        | Condition::Readiness { .. } => false,
         _ => true,
     });
     for until in &mut step.untils {

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 
-use zipnet_reports::Exit;
 use zipnet_reports::baseline::{self, Baseline, RUNS_MIN};
+use zipnet_reports::{Exit, Plan, input};
 
 use crate::one::Extra;
 use crate::say::{Format, warn};
@@ -31,7 +31,7 @@ pub(crate) mod task;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use choice::{Choice, Permille, Shard};
+use choice::{Choice, DEFAULT_SEEDS, Permille, Seeds, Shard};
 use process::{Fence, Job, Outcome};
 use report::Reporter;
 use selection::Selected;
@@ -90,6 +90,18 @@ pub(crate) struct Options {
 }
 
 impl Options {
+    /// What all shards of this sweep are to run.
+    fn plan(&self, scenarios: &[Selected]) -> Plan {
+        let seeds = match self.seeds {
+            _ if self.until_saturated => Seeds::None,
+            Choice::Default => Seeds::count(DEFAULT_SEEDS),
+            Choice::One(seed) => Seeds::Through { first: seed, last: seed },
+            Choice::Sweep(seeds) => seeds,
+        };
+        let scenarios = scenarios.iter().map(|scenario| scenario.path.clone()).collect();
+        Plan { scenarios, seeds: seeds.range().map(|seeds| [*seeds.start(), *seeds.end()]) }
+    }
+
     /// Creates the folders of all outputs, and checks that they can be written. Prints the error if there is one.
     fn prepare_outputs(&self) -> Result<(), Exit> {
         let mut folders = [&self.out, &self.traces].into_iter().flatten();
@@ -106,6 +118,7 @@ impl Options {
 
 /// Runs everything, prints what it comes to, and returns the exit code.
 pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Exit {
+    let plan = options.plan(&scenarios);
     let mut tasks: Vec<Task> = scenarios
         .into_iter()
         .map(|scenario| Task::new(scenario, options))
@@ -130,7 +143,7 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Exit {
     }
 
     let mut reporter = Reporter::new(options, &tasks);
-    reporter.start(&tasks);
+    reporter.start(&tasks, plan);
     carry_out(&mut tasks, options, &fence, &mut reporter);
     let exit = reporter.conclude(&mut tasks, fence.reason(), fence.unwritten().as_deref());
     match &options.save_baseline {
@@ -148,7 +161,7 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Exit {
 
 /// Reads a file of baselines.
 pub(crate) fn baselines(path: &Path) -> Result<BTreeMap<String, Baseline>, String> {
-    let text = std::fs::read_to_string(path).map_err(|reason| reason.to_string());
+    let text = input::text(path, 64 * input::MIB).map_err(|reason| reason.to_string());
     text.and_then(|text| baseline::read(&text))
         .map_err(|reason| format!("failed to read {}: {reason}", path.display()))
 }

@@ -73,6 +73,17 @@ impl<S: Site> Run<'_, S> {
                 Ok(())
             }
             Do::Wait { r#for } => self.pass(self.now().after(r#for.get().duration())).await,
+            Do::Pause { node, r#for } => {
+                let nodes = self.choose(node, Purpose::Act).await?;
+                for node in &nodes {
+                    self.let_go(*node)?;
+                    self.cover("pause", *node);
+                    self.site.pause(*node);
+                }
+                self.pass(self.now().after(r#for.get().duration())).await?;
+                nodes.into_iter().for_each(|node| self.site.resume(node));
+                Ok(())
+            }
             Do::SetEnv { node, env } => {
                 for node in self.choose(node, Purpose::Install).await? {
                     self.set_env(node, env);

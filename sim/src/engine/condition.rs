@@ -4,6 +4,7 @@ use zipnet_core::machine::Outcome as Fate;
 use zipnet_core::time::Time;
 use zipnet_node::status::{Matter, Status};
 use zipnet_reports::Verdict;
+use zipnet_reports::words::counted;
 use zipnet_scenarios::node::{Nodes, Role, Which};
 use zipnet_scenarios::verbs::Condition;
 use zipnet_scenarios::words::{Cause, Outcome, Reason, Since, Word as _};
@@ -33,6 +34,26 @@ pub(super) struct Wait {
 impl Wait {
     pub(super) const fn verb(&self) -> &'static str {
         self.condition.verb()
+    }
+
+    /// What is waited for, in words.
+    pub(super) fn goal(&self) -> String {
+        match &self.condition {
+            Condition::RoundsFinalized { count, .. } => counted(count.get().get(), "round"),
+            Condition::LogEvent { event, .. } => format!("the log event {event}"),
+            Condition::Leader {} => "a leader".to_owned(),
+            Condition::Voters { count, .. } => counted(count.get(), "voter"),
+            Condition::Registered { .. } => "nodes to register".to_owned(),
+            Condition::Exited { code, .. } => format!("the exit code {}", code.get()),
+            Condition::Stalled { r#for } => format!("a stall of {}", r#for),
+            Condition::Status { cause, .. } => format!("the status {cause}"),
+            Condition::Refused { reason, .. } => format!("the refusal {reason}"),
+            Condition::Outcome { equals, .. } => format!("the outcome {equals}"),
+            Condition::Metric { name, .. } => format!("a value of {name}"),
+            Condition::Readiness { ready, .. } => {
+                if *ready { "readiness" } else { "the end of readiness" }.to_owned()
+            }
+        }
     }
 
     /// The node whose log is most likely to tell more.
@@ -69,6 +90,8 @@ impl<S: Site> Run<'_, S> {
             Condition::LogEvent { node, .. }
             | Condition::Exited { node, .. }
             | Condition::Refused { node, .. }
+            | Condition::Metric { node, .. }
+            | Condition::Readiness { node, .. }
             | Condition::Outcome { node, .. } => wait.nodes = self.choose(node, Purpose::Look).await?,
             Condition::Status { node, names, .. } => {
                 wait.nodes = self.choose(node, Purpose::Look).await?;
@@ -150,6 +173,10 @@ impl<S: Site> Run<'_, S> {
             Condition::Outcome { equals, .. } => {
                 nodes.iter().all(|node| self.outcome(*node) == Some(*equals))
             }
+            Condition::Metric { name, equals, at_least, .. } => {
+                nodes.iter().all(|node| self.has_metric(*node, *name, *equals, *at_least).is_ok())
+            }
+            Condition::Readiness { ready, .. } => self.unready(nodes, *ready).await.is_none(),
         })
     }
 
@@ -165,12 +192,13 @@ impl<S: Site> Run<'_, S> {
             Condition::RoundsFinalized { .. } => {
                 let mut all = wait.nodes.clone();
                 all.extend(wait.all_of.iter().flat_map(|home| self.servers_up(*home)));
-                let mut told = Vec::new();
-                for node in all {
-                    let count = self.witness.lines_since(node, "round-finalized", &wait.mark);
-                    told.push(format!("{} saw {count} ({})", named(&node), self.causes(node).await));
-                }
-                if told.is_empty() { "no server is up".to_owned() } else { told.join(", ") }
+                let counts = all
+                    .iter()
+                    .map(|node| (self.witness.lines_since(*node, "round-finalized", &wait.mark), node));
+                counts.min().map_or_else(
+                    || "no server is up".to_owned(),
+                    |(count, node)| format!("{} saw {count}", named(node)),
+                )
             }
             Condition::LogEvent { event, since, .. } => each(&|node| {
                 format!("printed {} {} times", event, self.lines(node, event.name(), *since, &wait.mark))
@@ -222,6 +250,10 @@ impl<S: Site> Run<'_, S> {
                 Some(Fate::Collided | Fate::Dropped) => "lost it".to_owned(),
                 None => "has not told its fate".to_owned(),
             }),
+            Condition::Metric { name, equals, at_least, .. } => each(&|node| {
+                self.has_metric(node, *name, *equals, *at_least).err().unwrap_or_else(|| "has it".to_owned())
+            }),
+            Condition::Readiness { ready, .. } => self.unready(&wait.nodes, *ready).await.unwrap_or_default(),
         }
     }
 
@@ -299,13 +331,19 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
-    /// What a node says about why it is not ready.
-    async fn causes(&self, node: NodeId) -> String {
-        match self.site.status(node).await {
-            None => "does not answer".to_owned(),
-            Some(status) if status.causes.is_empty() => "is ready".to_owned(),
-            Some(status) => said(&status.causes),
+    /// How the first of these nodes stands whose readiness is not as wanted.
+    pub(super) async fn unready(&self, nodes: &[NodeId], ready: bool) -> Option<String> {
+        for node in nodes {
+            let name = self.name(*node);
+            match self.site.readiness(*node).await {
+                Ok((is, _)) if is == ready => {}
+                Ok((is, why)) => {
+                    return Some(format!("{name} is {}: {why}", if is { "ready" } else { "not ready" }));
+                }
+                Err(answer) => return Some(format!("{name} {answer}")),
+            }
         }
+        None
     }
 
     /// Whether the status of a node has this cause in words, and names a node.

@@ -6,7 +6,7 @@ use zipnet_core::id::PeerId;
 use zipnet_core::time::Time;
 use zipnet_scenarios::node::{Nodes, Role};
 use zipnet_scenarios::scenario::StepId;
-use zipnet_scenarios::value::Span;
+use zipnet_scenarios::value::{Int, Span};
 use zipnet_scenarios::verbs::Check;
 use zipnet_scenarios::words::{Metric, Word as _};
 
@@ -17,6 +17,9 @@ use crate::site::{Judged, Site};
 
 /// Whether something is as it must be, or else how it is.
 type Verdict = Result<(), String>;
+
+/// The value of a metric in a scenario.
+type Value = Int<0, 1_000_000_000>;
 
 impl<S: Site> Run<'_, S> {
     /// Looks once.
@@ -108,15 +111,7 @@ impl<S: Site> Run<'_, S> {
                 let nodes = self.choose(node, Purpose::Look).await?;
                 let mut verdict = Ok(());
                 for node in nodes {
-                    let name = self.name(node);
-                    let own = match self.site.readiness(node).await {
-                        Err(answer) => Err(format!("{name} {answer}")),
-                        Ok((is, _)) if is == *ready => Ok(()),
-                        Ok((is, why)) => {
-                            Err(format!("{name} is {}: {why}", if is { "ready" } else { "not ready" }))
-                        }
-                    };
-                    verdict = verdict.and(own);
+                    verdict = verdict.and(self.unready(&[node], *ready).await.map_or(Ok(()), Err));
                     if let Some(cause) = cause {
                         verdict = verdict.and(self.has_cause(node, *cause, None).await);
                     }
@@ -199,16 +194,7 @@ impl<S: Site> Run<'_, S> {
             }
             Check::Metric { node, name, equals, at_least } => {
                 let nodes = self.choose(node, Purpose::Look).await?;
-                self.each_of(&nodes, |node| {
-                    let value = self.metric(node, *name);
-                    let value = value.ok_or_else(|| format!("does not show {}", name.name()))?;
-                    if equals.is_some_and(|equals| equals.get() != value)
-                        || at_least.is_some_and(|least| least.get() > value)
-                    {
-                        return Err(format!("has {} at {value}", name.name()));
-                    }
-                    Ok(())
-                })
+                self.each_of(&nodes, |node| self.has_metric(node, *name, *equals, *at_least))
             }
             Check::Wiped { node } => {
                 let nodes = self.choose(node, Purpose::Look).await?;
@@ -289,6 +275,22 @@ impl<S: Site> Run<'_, S> {
     /// The name of whoever last was this peer.
     pub(super) fn called(&self, peer: &PeerId) -> String {
         self.site.cast().node_of(peer).map_or_else(|| peer.short(), |node| self.name(node).to_owned())
+    }
+
+    pub(super) fn has_metric(
+        &self,
+        node: NodeId,
+        name: Metric,
+        equals: Option<Value>,
+        at_least: Option<Value>,
+    ) -> Verdict {
+        let value = self.metric(node, name).ok_or_else(|| format!("does not show {name}"))?;
+        if equals.is_some_and(|equals| equals.get() != value)
+            || at_least.is_some_and(|least| least.get() > value)
+        {
+            return Err(format!("has {name} at {value}"));
+        }
+        Ok(())
     }
 
     /// A metric summed over its labels; lengths of time in whole seconds.

@@ -255,7 +255,7 @@ impl<S: Site> Run<'_, S> {
         if !matches!(act, FaultDo::Crash { .. }) {
             self.cover(act.verb(), node);
         }
-        self.site.note(&format!("fault {id} on {}", self.name(node)));
+        self.record_fault(format!("fault {id} on {}", self.name(node)));
     }
 
     /// Cuts the power of machines whose disk has failed under them, or whose time has come. Says whether it did.

@@ -1,7 +1,7 @@
 //! The steps of a scenario, in order.
 
 use zipnet_facts::ExitCode;
-use zipnet_reports::{Seconds, Step, StepOutcome, Verdict};
+use zipnet_reports::{Class, Seconds, Step, StepOutcome, Verdict};
 use zipnet_scenarios::node::{NodeRef, Which};
 use zipnet_scenarios::scenario::{Expectation, ForEach, StepId, Until};
 use zipnet_scenarios::verbs::{Check as Examined, Condition};
@@ -106,19 +106,25 @@ impl<S: Site> Run<'_, S> {
         let Some(step) = self.scenario.steps.get(place) else { return Ok(()) };
         let already = if step.acts.is_empty() { Vec::new() } else { self.already(&step.untils).await };
         for act in &step.acts {
+            self.verb = act.verb.verb();
+            self.record_act(&act.verb);
             self.act(&act.verb, act.place.line).await?;
         }
-        for (until, wait) in already {
-            if self.is_met(&wait, until.place.line).await? {
-                let detail = format!(
-                    "{} was so before the `do` of this step, and is so right after it: waiting for it proves nothing; say \
-                     it with `check`, or wait for what the `do` changes",
-                    until.condition.verb()
-                );
-                return Err(self.failed(Verdict::Inconclusive, Some(until.place.line), detail));
-            }
+        // One wait that was already true may be a guard beside one that is not.
+        let mut is_vacuous = already.len() == step.untils.len();
+        for (until, wait) in &already {
+            is_vacuous = is_vacuous && self.is_met(wait, until.place.line).await?;
+        }
+        if let Some((until, _)) = already.first().filter(|_| is_vacuous) {
+            let why = format!(
+                "{} was so before the `do` of this step, and is so right after it: waiting for it proves nothing; say it with \
+                 `check`, or wait for what the `do` changes",
+                until.condition.verb()
+            );
+            self.not_judged(&step.id, &step.say, until.place.line, why);
         }
         for until in &step.untils {
+            self.verb = until.condition.verb();
             let wait = self.begin_wait(&until.condition, self.mark.clone()).await?;
             let end = self.now().after(until.within.duration());
             loop {
@@ -127,20 +133,19 @@ impl<S: Site> Run<'_, S> {
                     break;
                 }
                 if self.now() >= end {
-                    let told = self.told(&wait).await;
-                    let detail =
-                        format!("{} was not so within {}: {told}", until.condition.verb(), until.within);
-                    return Err(self.failed_on(
-                        Verdict::NotConverged,
-                        until.place.line,
-                        wait.about(),
-                        detail,
-                    ));
+                    let explained = self.timed_out(&wait, until.within).await;
+                    let mut end =
+                        self.failed_on(Verdict::NotConverged, until.place.line, wait.about(), String::new());
+                    if let End::Found(found) = &mut end {
+                        (found.detail, found.class) = explained;
+                    }
+                    return Err(end);
                 }
                 self.pass(self.now().after(S::LOOK)).await?;
             }
         }
         for check in &step.checks {
+            self.verb = check.verb.verb();
             self.look()?;
             match self.examine(&check.verb).await? {
                 Judged::Holds => {}
@@ -200,8 +205,10 @@ impl<S: Site> Run<'_, S> {
             sentence: step.map(|step| step.say.clone()).unwrap_or_default(),
             line: line.or_else(|| step.map(|step| step.place.line)).unwrap_or(1),
             node: self.each.map(|node| self.name(node).to_owned()),
-            detail,
+            detail: detail + &self.story(),
             place: None,
+            class: Class::of(self.verb),
+            events: Vec::new(),
         }))
     }
 
@@ -238,15 +245,18 @@ impl<S: Site> Run<'_, S> {
                 continue;
             }
             if self.now() >= pending.until {
-                let told = self.told(&pending.wait).await;
+                let Expectation::Eventually { within, .. } = &expected.what else { continue };
+                let (detail, class) = self.timed_out(&pending.wait, *within).await;
                 return Err(End::Found(Box::new(Found {
                     verdict: Verdict::NotConverged,
                     property: expected.id.clone(),
                     sentence: expected.say.clone(),
                     line: expected.place.line,
                     node: pending.wait.about().map(|node| self.name(node).to_owned()),
-                    detail: format!("{} did not come true in time: {told}", pending.wait.verb()),
+                    detail,
                     place: None,
+                    class,
+                    events: Vec::new(),
                 })));
             }
             open.push(pending);
@@ -267,6 +277,8 @@ fn is_fixed(condition: &Condition) -> bool {
         | Condition::LogEvent { node, .. }
         | Condition::Exited { node, .. }
         | Condition::Refused { node, .. }
+        | Condition::Metric { node, .. }
+        | Condition::Readiness { node, .. }
         | Condition::Outcome { node, .. } => node.0.iter().all(fixed),
         Condition::Status { node, names, .. } => node.0.iter().chain(names).all(fixed),
         Condition::Voters { includes, excludes, .. } => {

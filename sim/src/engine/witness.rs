@@ -8,7 +8,7 @@ use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Round, StoreId};
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
-use zipnet_facts::{Fact, Farewell, Level, RoundEnd};
+use zipnet_facts::{Fact, Farewell, Level, Refusal, RoundEnd};
 use zipnet_scenarios::node::Role;
 
 use crate::cast::{Cast, NodeId};
@@ -122,6 +122,8 @@ pub(super) struct Witness {
     finalized: BTreeSet<(LogId, Round)>,
     /// By deployment: when rounds were finalized, oldest first.
     finalized_at: BTreeMap<usize, Vec<Time>>,
+    /// The newest of them.
+    last_round: Option<(Round, Time)>,
     abandoned: BTreeSet<Digest>,
     abandoned_last: u64,
     elections: BTreeSet<(usize, Option<GroupId>, u64)>,
@@ -129,6 +131,8 @@ pub(super) struct Witness {
     leaders: BTreeMap<usize, PeerId>,
     leader_changed: u64,
     refused: Vec<About>,
+    /// Why a node has last refused a peer, or was refused by it, unless the two have linked since.
+    unlinked: BTreeMap<(NodeId, PeerId), Refusal>,
     goodbyes: Vec<About>,
     /// Servers that have announced that they leave for good.
     farewells: BTreeSet<PeerId>,
@@ -169,6 +173,8 @@ impl Witness {
             rosters: BTreeMap::new(),
             finalized: BTreeSet::new(),
             finalized_at: BTreeMap::new(),
+            last_round: None,
+            unlinked: BTreeMap::new(),
             abandoned: BTreeSet::new(),
             abandoned_last: 0,
             elections: BTreeSet::new(),
@@ -270,7 +276,17 @@ impl Witness {
 
     /// When a round was finalized anywhere for the last time.
     pub(super) fn last_finalized(&self) -> Option<Time> {
-        self.finalized_at.values().filter_map(|all| all.last()).max().copied()
+        self.last_round.map(|(_, at)| at)
+    }
+
+    /// Why a node has no link with some of its peers.
+    pub(super) fn refusals(&self, node: NodeId) -> impl Iterator<Item = (PeerId, Refusal)> {
+        self.unlinked.iter().filter(move |(pair, _)| pair.0 == node).map(|(pair, reason)| (pair.1, *reason))
+    }
+
+    /// That round, and when.
+    pub(super) const fn last_round(&self) -> Option<(Round, Time)> {
+        self.last_round
     }
 
     /// Rounds in the order in which they were first seen to open, from the given one on.
@@ -307,14 +323,14 @@ impl Witness {
     pub(super) fn told(&mut self, node: NodeId, now: Time, told: Told) {
         self.seq += 1;
         let seq = self.seq;
-        if told.fact().is_some_and(|fact| fact.level() == Level::Trace) {
-            // What is written and applied is for the properties.
-            return;
-        }
         let Some(known) = self.nodes.get_mut(node) else { return };
         if let Some(name) = told.name() {
             *known.lines.entry(name.clone()).or_default() += 1;
             known.first.entry(name).or_insert(seq);
+        }
+        if told.fact().is_some_and(|fact| fact.level() == Level::Trace) {
+            // What is written and applied is for the properties.
+            return;
         }
         if let Some(fact) = told.fact() {
             known.last = fact.name();
@@ -388,6 +404,7 @@ impl Witness {
                 }
                 if !known.liar && self.finalized.insert((*log, *round)) {
                     self.finalized_at.entry(home).or_default().push(now);
+                    self.last_round = self.last_round.filter(|(_, at)| *at > now).or(Some((*round, now)));
                 }
             }
             Fact::RoundAbandoned { header, .. } => {
@@ -399,11 +416,18 @@ impl Witness {
             Fact::Published { request, outcome, .. } => {
                 known.published.insert((process, *request), *outcome);
             }
-            Fact::PeerRefused { peer, reason } => self.refused.push(about(*peer, reason.name())),
+            Fact::Linked { peer, .. } => drop(self.unlinked.remove(&(node, *peer))),
+            Fact::PeerRefused { peer, reason } => {
+                self.unlinked.insert((node, *peer), *reason);
+                self.refused.push(about(*peer, reason.name()));
+            }
             Fact::EvidenceRejected { peer, reason, .. } => {
                 self.refused.push(About { seq, peer: *peer, reason: reason.clone() });
             }
-            Fact::RefusedByPeer { reason, .. } => self.refused.push(about(own, reason.name())),
+            Fact::RefusedByPeer { peer, reason } => {
+                self.unlinked.insert((node, *peer), *reason);
+                self.refused.push(about(own, reason.name()));
+            }
             Fact::HeaderUntrusted { reason, .. } => self.refused.push(about(own, reason.name())),
             Fact::HeaderDeclined { reason, .. } => {
                 let leader = known.leader.and_then(|(_, leader, _)| leader);
@@ -492,7 +516,6 @@ fn newer<'a>(all: &'a [About], mark: &Mark) -> impl Iterator<Item = &'a About> {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_facts::Refusal;
 
     use super::*;
     use crate::random::Random;

@@ -84,7 +84,7 @@ impl Broadcasts {
     ///
     /// # Errors
     /// If the round holds a message that nobody was given.
-    pub(super) fn read(&mut self, home: usize, line: &str) -> Result<(), Breach> {
+    pub(super) fn read(&mut self, home: usize, line: &str) -> Result<(), Box<Breach>> {
         let broken = |detail| Err(breach("the reader", detail));
         let Ok(broadcast) = serde_json::from_str::<Broadcast>(line) else {
             return broken(format!("it printed no round: {line}"));
@@ -123,7 +123,7 @@ impl Broadcasts {
     ///
     /// # Errors
     /// If every round with the number of a receipt was read, and the message is in none.
-    pub(super) fn judge(&mut self, home: usize) -> Result<(), Breach> {
+    pub(super) fn judge(&mut self, home: usize) -> Result<(), Box<Breach>> {
         self.is_awaited();
         let (nothing, none) = (BTreeMap::new(), BTreeSet::new());
         let rounds = self.finished.get(&home).unwrap_or(&none);
@@ -146,8 +146,8 @@ impl Broadcasts {
     }
 }
 
-fn breach(node: &str, detail: String) -> Breach {
-    Breach::of(Violation { property: "validity", detail }, node)
+fn breach(node: &str, detail: String) -> Box<Breach> {
+    Box::new(Breach::of(Violation { property: "validity", detail, rule: "record".to_owned() }, node))
 }
 
 impl Slot {

@@ -134,21 +134,6 @@ pub(super) fn without(scenario: &Scenario, part: &Part) -> Option<Scenario> {
     (smaller != *scenario && is_scenario()).then_some(smaller)
 }
 
-/// The scenario without each thing that a step does, the last one first, and that thing in words. Waiting does not count: a run
-/// that ends before it fails explains nothing.
-pub(super) fn without_an_act(scenario: &Scenario) -> impl Iterator<Item = (String, Scenario)> {
-    scenario.steps.iter().enumerate().rev().flat_map(move |(number, step)| {
-        let acts = step.acts.iter().enumerate().rev().filter(|(_, act)| !matches!(act.verb, Do::Wait { .. }));
-        acts.map(move |(place, act)| {
-            let mut other = scenario.clone();
-            // A step may not be empty.
-            let r#for = Draw(Drawn::Fixed(Span::from_millis(1).expect("it is shorter than a day")));
-            other.steps[number].acts[place].verb = Do::Wait { r#for };
-            (format!("`{}` in the step {}", act.verb.verb(), step.id), other)
-        })
-    })
-}
-
 /// Leaves out steps, and with them what happens only during them.
 fn leave_out_steps(scenario: &mut Scenario, range: &Range<usize>) {
     let gone: Vec<String> = scenario.steps.drain(range.clone()).map(|step| step.id).collect();

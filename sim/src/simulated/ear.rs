@@ -19,6 +19,8 @@ use zipnet_node::event::Event;
 use zipnet_node::members::ServerState;
 use zipnet_node::metrics::{BuildInfo, Metrics};
 use zipnet_node::status;
+use zipnet_reports::effect::{Effect, Unlogged};
+use zipnet_reports::properties::history::History;
 use zipnet_reports::properties::{self, Named, Seen, Subject, Watch};
 
 use super::remains::Remains;
@@ -47,6 +49,7 @@ struct Known {
 struct State {
     recorder: Recorder,
     watch: Watch,
+    history: History,
     nodes: Vec<Known>,
     told: Vec<(NodeId, Time, Fact)>,
     /// The round keys that were drawn, by whose they are.
@@ -72,6 +75,7 @@ impl Ear {
         Self(Arc::new(Mutex::new(State {
             recorder,
             watch: Watch::new(named),
+            history: History::default(),
             nodes: Vec::new(),
             told: Vec::new(),
             announced: BTreeMap::new(),
@@ -115,7 +119,12 @@ impl Ear {
         let known = usize::try_from(node.0).ok().and_then(|node| state.nodes.get(node));
         let name = known.expect("every node is enrolled").subject.name.clone();
         let (place, detail) = ((state.recorder.events(), now()), format!("{name} panicked at {said}"));
-        state.recorder.note(now(), node, Kind::Effect, &detail);
+        state.recorder.note(
+            now(),
+            node,
+            Kind::Effect,
+            &Effect::Unlogged(Unlogged::Panicked { text: detail.clone() }).to_json(),
+        );
         let sentence = "No node panics, whatever it is sent and whatever happens to it.";
         state.breach.get_or_insert(Breach {
             property: "panic",
@@ -123,6 +132,9 @@ impl Ear {
             node: name,
             detail,
             place: Some(place),
+            // Where in the source.
+            rule: said.split_whitespace().next().unwrap_or_default().to_owned(),
+            events: Vec::new(),
         });
         if let Some(waker) = state.waker.take() {
             waker.wake();
@@ -201,6 +213,11 @@ impl Ear {
         self.state().watch.crowds()
     }
 
+    /// How many cases each property has checked.
+    pub(super) fn cases(&self) -> BTreeMap<String, u64> {
+        self.state().watch.cases()
+    }
+
     /// Why nothing can be said about a property, if that is so.
     pub(super) fn cannot_tell(&self, property: &str) -> Option<&'static str> {
         self.state().watch.cannot_tell(property)
@@ -210,10 +227,10 @@ impl Ear {
     ///
     /// # Errors
     /// The first breach, if there was one.
-    pub(super) fn take(&self) -> Result<Vec<(NodeId, Time, Fact)>, Breach> {
+    pub(super) fn take(&self) -> Result<Vec<(NodeId, Time, Fact)>, Box<Breach>> {
         let mut state = self.state();
         match &state.breach {
-            Some(breach) => Err(breach.clone()),
+            Some(breach) => Err(Box::new(breach.clone())),
             None => Ok(core::mem::take(&mut state.told)),
         }
     }
@@ -270,7 +287,7 @@ impl State {
                     now,
                     current_node().unwrap_or(NodeIndex::NOBODY),
                     Kind::Effect,
-                    &values.join(" "),
+                    &Effect::Unlogged(Unlogged::Metrics { text: values.join(" ") }).to_json(),
                 );
             }
         }
@@ -287,12 +304,15 @@ impl State {
         }
         let Some(known) = self.nodes.get_mut(node) else { return };
         let stored = known.remains.after(seen);
+        // The event itself was recorded before it was shown.
+        let event = self.recorder.events().saturating_sub(1);
+        self.history.add(event, now, &known.subject, seen);
         let mut all = [seen].into_iter().chain(stored.iter().map(Seen::Stored));
         if let Err(violation) = all.try_for_each(|seen| self.watch.see(now, &known.subject, seen)) {
-            // The event itself was recorded before it was shown.
-            let event = self.recorder.events().saturating_sub(1);
+            let events =
+                self.history.behind(|| self.watch.fresh(violation.property), node, &violation.detail);
             let breach = Breach::of(violation, &known.subject.name);
-            self.breach = Some(Breach { place: Some((event, now)), ..breach });
+            self.breach = Some(Breach { place: Some((event, now)), events, ..breach });
             if let Some(waker) = self.waker.take() {
                 waker.wake();
             }
@@ -309,6 +329,7 @@ fn beyond_facts(event: &Event) -> Option<Seen<'_>> {
         Event::Core(Report::Sealed { header, request: Some(request), .. }) => {
             Some(Seen::Sealed { request: *request, header: *header })
         }
+        Event::FileFailed(_) => Some(Seen::FileFailed),
         Event::Exiting { code, .. } => Some(Seen::Exited { code: code.number() }),
         _ => None,
     }

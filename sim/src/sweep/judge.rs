@@ -10,6 +10,9 @@ use super::choice::HUNT_SEEDS_MIN;
 use super::selection::{Demand, Selected, bound};
 use super::task::{Before, Hunt, Task};
 
+/// The property of a finding that compares with an earlier sweep.
+pub(crate) const BASELINE: &str = "baseline";
+
 /// What a scenario came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Judgement {
@@ -227,7 +230,7 @@ fn changed(before: &Before, scenario: &str, results: &[&RunResult]) -> Option<Fi
     };
     (!detail.is_empty()).then(|| Finding {
         verdict,
-        property: "baseline".to_owned(),
+        property: BASELINE.to_owned(),
         sentence: "Nodes do as much in a minute as before.".to_owned(),
         line: 1,
         detail,

@@ -298,10 +298,9 @@ pub(crate) fn again(job: &Job, window: Option<&Range<u64>>, fence: &Fence) -> Re
     start(job, &Wanted { window, ..Wanted::default() }, fence).map_err(Trouble::words)
 }
 
-/// Makes a run that was made before, and keeps all of it as a trace.
+/// Makes a run that was made before, and keeps it as a trace.
 pub(crate) fn again_into(job: &Job, trace: &Path, fence: &Fence) -> Result<RunResult, String> {
-    let job = Job { trace_all: true, ..job.clone() };
-    start(&job, &Wanted { trace: Some(trace), ..Wanted::default() }, fence).map_err(Trouble::words)
+    start(job, &Wanted { trace: Some(trace), ..Wanted::default() }, fence).map_err(Trouble::words)
 }
 
 /// Starts this binary again for one run, and waits for its answer.

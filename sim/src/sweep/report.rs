@@ -12,9 +12,10 @@ use std::{fs, io};
 
 use zipnet_reports::cluster::{Alike, Example};
 use zipnet_reports::coverage::Coverage;
-use zipnet_reports::words::counted_len;
+use zipnet_reports::words::{counted, counted_len};
 use zipnet_reports::{
-    Build, Exit, Finding, Hunt, Line, Report, RunResult, ScenarioResult, Seconds, Suite, SweepResult, Verdict,
+    Build, Exit, Finding, Hunt, Line, Plan, Report, RunResult, ScenarioResult, Seconds, Suite, SweepResult,
+    Verdict,
 };
 
 use super::judge::{Judgement, count, judge};
@@ -67,8 +68,12 @@ pub(crate) struct Reporter<'o> {
     recap: Vec<String>,
     suites: Vec<Suite>,
     page: Report,
-    /// What made the runs.
+    /// This binary, and those that made the runs.
+    build: Build,
     builds: Vec<Build>,
+    plan: Option<Plan>,
+    /// Further lines of the summary, about what was covered.
+    covered: Vec<String>,
     /// How long the slowest shard took, if shards are merged.
     shard_time: Option<Seconds>,
     layout: Layout,
@@ -83,6 +88,8 @@ impl<'o> Reporter<'o> {
             Format::Json => console::colors_enabled_stderr(),
         };
         let names = tasks.iter().map(|task| task.scenario.name.as_str());
+        let is_for_tools = options.statement.is_some() || options.format == Format::Json;
+        let build = if is_for_tools { about::build_with_sha256() } else { about::build().clone() };
         Self {
             options,
             watch: Stopwatch::start(),
@@ -95,7 +102,10 @@ impl<'o> Reporter<'o> {
             recap: Vec::new(),
             suites: Vec::new(),
             page: Report::default(),
-            builds: vec![about::build().clone()],
+            builds: vec![build.clone()],
+            build,
+            plan: None,
+            covered: Vec::new(),
             shard_time: None,
             layout: Layout::new(terminal::width(), has_color, names),
             progress: Progress::new(options.wall_budget),
@@ -103,7 +113,8 @@ impl<'o> Reporter<'o> {
     }
 
     /// Prints what is about to run.
-    pub(crate) fn start(&self, tasks: &[Task]) {
+    pub(crate) fn start(&mut self, tasks: &[Task], plan: Plan) {
+        self.plan = Some(plan);
         let (scenarios, jobs) = (counted_len(tasks.len(), "scenario"), counted_len(self.options.jobs, "run"));
         let shard = self.options.shard.name().map(|shard| format!(", shard {shard}")).unwrap_or_default();
         let live =
@@ -141,8 +152,10 @@ impl<'o> Reporter<'o> {
         }
     }
 
-    /// Takes in runs that these sweeps made, and prints those that did not hold. The whole ends no better than with `exit`.
-    pub(crate) fn recall(&mut self, tasks: &[Task], sweeps: &[SweepResult], exit: Exit) {
+    /// Takes in runs that these of the `expected` shards made, and prints those that did not hold. The whole ends no better than with `exit`.
+    pub(crate) fn recall(&mut self, tasks: &[Task], sweeps: &[SweepResult], expected: u64, exit: Exit) {
+        self.covered.push(format!("{} of {}", sweeps.len(), counted(expected, "shard")));
+        self.tally.lacking += u64::from(exit != Exit::Held);
         self.builds = sweeps.iter().map(|sweep| sweep.build.clone()).collect();
         self.shard_time = sweeps.iter().map(|sweep| sweep.wall_s).max();
         self.verdict = self.verdict.and(exit);
@@ -160,6 +173,9 @@ impl<'o> Reporter<'o> {
     fn failure(&mut self, task: &Task, index: usize, result: &RunResult) {
         if result.verdict == Verdict::Held {
             return;
+        }
+        if let Some(link) = self.link(&task.scenario.name, result.seed) {
+            self.page.add_trace(&task.scenario.path, result.seed, &link);
         }
         let shown = self.shown.entry(index).or_default();
         *shown += 1;
@@ -185,6 +201,16 @@ impl<'o> Reporter<'o> {
         }
     }
 
+    /// The trace of a run, relative to the folder of the report.
+    fn link(&self, scenario: &str, seed: u64) -> Option<String> {
+        let trace = trace_path(self.options.traces.as_ref()?, scenario, seed).canonicalize().ok()?;
+        let folder =
+            std::path::absolute(self.options.report.as_ref()?).ok()?.parent()?.canonicalize().ok()?;
+        let (up, rest) =
+            folder.ancestors().enumerate().find_map(|(up, it)| Some((up, trace.strip_prefix(it).ok()?)))?;
+        Some(format!("{}{}", "../".repeat(up), rest.display()))
+    }
+
     /// Prints the line of each scenario that is finished, in the order of the selection.
     pub(crate) fn settle(&mut self, tasks: &[Task]) {
         while let Some(task) = tasks.get(self.settled).filter(|task| task.is_finished()) {
@@ -198,6 +224,10 @@ impl<'o> Reporter<'o> {
         self.progress.finish();
         while let Some(task) = tasks.get(self.settled) {
             self.scenario(task, cut);
+        }
+        if self.options.unlink && self.verdict == Exit::Held && self.tally.unlinked == 0 {
+            (self.verdict, self.tally.lacking) = (Exit::Inconclusive, 1);
+            self.covered.push("--unlink compared no run".to_owned());
         }
         if let Some(path) = &self.options.junit {
             self.written(path, fs::write(path, zipnet_reports::junit(&self.suites)));
@@ -246,12 +276,14 @@ impl<'o> Reporter<'o> {
     fn last_line(&self, cut: Option<&str>, elapsed: Seconds) -> Line {
         let tally = &self.tally;
         Line::Sweep(Box::new(SweepResult {
-            build: about::build().clone(),
+            build: self.build.clone(),
             exit: self.exit().code(),
             outcome: self.outcome(),
             stopped: cut.map(str::to_owned),
             live: self.options.live.as_ref().map(|folder| folder.display().to_string()),
             shard: self.options.shard.name(),
+            plan: self.plan.clone(),
+            command: Some(command()),
             scenarios: tally.scenarios,
             runs: tally.runs,
             passed: tally.passed(),
@@ -283,7 +315,13 @@ impl<'o> Reporter<'o> {
             counts.next().map(|first| layout.labelled(Label::Summary(self.exit()), Some(elapsed), &first)),
         );
         let stopped = cut.map(|reason| format!("stopped early: {reason}"));
-        lines.extend(counts.chain(stopped).chain([self.outcome()]).map(|line| layout.continued(&line)));
+        lines.extend(
+            counts
+                .chain(self.covered.clone())
+                .chain(stopped)
+                .chain([self.outcome()])
+                .map(|line| layout.continued(&line)),
+        );
         if tally.scenarios > 1 {
             lines.extend(self.recap.iter().cloned());
         }
@@ -296,6 +334,7 @@ impl<'o> Reporter<'o> {
         let judgement = judge(task, cut);
         let elapsed = self.started.get(&self.settled).map_or(Seconds::ZERO, |watch| watch.elapsed().into());
         self.settled += 1;
+        self.page.add_source(&task.scenario.path, &task.scenario.text);
         self.verdict = self.verdict.and(judgement.exit);
         self.suites.push(junit::suite(task, &judgement, self.options));
         self.tally.add(task, &judgement);
@@ -312,7 +351,7 @@ impl<'o> Reporter<'o> {
         let first =
             self.layout.scenario(judgement.exit, time, &task.scenario.name, &own.column(task.planned()));
         // Those that were only stopped early need no second mention.
-        if own.failed() > u64::from(!task.is_finished()) {
+        if own.has_failures() {
             self.recap.push(first.clone());
         }
         let text = [vec![first], self.details(task, &judgement, &sums, coverage)].concat().join("\n");
@@ -359,6 +398,12 @@ impl<'o> Reporter<'o> {
             prose.push(format!("{}, {time} {passed}, {cpu} of CPU time", counted_len(seeds(task), "seed")));
             prose.push(sums.to_string());
         }
+        if self.options.unlink && !task.scenario.only_chats {
+            prose.push(
+                "not compared: --unlink needs a workload, and no `publish` or `sign-anything` step"
+                    .to_owned(),
+            );
+        }
         if task.until_saturated {
             prose.push(coverage.to_string());
         }
@@ -402,6 +447,12 @@ impl<'o> Reporter<'o> {
             Format::Json => warn_coloured(text),
         });
     }
+}
+
+/// The command line of this process, as a shell takes it.
+fn command() -> String {
+    let arguments = std::env::args_os().skip(1).map(|argument| one::quoted(&argument.to_string_lossy()));
+    ["zipnet-sim".to_owned()].into_iter().chain(arguments).collect::<Vec<_>>().join(" ")
 }
 
 /// If a finding is about a planted defect: the command for the run that ended the search, or else for its first run.

@@ -6,13 +6,19 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use zipnet_reports::Exit;
+use zipnet_reports::{Exit, input};
 use zipnet_scenarios::builtin::{self, Builtin};
 use zipnet_scenarios::scenario::{Amount, Expectation, Threshold};
 use zipnet_scenarios::verbs::Do;
 use zipnet_scenarios::words::Deviation;
 use zipnet_scenarios::words::Word as _;
-use zipnet_scenarios::{Diagnostic, Scenario};
+use zipnet_scenarios::{Diagnostic, Scenario, folder};
+
+use crate::say::warn;
+use crate::terminal;
+
+/// The largest scenario file. One that lists the choices of a long run has a few megabytes.
+const SCENARIO_BYTES_MAX: u64 = 32 * input::MIB;
 
 /// A scenario that was read, as the parent of its runs knows it. The runs read the file themselves.
 #[derive(Clone, Debug)]
@@ -146,9 +152,26 @@ pub(crate) fn read(paths: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreadable>> 
     }
     let mut seen = BTreeSet::new();
     files.retain(|file| seen.insert(file.canonicalize().unwrap_or_else(|_| file.clone())));
+    warn_of_left_out(paths, &seen);
     match read_files(&files) {
         Ok(selected) if refusals.is_empty() => Ok(selected),
         read => Err(refusals.into_iter().chain(read.err().into_iter().flatten()).collect()),
+    }
+}
+
+/// Names the scenario files in these folders that are not among the selected ones.
+fn warn_of_left_out(paths: &[PathBuf], selected: &BTreeSet<PathBuf>) {
+    let is_scenario = |file: &PathBuf| read_text(file).is_ok_and(|text| text.contains("[[step]]"));
+    let files = paths.iter().flat_map(|path| folder::left_out(path));
+    let files = files
+        .filter(|file| file.canonicalize().is_ok_and(|file| !selected.contains(&file)))
+        .filter(is_scenario);
+    let names: Vec<_> = files.map(|file| file.display().to_string()).collect();
+    if !names.is_empty() {
+        warn(&terminal::wrap(
+            "warning: ",
+            &format!("left out, unless they or their folders are named: {}", names.join(", ")),
+        ));
     }
 }
 
@@ -169,7 +192,7 @@ pub(crate) fn read_text(path: &Path) -> Result<String, Unreadable> {
     if let Some(builtin) = Builtin::at(path) {
         return Ok(builtin.text.to_owned());
     }
-    std::fs::read_to_string(path).map_err(|reason| Unreadable::Path { path: path.to_owned(), reason })
+    input::text(path, SCENARIO_BYTES_MAX).map_err(|reason| Unreadable::Path { path: path.to_owned(), reason })
 }
 
 /// Reads a scenario from its text.

@@ -83,6 +83,7 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         sometimes: [].into(),
         thresholds: [].into(),
         crowds: BTreeMap::new(),
+        checked: BTreeMap::new(),
         steps: Vec::new(),
         not_controlled: Vec::new(),
         failure: None,
@@ -106,6 +107,8 @@ pub(crate) fn failed(seed: u64, property: &str) -> RunResult {
         sentence: "It must hold.".into(),
         file: plain().path,
         line: 79,
+        class: zipnet_reports::Class::default(),
+        events: Vec::new(),
         detail: "found, it did not".into(),
         reproduce: format!("zipnet-sim run {} --seed {seed}", plain().path),
     };

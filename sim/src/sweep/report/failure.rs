@@ -34,6 +34,7 @@ fn parts(result: &RunResult) -> (Vec<String>, Vec<String>) {
     let mut lines =
         vec![format!("{} at {place} {}, {} s{node}", failure.property, failure.event, failure.at_s)];
     lines.extend(failure.sentence.lines().chain(failure.detail.lines()).map(str::to_owned));
+    lines.extend(failure.events.iter().map(|event| format!("  {event}")));
     lines.extend(result.strike.clone());
     if !result.tuning.is_empty() {
         let values: Vec<_> = result.tuning.iter().map(|(name, value)| format!("{name} {value}")).collect();

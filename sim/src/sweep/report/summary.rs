@@ -14,7 +14,7 @@ pub(super) struct Tally {
     pub(super) scenarios: u64,
     scenarios_passed: u64,
     scenarios_inconclusive: u64,
-    /// Scenarios that were stopped early.
+    /// Scenarios that were stopped early, and have no failed run.
     unfinished: u64,
     pub(super) runs: u64,
     runs_failed: u64,
@@ -25,7 +25,9 @@ pub(super) struct Tally {
     defects: u64,
     defects_found: u64,
     pub(super) repeated: u64,
-    unlinked: u64,
+    pub(super) unlinked: u64,
+    /// One if the sweep as a whole lacks evidence, such as a shard.
+    pub(super) lacking: u64,
     pub(super) simulated: Seconds,
     pub(super) cpu: Seconds,
 }
@@ -38,7 +40,7 @@ impl Tally {
         self.scenarios += 1;
         self.scenarios_passed += u64::from(judgement.exit == Exit::Held);
         self.scenarios_inconclusive += u64::from(judgement.exit == Exit::Inconclusive);
-        self.unfinished += unfinished;
+        self.unfinished += if task.failed_seeds().next().is_none() { unfinished } else { 0 };
         self.runs += count(task.runs());
         self.runs_failed += count(task.failed_seeds().count());
         self.runs_inconclusive +=
@@ -60,7 +62,12 @@ impl Tally {
 
     /// The runs and checks that failed, and the scenarios that did not finish.
     pub(super) fn failed(&self) -> u64 {
-        self.runs_failed + self.checks_failed + self.unfinished
+        self.runs_failed + self.checks_failed + self.unfinished + self.lacking
+    }
+
+    /// Whether a run or a check failed.
+    pub(super) fn has_failures(&self) -> bool {
+        self.runs_failed + self.checks_failed > 0
     }
 
     /// The last column of a scenario's line, if only that scenario was added.
@@ -94,6 +101,7 @@ impl Tally {
                 self.unfinished,
                 format!("{} counted as failed", counted(self.unfinished, "unfinished scenario")),
             ),
+            unless_zero(self.lacking, "1 check of the whole sweep failed".to_owned()),
             unless_zero(
                 self.defects,
                 format!("{} of {} found", self.defects_found, counted(self.defects, "planted defect")),

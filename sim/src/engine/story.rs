@@ -1,0 +1,145 @@
+//! What a failure says about its cause: the last good round, what was done to the nodes, and why they say that rounds stall.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::time::Time;
+use zipnet_node::status::Matter;
+use zipnet_reports::words::{counted_len, shortened, with_names};
+use zipnet_reports::{Class, Seconds};
+use zipnet_scenarios::node::Role;
+use zipnet_scenarios::value::Span;
+use zipnet_scenarios::verbs::Do;
+
+use super::Run;
+use super::condition::Wait;
+use crate::site::Site;
+
+/// How many actions are listed from before the last finalized round, and from after it.
+const EARLIER_MAX: usize = 3;
+const SINCE_MAX: usize = 8;
+
+/// How many clients are asked for their status, and how many nodes are named for one cause.
+const CLIENTS_MAX: usize = 8;
+const NAMED_MAX: usize = 3;
+
+/// Letters of a cause that are shown. `replay --inspect` shows all of them.
+const LETTERS: usize = 130;
+
+/// Causes that only point to another node, or that hold while rounds go on.
+const UNSPECIFIC: [&str; 4] = ["no-anonymity", "no-broadcast", "no-header", "no-rounds"];
+
+/// Notes of a status that can explain a stall.
+const NOTES: [&str; 2] = ["clients-decline", "another-aggregator"];
+
+/// Something that a step or a fault did.
+#[derive(Debug)]
+pub(super) struct Action {
+    at: Time,
+    text: String,
+    /// Its effect outlasts later rounds, like that of a new setting.
+    lasts: bool,
+}
+
+impl<S: Site> Run<'_, S> {
+    /// Records that a step does something.
+    pub(super) fn record_act(&mut self, act: &Do) {
+        let lasts = match act {
+            Do::Wait { .. } => return,
+            Do::Start { env, .. } => !env.0.is_empty(),
+            Do::Restart { .. } | Do::Publish { .. } | Do::Heal {} | Do::TryStart { .. } => false,
+            _ => true,
+        };
+        let turn = self.each.map(|node| format!(" (for {})", self.name(node))).unwrap_or_default();
+        let text = format!("{act}{turn}");
+        self.site.note(&format!("do {text}"));
+        self.actions.push(Action { at: self.now(), text, lasts });
+    }
+
+    /// Records that a fault strikes.
+    pub(super) fn record_fault(&mut self, text: String) {
+        self.site.note(&text);
+        self.actions.push(Action { at: self.now(), text, lasts: false });
+    }
+
+    /// The last finalized round and the actions around it, each line with a line end before it.
+    pub(super) fn story(&self) -> String {
+        let last = self.witness.last_round();
+        let (before, since) =
+            self.actions.split_at(last.map_or(0, |(_, at)| self.actions.partition_point(|it| it.at < at)));
+        let line = |at: Time, text: &str| format!("\n{:>8} s  {text}", Seconds::from_nanos(at.0).to_string());
+        let mut earlier: Vec<_> = before.iter().rev().filter(|it| it.lasts).take(EARLIER_MAX).collect();
+        earlier.reverse();
+        let mut story: String = earlier.iter().map(|it| line(it.at, &it.text)).collect();
+        story.extend(last.map(|(round, at)| line(at, &format!("the last round is finalized: {round}"))));
+        // The first actions have stopped the rounds, and the last ones have failed to bring them back.
+        let left_out = since.len().saturating_sub(SINCE_MAX);
+        for (place, action) in since.iter().enumerate() {
+            if left_out > 0 && place == SINCE_MAX / 2 {
+                story.push_str(&line(action.at, &counted_len(left_out, "further action")));
+            }
+            if !(SINCE_MAX / 2..SINCE_MAX / 2 + left_out).contains(&place) {
+                story.push_str(&line(action.at, &action.text));
+            }
+        }
+        story
+    }
+
+    /// The detail and the class of a wait that has timed out.
+    pub(super) async fn timed_out(&self, wait: &Wait, within: Span) -> (String, Class) {
+        let told = self.told(wait).await;
+        let mut detail =
+            format!("timed out after {within} waiting for {}: {told}{}", wait.goal(), self.story());
+        let mut class = Class::of(wait.verb());
+        for (cause, (nodes, text)) in self.causes().await {
+            let more = if nodes.len() > NAMED_MAX {
+                format!(" and {} more", nodes.len() - NAMED_MAX)
+            } else {
+                String::new()
+            };
+            let nodes = nodes[..nodes.len().min(NAMED_MAX)].join(", ");
+            detail
+                .push_str(&format!("\n{cause} on {nodes}{more}: {}", shortened(&self.named(&text), LETTERS)));
+            class.causes.insert(cause);
+        }
+        (detail, class)
+    }
+
+    /// By the name of each cause: the nodes that report it, and how the first of them puts it.
+    async fn causes(&self) -> BTreeMap<String, (Vec<&str>, String)> {
+        let mut causes: BTreeMap<String, (Vec<&str>, String)> = BTreeMap::new();
+        let mut clients = 0;
+        for (node, member) in self.site.cast().all().filter(|(node, _)| self.site.is_up(*node)) {
+            clients += usize::from(member.role == Role::Client);
+            if member.role == Role::Client && clients > CLIENTS_MAX {
+                continue;
+            }
+            let mut matters: Vec<_> = match self.site.status(node).await {
+                None => vec![("no-answer".to_owned(), "the node does not answer".to_owned())],
+                Some(status) => {
+                    let notes = status.notes.into_iter().filter(|note| NOTES.contains(&&*note.name));
+                    let causes =
+                        status.causes.into_iter().filter(|cause| !UNSPECIFIC.contains(&&*cause.name));
+                    causes.chain(notes).map(|Matter { name, text, .. }| (name.into_owned(), text)).collect()
+                }
+            };
+            matters.extend(self.witness.refusals(node).map(|(peer, reason)| {
+                (format!("refused-{}", reason.name()), format!("no link with {}: {reason}", peer.short()))
+            }));
+            let mut named = BTreeSet::new();
+            for (name, text) in matters.into_iter().filter(|(name, _)| named.insert(name.clone())) {
+                causes.entry(name).or_insert((Vec::new(), text)).0.push(&member.name);
+            }
+        }
+        causes
+    }
+
+    /// A text with the scenario's names in place of peer ids.
+    pub(super) fn named(&self, text: &str) -> String {
+        let members = self.site.cast().all().map(|(_, member)| (member.peer.short(), member.name.as_str()));
+        let mut names = BTreeMap::new();
+        for (peer, name) in members {
+            names.entry(peer).or_insert(name);
+        }
+        with_names(text, |word| names.get(word).copied())
+    }
+}

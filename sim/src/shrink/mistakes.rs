@@ -1,0 +1,90 @@
+//! What an operator may have done wrong: a single action or setting of a scenario, without which its run may hold.
+
+use core::fmt;
+
+use zipnet_scenarios::Scenario;
+use zipnet_scenarios::env::Env;
+use zipnet_scenarios::scenario::Deployment;
+use zipnet_scenarios::value::{Draw, Drawn, Span};
+use zipnet_scenarios::verbs::Do;
+
+/// It is found by its content, so that it means the same in a smaller scenario.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Suspect {
+    /// An action of a step, or only one of the variables that it sets.
+    Act { step: String, act: Do, variable: Option<&'static str> },
+    /// A variable in one of the tables of the main deployment.
+    Topology { table: usize, variable: &'static str, value: String },
+}
+
+/// All of them: the variables first, and the latest first. Waiting does not count: a run that ends sooner explains nothing.
+pub(super) fn suspects(scenario: &Scenario) -> Vec<Suspect> {
+    let acts =
+        scenario.steps.iter().rev().flat_map(|step| step.acts.iter().rev().map(|act| (&step.id, &act.verb)));
+    let acts: Vec<_> = acts.filter(|(_, act)| !matches!(act, Do::Wait { .. })).collect();
+    let suspect =
+        |step: &String, act: &Do, variable| Suspect::Act { step: step.clone(), act: act.clone(), variable };
+    let mut suspects = Vec::new();
+    for (step, act) in &acts {
+        let variables = env_of(&mut (*act).clone()).map(core::mem::take).unwrap_or_default();
+        suspects.extend(variables.0.into_keys().map(|variable| suspect(step, act, Some(variable))));
+    }
+    suspects.extend(acts.iter().map(|(step, act)| suspect(step, act, None)));
+    for (table, env) in tables(&mut scenario.main().clone()).into_iter().enumerate() {
+        let settings = env.0.iter().map(|(variable, value)| (*variable, value.text().to_owned()));
+        suspects.extend(settings.map(|(variable, value)| Suspect::Topology { table, variable, value }));
+    }
+    suspects
+}
+
+impl Suspect {
+    /// The scenario without it. `None` if the scenario does not have it.
+    pub(super) fn removed_from(&self, scenario: &Scenario) -> Option<Scenario> {
+        let mut other = scenario.clone();
+        match self {
+            Self::Act { step, act, variable } => {
+                let step = other.steps.iter_mut().find(|it| it.id == *step)?;
+                let act = &mut step.acts.iter_mut().find(|it| it.verb == *act)?.verb;
+                match variable {
+                    Some(variable) => drop(env_of(act)?.0.remove(variable)),
+                    // A step may not be empty.
+                    None => *act = Do::Wait { r#for: Draw(Drawn::Fixed(Span::from_millis(1)?)) },
+                }
+            }
+            Self::Topology { table, variable, .. } => {
+                tables(other.deployments.first_mut()?)[*table].0.remove(variable)?;
+            }
+        }
+        Some(other)
+    }
+
+    /// Whether both are about the same action.
+    pub(super) fn overlaps(&self, other: &Self) -> bool {
+        matches!((self, other), (Self::Act { step, act, .. }, Self::Act { step: its, act: same, .. }) if (step, act) == (its, same))
+    }
+}
+
+impl fmt::Display for Suspect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Act { step, act, variable: None } => write!(f, "`{act}` in the step {step}"),
+            Self::Act { step, act, variable: Some(variable) } => {
+                let mut act = act.clone();
+                let value = env_of(&mut act).and_then(|env| env.get(variable)).unwrap_or_default();
+                write!(f, "{variable}={value} in the step {step}")
+            }
+            Self::Topology { variable, value, .. } => write!(f, "{variable}={value} in the topology"),
+        }
+    }
+}
+
+const fn env_of(act: &mut Do) -> Option<&mut Env> {
+    match act {
+        Do::Start { env, .. } | Do::TryStart { env, .. } | Do::SetEnv { env, .. } => Some(env),
+        _ => None,
+    }
+}
+
+const fn tables(main: &mut Deployment) -> [&mut Env; 4] {
+    [&mut main.env, &mut main.server_env, &mut main.aggregator_env, &mut main.client_env]
+}
