@@ -1,6 +1,8 @@
 //! `zipnet audit`, with the logs of real processes, and with what those who have something to hide make of them.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod verdicts;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -56,7 +58,7 @@ fn honest_logs_are_verified_also_those_of_a_killed_server() {
     }
     let mut alone = RUN.clone();
     alone.files.retain(|node, _| node == CULPRIT);
-    finds(&alone.audit(&[]), 0, "cannot tell", "witnesses", "no other log vouches");
+    finds(&alone.audit(&[]), 3, "cannot tell", "witnesses", "no other log vouches");
     let nowhere = run("zipnet", &["audit", "/nowhere"], &BTreeMap::new());
     assert!(nowhere.code == 3 && nowhere.stdout.contains("/nowhere"), "{}", nowhere.stdout);
 }
@@ -246,10 +248,10 @@ fn broadcasts_are_compared_with_their_signatures_and_with_the_logs() {
 #[test]
 fn what_happened_becomes_a_scenario() {
     let folder = TempDir::new().unwrap();
-    let extract = |run: &Run, name: &str| {
+    let extract = |run: &Run, name: &str, code: i32| {
         let file = folder.path().join(name);
         let flags = ["--extract", file.to_str().unwrap()];
-        assert_eq!([run.audit(&flags).code, run.audit(&flags).code], [0, 78], "no file is replaced");
+        assert_eq!([run.audit(&flags).code, run.audit(&flags).code], [code, 78], "no file is replaced");
         let text = fs::read_to_string(&file).unwrap();
         zipnet_scenarios::read(name, &text).unwrap_or_else(|mistakes| panic!("{mistakes:?}\n{text}"));
         for part in ["servers = 3\naggregators = 1\nclients = 2\n", r#"ZIPNET_ROUND_PERIOD = "300ms""#] {
@@ -257,7 +259,7 @@ fn what_happened_becomes_a_scenario() {
         }
         text
     };
-    let text = extract(&RUN, "all.toml");
+    let text = extract(&RUN, "all.toml", 0);
     let legend = format!(" is {}", identity("server-3").peer());
     let killed = text.lines().find_map(|line| line.strip_prefix("# ")?.strip_suffix(&legend)).unwrap();
     let deeds: Vec<_> = text
@@ -267,7 +269,7 @@ fn what_happened_becomes_a_scenario() {
     assert!(deeds.ends_with(&["ends without an orderly stop", "is started", "stops in order"]), "{text}");
     let mut alone = RUN.clone();
     alone.files.retain(|node, _| node == CULPRIT);
-    assert!(!extract(&alone, "alone.toml").contains("KILL"));
+    assert!(!extract(&alone, "alone.toml", 3).contains("KILL"));
 }
 
 impl Run {

@@ -95,7 +95,7 @@ impl Audit {
         let gaps = merge(&files, &mut witnesses, |placed| {
             properties.see(&placed);
             if let Event::Told(entry) = &placed.event {
-                rounds.see(placed.header, entry);
+                rounds.see(placed.time, placed.header, entry);
                 broadcasts.iter_mut().for_each(|broadcasts| broadcasts.see(placed.node, &entry.account.fact));
             }
             if rounds.opened >= forgotten + WINDOW {
@@ -104,14 +104,15 @@ impl Audit {
             }
         });
         let testimony = witnesses.conclude(&files);
-        let (coverage, expectations, absent, late) = rounds.conclude();
+        let (coverage, expectations, mut absent, uncovered) = rounds.conclude();
+        let is_here = |node: &PeerId| files.all().any(|file| file.header.node == *node);
+        absent.extend(expected.aggregators.iter().filter(|aggregator| !is_here(aggregator)));
 
         let mut not_audited = [unreadable, files.unreadable.clone()].concat();
         not_audited
             .extend(absent.union(&testimony.absent).map(|node| format!("the log of {}", node.short())));
-        let mut missing = [files.missing.clone(), gaps, testimony.missing].concat();
-        missing.extend(late);
-        missing.extend((!not_audited.is_empty()).then(|| "a log is missing or unreadable".to_owned()));
+        let mut missing = [files.missing.clone(), gaps, testimony.missing, uncovered].concat();
+        missing.extend(not_audited.first().map(|first| format!("missing or unreadable: {first}")));
         missing.extend((coverage.servers_audited == 0).then(|| "there is no log of a server".to_owned()));
         not_audited.extend(testimony.pruned.iter().map(|node| format!("older files of {node}")));
 

@@ -24,7 +24,8 @@ pub fn text(path: &Path, limit: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     // A pipe has no length.
     if file.metadata()?.len() > limit || file.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
-        return Err(invalid(format!("it is larger than the limit of {} MiB", limit / MIB)));
+        let limit = if limit < MIB { format!("{} KiB", limit >> 10) } else { format!("{} MiB", limit / MIB) };
+        return Err(invalid(format!("it is larger than the limit of {limit}")));
     }
     decode(bytes)
 }

@@ -8,6 +8,7 @@ use zipnet_core::id::{LogId, PeerId, Round};
 use zipnet_facts::{Fact, RoundEnd};
 
 use super::check::{Check, Judgement};
+use super::witnesses::UNSEEN_MICROS_MAX;
 use crate::audit_log::{Entry, Header};
 
 /// Rounds are compared with each other for at least so many rounds, and then forgotten.
@@ -76,9 +77,13 @@ impl fmt::Display for Coverage {
 /// Follows the rounds, whichever server logs them.
 pub(super) struct Rounds<'e> {
     expected: &'e Expected,
-    /// The servers whose logs are here, and whether each has begun.
-    present: BTreeMap<PeerId, bool>,
-    rostered: BTreeSet<PeerId>,
+    /// The servers whose logs are here, and the time of the last fact of each.
+    present: BTreeMap<PeerId, Option<i64>>,
+    /// The last finalized round that each server took part in, and its time.
+    rostered: BTreeMap<PeerId, (Round, i64)>,
+    /// The newest round that each server has seen open.
+    claimed: BTreeMap<LogId, BTreeMap<PeerId, Round>>,
+    /// The newest round that two servers have seen open, so that one alone cannot make the audit forget rounds.
     newest: BTreeMap<LogId, Round>,
     roster: Vec<PeerId>,
     aggregator: Option<PeerId>,
@@ -96,8 +101,9 @@ impl<'e> Rounds<'e> {
     pub(super) fn new(expected: &'e Expected, servers: impl Iterator<Item = PeerId>) -> Self {
         Self {
             expected,
-            present: servers.map(|server| (server, false)).collect(),
-            rostered: BTreeSet::new(),
+            present: servers.map(|server| (server, None)).collect(),
+            rostered: BTreeMap::new(),
+            claimed: BTreeMap::new(),
             newest: BTreeMap::new(),
             roster: Vec::new(),
             aggregator: None,
@@ -109,14 +115,22 @@ impl<'e> Rounds<'e> {
         }
     }
 
-    pub(super) fn see(&mut self, header: &Header, entry: &Entry) {
-        self.present.entry(header.node).and_modify(|has_begun| *has_begun = true);
+    pub(super) fn see(&mut self, time: i64, header: &Header, entry: &Entry) {
+        self.present.entry(header.node).and_modify(|last| *last = Some(time));
         let fact = &entry.account.fact;
         match if let Fact::ReadAgain { again } = fact { again } else { fact } {
             Fact::RoundOpened { log, round, aggregator, .. } => {
-                self.open(*log, *round, *aggregator, entry.at)
+                self.open(header.node, *log, *round, *aggregator, entry.at)
             }
-            Fact::RoundFinalized { end } | Fact::RoundApplied { end } => self.finalize(end, entry.at),
+            Fact::RoundFinalized { end } | Fact::RoundApplied { end } => {
+                for server in &end.servers {
+                    let last = self.rostered.entry(*server).or_insert((end.round, time));
+                    if last.0 < end.round {
+                        *last = (end.round, time);
+                    }
+                }
+                self.finalize(end, entry.at);
+            }
             _ => {}
         }
         if let Fact::RoundFinalized { end } = fact
@@ -129,12 +143,16 @@ impl<'e> Rounds<'e> {
         }
     }
 
-    fn open(&mut self, log: LogId, round: Round, aggregator: PeerId, at: u64) {
+    fn open(&mut self, node: PeerId, log: LogId, round: Round, aggregator: PeerId, at: u64) {
         if !self.expected.aggregators.is_empty() && !self.expected.aggregators.contains(&aggregator) {
             self.violate("aggregator", format!("{round} has the aggregator {aggregator}"), at);
         }
+        let claimed = self.claimed.entry(log).or_default();
+        claimed.insert(node, round);
+        let is_seconded =
+            self.present.len() < 2 || claimed.iter().any(|(other, seen)| *other != node && *seen >= round);
         let newest = self.newest.entry(log).or_default();
-        if *newest < round {
+        if is_seconded && *newest < round {
             (*newest, self.opened) = (round, self.opened + 1);
             if self.aggregator.replace(aggregator).is_some_and(|before| before != aggregator) {
                 self.change(format!("{round}: the aggregator is now {}", aggregator.short()));
@@ -144,13 +162,12 @@ impl<'e> Rounds<'e> {
 
     fn finalize(&mut self, end: &RoundEnd, at: u64) {
         let RoundEnd { log, round, participants, ref servers, .. } = *end;
-        self.rostered.extend(servers);
         let smallest = self.coverage.smallest_anonymity_set.get_or_insert(participants);
         *smallest = participants.min(*smallest);
         let least = self.expected.min_participants;
         if participants < least {
             let detail =
-                format!("{round} has {participants} of at least {least} participants (--min-participants)");
+                format!("{round} has an anonymity set of {participants}, below --min-participants {least}");
             self.violate("anonymity-set", detail, at);
         }
         if let Some(server) = self.expected.servers.iter().find(|server| !servers.contains(server)) {
@@ -159,7 +176,7 @@ impl<'e> Rounds<'e> {
         let ranges = &mut self.coverage.rounds;
         match ranges.iter_mut().find(|range| range.log == log) {
             Some(range) if round <= range.last => return,
-            _ if servers.iter().any(|server| self.present.get(server) == Some(&false)) => {
+            _ if servers.iter().any(|server| self.present.get(server) == Some(&None)) => {
                 ranges.retain(|range| range.log != log);
             }
             Some(range) => range.last = round,
@@ -186,7 +203,7 @@ impl<'e> Rounds<'e> {
     }
 
     /// What was covered, the checks of the expectations, the servers without a log, and what else is missing.
-    pub(super) fn conclude(mut self) -> (Coverage, Vec<Check>, BTreeSet<PeerId>, Option<String>) {
+    pub(super) fn conclude(mut self) -> (Coverage, Vec<Check>, BTreeSet<PeerId>, Vec<String>) {
         let Expected { servers, aggregators, .. } = self.expected;
         let checks = [
             (true, "anonymity-set", "every round has enough participants", self.finalized),
@@ -199,16 +216,24 @@ impl<'e> Rounds<'e> {
         let checks = checks.collect();
         let absent: BTreeSet<_> = self
             .rostered
-            .union(servers)
+            .keys()
+            .chain(servers)
             .filter(|server| !self.present.contains_key(server))
             .copied()
             .collect();
         let servers_audited = self.present.len();
+        let short = self.rostered.iter().filter_map(|(server, (round, time))| {
+            let last = self.present.get(server)?.unwrap_or(i64::MIN);
+            (last.saturating_add_unsigned(UNSEEN_MICROS_MAX) < *time)
+                .then(|| format!("the log of {} ends before {round}, in which it took part", server.short()))
+        });
+        let none = self.coverage.rounds.is_empty().then(|| "no finalized round is covered".to_owned());
+        let missing = short.chain(none).chain(self.late).collect();
         (
             Coverage { servers: servers_audited + absent.len(), servers_audited, ..self.coverage },
             checks,
             absent,
-            self.late,
+            missing,
         )
     }
 }

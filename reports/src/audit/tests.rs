@@ -193,9 +193,10 @@ fn a_kill_is_extracted_at_the_last_sign_of_life_whatever_the_clocks_say() {
     let settings = [("ZIPNET_ROUND_PERIOD".into(), 700), ("\n[canary]".into(), 1)].into();
     logs.push(whole(Header { process: "0a".repeat(8), settings, ..logs[2].header.clone() }, later));
     let text = extract(&inputs(&logs)).unwrap();
+    assert!(text.starts_with(&format!("# server-1 is {server}")), "{text}");
     for step in [
-        r#"[{ wait = { for = "12000ms" } }, { stop = { node = "server-3", signal = "KILL" } }]"#,
-        r#"[{ wait = { for = "9000ms" } }, { start = { node = "server-3", state = "empty", "#,
+        r#"[{ wait = { for = "12000ms" } }, { stop = { node = "server-1", signal = "KILL" } }]"#,
+        r#"[{ wait = { for = "9000ms" } }, { start = { node = "server-1", state = "empty", "#,
         r#"env = { ZIPNET_ROUND_PERIOD = "700ms" }"#,
         r#"[{ wait = { for = "6000ms" } }]"#,
     ] {
@@ -317,9 +318,23 @@ fn a_lie_about_a_round_that_was_forgotten_is_not_verified() {
         let entries = facts.zip(0..).map(|(fact, seq)| entry(&header, seq * 1_000, seq, fact)).collect();
         whole(header, entries)
     };
-    let exit = |lie| audit_of(&[log(1, None), log(2, None), log(3, lie)]).exit();
-    assert_eq!(
-        [None, Some(3 * WINDOW - 9), Some(7)].map(exit),
-        [Exit::Held, Exit::Violated, Exit::Inconclusive]
-    );
+    let audit = |lie| audit_of(&[log(1, None), log(2, None), log(3, lie)]);
+    assert_eq!([None, Some(3 * WINDOW - 9)].map(|lie| audit(lie).exit()), [Exit::Held, Exit::Violated]);
+    assert!(matches!(check(&audit(Some(7)), "completeness"), Judgement::CannotTell { .. }));
+}
+
+#[test]
+fn a_log_that_ends_long_before_the_last_round_of_its_server_is_incomplete() {
+    let mut logs = logs();
+    logs[2].entries.truncate(1);
+    assert_eq!(audit_of(&logs).exit(), Exit::Held, "the last seconds of a log may be missing");
+    logs[..2].iter_mut().for_each(|log| log.entries[9].at += HOUR);
+    assert_eq!(audit_of(&logs).exit(), Exit::Inconclusive);
+}
+
+#[test]
+fn logs_without_a_finalized_round_are_inconclusive() {
+    let mut logs = logs();
+    logs.iter_mut().flat_map(|log| &mut log.entries).for_each(|it| it.account.fact = Fact::Departing);
+    assert_eq!(audit_of(&logs).exit(), Exit::Inconclusive);
 }

@@ -16,7 +16,7 @@ use crate::audit_log::{Entry, Header};
 
 /// How much of the end of a file may lack a witness, in microseconds: checkpoints are seconds apart, and the last ones of a
 /// process reach no witness.
-const UNSEEN_MICROS_MAX: u64 = 60_000_000;
+pub(super) const UNSEEN_MICROS_MAX: u64 = 60_000_000;
 
 /// How many checkpoints of a file are remembered.
 const RECENT: usize = 16;

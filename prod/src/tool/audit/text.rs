@@ -27,7 +27,7 @@ pub(super) fn of(audit: &Audit, skipped: &[String]) -> String {
         Exit::Violated => ("something is violated", "failed"),
         _ => ("evidence is missing", "inconclusive"),
     };
-    lines.push(format!("{verified} verified, {violated} violated, {unknown} cannot be told: {conclusion}"));
+    lines.push(format!("{verified} verified, {violated} violated, {unknown} undecided: {conclusion}"));
     lines.push(format!("{word}: {}", audit.coverage));
     lines.iter().map(|line| printable(line) + "\n").collect()
 }
