@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use zipnet_core::id::PeerId;
+use zipnet_core::id::{PeerId, Round};
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_facts::{Fact, Refusal};
@@ -41,8 +41,18 @@ pub struct Blame {
     well: BTreeMap<PeerId, Option<Time>>,
     /// Pairs of nodes whose settings have kept them from linking, as the first has reported.
     mismatched: BTreeSet<(PeerId, PeerId)>,
+    /// The last round that each server has finalized.
+    finalized: BTreeMap<PeerId, Round>,
     faults: Faults,
     cases: u64,
+}
+
+impl Blame {
+    /// Whether a fault has left a server behind the others, so that it describes a round that is over.
+    fn has_missed_rounds(&self, server: &PeerId) -> bool {
+        self.well.get(server) == Some(&None)
+            && self.finalized.get(server).is_some_and(|own| self.finalized.values().any(|other| other > own))
+    }
 }
 
 impl Property for Blame {
@@ -77,6 +87,10 @@ impl Property for Blame {
                     reason: Refusal::Universe | Refusal::Instance | Refusal::GroupProof,
                 },
             ) => _ = self.mismatched.insert((subject.peer, *peer)),
+            Seen::Fact(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) => {
+                self.finalized.insert(subject.peer, end.round);
+            }
+            Seen::Fact(Fact::Stalled { .. }) if self.has_missed_rounds(&subject.peer) => {}
             // A node that has a fault itself is no judge of others.
             Seen::Fact(Fact::Stalled { causes })
                 if self.faults.are_benign() && !self.faults.affected_within(subject.node, DAZED, now) =>

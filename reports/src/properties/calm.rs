@@ -135,7 +135,7 @@ mod tests {
     use zipnet_core::key::PublicKey;
     use zipnet_core::machine::RequestId;
 
-    use super::super::sample::{Judge, header_digest, opened, record, started};
+    use super::super::sample::{Judge, header_digest, opened, peer, record, started};
     use super::*;
 
     /// Nothing has happened for so long since two nodes were started.
@@ -208,5 +208,16 @@ mod tests {
         assert!(judge.cannot_tell().is_some());
         judge.fact("server-1", record(1, Digest::default()).finalized()).expect("a round");
         assert_eq!(judge.cannot_tell(), None);
+    }
+
+    #[test]
+    fn a_server_keeps_its_links_to_servers_and_aggregators() {
+        let unlinked = |role| Fact::Unlinked { peer: peer("other"), role, reason: None };
+        for role in [Role::Server, Role::Aggregator] {
+            judge(SETTLED).fact("server-1", unlinked(role)).expect_err("there was no fault");
+            judge(SETTLED / 2).fact("server-1", unlinked(role)).expect("a node has just started");
+            judge(SETTLED).fact("client-1", unlinked(role)).expect("the links of clients are not judged");
+        }
+        judge(SETTLED).fact("server-1", unlinked(Role::Client)).expect("nor are links to clients");
     }
 }

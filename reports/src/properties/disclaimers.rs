@@ -73,7 +73,7 @@ impl Property for Disclaimers {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sample::{Judge, disclaimed, made, started};
+    use super::super::sample::{Judge, disclaimed, header_digest, made, partial, started};
     use super::*;
 
     #[test]
@@ -96,5 +96,16 @@ mod tests {
             judge.fact("server-1", second.clone()).expect_err("and the other");
             judge.lie("server-1", second).expect("a liar does as it likes");
         }
+    }
+
+    #[test]
+    fn a_partial_that_another_server_applied_counts() {
+        let applied = |round| partial(round, header_digest(round, 1), 7);
+        let mut judge = Judge::new(Disclaimers::default());
+        judge.fact("server-1", disclaimed(1)).expect("a disclaimer");
+        judge.fact("server-2", applied(2)).expect("its partial in another round");
+        judge.fact("server-2", applied(1)).expect_err("its partial in that round");
+        judge.lie("server-1", disclaimed(3)).expect("it turns Byzantine");
+        judge.fact("server-2", applied(3)).expect("a Byzantine server is not judged");
     }
 }

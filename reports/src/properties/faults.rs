@@ -67,3 +67,43 @@ impl Faults {
         self.active.contains_key(&node) || self.changed.get(&node).is_some_and(|at| now < at.after(recovery))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::sample::{peer, started, subject};
+    use super::*;
+
+    const RECOVERY: Duration = Duration::from_secs(5);
+
+    #[test]
+    fn a_fault_is_active_until_it_ends_and_has_effects_for_a_while() {
+        let (mut faults, server, now) = (Faults::default(), subject("server-1"), Time::default());
+        let later = now.after(RECOVERY);
+        assert!(!faults.affected_within(server.node, RECOVERY, now));
+        assert!(faults.see(now, &server, Seen::Hindered { over: false }));
+        assert!(!faults.see(now, &server, Seen::Hindered { over: false }), "it is not the first one");
+        assert!(faults.any() && faults.affect_a_server() && faults.affect(&server.peer));
+        assert!(faults.affected_within(server.node, RECOVERY, later));
+        assert!(faults.see(later, &server, Seen::Hindered { over: true }));
+        assert!(!faults.any() && faults.affected_within(server.node, RECOVERY, later));
+        assert!(!faults.affected_within(server.node, RECOVERY, later.after(RECOVERY)));
+    }
+
+    #[test]
+    fn a_fault_stays_with_a_node_that_gets_a_new_identity() {
+        let (mut faults, client, now) = (Faults::default(), subject("client-1"), Time::default());
+        faults.see(now, &client, Seen::Hindered { over: false });
+        faults.see(now, &Subject { peer: peer("new"), ..subject("client-1") }, started());
+        assert!(faults.affect(&peer("new")) && !faults.affect(&client.peer) && !faults.affect_a_server());
+    }
+
+    #[test]
+    fn faults_are_benign_only_in_a_simulation_without_a_byzantine_node() {
+        let (mut faults, server, now) = (Faults::default(), subject("server-1"), Time::default());
+        assert!(!faults.are_benign());
+        faults.see(now, &server, Seen::Paces { period: RECOVERY, deadline: RECOVERY });
+        assert!(faults.are_benign());
+        faults.see(now, &Subject { liar: true, ..server }, started());
+        assert!(!faults.are_benign());
+    }
+}

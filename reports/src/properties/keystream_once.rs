@@ -134,7 +134,7 @@ impl Property for KeystreamOnce {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sample::{Judge, lines_lost, made, sealed, started};
+    use super::super::sample::{Judge, header_digest, lines_lost, made, partial_of, sealed, started};
     use super::*;
 
     #[test]
@@ -198,5 +198,17 @@ mod tests {
             judge.fact("server-1", fact).expect("one of them");
             assert_eq!(judge.cannot_tell(), None);
         }
+    }
+
+    #[test]
+    fn a_partial_that_another_server_applied_counts() {
+        let applied = |aggregate, server| partial_of(1, header_digest(1, 1), aggregate, server);
+        let mut judge = Judge::new(KeystreamOnce::default());
+        judge.fact("server-1", made(1, 7, 2, 2)).expect("one aggregate");
+        judge.fact("server-2", applied(7, "server-1")).expect("the same one");
+        judge.fact("server-2", applied(8, "server-3")).expect("the first one of another server");
+        judge.fact("server-2", applied(8, "server-1")).expect_err("a second aggregate");
+        judge.lie("server-1", made(1, 8, 2, 2)).expect("it turns Byzantine");
+        judge.fact("server-2", applied(8, "server-1")).expect("a Byzantine server is not judged");
     }
 }

@@ -159,7 +159,9 @@ impl Property for Manners {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sample::{Judge, log_started, peer};
+    use zipnet_core::id::Role;
+
+    use super::super::sample::{Judge, log_started, peer, started_in};
     use super::*;
 
     fn refused(reason: &'static str, from: &str) -> Fact {
@@ -205,5 +207,56 @@ mod tests {
         assert_eq!(contradicted, Some(CONTRADICTIONS_MAX));
         judge.fact("server-2", log_started(2)).expect("another log");
         judge.fact("server-1", refused("contradiction", "server-2")).expect("that explains it");
+    }
+
+    fn linked(name: &str) -> Fact {
+        Fact::Linked { peer: peer(name), role: Role::Server }
+    }
+
+    #[test]
+    fn nodes_link_only_within_their_instance() {
+        let up = |name: &str, instance: &str| Fact::Up {
+            network: "tests".into(),
+            instance: instance.into(),
+            peer: peer(name),
+            address: None,
+            role: Role::Server,
+        };
+        let mut judge = Judge::new(Manners::default());
+        judge.fact("server-1", up("server-1", "one")).expect("it starts");
+        judge.fact("server-1", linked("server-2")).expect("the instance of the peer is unknown");
+        judge.fact("server-2", up("server-2", "two")).expect("it starts");
+        assert!(judge.fact("server-1", linked("server-2")).unwrap_err().ends_with("another instance"));
+        judge.fact("server-2", up("server-2", "one")).expect("it starts again");
+        judge.fact("server-1", linked("server-2")).expect("the same instance");
+    }
+
+    #[test]
+    fn servers_link_only_within_their_committee() {
+        let mut judge = Judge::new(Manners::default());
+        for (name, group) in [("server-1", 1), ("server-2", 1), ("server-3", 2)] {
+            judge.see(name, started_in(group)).expect("it starts");
+        }
+        judge.fact("server-1", linked("server-2")).expect("the same committee");
+        assert!(judge.fact("server-1", linked("server-3")).unwrap_err().ends_with("another committee"));
+        judge.lie("server-3", linked("server-1")).expect("a Byzantine server is not judged");
+        judge.fact("server-1", linked("server-3")).expect("nor is a link with it");
+    }
+
+    #[test]
+    fn too_many_connections_of_a_peer_are_explained_only_by_a_recent_fault() {
+        let full =
+            || Fact::Rejected { kind: "link".into(), reason: "peer-full".into(), from: peer("server-2") };
+        let mut judge = Judge::new(Manners::default());
+        judge.fact("server-2", log_started(1)).expect("an honest server");
+        judge.fact("server-1", full()).expect("real logs do not show pauses");
+        judge.see("server-1", Seen::Paces { period: BACKLOG, deadline: BACKLOG }).expect("a simulation");
+        judge.fact("server-1", full()).expect_err("there was no fault");
+        for over in [false, true] {
+            judge.see("server-1", Seen::Hindered { over }).expect("a pause");
+            judge.fact("server-1", full()).expect("connections have queued up");
+        }
+        judge.pass(BACKLOG);
+        judge.fact("server-1", full()).expect_err("the queue is empty by now");
     }
 }

@@ -89,7 +89,7 @@ mod tests {
     use zipnet_core::id::{Digest, LogId, Round};
 
     use super::super::Start;
-    use super::super::sample::{Judge, made, peer};
+    use super::super::sample::{Judge, made, opened, peer, record};
     use super::*;
 
     #[test]
@@ -123,5 +123,19 @@ mod tests {
         assert_eq!(judge.cannot_tell(), Some("no partial was told of"));
         judge.fact("server-1", made(1, 7, 2, 2)).expect("two are enough");
         assert_eq!(judge.cannot_tell(), None);
+    }
+
+    #[test]
+    fn a_finalized_round_is_judged_by_the_floor_of_its_header() {
+        let (sample, mut judge) = (record(1, Digest::default()), Judge::new(ParticipantFloor::default()));
+        judge.fact("server-1", sample.finalized()).expect("the header is unknown");
+        judge.fact("server-2", opened(1, 1)).expect("its floor is one");
+        for fact in [sample.finalized(), sample.applied()] {
+            judge.fact("server-1", fact.clone()).expect_err("the round has no participant");
+            judge.lie("server-3", fact).expect("a Byzantine server is not judged");
+        }
+        let mut end = sample.end();
+        end.participants = 1;
+        judge.fact("server-1", Fact::RoundFinalized { end }).expect("one is enough");
     }
 }

@@ -107,12 +107,16 @@ fn nobody_is_accused_by_what_comes_first() {
 /// What one server tells, in order.
 fn life() -> Vec<Fact> {
     let opened_disk = |last_log, term| Fact::Opened { store: StoreId(1), last_log, term };
+    let mut first = opened(1, 1);
+    if let Fact::RoundOpened { min_participants, .. } = &mut first {
+        *min_participants = 0;
+    }
     vec![
         opened_disk(None, 0),
         Fact::Appended { index: 0, term: 1 },
         Fact::EntryApplied { index: 0, term: 1, digest: Digest::default() },
         log_started(1),
-        opened(1, 1),
+        first,
         partial(1, header_digest(1, 1), 7),
         made(1, 7, 0, 0),
         Fact::PartialApplied {

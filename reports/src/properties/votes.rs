@@ -344,4 +344,17 @@ mod tests {
         judge.lie("server-2", lines_lost()).expect("a liar");
         judge.fact("server-1", members(&["a"], false)).expect("it may have led");
     }
+
+    #[test]
+    fn a_later_log_is_founded_only_with_earlier_voters() {
+        let founding = |other: &str| Fact::Founding { voters: vec![peer("server-1"), peer(other)] };
+        judge().fact("server-1", founding("c")).expect("real logs may lack earlier memberships");
+        let (mut first, mut later) = (Judge::new(Votes::default()), judge());
+        for judge in [&mut first, &mut later] {
+            judge.see("a", Seen::Drawn(&PublicKey([1; 32]))).expect("a simulation");
+        }
+        first.fact("server-1", founding("c")).expect("the first log");
+        later.fact("server-1", founding("b")).expect("b has had a vote");
+        later.fact("server-1", founding("c")).expect_err("c never had one");
+    }
 }
