@@ -32,6 +32,7 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::SCENARIO, 1, "sim/tests/fixtures/d345382/scenarios"),
     (formats::SCENARIO, 1, "sim/tests/fixtures/8f9bb1c/scenarios"),
     (formats::TRACE, 1, "sim/tests/fixtures/8f9bb1c/cold-start.trace"),
+    (formats::TRACE, 2, "sim/tests/fixtures/trace-2.trace"),
     (formats::RESULTS, 1, "prod/tests/fixtures/8f9bb1c/schemas/results.v1.json.gz"),
     (formats::RESULTS, 1, "sim/tests/fixtures/8f9bb1c/shard-1.jsonl"),
     (formats::RESULTS, 1, "sim/tests/fixtures/8f9bb1c/shard-2.jsonl"),

@@ -106,6 +106,16 @@ fn a_trace_has_all_its_events_and_its_result() {
 }
 
 #[test]
+fn a_trace_with_typed_events_has_all_of_them_and_its_result() {
+    let shown = zipnet_sim(".", &["show", "trace-2.trace"]);
+    assert!(shown.contains("held after 45.200 s and 15343 events"), "{shown}");
+    let exported = json_lines(&zipnet_sim(".", &["export", "trace-2.trace", "--to", "ndjson"]));
+    let finalized: Vec<_> = exported.iter().filter(|line| line["name"] == "round-finalized").collect();
+    assert_eq!((finalized.len(), &finalized[0]["event"]), (42, &2845.into()));
+    assert_eq!(finalized[0]["fields"]["index"], 25);
+}
+
+#[test]
 fn result_lines_are_merged_to_the_same_totals() {
     let read = |name: &str| fs::read_to_string(fixtures("8f9bb1c").join(name)).unwrap();
     let merged = zipnet_sim("8f9bb1c", &["merge", "shard-1.jsonl", "shard-2.jsonl", "--format", "json"]);
