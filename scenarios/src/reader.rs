@@ -9,6 +9,9 @@ use toml::de::DeValue;
 use crate::diagnostic::{Diagnostic, Kind, nearest};
 use crate::node::Role;
 
+/// The most alternatives that a message lists.
+pub(crate) const LISTED_MAX: usize = 24;
+
 /// A place in the file, counted from one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
@@ -175,7 +178,7 @@ impl<'t> Reader<'t> {
         let known: Vec<&str> = known.into_iter().filter(|name| seen.insert(*name)).collect();
         let expected = if known.is_empty() {
             format!("{what}, of which there are none here")
-        } else if known.len() <= 24 {
+        } else if known.len() <= LISTED_MAX {
             format!("{what}: {}", known.join(", "))
         } else {
             what.to_owned()

@@ -22,8 +22,22 @@ const SINCE_MAX: usize = 8;
 const CLIENTS_MAX: usize = 8;
 const NAMED_MAX: usize = 3;
 
-/// Letters of a cause that are shown. `replay --inspect` shows all of them.
+/// Letters of a cause that are shown, and of the first one. `replay --inspect` shows all of them.
 const LETTERS: usize = 130;
+const LETTERS_OF_FIRST: usize = 400;
+
+/// Causes that usually follow from another one. They are listed last.
+const SYMPTOMS: [&str; 9] = [
+    "aggregator-away",
+    "aggregator-unreachable",
+    "connect-timeout",
+    "no-aggregator",
+    "no-aggregator-known",
+    "no-quorum",
+    "no-server",
+    "nobody-linked",
+    "too-few-envelopes",
+];
 
 /// Causes that only point to another node, or that hold while rounds go on.
 const UNSPECIFIC: [&str; 4] = ["no-anonymity", "no-broadcast", "no-header", "no-rounds"];
@@ -90,7 +104,10 @@ impl<S: Site> Run<'_, S> {
         let mut detail =
             format!("timed out after {within} waiting for {}: {told}{}", wait.goal(), self.story());
         let mut class = Class::of(wait.verb());
-        for (cause, (nodes, text)) in self.causes().await {
+        let mut causes = Vec::from_iter(self.causes().await);
+        causes.sort_by_key(|(cause, _)| SYMPTOMS.contains(&cause.as_str()));
+        for (cause, (nodes, text)) in causes {
+            let letters = if class.causes.is_empty() { LETTERS_OF_FIRST } else { LETTERS };
             let more = if nodes.len() > NAMED_MAX {
                 format!(" and {} more", nodes.len() - NAMED_MAX)
             } else {
@@ -98,7 +115,7 @@ impl<S: Site> Run<'_, S> {
             };
             let nodes = nodes[..nodes.len().min(NAMED_MAX)].join(", ");
             detail
-                .push_str(&format!("\n{cause} on {nodes}{more}: {}", shortened(&self.named(&text), LETTERS)));
+                .push_str(&format!("\n{cause} on {nodes}{more}: {}", shortened(&self.named(&text), letters)));
             class.causes.insert(cause);
         }
         (detail, class)

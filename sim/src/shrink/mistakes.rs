@@ -4,7 +4,7 @@ use core::fmt;
 
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::env::Env;
-use zipnet_scenarios::scenario::Deployment;
+use zipnet_scenarios::scenario::{Deployment, Identity};
 use zipnet_scenarios::value::{Draw, Drawn, Span};
 use zipnet_scenarios::verbs::Do;
 
@@ -13,6 +13,8 @@ use zipnet_scenarios::verbs::Do;
 pub(super) enum Suspect {
     /// An action of a step, or only one of the variables that it sets.
     Act { step: String, act: Do, variable: Option<&'static str> },
+    /// That a node is started with another identity than its own.
+    Identity { step: String, act: Do },
     /// A variable in one of the tables of the main deployment.
     Topology { table: usize, variable: &'static str, value: String },
 }
@@ -28,6 +30,9 @@ pub(super) fn suspects(scenario: &Scenario) -> Vec<Suspect> {
     for (step, act) in &acts {
         let variables = env_of(&mut (*act).clone()).map(core::mem::take).unwrap_or_default();
         suspects.extend(variables.0.into_keys().map(|variable| suspect(step, act, Some(variable))));
+        if matches!(act, Do::Start { identity: Identity::Fresh | Identity::Of(_), .. }) {
+            suspects.push(Suspect::Identity { step: (*step).clone(), act: (*act).clone() });
+        }
     }
     suspects.extend(acts.iter().map(|(step, act)| suspect(step, act, None)));
     for (table, env) in tables(&mut scenario.main().clone()).into_iter().enumerate() {
@@ -43,13 +48,16 @@ impl Suspect {
         let mut other = scenario.clone();
         match self {
             Self::Act { step, act, variable } => {
-                let step = other.steps.iter_mut().find(|it| it.id == *step)?;
-                let act = &mut step.acts.iter_mut().find(|it| it.verb == *act)?.verb;
+                let act = find(&mut other, step, act)?;
                 match variable {
                     Some(variable) => drop(env_of(act)?.0.remove(variable)),
                     // A step may not be empty.
                     None => *act = Do::Wait { r#for: Draw(Drawn::Fixed(Span::from_millis(1)?)) },
                 }
+            }
+            Self::Identity { step, act } => {
+                let Do::Start { identity, .. } = find(&mut other, step, act)? else { return None };
+                *identity = Identity::Same;
             }
             Self::Topology { table, variable, .. } => {
                 tables(other.deployments.first_mut()?)[*table].0.remove(variable)?;
@@ -60,7 +68,14 @@ impl Suspect {
 
     /// Whether both are about the same action.
     pub(super) fn overlaps(&self, other: &Self) -> bool {
-        matches!((self, other), (Self::Act { step, act, .. }, Self::Act { step: its, act: same, .. }) if (step, act) == (its, same))
+        self.action().is_some_and(|action| other.action() == Some(action))
+    }
+
+    const fn action(&self) -> Option<(&String, &Do)> {
+        match self {
+            Self::Act { step, act, .. } | Self::Identity { step, act } => Some((step, act)),
+            Self::Topology { .. } => None,
+        }
     }
 }
 
@@ -73,9 +88,15 @@ impl fmt::Display for Suspect {
                 let value = env_of(&mut act).and_then(|env| env.get(variable)).unwrap_or_default();
                 write!(f, "{variable}={value} in the step {step}")
             }
+            Self::Identity { step, act } => write!(f, "the identity of `{act}` in the step {step}"),
             Self::Topology { variable, value, .. } => write!(f, "{variable}={value} in the topology"),
         }
     }
+}
+
+fn find<'s>(scenario: &'s mut Scenario, step: &str, act: &Do) -> Option<&'s mut Do> {
+    let step = scenario.steps.iter_mut().find(|it| it.id == step)?;
+    step.acts.iter_mut().map(|it| &mut it.verb).find(|verb| *verb == act)
 }
 
 const fn env_of(act: &mut Do) -> Option<&mut Env> {

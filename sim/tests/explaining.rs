@@ -1,0 +1,367 @@
+//! Failures name their cause, a run that checked nothing does not pass, and input files are read however they were saved.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use regex_lite::Regex;
+
+/// A scenario of one step, to which tests append others.
+///
+/// The title takes part in deciding which runs go on after the last step. With this one none of seeds 0 to 7 does, which saves time.
+const HEALTHY: &str = r#"schema = 1
+title = "A small instance"
+prose = "Rounds are finalized, and then an operator does something."
+
+[topology]
+servers = 3
+aggregators = 1
+clients = 2
+params = { num_slots = 4, slot_bytes = 64 }
+[topology.server_env]
+ZIPNET_MIN_PARTICIPANTS = "2"
+
+[[step]]
+id = "healthy"
+say = "Rounds are finalized."
+until.rounds-finalized = { count = 2, within = "40s" }
+"#;
+
+const RUN: &str = "run a.toml --seed 0 --jobs 1";
+
+/// A scratch folder in which commands run.
+struct Folder(PathBuf);
+
+struct Said {
+    out: String,
+    err: String,
+}
+
+impl Folder {
+    /// It holds the scenario `a.toml`; see [`Self::steps`].
+    fn new(name: &str, steps: &[&str]) -> Self {
+        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("explaining-{name}"));
+        drop(fs::remove_dir_all(&path));
+        fs::create_dir_all(&path).unwrap();
+        let folder = Self(path);
+        folder.steps(steps);
+        folder
+    }
+
+    /// Writes `a.toml`: the healthy scenario, and a step with each of these bodies. They are called `step-1` and so on.
+    fn steps(&self, bodies: &[&str]) {
+        let mut text = HEALTHY.to_owned();
+        for (number, body) in (1_u32..).zip(bodies) {
+            text.push_str(&format!("\n[[step]]\nid = \"step-{number}\"\nsay = \"Go on.\"\n{body}\n"));
+        }
+        self.write("a.toml", text);
+    }
+
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        let path = self.0.join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, content).unwrap();
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.0.join(name)).unwrap()
+    }
+
+    /// Runs the simulator, and expects this exit code.
+    #[track_caller]
+    fn exits(&self, arguments: &str, code: i32) -> Said {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_zipnet-sim"));
+        command.current_dir(&self.0).env_remove("GITHUB_ACTIONS").env_remove("GITHUB_STEP_SUMMARY");
+        let output = command.args(arguments.split(' ')).output().unwrap();
+        let (out, err) =
+            (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
+        assert_eq!(output.status.code(), Some(code), "{arguments}:\n{out}{err}");
+        Said { out, err }
+    }
+}
+
+/// The text contains these words, wherever its lines were wrapped.
+#[track_caller]
+fn assert_says(text: &str, words: &str) {
+    let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(unwrapped.contains(words), "`{words}` is not in:\n{text}");
+}
+
+/// The first 15 lines of the failure of seed 0.
+fn first_lines(out: &str) -> String {
+    let failure = out.lines().skip_while(|line| !line.trim_start().starts_with("--- "));
+    failure.take(15).collect::<Vec<_>>().join("\n")
+}
+
+/// The failure names the mistake, `shrink` keeps and lists it, and the failure of the shrunk scenario names it again.
+fn assert_mistake_is_kept(folder: &Folder, variable: &str, value: &str) {
+    let setting = format!("{variable} = \"{value}\"");
+    assert_says(&first_lines(&folder.exits(RUN, 6).out), &setting);
+    let said = folder.exits("shrink a.toml --seed 0 --jobs 1 --out shrunk.toml", 0).out;
+    let (_, mistakes) = said.split_once("These were kept").expect(&said);
+    assert_says(mistakes.split_once("What is left:").unwrap().0, &format!("{variable}={value}"));
+    let shrunk = folder.read("shrunk.toml");
+    assert_says(&shrunk, &setting);
+    assert!(!shrunk.contains("publish"), "the unrelated step is still there:\n{shrunk}");
+    let again = said.lines().last().unwrap().strip_prefix("zipnet-sim ").unwrap();
+    assert_says(&first_lines(&folder.exits(again, 6).out), &setting);
+}
+
+const UNRELATED: &str = r#"do.publish = { node = "client-1", payload = "hello" }"#;
+
+#[test]
+fn shrink_keeps_a_mistyped_instance_name() {
+    let steps = [
+        UNRELATED,
+        r#"do.stop = { node = "server-3" }"#,
+        r#"do.start = { node = "server-3", env = { ZIPNET_INSTANCE = "acme.mainet" } }
+until.rounds-finalized = { count = 2, node = "server-3", within = "20s" }"#,
+    ];
+    let folder = Folder::new("instance", &steps);
+    assert_mistake_is_kept(&folder, "ZIPNET_INSTANCE", "acme.mainet");
+}
+
+#[test]
+fn shrink_keeps_a_participant_floor_that_is_too_high() {
+    let steps = [
+        UNRELATED,
+        r#"do.set-env = { node = "server:all", env = { ZIPNET_MIN_PARTICIPANTS = "20" } }"#,
+        r#"do.restart = { node = "server:all" }
+until.rounds-finalized = { count = 2, within = "20s" }"#,
+    ];
+    let folder = Folder::new("floor", &steps);
+    assert_mistake_is_kept(&folder, "ZIPNET_MIN_PARTICIPANTS", "20");
+}
+
+#[test]
+fn an_aggregator_with_a_new_identity_is_the_first_cause_and_a_listed_mistake() {
+    let steps = [
+        r#"do.stop = { node = "aggregator-1" }"#,
+        r#"do.start = { node = "aggregator-1", identity = "fresh" }
+until.rounds-finalized = { count = 3, within = "60s" }"#,
+    ];
+    let folder = Folder::new("identity", &steps);
+    let said = folder.exits(RUN, 6).out;
+    assert!(said.find("not-approved on").unwrap() < said.find("aggregator-away on").unwrap(), "{said}");
+    let said = folder.exits("shrink a.toml --seed 0 --jobs 1 --out shrunk.toml", 0).out;
+    assert_says(&said, "the identity of `start aggregator-1");
+}
+
+#[test]
+fn unlink_is_inconclusive_unless_it_compared_a_run() {
+    let folder = Folder::new("unlink", &[]);
+    let command = format!("{RUN} --unlink");
+    let said = folder.exits(&command, 3).out;
+    assert_says(&said, "--unlink compared no run");
+    assert_says(&said, "--unlink needs a workload");
+
+    let workload = r#"
+[[workload]]
+id = "chatter"
+say = "Half of the clients publish."
+do.publish = { permille = 500, payload_bytes = { min = 16, max = 40 } }
+"#;
+    folder.write("a.toml", [HEALTHY, workload].concat());
+    assert_says(&folder.exits(&command, 0).out, "1 run repeated to check unlinkability");
+}
+
+#[test]
+fn check_reports_every_mistake_in_one_pass() {
+    let text = r#"schema = 1
+title = "Many mistakes"
+prose = "Each marked line has one."
+colour = "red" # wrong
+
+[topology]
+servers = 3
+aggregators = 1
+clients = 3
+[topology.env]
+ZIPNET_ROUND_PERIODE = "2s" # wrong
+
+[[step]]
+id = "first"
+say = "One."
+do.stop = { node = "server-9" } # wrong
+until.log-event = { node = "server-1", event = "unheard-of", within = "5s" } # wrong
+chek.leaders = { exactly = 1 } # wrong
+
+[[step]]
+id = "first" # wrong
+say = "Two."
+do = [
+  { backup = { node = "server-1" } }, # wrong
+  { wait = { for = "5 parsecs" } }, # wrong
+  { leaders = { exactly = 1 } }, # wrong
+]
+until = [
+  { voters = { within = "5s" } }, # wrong
+  { metric = { node = "server-1", name = "zipnet_server_registry_size", within = "5s" } }, # wrong
+]
+check.leaders = { exactly = "one" } # wrong
+
+[[fault]]
+id = "crashes"
+say = "A client crashes."
+during = ["third"] # wrong
+do.crash = { target = "client-7", mean_gap = "4s", down = "1s" } # wrong
+"#;
+    let folder = Folder::new("check", &[]);
+    folder.write("a.toml", text);
+    let said = folder.exits("check a.toml", 65).err;
+    let place = Regex::new(r"--> a\.toml:(\d+):").unwrap();
+    let reported: BTreeSet<u32> = place.captures_iter(&said).map(|found| found[1].parse().unwrap()).collect();
+    let marked = (1_u32..).zip(text.lines()).filter(|(_, line)| line.ends_with("# wrong"));
+    assert_eq!(reported, marked.map(|(number, _)| number).collect::<BTreeSet<_>>(), "{said}");
+    assert_says(&said, "`leaders`, which is a verb of");
+}
+
+#[test]
+fn a_scenario_file_that_a_suite_leaves_out_is_named() {
+    let folder = Folder::new("left-out", &[]);
+    for name in ["suite/runbooks/listed.toml", "suite/beside.toml", "suite/ours/below.toml"] {
+        folder.write(name, HEALTHY);
+    }
+    folder.write("suite/settings.toml", "width = 100\n");
+    let said = folder.exits("run suite --seed 0 --jobs 1", 0);
+    assert_says(&said.out, "Running 1 scenario");
+    assert_says(&said.err, "warning: left out");
+    assert_says(&said.err, "suite/beside.toml, suite/ours/below.toml");
+    assert!(!said.err.contains("settings.toml") && !said.err.contains("listed.toml"), "{}", said.err);
+
+    let said = folder.exits("run suite suite/beside.toml suite/ours --seed 0 --jobs 1", 0);
+    assert_says(&said.out, "Running 3 scenarios");
+    assert!(!said.err.contains("left out"), "{}", said.err);
+}
+
+#[test]
+fn a_long_pause_of_the_leader_causes_an_election_and_a_short_one_does_not() {
+    let step = |time: &str| {
+        format!(
+            r#"do.pause = {{ node = "server:leader", for = "{time}" }}
+until = [
+  {{ log-event = {{ node = "server:all", event = "leader", within = "20s" }} }},
+  {{ rounds-finalized = {{ count = 2, node = "server:all", within = "60s" }} }},
+]"#
+        )
+    };
+    let folder = Folder::new("pause", &[step("20s").as_str()]);
+    folder.exits(RUN, 0);
+    folder.steps(&[step("10ms").as_str()]);
+    assert_says(&folder.exits(RUN, 6).out, "timed out after 20s waiting for the log event leader");
+}
+
+#[test]
+fn a_step_waits_for_a_metric() {
+    let step = |count: u32| {
+        format!(
+            r#"until.metric = {{ node = "server:all", name = "zipnet_rounds_finalized_total", at_least = {count}, within = "20s" }}"#
+        )
+    };
+    let reached =
+        r#"check.metric = { node = "server:all", name = "zipnet_rounds_finalized_total", at_least = 4 }"#;
+    let folder = Folder::new("metric", &[reached]);
+    folder.exits(RUN, 1);
+    folder.steps(&[step(4).as_str(), reached]);
+    folder.exits(RUN, 0);
+    folder.steps(&[step(1_000).as_str()]);
+    assert_says(
+        &folder.exits(RUN, 6).out,
+        "timed out after 20s waiting for a value of zipnet_rounds_finalized_total",
+    );
+}
+
+#[test]
+fn a_step_waits_for_readiness_and_for_its_end() {
+    let stop = r#"do.stop = { node = ["server-2", "server-3"], signal = "KILL" }
+until.readiness = { node = "server-1", ready = false, within = "60s" }"#;
+    let start = r#"do.start = { node = ["server-2", "server-3"] }
+until.readiness = { node = "server:all", ready = true, within = "60s" }"#;
+    let folder = Folder::new("readiness", &[stop, start]);
+    folder.exits(RUN, 0);
+    folder.steps(&[stop, r#"until.readiness = { node = "server-1", ready = true, within = "10s" }"#]);
+    assert_says(&folder.exits(RUN, 6).out, "waiting for readiness: server-1 is not ready");
+    folder.steps(&[r#"until.readiness = { node = "server-1", ready = false, within = "10s" }"#]);
+    assert_says(&folder.exits(RUN, 6).out, "waiting for the end of readiness: server-1 is ready");
+}
+
+#[test]
+fn a_step_that_only_waits_for_what_was_already_true_is_inconclusive() {
+    let vacuous = r#"do.restart = { node = "client-1" }
+until.leader = { within = "20s" }"#;
+    let folder = Folder::new("vacuous", &[vacuous]);
+    assert_says(&folder.exits(RUN, 3).out, "waiting for it proves nothing");
+
+    // The run goes on, so that a later failure is still found.
+    folder.steps(&[vacuous, "check.leaders = { exactly = 0 }"]);
+    folder.exits(RUN, 1);
+
+    let guarded = r#"do.restart = { node = "client-1" }
+until = [{ leader = { within = "20s" } }, { rounds-finalized = { count = 2, within = "60s" } }]"#;
+    folder.steps(&[guarded]);
+    folder.exits(RUN, 0);
+}
+
+#[test]
+fn a_truncated_trace_is_read_up_to_the_cut() {
+    let folder = Folder::new("truncated", &[]);
+    folder.exits(&format!("{RUN} --traces . --trace-all"), 0);
+    let whole = folder.exits("show a-seed-0.trace --events", 0).out;
+    let bytes = fs::read(folder.0.join("a-seed-0.trace")).unwrap();
+    for (length, percent) in [(bytes.len() / 2, 30), (bytes.len() - 1, 100)] {
+        folder.write("cut.trace", &bytes[..length]);
+        let said = folder.exits("show cut.trace --events", 3);
+        assert_says(&said.err, "the trace is cut short");
+        let (shown, all) = (said.out.lines().count(), whole.lines().count());
+        assert!(100 * shown >= percent * all, "{shown} of {all} events in {length} bytes");
+        assert!(whole.starts_with(&said.out), "other events in {length} bytes");
+    }
+}
+
+#[test]
+fn results_and_baselines_may_have_a_byte_order_mark_crlf_and_blank_lines() {
+    let folder = Folder::new("saved", &[]);
+    let resaved = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n\r\n"));
+    let sweep = "run a.toml --seeds 5 --jobs 1 --check-determinism 0";
+    let results = folder.exits(&format!("{sweep} --format json --save-baseline baseline.jsonl"), 0).out;
+    folder.write("results.jsonl", resaved(&results));
+    assert_says(&folder.exits("merge results.jsonl", 0).out, "5 passed, 0 failed");
+
+    // A changed rate shows that the file is used, and not only accepted.
+    let mut baseline: serde_json::Value = serde_json::from_str(&folder.read("baseline.jsonl")).unwrap();
+    baseline["rates"]["sent append"]["mean"] = serde_json::json!(1_000_000);
+    folder.write("baseline.jsonl", resaved(&format!("{baseline}\n")));
+    let said = folder.exits(&format!("{sweep} --baseline baseline.jsonl"), 1).out;
+    assert_says(&said, "a minute, before 1000000.0");
+}
+
+#[test]
+fn an_oversized_scenario_file_is_refused_with_the_limit() {
+    let folder = Folder::new("oversized", &[]);
+    File::create(folder.0.join("a.toml")).unwrap().set_len((32 << 20) + 1).unwrap();
+    for command in ["check a.toml", RUN] {
+        assert_says(&folder.exits(command, 65).err, "larger than the limit of 32 MiB");
+    }
+}
+
+#[test]
+fn event_lines_have_the_names_of_the_scenario_and_no_debug_text() {
+    let restart = r#"do.restart = { node = "server:leader" }
+until.rounds-finalized = { count = 2, within = "60s" }"#;
+    let folder = Folder::new("events", &[UNRELATED, restart]);
+    folder.exits(&format!("{RUN} --traces . --trace-all"), 0);
+    let events = folder.exits("show a-seed-0.trace --events", 0).out;
+    let nodes: BTreeSet<_> = events.lines().map(|line| line.split(' ').nth(2).unwrap()).collect();
+    let expected = ["-", "aggregator-1", "client-1", "client-2", "server-1", "server-2", "server-3"];
+    assert_eq!(nodes, BTreeSet::from(expected));
+    assert!(events.contains(" effect round-finalized: "));
+
+    let shown = folder.exits("show a-seed-0.trace", 0).out;
+    let found = folder.exits("query a-seed-0.trace --event round-finalized", 0).out;
+    // A struct, a tuple struct, `None`, raw JSON, or the number of a machine.
+    let debug = Regex::new(r#"\b[A-Z]\w+( \{|\()|\bNone\b|\{"|\bn\d+\b"#).unwrap();
+    let mut lines = [&events, &shown, &found].into_iter().flat_map(|text| text.lines());
+    assert_eq!(lines.find(|line| debug.is_match(line)), None);
+}
