@@ -8,6 +8,7 @@ use core::ops::Range;
 
 use zipnet_core::time::Time;
 use zipnet_reports::events::{Event, Events};
+use zipnet_reports::words::shortened;
 use zipnet_reports::{Class, Failure, RunResult, Seconds, Verdict};
 
 use crate::chain::{self, Checkpoint};
@@ -22,6 +23,9 @@ const ATTEMPTS: u32 = 4;
 
 /// Lines shown before and behind the first different event.
 const CONTEXT: usize = 5;
+
+/// Letters that are shown of the place where two long lines differ.
+const LETTERS: usize = 100;
 
 /// Whether this run belongs to the share that is repeated.
 pub(crate) fn is_selected(scenario: &str, seed: u64, share: Permille) -> bool {
@@ -171,6 +175,18 @@ pub(crate) fn first_line(names: [&str; 2], left: &[String], right: &[String], st
                     break;
                 }
             }
+        }
+    }
+    // Long lines are shortened, and may differ only in what is left out.
+    if let Some((one, other)) = left.get(first).zip(right.get(first)) {
+        let same = one.bytes().zip(other.bytes()).take_while(|(one, other)| one == other).count();
+        let word = one.as_bytes()[..same].iter().rposition(|byte| *byte == b' ').map_or(0, |at| at + 1);
+        let is_hidden = same > LETTERS && !one[word..].starts_with('#');
+        for (name, line) in names.into_iter().zip([one, other]).filter(|_| is_hidden) {
+            // The value of a metric is the word after its name.
+            let from = line[..word.saturating_sub(1)].rfind(' ').map_or(0, |at| at + 1);
+            writeln!(shown, "    {name:7} …{}", shortened(&line[from..], LETTERS))
+                .expect("text grows without limit");
         }
     }
     let earlier = [left, right]

@@ -9,6 +9,7 @@ use zipnet_reports::events::Events;
 use zipnet_reports::trace::{Header, Trace, TraceError};
 use zipnet_reports::{Exit, Failure, RunResult, Seconds};
 
+use crate::defect::Defect;
 use crate::determinism::Parting;
 use crate::say::{say, warn};
 use crate::sweep::process::{self, Fence, Job};
@@ -157,8 +158,14 @@ fn diff_results(first: &Trace, second: &Trace, from: u64) -> Exit {
         });
         RunResult { scenario: String::new(), text: String::new(), failure, ..result.clone() }
     };
-    let differences = compare::fields(&unnamed(one), &unnamed(other));
+    let mut differences = compare::fields(&unnamed(one), &unnamed(other));
+    let options = |header: &Header| (header.seed, header.defect.clone(), header.strike, header.swarm);
+    differences.extend((options(&first.header) != options(&second.header)).then(|| "the header".to_owned()));
     if differences.is_empty() {
+        if !compare::has_all_events(first, one) || !compare::has_all_events(second, other) {
+            say("\nthe same results, but events are missing or unreadable");
+            return Exit::Inconclusive;
+        }
         say(&format!(
             "\n{}",
             terminal::wrap("", &format!("the same events; compared {}", compare::covered(first, from)))
@@ -195,6 +202,12 @@ pub(crate) fn replay(flags: &ReplayFlags) -> Exit {
         say(&format!("\n{}", terminal::wrap("", &text)));
     }
     trace.damage.iter().for_each(|damage| warn(&format!("warning: the trace is {damage}")));
+    let Header { scenario, text, defect, .. } = &trace.header;
+    let is_known = defect.as_deref().is_none_or(|name| Defect::named(name).is_some());
+    if !is_known || zipnet_scenarios::read(scenario, text).is_err() {
+        warn("error: this build cannot read the scenario or the defect of the trace");
+        return Exit::Configuration;
+    }
     let job = Job::of_trace(&trace.header);
     if flags.until.is_some() || flags.inspect.is_some() {
         return match event_at(flags.until, &trace) {

@@ -136,8 +136,8 @@ fn a_run_that_fails_travels_as_a_file_and_is_made_again_from_it() {
     };
     let (code, shown) = look("show", &file);
     assert!(code == 0 && shown.contains("Every record names the digest of the record before it"), "{shown}");
-    let (_, story) = shown.split_once("what led to it").expect("it happened at a node");
-    let (story, _) = story.split_once("the last events").expect("they follow");
+    let (_, story) = shown.split_once("the causal chain:").expect("it happened at a node");
+    let (story, _) = story.split_once("the last log lines").expect("they follow");
     assert!(story.contains(" delivered ") && story.contains("server-1"), "{shown}");
     let (code, again) = look("replay", &file);
     assert!(code == 0 && again.contains("the same run: "), "{again}");
@@ -233,9 +233,12 @@ fn a_failure_is_explained() {
     };
     let (code, said) = explain(&["--defect", "chain-records", "--wall-budget", "1h"]);
     assert!(code == 0 && said.contains("Every record names the digest of the record before it"), "{said}");
-    assert!(said.contains("what led to it") && said.contains("\n       0     0.000 s  ## 2"), "{said}");
+    assert!(said.contains("the causal chain:") && said.contains("\n       0     0.000 s  ## 2"), "{said}");
     assert!(said.contains("without the planted defect:\n "), "{said}");
-    assert!(said.contains("this one without `start` in the step clients"), "{said}");
+    assert!(
+        said.contains("without `start client:all bootstrap=\"server:any\"` in the step clients"),
+        "{said}"
+    );
     assert!(said.contains("Chance has little to do with it"), "{said}");
     assert_eq!(explain(&[]).0, 4, "it holds");
 }

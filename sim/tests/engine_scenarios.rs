@@ -182,7 +182,7 @@ fn a_wait_for_what_is_so_already_is_inconclusive() {
         if expected == Some(3) {
             assert_eq!((verdict(&lines[0]), property(&lines[0])), ("inconclusive", "vain"));
             let detail = lines[0]["failure"]["detail"].as_str().unwrap();
-            assert!(detail.starts_with("voters was so before the `do`"), "{detail}");
+            assert!(detail.starts_with("not judged: voters was so before the `do`"), "{detail}");
         }
     }
 }
@@ -307,9 +307,10 @@ do.wait = { for = "60s" }
     assert_eq!(code, Some(0), "{lines:?}");
     let events = std::fs::read_to_string(out.join("anew/small/1/events.log")).unwrap();
     let (_, back) = events.split_once("note step back").unwrap();
-    assert!(back.contains("effect Linked") && back.contains("effect Unlinked"), "the former one is gone");
+    let (linked, unlinked) = (r#"{"event":"linked""#, r#"{"event":"unlinked""#);
+    assert!(back.contains(linked) && back.contains(unlinked), "the former one is gone");
     let (_, calm) = back.split_once("note step calm").unwrap();
-    assert!(!calm.contains("effect Linked"), "somebody links anew, although nothing happens");
+    assert!(!calm.contains(linked), "somebody links anew, although nothing happens");
 }
 
 #[test]
@@ -531,7 +532,11 @@ sometimes.fault-fired = { fault = "reset" }
 #[test]
 fn the_models_object_to_a_broken_rule() {
     for (file, defect, words) in [
-        ("canaries/complete-roster", "complete-roster", "makes [Finalized] of submit-partial"),
+        (
+            "canaries/complete-roster",
+            "complete-roster",
+            "applies submit-partial and reports a finalized round",
+        ),
         ("canaries/keys-renewed", "keys-renewed", "fails to register"),
         ("canaries/deadline-restarts", "deadline-restarts", "has no reason to open a round"),
         ("canaries/vote-synced", "vote-synced", "has not stored its vote"),

@@ -388,7 +388,8 @@ fn a_condition_that_does_not_come_true_is_no_convergence() {
     let step = "[[step]]\nid = \"rounds\"\nsay = \"Rounds go on.\"\nuntil.rounds-finalized = { count = 1, within = \"1s\" }\n";
     let (result, code) = Stage::new("stuck", Cast::default(), step).result();
     assert_eq!((result.verdict, code), (Verdict::NotConverged, 6));
-    assert!(result.failure.unwrap().detail.contains("server-1 saw 0 (does not answer)"));
+    let detail = result.failure.unwrap().detail;
+    assert!(detail.contains("server-1 saw 0") && detail.contains("no-answer on server-1"), "{detail}");
 }
 
 #[test]

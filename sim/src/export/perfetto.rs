@@ -184,7 +184,7 @@ mod tests {
             "1 server-1 3 sent live [5] []",
             "2 server-1 3 kill server-1 torn [] []",
             "3 client-1 3 delivered live [] [5]",
-            "3 client-1 3 Sealed [] []",
+            "3 client-1 3 sealed [] []",
         ];
         assert_eq!(lines, expected);
     }

@@ -26,7 +26,10 @@ pub(super) fn fields(one: &RunResult, other: &RunResult) -> Vec<String> {
 pub(super) fn differences(claims: &Trace, now: &Trace) -> Vec<String> {
     let mut differences =
         claims.result.as_ref().zip(now.result.as_ref()).map(|(a, b)| fields(a, b)).unwrap_or_default();
-    if claims.result.as_ref().is_some_and(|result| result.build != claims.header.build.short()) {
+    let (build, own) = (&claims.header.build, &now.header.build);
+    if claims.result.as_ref().is_some_and(|result| result.build != build.short())
+        || (build.binary == own.binary && build != own)
+    {
         differences.push("build".to_owned());
     }
     let from = claims.header.whole_from;
@@ -39,6 +42,14 @@ pub(super) fn differences(claims: &Trace, now: &Trace) -> Vec<String> {
         differences.push("the list of events".to_owned());
     }
     differences
+}
+
+/// Whether a trace has a line for each event that it should have kept, and no other lines.
+pub(super) fn has_all_events(trace: &Trace, result: &RunResult) -> bool {
+    let from = trace.header.whole_from;
+    let numbers = trace.events.lines().map(|line| Event::read(line).map(|event| event.number));
+    [0, one::whole_from(result.events)].contains(&from)
+        && numbers.filter(|number| number.is_none_or(|it| it >= from)).eq((from..result.events).map(Some))
 }
 
 /// What of a trace is compared, from this event on.

@@ -95,7 +95,7 @@ fn what_cannot_be_done_is_said() {
         (&["export", FAILING, "--to", "html", "--until", "99999999"][..], "there is no event 99999999"),
         (&["export", FAILING, "--to", "shiviz", "--from", "2", "--until", "1"], "a later event"),
         (&["export", FAILING, "--to", "shiviz", "--out", "/dev/full"], "failed to write"),
-        (&["query", "page.html"], "no trace"),
+        (&["query", "page.html"], "not a trace"),
         (&["query", "traces", "--event", "("], "open group"),
         (&["query", "traces", "--after", "kill"], "--event"),
         (&["explore", FAILING], "needs a terminal"),

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use zipnet_reports::{Counts, Exit, Line, Plan, RunResult, ScenarioResult, SweepResult, Verdict, input};
+use zipnet_reports::{
+    Counts, Exit, Line, Plan, RunResult, ScenarioResult, StepOutcome, SweepResult, Verdict, input,
+};
 
 use crate::sweep::judge::count;
 use crate::sweep::selection::Selected;
@@ -55,11 +57,17 @@ impl Shard {
         let Self { runs, scenarios, sweep, .. } = self;
         let sum = |of: fn(&ScenarioResult) -> u64| scenarios.iter().map(of).fold(0, u64::saturating_add);
         let is_sound = |run: &RunResult| {
-            run.build == sweep.build.short() && (run.verdict == Verdict::Held) == run.failure.is_none()
+            let has_failed_step = run.steps.iter().any(|step| step.outcome == StepOutcome::Failed);
+            run.build == sweep.build.short()
+                && (run.verdict == Verdict::Held) == run.failure.is_none()
+                && (run.failure.is_some() || !has_failed_step)
         };
+        let explains_failure = sweep.stopped.is_some()
+            || scenarios.iter().any(|it| !it.findings.is_empty() || it.held < it.runs);
         let listed: BTreeSet<_> = scenarios.iter().map(|scenario| &scenario.scenario).collect();
         (count(scenarios.len()), sum(|it| it.runs)) == (sweep.scenarios, sweep.runs)
             && (scenarios.iter().any(|it| it.hunt.is_some()) || sum(|it| it.held) == sweep.passed)
+            && ((sweep.exit, sweep.failed) == (0, 0) || explains_failure)
             && runs.iter().all(|(scenario, runs)| listed.contains(scenario) && runs.iter().all(is_sound))
             && scenarios.iter().all(|it| adds_up(it, runs.get(&it.scenario).map_or(&[], Vec::as_slice)))
     }
