@@ -477,6 +477,12 @@ impl<C: Checks> Client<C> {
         self.named
     }
 
+    /// The aggregator named by a signed header that this client has put aside until it knows more about the servers.
+    #[must_use]
+    pub fn pending_aggregator(&self) -> Option<PeerId> {
+        self.held.as_ref().map(|(_, live, _)| live.header.aggregator)
+    }
+
     /// Whether the aggregator has said that servers refuse this client, since it was last in a client set.
     #[must_use]
     pub fn is_barred(&self) -> bool {

@@ -91,7 +91,11 @@ impl<W: Observer, C: Checks> Node<W, C> {
         let aggregator = of(Role::Aggregator).filter(|peer| self.vouches(peer, Role::Aggregator));
         // Servers have quotes of clients only.
         let servers = of(Role::Server).filter(|_| self.own.role == Role::Server);
-        let nodes: Vec<PeerId> = aggregator.chain(servers).collect();
+        let mut nodes: Vec<PeerId> = aggregator.chain(servers).collect();
+        // A client may have left the servers before one of them has vouched for the aggregator.
+        if let (Machine::Client(machine), true) = (&self.machine, nodes.is_empty()) {
+            nodes.extend(of(Role::Aggregator).filter(|peer| machine.pending_aggregator() == Some(*peer)));
+        }
         let turn = usize::try_from(attempts).unwrap_or_default().checked_rem(nodes.len());
         let Some(node) = turn.and_then(|turn| nodes.get(turn)).copied() else { return };
         self.links.send_frame(&node, &Frame::QuotesWanted { peers: peers.clone() });
