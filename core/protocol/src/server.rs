@@ -203,7 +203,7 @@ impl Asked {
 /// How long a server that kept a round waiting is left out.
 #[derive(Clone, Copy, Debug, Default)]
 struct Silence {
-    /// For so many finished rounds. Twice as many if the round in which it is asked again waits for it as well.
+    /// For so many rounds that are finalized or time out. Twice as many if the round in which it is asked again waits for it as well.
     rounds: u64,
     /// So many of them are still to come.
     left: u64,

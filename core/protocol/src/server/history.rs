@@ -90,6 +90,12 @@ impl<C: Checks> Server<C> {
         }
     }
 
+    fn count_round_without_late_servers(&mut self) {
+        for silence in self.silent.values_mut() {
+            silence.left = silence.left.saturating_sub(1);
+        }
+    }
+
     /// What follows from an applied command, on this server.
     fn react(
         &mut self,
@@ -159,9 +165,7 @@ impl<C: Checks> Server<C> {
                 if self.checks.enforce(Check::LateForgiven) {
                     // Whoever was asked again has done its part.
                     self.silent.retain(|_, silence| !silence.asked);
-                    for silence in self.silent.values_mut() {
-                        silence.left = silence.left.saturating_sub(1);
-                    }
+                    self.count_round_without_late_servers();
                 }
                 self.abandoned = None;
                 self.turnout = None;
@@ -204,6 +208,9 @@ impl<C: Checks> Server<C> {
                         silence.rounds = silence.rounds.saturating_mul(2).clamp(1, SILENCE_MAX);
                         silence.left = silence.rounds;
                     }
+                } else if was_dragged && self.checks.enforce(Check::LateForgiven) {
+                    // Clients that have pinned a late server let no round finish without it.
+                    self.count_round_without_late_servers();
                 }
             }
             Transition::ServerRegistered { server, .. } => {

@@ -166,6 +166,22 @@ fn servers_that_kept_the_last_round_waiting_are_left_out_of_the_next() {
 }
 
 #[test]
+fn a_late_server_is_asked_again_although_no_round_finishes_without_it() {
+    let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
+    play.go(Step::Enrolled);
+    play.lead(0);
+    let rosters = [(); 4].map(|()| {
+        play.settle();
+        let open = play.server.committee().open().expect("a round is open").clone();
+        let signature = play.cast.servers[1].sign_header(&open.header, &[]);
+        play.commit(&Command::SignHeader(signature));
+        play.wait(DEADLINE);
+        open.header.servers.len()
+    });
+    assert_eq!(rosters, [3, 2, 2, 3]);
+}
+
+#[test]
 fn whoever_keeps_rounds_waiting_is_asked_less_and_less_often() {
     let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
     play.go(Step::Enrolled);
