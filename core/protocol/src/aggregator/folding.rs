@@ -16,6 +16,9 @@ use crate::retry::Retry;
 use crate::signed::{Signed, is_majority};
 use crate::wire::{self, ShownHeader};
 
+/// How often the missing signatures of a record are asked for although a later round is live.
+const EARLIER_ATTEMPTS: u32 = 3;
+
 impl<C: Checks> Aggregator<C> {
     /// A server says that a round is live.
     pub(super) fn live(&mut self, from: PeerId, live: LiveHeader, out: &mut Outbox) -> Verdict {
@@ -70,7 +73,12 @@ impl<C: Checks> Aggregator<C> {
         let lacked = unfolded.and_then(|current| current.told.take());
         let before = header.previous.round;
         let have = self.records.get(&before).is_some_and(|kept| kept.confirmed);
-        self.missing = (before.0 > 0 && !have).then_some((before, Retry::at(self.now)));
+        // Short rounds replace each other before a request is repeated, and an answer has all later records too.
+        let earlier = self.missing.filter(|(round, retry)| {
+            *round < before && self.records.contains_key(round) && retry.attempts < EARLIER_ATTEMPTS
+        });
+        let earlier = earlier.map(|(round, retry)| (round, Retry { due: self.now, ..retry }));
+        self.missing = earlier.or((before.0 > 0 && !have).then_some((before, Retry::at(self.now))));
         self.current = Some(Current {
             shown: ShownHeader::new(&live),
             digest,

@@ -294,7 +294,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         let has_last = last <= oldest
             || log.records.get(&last).is_some_and(|(record, _, signed)| signed.len() == record.servers.len());
         need(
-            has_last || turn.says(|sent| *sent == Message::RecordsWanted { from: last }),
+            has_last || turn.says(|sent| matches!(sent, Message::RecordsWanted { from } if *from <= last)),
             "fails to ask for the last record",
         )
     }
