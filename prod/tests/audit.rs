@@ -51,11 +51,12 @@ fn honest_logs_are_verified_also_those_of_a_killed_server() {
         "agreement",
         "complete-roster",
         "chain",
-        "durability",
         "one-leader",
     ] {
         finds(&honest, 0, "verified", check, "");
     }
+    // The killed server may have truncated its log after its last line.
+    finds(&honest, 0, "no cases", "durability", "");
     let mut alone = RUN.clone();
     alone.files.retain(|node, _| node == CULPRIT);
     finds(&alone.audit(&[]), 3, "cannot tell", "witnesses", "no other log vouches");
@@ -74,7 +75,7 @@ fn an_emptied_log_is_named_and_one_of_another_instance_is_refused() {
         said.contains(&format!("not audited: the log of {}", identity(CULPRIT).peer().short())),
         "{said}"
     );
-    assert!(said.contains("which ends before its first line"), "{said}");
+    assert!(said.contains("it ends before its first line"), "{said}");
 }
 
 #[test]
@@ -242,7 +243,8 @@ fn broadcasts_are_compared_with_their_signatures_and_with_the_logs() {
     serverless.files.retain(|node, _| node == "aggregator-1");
     finds(&audit(&serverless, all), 3, "cannot tell", "broadcasts", "no log tells");
     let wrong = audit(&RUN, &[good.clone(), json!("a secret")]);
-    assert!(wrong.code == 1 && wrong.stderr.contains("line 2") && !wrong.stderr.contains("secret"));
+    finds(&wrong, 3, "cannot tell", "broadcasts", "line 2");
+    assert!(![wrong.stdout, wrong.stderr].concat().contains("secret"));
 }
 
 #[test]

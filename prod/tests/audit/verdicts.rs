@@ -115,7 +115,7 @@ fn the_named_servers_and_aggregator_must_be_those_of_every_round() {
     let aggregator = identity("aggregator-1").peer().to_string();
     finds(&RUN.audit(&["--aggregator", &aggregator]), 0, "verified", "aggregator", "");
     finds(&RUN.audit(&["--aggregator", &other]), 1, "VIOLATED", "aggregator", &aggregator);
-    assert_eq!(RUN.audit(&["--servers", "server-1"]).code, 2, "a name is no peer id");
+    assert_eq!(RUN.audit(&["--servers", "server-1"]).code, 78, "a name is no peer id");
 }
 
 #[test]

@@ -277,3 +277,6 @@ fn remember<T>(recent: &mut VecDeque<T>, item: T) {
     }
     recent.push_back(item);
 }
+
+#[cfg(test)]
+mod tests;
