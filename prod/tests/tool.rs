@@ -725,7 +725,7 @@ fn a_reader_makes_receipts_that_are_verified_offline() {
     for (text, sentence) in [
         (text.replace("extra ", "extra AAAA"), "stands for other messages"),
         (text.replace("index", "place"), "expected an index"),
-        (text.repeat(2_000), "it has more than"),
+        (text.repeat(2_000), "larger than the limit of 1 MiB"),
     ] {
         fs::write(&file, text).unwrap();
         refused(&verify(&servers), sentence);

@@ -22,7 +22,7 @@ fn a_witness_that_has_all_its_files_misses_every_file_that_it_has_seen() {
 #[test]
 fn a_node_that_stops_showing_checkpoints_is_not_vouched_for() {
     let (log, shown) = file(0, &[0, 5, 50, 100]);
-    for (count, is_said) in [(1, true), (2, false)] {
+    for (count, is_said) in [(1, true), (2, true), (3, false)] {
         let found = testimony(&[&log, &log, &witness(&shown[..count])]);
         assert_eq!(found.vouched[&signing(1).node][&signing(2).name()], count);
         let Judgement::CannotTell { why } = found.judgement else { panic!("the witness has no witness") };
