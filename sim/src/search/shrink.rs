@@ -5,9 +5,10 @@
 //! Zeller and Hildebrandt, 2002).
 //!
 //! A step that fails by an operator's mistake also fails in many scenarios that lack the mistake, for example if a node is never
-//! started. So the actions and settings without which the original run holds are found first, and are kept.
+//! started. So the actions and settings without which the original run holds are found first, and are kept. So is the rest
+//! of a written procedure that fails with other seeds too.
 //!
-//! - `mistakes`: those actions and settings
+//! - `mistakes`: those actions and settings, and that procedure
 //! - `choices`: reductions of the recorded choices
 //! - `parts`: reductions of the rest of the scenario
 
@@ -38,7 +39,7 @@ mod choices;
 mod mistakes;
 mod parts;
 
-use mistakes::Suspect;
+use mistakes::{Procedure, Suspect};
 
 /// Seeds whose faults are tried if a failure seems to need the exact timing of its own.
 const OTHER_SEEDS: u64 = 40;
@@ -63,9 +64,12 @@ pub(crate) struct Flags {
     /// How many runs to execute in parallel [default: one per core].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
-    /// Stop after this time and keep the smallest case so far, for example 90s or 10m.
+    /// Start no run after this time and keep the smallest case so far, for example 90s or 10m.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = values::budget)]
     wall_budget: Duration,
+    /// Also remove actions and nodes from a written procedure that fails with other seeds too.
+    #[arg(long)]
+    remove_actions: bool,
 }
 
 /// Shrinks a failing run, then prints and writes the minimal scenario.
@@ -75,6 +79,9 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         let out = flags.out.clone().unwrap_or_else(|| failing::named_after(&job.scenario, "shrunk"));
         flags.failing.prepare(&out)?;
         let mut shrinker = Shrinker::new(&job, flags.jobs.map_or_else(doctor::cores, usize::from))?;
+        if flags.remove_actions {
+            shrinker.written_steps = None;
+        }
         // Write the unshrunk case first, to detect an unwritable path before hours of work.
         shrinker.write(&out)?;
         shrinker.shrink(flags.wall_budget);
@@ -123,8 +130,9 @@ pub(crate) struct Shrinker {
     case: Case,
     /// Removing any one of these makes the original run pass.
     mistakes: Vec<Suspect>,
-    /// Actions that stay because they explain a mistake.
-    related: Vec<Suspect>,
+    /// How many steps the original run began, unless they were generated.
+    written_steps: Option<usize>,
+    procedure: Option<Procedure>,
     jobs: usize,
     watch: Stopwatch,
     budget: Duration,
@@ -137,6 +145,7 @@ impl Shrinker {
     /// Starts from a failing run. Prints an error if the run cannot be executed or passes.
     pub(crate) fn new(job: &Job, jobs: usize) -> Result<Self, Exit> {
         let scenario = selection::parse(&job.scenario, &job.text).map_err(failing::refuse)?;
+        let is_written = scenario.generated.is_none();
         let (decided, _) = one::decided(&scenario, job.seed, job.extra);
         let scenario = simulated::resolve(&decided, job.seed).scenario().clone();
         let (failure, result) =
@@ -146,7 +155,8 @@ impl Shrinker {
             failure,
             case: Case { scenario, seed: job.seed, ends: Span::MAX }.as_made(result.as_ref()),
             mistakes: Vec::new(),
-            related: Vec::new(),
+            written_steps: result.as_ref().filter(|_| is_written).map(|result| result.steps.len()),
+            procedure: None,
             jobs,
             watch: Stopwatch::start(),
             budget: Duration::MAX,
@@ -178,6 +188,10 @@ impl Shrinker {
         if !self.mistakes.is_empty() {
             say("Likely mistakes, or actions that were not undone (the run passes without any one):");
             self.mistakes.iter().for_each(|mistake| say(&terminal::wrap("    ", &mistake.to_string())));
+        }
+        if self.procedure.is_some() {
+            say("Other seeds fail too, so the procedure's actions and nodes were kept.");
+            say("To remove them as well, run shrink with --remove-actions.");
         }
         say("What remains:");
         for step in scenario.steps.iter().take(SHOWN_MAX) {
@@ -283,7 +297,8 @@ impl Shrinker {
         if self.mistakes.iter().any(is_in_steps) {
             self.mistakes.retain(|mistake| !mistake.is_routine());
         }
-        self.related = mistakes::related(&self.case.scenario, &self.mistakes);
+        self.procedure =
+            self.written_steps.map(|begun| Procedure::new(&self.case.scenario, begun, &self.mistakes));
     }
 
     /// Tries to drop message and disk timing, which makes up nearly all choices. That shifts every event, so a
@@ -356,7 +371,9 @@ impl Shrinker {
     fn fails_alike(&self, case: &Case) -> Option<Case> {
         let corrected: Vec<_> =
             self.mistakes.iter().map(|mistake| case.without(mistake)).collect::<Option<_>>()?;
-        self.related.iter().try_for_each(|action| case.without(action).map(drop))?;
+        if self.procedure.as_ref().is_some_and(|procedure| !procedure.is_in(&case.scenario)) {
+            return None;
+        }
         let job = self.attempt(case);
         let (failure, result) = failing::made(&job)?;
         // A step that waits for a node also fails if the node's start is removed. The defect does not cause that.

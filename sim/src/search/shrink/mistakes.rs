@@ -2,10 +2,10 @@
 
 use core::fmt;
 
-use zipnet_facts::variable;
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::env::Env;
-use zipnet_scenarios::scenario::{Deployment, Identity};
+use zipnet_scenarios::node::Role;
+use zipnet_scenarios::scenario::{Deployment, Identity, Step};
 use zipnet_scenarios::value::{Draw, Drawn, Span};
 use zipnet_scenarios::verbs::Do;
 use zipnet_scenarios::words::State;
@@ -55,26 +55,40 @@ pub(super) fn suspects(scenario: &Scenario) -> Vec<Suspect> {
     suspects
 }
 
-/// The actions that a reader needs to understand the mistakes, although the run may fail without them.
-pub(super) fn related(scenario: &Scenario, mistakes: &[Suspect]) -> Vec<Suspect> {
-    let all = suspects(scenario);
-    let is_related = |suspect: &&Suspect| {
-        match suspect {
-        // Other actions are wrong only in relation to these.
-        Suspect::Act { act: Do::Crash { .. } | Do::Retire { .. } | Do::Approve { .. } | Do::Admit { .. }, .. } => true,
-        // The values that other nodes were given, or that replace a value of the topology.
-        Suspect::Act { variable: Some(name), .. } => {
-            let mut others = all.iter().filter(|other| other != suspect);
-            *name != variable::RUST_LOG && others.any(|other| other.variable() == Some(name))
-        }
-        // Attempts to undo a mistake.
-        Suspect::Act { act, .. } => mistakes.iter().filter(|it| !it.is_routine()).any(
-            |mistake| matches!(mistake, Suspect::Act { act: own, variable: None, .. } if own.verb() == act.verb()),
-        ),
-        Suspect::Identity { .. } | Suspect::EmptyState { .. } | Suspect::Topology { .. } => false,
+/// What shrinking preserves of a written procedure. An omission or a command for the wrong node is wrong only in relation
+/// to the other actions and to the number of nodes, and no rerun can tell which of them a reader needs.
+pub(super) struct Procedure {
+    /// The steps that the failing run began.
+    steps: Vec<Step>,
+    nodes: [u32; Role::ALL.len()],
+    /// No mistake was found that smaller cases can be checked against. Removing a wait could then introduce another one.
+    keeps_waits: bool,
+}
+
+impl Procedure {
+    pub(super) fn new(scenario: &Scenario, begun: usize, mistakes: &[Suspect]) -> Self {
+        let steps = scenario.steps.iter().take(begun).cloned().collect();
+        Self { steps, nodes: nodes(scenario), keeps_waits: mistakes.is_empty() }
     }
-    };
-    all.iter().filter(is_related).cloned().collect()
+
+    /// Whether a scenario that was shrunk from this one still has all of it.
+    pub(super) fn is_in(&self, smaller: &Scenario) -> bool {
+        let required = |step: &Step| {
+            let changes_state = |act: &&Do| !matches!(act, Do::Wait { .. } | Do::Publish { .. });
+            let acts = step.acts.iter().map(|act| &act.verb);
+            let acts = acts.filter(|act| self.keeps_waits || changes_state(act)).cloned();
+            (acts.collect::<Vec<_>>(), if self.keeps_waits { step.untils.len() } else { 0 })
+        };
+        let remains = |step: &Step| {
+            smaller.steps.iter().find(|it| it.id == step.id).map(required).unwrap_or_default()
+                == required(step)
+        };
+        nodes(smaller) == self.nodes && self.steps.iter().all(remains)
+    }
+}
+
+fn nodes(scenario: &Scenario) -> [u32; Role::ALL.len()] {
+    Role::ALL.map(|role| scenario.main().count(role))
 }
 
 impl Suspect {
@@ -111,14 +125,6 @@ impl Suspect {
             }
         }
         Some(other)
-    }
-
-    const fn variable(&self) -> Option<&'static str> {
-        match self {
-            Self::Act { variable, .. } => *variable,
-            Self::Topology { variable, .. } => Some(*variable),
-            Self::Identity { .. } | Self::EmptyState { .. } => None,
-        }
     }
 
     /// Whether both are about the same action.
