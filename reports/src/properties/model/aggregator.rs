@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::aggregator::Config;
 use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::machine::{Done, Input, Job};
-use zipnet_core::message::{Bundle, Envelope, LiveHeader, Message, Record, RecordSignature};
+use zipnet_core::message::{Bundle, Envelope, Header, LiveHeader, Message, Record, RecordSignature};
 use zipnet_core::refused::Refused;
 use zipnet_core::registry::ClientRegistry;
 use zipnet_core::time::Time;
 
+use super::log::sound;
 use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
 use super::words::{are_most, is_farewell, is_live, is_signed, roster, signatures, signers};
 
@@ -55,7 +56,7 @@ struct Log {
 
 #[derive(Debug)]
 struct Fold {
-    live: LiveHeader,
+    header: Header,
     digest: Digest,
     since: Time,
     clients: Option<ClientRegistry>,
@@ -109,7 +110,7 @@ impl Aggregator {
             (Some(Input::Done(Done::AggregateSigned(_))), _) => {
                 if let Some(fold) = &mut self.log.fold {
                     fold.stage = Stage::Forwarding(
-                        roster(&fold.live.header).into_iter().map(|server| (server, turn.now)).collect(),
+                        roster(&fold.header).into_iter().map(|server| (server, turn.now)).collect(),
                     );
                 }
             }
@@ -154,10 +155,8 @@ impl Aggregator {
                 }
             }
             Message::Bundle(bundle) => {
-                let is_sound = (bundle.peer, bundle.role, bundle.instance)
-                    == (from, Role::Client, self.config.instance)
-                    && bundle.round_key.is_contributory()
-                    && is_signed(bundle);
+                let is_sound =
+                    bundle.peer == from && sound(self.config.instance, bundle, Role::Client).is_ok();
                 let registered = self.log.registries.last().and_then(|registry| registry.get(&from));
                 let is_stale = |last: &Bundle| last != bundle && last.epoch >= bundle.epoch;
                 if turn.refusal().is_some() {
@@ -226,8 +225,9 @@ impl Aggregator {
             }
             (_, Some(_)) => {}
             (Message::AggregateApplied { round, header }, None) => {
-                if let Some(Fold { stage: Stage::Forwarding(missing), live, digest, .. }) = &mut self.log.fold
-                    && (live.header.round, *digest) == (*round, *header)
+                if let Some(fold) = &mut self.log.fold
+                    && let Stage::Forwarding(missing) = &mut fold.stage
+                    && (fold.header.round, fold.digest) == (*round, *header)
                 {
                     missing.remove(&from);
                 }
@@ -264,7 +264,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
     }
 
     fn open(&mut self, live: &LiveHeader, turn: &Turn<'_>) -> Verdict {
-        if self.log.fold.as_ref().is_some_and(|fold| fold.live.header == live.header) {
+        if self.log.fold.as_ref().is_some_and(|fold| fold.header == live.header) {
             return Ok(());
         }
         let (log, header, digest) = (&mut self.log, &live.header, live.header.digest());
@@ -282,7 +282,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         log.undisclaimed.insert((header.round, digest), roster(header));
         let refused = live.signatures.iter().flat_map(|one| one.refused.iter_ones()).collect();
         log.fold = Some(Fold {
-            live: live.clone(),
+            header: header.clone(),
             digest,
             since: turn.now,
             clients: None,
@@ -341,7 +341,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
 
     fn judge_fold(&mut self, turn: &Turn<'_>) -> Verdict {
         let Some(fold) = &mut self.log.fold else { return Ok(()) };
-        let header = &fold.live.header;
+        let header = &fold.header;
         match &mut fold.stage {
             Stage::Folding => {
                 if fold.clients.is_none()
@@ -435,7 +435,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
 impl Fold {
     /// The place of a client, if this envelope of it is valid.
     fn place_of(&self, client: &PeerId, envelope: &Envelope) -> Option<u32> {
-        let (header, clients) = (&self.live.header, self.clients.as_ref()?);
+        let (header, clients) = (&self.header, self.clients.as_ref()?);
         let fits = (envelope.log, envelope.round, envelope.header) == (header.log, header.round, self.digest)
             && (envelope.epoch, envelope.body.len())
                 == (clients.get(client)?.epoch, header.params.vector_bytes());

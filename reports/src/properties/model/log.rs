@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::committee::{Config, Transition};
-use zipnet_core::id::{Counter, Digest, Epoch, LogId, PeerId, Role, Round};
+use zipnet_core::id::{Counter, Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::machine::Report;
 use zipnet_core::message::{Announcement, Approval, Bundle, Command, Header, Record, RosterServer, Standing};
 use zipnet_core::registry::ClientRegistry;
@@ -212,7 +212,7 @@ impl Log {
                     need(last.epoch < said.epoch && last.counter < said.counter, "it is stale")?;
                     need(last.standing != Standing::Leaving, "that server is leaving")?;
                 }
-                sound(config, bundle, Role::Server)?;
+                sound(config.instance, bundle, Role::Server)?;
                 signed(is_signed(said))
             }
             Command::DepartServer(said) => self.allows_word(said, Standing::Departed),
@@ -243,7 +243,7 @@ impl Log {
                         "a bundle is stale",
                     )?;
                     need(!self.is_barred(&bundle.peer), "a client is barred")?;
-                    sound(config, bundle, Role::Client)
+                    sound(config.instance, bundle, Role::Client)
                 })
             }
             Command::RefuseClient(one) => {
@@ -317,7 +317,7 @@ impl Log {
         let others =
             self.approvals.iter().filter(|other| other.server == *server && other.bundle.peer != bundle.peer);
         need(others.count() < CANDIDATES_MAX, "that server approves too many aggregators")?;
-        sound(config, bundle, Role::Aggregator)?;
+        sound(config.instance, bundle, Role::Aggregator)?;
         need(is_signed(one), "it is not signed")
     }
 
@@ -527,9 +527,10 @@ fn is_last(missing: &mut Vec<PeerId>, server: &PeerId) -> bool {
     missing.is_empty()
 }
 
-fn sound(config: &Config, bundle: &Bundle, role: Role) -> Verdict {
+/// Checks that a bundle is signed, has a strong key, and is for this instance and role.
+pub(super) fn sound(instance: UniqueId, bundle: &Bundle, role: Role) -> Verdict {
     need(bundle.role == role, "a bundle is for another role")?;
-    need(bundle.instance == config.instance, "a bundle is for another instance")?;
+    need(bundle.instance == instance, "a bundle is for another instance")?;
     need(bundle.round_key.is_contributory(), "a bundle has a weak key")?;
     need(is_signed(bundle), "a bundle is not signed")
 }
