@@ -125,7 +125,7 @@ impl Property for Blame {
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.faults.simulated).then_some("only a simulation sees every fault of a node")
+        self.faults.cannot_tell()
     }
 }
 

@@ -122,10 +122,9 @@ impl Property for Calm {
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {
-        if !self.faults.simulated {
-            return Some("only a simulation sees every fault of a node");
-        }
-        (self.cases == 0).then_some("no round was finalized 45 s or more after the last fault or change")
+        let no_cases =
+            (self.cases == 0).then_some("no round was finalized 45 s or more after the last fault or change");
+        self.faults.cannot_tell().or(no_cases)
     }
 }
 

@@ -50,6 +50,11 @@ impl Faults {
         self.simulated && !self.byzantine
     }
 
+    /// Why a property that depends on faults cannot be checked, unless this is a simulation.
+    pub(super) fn cannot_tell(&self) -> Option<&'static str> {
+        (!self.simulated).then_some("only a simulation sees every fault of a node")
+    }
+
     pub(super) fn any(&self) -> bool {
         !self.active.is_empty()
     }

@@ -164,7 +164,7 @@ impl Property for Pace {
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {
-        (!self.faults.simulated).then_some("only a simulation sees every fault of a node")
+        self.faults.cannot_tell()
     }
 }
 
