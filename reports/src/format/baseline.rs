@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::RunResult;
+use crate::{Counts, RunResult};
 
 /// Fewer runs are too few to estimate the variance.
 pub const RUNS_MIN: usize = 5;
@@ -24,9 +24,6 @@ const KIB: f64 = 32.0;
 /// and than so many times in a minute: what happens once in a while is rarer or more frequent by chance.
 const TIMES: f64 = 0.5;
 
-/// Counts of what there is in the end, however long that took.
-const LEVELS: [&str; 4] = ["bytes kept", "KiB in servers", "KiB in aggregators", "KiB in clients"];
-
 /// What happened in a minute of simulated time of a scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -38,7 +35,7 @@ pub struct Baseline {
     rates: BTreeMap<String, Rate>,
 }
 
-/// How often something happened in a minute; of [`LEVELS`], how much there was.
+/// How often something happened in a minute; of a [level](is_level), how much there was.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Rate {
@@ -59,7 +56,7 @@ impl Baseline {
                 let counts = result.counts.caused_by_nodes().map(|(name, count)| (name.to_owned(), count));
                 let sent = result.sent.iter().map(|(kind, count)| (format!("sent {kind}"), *count));
                 let rate = |(name, count): (String, u64)| {
-                    let time = if LEVELS.contains(&name.as_str()) { 1.0 } else { minutes };
+                    let time = if is_level(&name) { 1.0 } else { minutes };
                     (name, number(count) / time)
                 };
                 runs.push(counts.chain(sent).map(rate).collect());
@@ -85,9 +82,9 @@ impl Baseline {
             // What was always the same may have a first exception.
             let deviation = before.deviation.max(rate.deviation);
             let error = deviation * (f64::from(self.runs).recip() + f64::from(now.runs).recip()).sqrt();
-            let notable = if name.starts_with("KiB") { KIB } else { SHARE * before.mean };
+            let notable = if Counts::MEMORY.contains(&name.as_str()) { KIB } else { SHARE * before.mean };
             let has_changed = distance > ERRORS * error && distance > notable && distance > TIMES;
-            let per = if LEVELS.contains(&name.as_str()) { "" } else { " a minute" };
+            let per = if is_level(name) { "" } else { " a minute" };
             has_changed.then(|| format!("{name}: {:.1}{per}, before {:.1}", rate.mean, before.mean))
         });
         changes.collect()
@@ -104,6 +101,11 @@ impl Rate {
         let short = |value: f64| (value * 100.0).round() / 100.0;
         Self { mean: short(mean), deviation: short(variance.sqrt()) }
     }
+}
+
+/// Whether a count is an amount at the end of a run, and so is not divided by the run's duration.
+fn is_level(name: &str) -> bool {
+    name == Counts::STORAGE || Counts::MEMORY.contains(&name)
 }
 
 /// A count, to 32 bits: what is beyond is no count of a simulation.
@@ -136,7 +138,7 @@ pub fn write(baselines: &BTreeMap<String, Baseline>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Counts, Seconds};
+    use crate::Seconds;
 
     /// Twenty runs of a minute or two, with so many messages a minute, more or less.
     fn sweep(messages: u64) -> Baseline {

@@ -344,6 +344,11 @@ impl RunResult {
 }
 
 impl Counts {
+    /// The name of the size of all disks at the end of a run.
+    pub(crate) const STORAGE: &'static str = "bytes kept";
+    /// The names of the memory of each role at the end of a run, in KiB.
+    pub(crate) const MEMORY: [&'static str; 3] = ["KiB in servers", "KiB in aggregators", "KiB in clients"];
+
     /// The counts with their names, in the order in which they are shown.
     #[must_use]
     pub const fn named(&self) -> [(&'static str, u64); 19] {
@@ -368,6 +373,7 @@ impl Counts {
             messages_landed,
             messages_lost,
         } = *self;
+        let [in_servers, in_aggregators, in_clients] = Self::MEMORY;
         [
             ("rounds finalized", rounds_finalized),
             ("abandoned", rounds_abandoned),
@@ -381,10 +387,10 @@ impl Counts {
             ("starts", starts),
             ("bytes sent", sent_bytes),
             ("bytes written", written_bytes),
-            ("bytes kept", kept_bytes),
-            ("KiB in servers", server_kib),
-            ("KiB in aggregators", aggregator_kib),
-            ("KiB in clients", client_kib),
+            (Self::STORAGE, kept_bytes),
+            (in_servers, server_kib),
+            (in_aggregators, aggregator_kib),
+            (in_clients, client_kib),
             ("dials", dials),
             ("landed", messages_landed),
             ("lost", messages_lost),
