@@ -69,11 +69,13 @@ mod tests {
 
     #[test]
     fn more_than_is_kept_is_verified_anew() {
+        // Another test may have run on this thread.
+        VERDICTS.with_borrow_mut(BTreeMap::clear);
         for number in 0..2 * KEPT_MAX {
             let mut signature = [0; 64];
             signature[..8].copy_from_slice(&u64::try_from(number).unwrap().to_le_bytes());
             assert!(!Remembering.verify(&PeerId([1; 32]), &[2; 32], &Signature(signature)));
         }
-        assert!(VERDICTS.with_borrow(BTreeMap::len) <= KEPT_MAX);
+        assert_eq!(VERDICTS.with_borrow(BTreeMap::len), KEPT_MAX);
     }
 }
