@@ -126,46 +126,32 @@ fn checked(quote: Vec<u8>, asked: &ReportData) -> Result<Vec<u8>, QuoteError> {
 }
 
 /// Why there is no quote.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum QuoteError {
     /// The folder for entries is not there.
+    #[error("{} is missing: mount configfs, and load the modules tsm and tdx-guest", .0.display())]
     NoReports(PathBuf),
     /// The kernel asks another platform.
+    #[error("the platform is {0:?} and not {ours}: load the module tdx-guest", ours = kernel::PROVIDER)]
     Provider(String),
     /// The platform gave nothing.
+    #[error(
+        "the quote is empty: the host's quote service does not answer, or the host is not registered with Intel"
+    )]
     Empty,
     /// Somebody else wrote to the entry.
+    #[error("another process is using the configfs entry: its generation is {0}, not 1")]
     Generation(String),
     /// The quote service refuses; its number for the reason.
+    #[error("the quote service refuses with error {0:#x}: see its log on the host")]
     Refused(u32),
     /// It took too long.
+    #[error("no quote within {} s: the host's quote service hangs", .0.as_secs())]
     Late(Duration),
     /// What came is no quote, or one that says something else.
+    #[error("the response is not the requested quote: {0}")]
     Foreign(String),
     /// The operating system refused something.
-    System(&'static str, io::Error),
+    #[error("failed to {0}: {1}")]
+    System(&'static str, #[source] io::Error),
 }
-
-impl fmt::Display for QuoteError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoReports(path) => {
-                write!(f, "{} is missing: mount configfs, and load the modules tsm and tdx-guest", path.display())
-            }
-            Self::Provider(other) => {
-                write!(f, "the platform is {other:?} and not {}: load the module tdx-guest", kernel::PROVIDER)
-            }
-            Self::Empty => f.write_str(
-                "the quote is empty: the host's quote service does not answer, or the host is not registered with Intel",
-            ),
-            Self::Generation(other) => write!(f, "another process is using the configfs entry: its \
-                 generation is {other}, not 1"),
-            Self::Refused(number) => write!(f, "the quote service refuses with error {number:#x}: see its log on the host"),
-            Self::Late(time) => write!(f, "no quote within {} s: the host's quote service hangs", time.as_secs()),
-            Self::Foreign(what) => write!(f, "the response is not the requested quote: {what}"),
-            Self::System(what, reason) => write!(f, "failed to {what}: {reason}"),
-        }
-    }
-}
-
-impl core::error::Error for QuoteError {}

@@ -273,26 +273,32 @@ pub enum StepOutcome {
 }
 
 /// Why a result line cannot be parsed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum LineError {
     /// There is no complete line.
+    #[error("expected a result line, found no complete line")]
     Missing,
     /// The line is of another version.
+    #[error("expected a result line of version {}, found version {found}", sweep::SCHEMA)]
     Version {
         /// Its version.
         found: u32,
     },
     /// The line has an unknown kind.
+    #[error("expected a result line, found one of the kind {found:?}")]
     Kind {
         /// Its kind.
         found: String,
     },
     /// The line is not a result.
+    #[error("expected a result line, found something else: {reason}")]
     Invalid {
         /// The JSON parser's error.
+        #[source]
         reason: serde_json::Error,
     },
     /// Something follows the line.
+    #[error("expected one result line, found more after it")]
     Trailing,
 }
 
@@ -447,22 +453,6 @@ impl Counts {
         self.messages_lost = self.messages_lost.saturating_add(*messages_lost);
     }
 }
-
-impl fmt::Display for LineError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Missing => f.write_str("expected a result line, found no complete line"),
-            Self::Version { found } => {
-                write!(f, "expected a result line of version {}, found version {found}", sweep::SCHEMA)
-            }
-            Self::Kind { found } => write!(f, "expected a result line, found one of the kind {found:?}"),
-            Self::Invalid { reason } => write!(f, "expected a result line, found something else: {reason}"),
-            Self::Trailing => f.write_str("expected one result line, found more after it"),
-        }
-    }
-}
-
-impl core::error::Error for LineError {}
 
 #[cfg(test)]
 pub(crate) fn sample() -> RunResult {

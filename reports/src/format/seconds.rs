@@ -15,7 +15,8 @@ pub struct Seconds {
 }
 
 /// The text is no decimal number of seconds with at most three decimals.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected seconds with at most three decimals such as 12.345, found `{found}`")]
 pub struct SecondsError {
     /// What was found instead.
     pub found: String,
@@ -121,14 +122,6 @@ impl<'de> Deserialize<'de> for Seconds {
         Box::<RawValue>::deserialize(deserializer)?.get().parse().map_err(de::Error::custom)
     }
 }
-
-impl fmt::Display for SecondsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "expected seconds with at most three decimals such as 12.345, found `{}`", self.found)
-    }
-}
-
-impl core::error::Error for SecondsError {}
 
 #[cfg(test)]
 mod tests {

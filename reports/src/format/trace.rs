@@ -4,7 +4,6 @@
 //! a result line of the kind `run`, and the lines between are events as in an event log. Version 1 differs in how
 //! [effects](crate::format::effect) and nodes are written.
 
-use core::fmt;
 use std::io::{self, BufReader, Read, Write};
 
 use serde::{Deserialize, Serialize};
@@ -60,18 +59,23 @@ pub struct Trace {
 }
 
 /// Why nothing of a file can be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum TraceError {
     /// It cannot be read.
+    #[error(transparent)]
     Io(io::Error),
     /// It is something else, or of a version that this one does not know.
+    #[error("it is not a trace of version 1 or 2")]
     Foreign,
     /// The first block is damaged, so the header is missing.
+    #[error("{0}")]
     Headless(Damage),
     /// Its first line is no header.
-    Header(serde_json::Error),
+    #[error("its first line is not a valid header: {0}")]
+    Header(#[source] serde_json::Error),
     /// Its last line is no result.
-    Result(LineError),
+    #[error("its last line: {0}")]
+    Result(#[source] LineError),
 }
 
 /// Writes a trace block by block.
@@ -154,20 +158,6 @@ impl Trace {
         })
     }
 }
-
-impl fmt::Display for TraceError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io(reason) => reason.fmt(f),
-            Self::Foreign => f.write_str("it is not a trace of version 1 or 2"),
-            Self::Headless(damage) => damage.fmt(f),
-            Self::Header(reason) => write!(f, "its first line is not a valid header: {reason}"),
-            Self::Result(reason) => write!(f, "its last line: {reason}"),
-        }
-    }
-}
-
-impl core::error::Error for TraceError {}
 
 #[cfg(test)]
 mod tests {

@@ -177,16 +177,9 @@ impl fmt::Debug for Collateral {
 }
 
 /// Why a file is no collateral.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("read collateral: {0}")]
 pub struct CollateralError(String);
-
-impl fmt::Display for CollateralError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "read collateral: {}", self.0)
-    }
-}
-
-impl core::error::Error for CollateralError {}
 
 #[cfg(test)]
 mod tests {

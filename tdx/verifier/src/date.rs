@@ -38,18 +38,9 @@ impl fmt::Display for Date {
 }
 
 /// Why a text is no date.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected a date after 1970 like 2026-01-12T00:00:00Z, or 2026-01-12 for its first second in UTC")]
 pub struct NoDate;
-
-impl fmt::Display for NoDate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(
-            "expected a date after 1970 like 2026-01-12T00:00:00Z, or 2026-01-12 for its first second in UTC",
-        )
-    }
-}
-
-impl core::error::Error for NoDate {}
 
 impl FromStr for Date {
     type Err = NoDate;

@@ -4,8 +4,6 @@
 //! every page that is added, its address is measured; for every 256 bytes of those that are measured, address and
 //! content. Hosts differ in when they do the one and the other, so one image has two values.
 
-use core::fmt;
-
 use serde::Serialize;
 use sha2::{Digest as _, Sha384};
 
@@ -254,13 +252,6 @@ const fn kind_name(kind: u32) -> &'static str {
 }
 
 /// Why an image cannot be measured.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("read the firmware: {0}")]
 pub struct FirmwareError(String);
-
-impl fmt::Display for FirmwareError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "read the firmware: {}", self.0)
-    }
-}
-
-impl core::error::Error for FirmwareError {}

@@ -410,13 +410,6 @@ impl fmt::Debug for ReleaseSecret {
 }
 
 /// Why a text is no manifest.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("read the manifest: {0}")]
 pub struct ManifestError(String);
-
-impl fmt::Display for ManifestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "read the manifest: {}", self.0)
-    }
-}
-
-impl core::error::Error for ManifestError {}

@@ -84,19 +84,12 @@ impl ReportData {
 }
 
 /// Why a text is none of these values.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected {digits} hexadecimal digits")]
 pub struct NoDigits {
     /// How many there should be.
     pub digits: usize,
 }
-
-impl fmt::Display for NoDigits {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "expected {} hexadecimal digits", self.digits)
-    }
-}
-
-impl core::error::Error for NoDigits {}
 
 #[cfg(test)]
 mod tests {

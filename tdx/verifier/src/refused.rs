@@ -137,7 +137,8 @@ impl Serialize for Reason {
 const CHARS_MAX: usize = 400;
 
 /// A refusal. What is in it may be shown: it is short, and holds nothing that acts on a terminal.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}: have {have}; need {need}; remedy: {}", .reason.remedy())]
 pub struct Refused {
     reason: Reason,
     have: String,
@@ -176,15 +177,6 @@ impl Refused {
         self.reason.remedy()
     }
 }
-
-impl fmt::Display for Refused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { reason, have, need } = self;
-        write!(f, "{reason}: have {have}; need {need}; remedy: {}", reason.remedy())
-    }
-}
-
-impl core::error::Error for Refused {}
 
 impl Serialize for Refused {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
