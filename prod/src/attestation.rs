@@ -89,9 +89,7 @@ fn command() -> Command {
 
 /// `--at TIME`.
 fn at_argument() -> Arg {
-    Arg::new("at")
-        .long("at")
-        .value_name("TIME")
+    flags::option("at", "TIME")
         .value_parser(clap::value_parser!(Date))
         .help("Check as of this time, such as 2026-01-12T00:00:00Z [default: now]")
 }
@@ -108,19 +106,13 @@ fn file_argument(name: &'static str, value: &'static str, help: &'static str) ->
 
 /// `--key HEX`.
 fn key_argument() -> Arg {
-    Arg::new("key")
-        .long("key")
-        .value_name("HEX")
+    flags::option("key", "HEX")
         .value_parser(clap::value_parser!(ReleaseKey))
         .help("Public release key that must have signed the manifest")
 }
 
 fn path<'a>(matches: &'a ArgMatches, name: &str) -> &'a Path {
     matches.get_one::<PathBuf>(name).expect("it is required")
-}
-
-fn is_json(matches: &ArgMatches) -> bool {
-    matches.get_one::<String>("format").is_some_and(|format| format == "json")
 }
 
 fn read(path: &Path, bytes_max: usize) -> Result<Vec<u8>, String> {

@@ -73,9 +73,7 @@ pub fn command(role: Role) -> Command {
                 .arg_required_else_help(true)
                 .subcommand(
                     Command::new("show").about("Print the configuration without secrets").arg(
-                        Arg::new("origin")
-                            .long("origin")
-                            .action(ArgAction::SetTrue)
+                        switch("origin")
                             .help("Show where each value comes from"),
                     ),
                 ),
@@ -109,24 +107,19 @@ pub fn command(role: Role) -> Command {
         });
     }
     command = command.arg(
-        Arg::new("config")
-            .long("config")
-            .value_name("FILE")
+        option("config", "FILE")
             .global(true)
             .value_parser(clap::value_parser!(PathBuf))
             .help("Configuration file with one NAME=value per line; the variable is ZIPNET_CONFIG"),
     );
     if role == Role::Client {
-        command = command.arg(Arg::new("stdin").long("stdin").action(ArgAction::SetTrue).help(
+        command = command.arg(switch("stdin").help(
             "Publish each line of standard input, print its outcome, and exit after the last line. Exiting \
              then identifies the author, so prefer zipnet publish",
         ));
         command = command.arg(
-            Arg::new("within")
-                .long("within")
-                .value_name("TIME")
+            duration_option("within")
                 .requires("stdin")
-                .value_parser(duration)
                 .help("With --stdin: deadline for each line, such as 60s [default: none]"),
         );
     }
@@ -142,12 +135,30 @@ pub fn about_command() -> Command {
     Command::new("build-info").about(ABOUT_BUILD).arg(format_argument())
 }
 
+/// `--name VALUE`.
+pub(crate) fn option(name: &'static str, value_name: &'static str) -> Arg {
+    Arg::new(name).long(name).value_name(value_name)
+}
+
+/// `--name`, without a value.
+pub(crate) fn switch(name: &'static str) -> Arg {
+    Arg::new(name).long(name).action(ArgAction::SetTrue)
+}
+
+/// `--name TIME`, parsed by [`duration`].
+pub(crate) fn duration_option(name: &'static str) -> Arg {
+    option(name, "TIME").value_parser(duration)
+}
+
+/// Whether `--format json` was given.
+pub(crate) fn is_json(matches: &ArgMatches) -> bool {
+    matches.get_one::<String>("format").is_some_and(|format| format == "json")
+}
+
 /// `--format human|json`.
 #[must_use]
 pub fn format_argument() -> Arg {
-    Arg::new("format")
-        .long("format")
-        .value_name("FORMAT")
+    option("format", "FORMAT")
         .value_parser(PossibleValuesParser::new(["human", "json"]))
         .default_value("human")
         .help("Output format")
@@ -156,7 +167,7 @@ pub fn format_argument() -> Arg {
 /// The command that prints manual pages.
 #[must_use]
 pub fn man_command() -> Command {
-    let into = Arg::new("into").long("into").value_name("FOLDER");
+    let into = option("into", "FOLDER");
     Command::new("man")
         .about("Print the manual page")
         .arg(into.help("Write the pages to this folder instead, one for each subcommand"))
@@ -381,12 +392,7 @@ pub(crate) fn peers(name: &'static str) -> Arg {
             .map(|named| named.peer)
             .map_err(|form| format!("write {form}"))
     };
-    Arg::new(name)
-        .long(name)
-        .value_name("PEERS")
-        .action(ArgAction::Append)
-        .value_delimiter(',')
-        .value_parser(peer)
+    option(name, "PEERS").action(ArgAction::Append).value_delimiter(',').value_parser(peer)
 }
 
 /// The longest time that is waited for anything.

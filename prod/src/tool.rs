@@ -96,7 +96,7 @@ pub fn main() -> process::ExitCode {
 async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     match matches.subcommand() {
         Some(("rounds", matches)) if matches.get_flag("legacy") => {
-            legacy::rounds(&node::folder(matches, environment)?, standing::is_json(matches))
+            legacy::rounds(&node::folder(matches, environment)?, flags::is_json(matches))
         }
         Some((what @ ("status" | "nodes" | "members" | "rounds"), matches)) => {
             standing::show(what, matches, environment).await
@@ -149,32 +149,25 @@ fn command() -> Command {
     let node = |command: Command| {
         command
             .arg(
-                Arg::new("state-dir")
-                    .long("state-dir")
-                    .value_name("FOLDER")
+                flags::option("state-dir", "FOLDER")
                     .help("State folder of the node; the variable is ZIPNET_STATE_DIR"),
             )
-            .arg(Arg::new("instance").long("instance").value_name("NAME").help(
+            .arg(flags::option("instance", "NAME").help(
                 "Select the only node of this instance that uses the default state folder; the variable is \
                          ZIPNET_INSTANCE",
             ))
     };
     let asks = |command: Command| node(command).arg(flags::format_argument());
     let endpoint = || {
-        Arg::new("endpoint")
-            .long("endpoint")
-            .value_name("HOST:PORT")
+        flags::option("endpoint", "HOST:PORT")
             .value_parser(node::endpoint)
             .conflicts_with_all(["state-dir", "instance"])
             .help("Query a node at its ZIPNET_METRICS address")
     };
     let reads = |command: Command| asks(command).arg(endpoint());
     let shows = |command: Command| {
-        let watch =
-            Arg::new("watch").long("watch").value_name("TIME").num_args(0..=1).default_missing_value("2s");
-        reads(command).arg(
-            watch.value_parser(flags::duration).help("Refresh the output until Ctrl-C [default: every 2s]"),
-        )
+        let watch = flags::duration_option("watch").num_args(0..=1).default_missing_value("2s");
+        reads(command).arg(watch.help("Refresh the output until Ctrl-C [default: every 2s]"))
     };
     let peer = |help: &'static str| Arg::new("peer").value_name("PEER").help(help);
     Command::new("zipnet")
@@ -184,39 +177,49 @@ fn command() -> Command {
         .max_term_width(110)
         .subcommand_required(true)
         .arg_required_else_help(true)
-        .subcommand(shows(Command::new("status").about(
-            "Show the status of a node and, if rounds have stalled, the cause",
-        )))
-        .subcommand(asks(Command::new("health").about("Exit with 0 if the nodes are ready, and with 1 \
-             otherwise")).arg(
-            endpoint()
-                .action(ArgAction::Append)
-                .value_delimiter(',')
-                .help("Query nodes at their ZIPNET_METRICS addresses, separated by commas"),
-        ))
-        .subcommand(shows(Command::new("nodes").about(
-            "List the servers and the aggregator with address, build, log index, lag and uptime",
-        )))
-        .subcommand(shows(Command::new("members").about(
-            "List the servers of the committee as this node sees them",
-        )))
-        .subcommand(shows(Command::new("rounds").about("List the most recent rounds that this node holds")).arg(
-            Arg::new("legacy").long("legacy").action(ArgAction::SetTrue).conflicts_with_all(["endpoint", "watch"]).help(
-                "Print the rounds and messages stored by release d345382, unverified; works while the \
-                 server is stopped",
-            ),
+        .subcommand(shows(
+            Command::new("status").about("Show the status of a node and, if rounds have stalled, the cause"),
         ))
         .subcommand(
-            node(Command::new("parts").about("Export the inputs of a round's record, for auditors"))
-                .arg(Arg::new("round").required(true).value_name("ROUND").value_parser(tail::round).help(
-                    "Round, such as r7; must be one of the 8 most recent that this server saw from their \
-                     start",
-                )),
+            asks(Command::new("health").about(
+                "Exit with 0 if the nodes are ready, and with 1 otherwise",
+            ))
+            .arg(
+                endpoint()
+                    .action(ArgAction::Append)
+                    .value_delimiter(',')
+                    .help("Query nodes at their ZIPNET_METRICS addresses, separated by commas"),
+            ),
+        )
+        .subcommand(shows(
+            Command::new("nodes")
+                .about("List the servers and the aggregator with address, build, log index, lag and uptime"),
+        ))
+        .subcommand(shows(
+            Command::new("members").about("List the servers of the committee as this node sees them"),
+        ))
+        .subcommand(
+            shows(Command::new("rounds").about("List the most recent rounds that this node holds")).arg(
+                flags::switch("legacy").conflicts_with_all(["endpoint", "watch"]).help(
+                    "Print the rounds and messages stored by release d345382, unverified; works while the \
+                 server is stopped",
+                ),
+            ),
         )
         .subcommand(
-            reads(Command::new("wait").about(
-                "Wait until a node is ready, has a leader, has a vote, or has finalized more rounds",
-            ))
+            node(Command::new("parts").about("Export the inputs of a round's record, for auditors")).arg(
+                Arg::new("round").required(true).value_name("ROUND").value_parser(tail::round).help(
+                    "Round, such as r7; must be one of the 8 most recent that this server saw from their \
+                     start",
+                ),
+            ),
+        )
+        .subcommand(
+            reads(
+                Command::new("wait").about(
+                    "Wait until a node is ready, has a leader, has a vote, or has finalized more rounds",
+                ),
+            )
             .arg(
                 Arg::new("for")
                     .required(true)
@@ -229,19 +232,14 @@ fn command() -> Command {
                     ),
             )
             .arg(
-                Arg::new("count")
-                    .long("count")
-                    .value_name("N")
+                flags::option("count", "N")
                     .default_value("1")
                     .value_parser(clap::value_parser!(u64).range(1..))
                     .help("Number of rounds to wait for"),
             )
             .arg(
-                Arg::new("within")
-                    .long("within")
-                    .value_name("TIME")
+                flags::duration_option("within")
                     .default_value("60s")
-                    .value_parser(flags::duration)
                     .help("Timeout, such as 500ms, 60s or 2m"),
             ),
         )
@@ -250,62 +248,47 @@ fn command() -> Command {
                 "Predict the effect of stopping, removing or adding a server, or of replacing its disk",
             ))
             .arg(
-                Arg::new("step").required(true).value_name("STEP").help("The change to predict").value_parser(PossibleValuesParser::new([
-                    "stop",
-                    "replace-disk",
-                    "remove",
-                    "add",
-                ])),
+                Arg::new("step")
+                    .required(true)
+                    .value_name("STEP")
+                    .help("The change to predict")
+                    .value_parser(PossibleValuesParser::new(["stop", "replace-disk", "remove", "add"])),
             )
-            .arg(peer("Peer id or id prefix of a server; stop also accepts the aggregator [default: the \
-                 queried node]")),
+            .arg(peer(
+                "Peer id or id prefix of a server; stop also accepts the aggregator [default: the queried node]",
+            )),
         )
         .subcommand(
             node(
-                Command::new("retire")
-                    .about("Announce that this server is leaving permanently, or that another server is dead"),
+                Command::new("retire").about(
+                    "Announce that this server is leaving permanently, or that another server is dead",
+                ),
             )
             .arg(peer("With --dead: peer id or id prefix of the dead server"))
             .arg(
-                Arg::new("dead")
-                    .long("dead")
-                    .action(ArgAction::SetTrue)
+                flags::switch("dead")
                     .requires("peer")
                     .help("Retire a server that is permanently down and cannot announce this itself"),
             ),
         )
         .subcommand(
-            node(Command::new("leave").about("Remove this server permanently: announce its retirement, then \
-                 stop it"))
-                .arg(Arg::new("wait").long("wait").action(ArgAction::SetTrue).help("Show progress until the server has stopped"))
-                .arg(
-                    Arg::new("confirm-at")
-                        .long("confirm-at")
-                        .value_name("HOST:PORT")
-                        .value_parser(node::endpoint)
-                        .requires("wait")
-                        .help("Also wait until the server at this ZIPNET_METRICS address reports that the \
-                             vote is removed"),
-                )
-                .arg(
-                    Arg::new("within")
-                        .long("within")
-                        .value_name("TIME")
-                        .default_value("2m")
-                        .value_parser(flags::duration)
-                        .help("Timeout for each step"),
-                ),
-        )
-        .subcommand(
-            node(Command::new("transfer-leadership").about("Transfer leadership to another server; run this \
-                 on the leader"))
-                .arg(peer("Peer id or id prefix of the new leader [default: the most up-to-date server]")),
-        )
-        .subcommand(
-            node(Command::new("approve").about(
-                "Approve a replacement aggregator on this server",
+            node(Command::new("leave").about(
+                "Remove this server permanently: announce its retirement, then stop it",
             ))
-            .arg(
+            .arg(flags::switch("wait").help("Show progress until the server has stopped"))
+            .arg(flags::option("confirm-at", "HOST:PORT").value_parser(node::endpoint).requires("wait").help(
+                "Also wait until the server at this ZIPNET_METRICS address reports that the vote is removed",
+            ))
+            .arg(flags::duration_option("within").default_value("2m").help("Timeout for each step")),
+        )
+        .subcommand(
+            node(Command::new("transfer-leadership").about(
+                "Transfer leadership to another server; run this on the leader",
+            ))
+            .arg(peer("Peer id or id prefix of the new leader [default: the most up-to-date server]")),
+        )
+        .subcommand(
+            node(Command::new("approve").about("Approve a replacement aggregator on this server")).arg(
                 Arg::new("aggregator")
                     .required(true)
                     .value_name("PEER")
@@ -313,63 +296,54 @@ fn command() -> Command {
             ),
         )
         .subcommand(
-            asks(Command::new("refuse").about(
-                "Refuse a client on this server, withdraw a refusal, or list refused clients",
-            ))
-            .arg(Arg::new("client").value_name("CLIENT").help(
-                "Peer id or id prefix of the client; omit it to list the refused clients",
-            ))
+            asks(
+                Command::new("refuse")
+                    .about("Refuse a client on this server, withdraw a refusal, or list refused clients"),
+            )
             .arg(
-                Arg::new("withdraw")
-                    .long("withdraw")
-                    .action(ArgAction::SetTrue)
-                    .requires("client")
-                    .help("Withdraw the refusal"),
-            ),
+                Arg::new("client")
+                    .value_name("CLIENT")
+                    .help("Peer id or id prefix of the client; omit it to list the refused clients"),
+            )
+            .arg(flags::switch("withdraw").requires("client").help("Withdraw the refusal")),
         )
         .subcommand(node(Command::new("stop").about("Stop a node gracefully, as SIGTERM does")))
         .subcommand(
             Command::new("wipe")
                 .about("Delete the state folder of a node that is not running")
                 .arg(
-                    Arg::new("state-dir")
-                        .long("state-dir")
-                        .value_name("FOLDER")
+                    flags::option("state-dir", "FOLDER")
                         .required(true)
                         .help("The state folder; ZIPNET_STATE_DIR is ignored"),
                 )
-                .arg(Arg::new("yes").long("yes").action(ArgAction::SetTrue).help(
+                .arg(flags::switch("yes").help(
                     "Delete the folder; without this flag, only show what would be deleted and the \
                      consequences",
                 )),
         )
         .subcommand(
-            node(Command::new("backup").about(
-                "Back up the state that is safe to restore: a node's port and address book",
-            ))
-            .arg(
-                Arg::new("to")
-                    .long("to")
-                    .value_name("FILE")
-                    .help("Output file [default: standard output]"),
-            ),
+            node(
+                Command::new("backup")
+                    .about("Back up the state that is safe to restore: a node's port and address book"),
+            )
+            .arg(flags::option("to", "FILE").help("Output file [default: standard output]")),
         )
         .subcommand(
             Command::new("restore")
                 .about("Create a state folder from a backup, for a node that restarts on a new disk")
-                .arg(Arg::new("from").long("from").value_name("FILE").required(true).help("Backup file"))
+                .arg(flags::option("from", "FILE").required(true).help("Backup file"))
                 .arg(
-                    Arg::new("state-dir")
-                        .long("state-dir")
-                        .value_name("FOLDER")
+                    flags::option("state-dir", "FOLDER")
                         .required(true)
                         .help("State folder to create; it must not contain state yet"),
                 ),
         )
         .subcommand(
             Command::new("compat")
-                .about("Check whether two builds can run in the same instance, given their binaries or saved \
-                     build-info")
+                .about(
+                    "Check whether two builds can run in the same instance, given their binaries or saved \
+                     build-info",
+                )
                 .after_help(compat::EXIT_CODES)
                 .arg(
                     Arg::new("old")
@@ -377,8 +351,9 @@ fn command() -> Command {
                         .value_name("OLD")
                         .help("Binary of the old version, or a file with its build-info as JSON"),
                 )
-                .arg(Arg::new("new").required(true).value_name("NEW").help("Binary of the new version, or a \
-                     file with its build-info as JSON")),
+                .arg(Arg::new("new").required(true).value_name("NEW").help(
+                    "Binary of the new version, or a file with its build-info as JSON",
+                )),
         )
         .subcommand(asks(publish::command()))
         .subcommand(tail::command())

@@ -4,14 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches, Command};
+use clap::{ArgMatches, Command};
 use serde_json::json;
 use zipnet_tdx::measurement::ReportData;
 
 use super::platform::Platform;
 use super::platform::kernel::REPORTS;
 use super::platform::service::{DEVICE, Service};
-use super::{Outcome, file_argument, is_json, line};
+use super::{Outcome, file_argument, line};
 use crate::{files, flags};
 
 /// How long a test quote may take.
@@ -19,17 +19,13 @@ const QUOTE_WITHIN: Duration = Duration::from_secs(30);
 
 pub(super) fn command() -> Command {
     let root = || {
-        Arg::new("root")
-            .long("root")
-            .value_name("FOLDER")
+        flags::option("root", "FOLDER")
             .default_value("/")
             .value_parser(clap::value_parser!(PathBuf))
             .help("Root folder that contains dev and sys")
     };
     let service = |default: &'static str| {
-        Arg::new("quote-service")
-            .long("quote-service")
-            .value_name("ADDRESS")
+        flags::option("quote-service", "ADDRESS")
             .default_value(default)
             .value_parser(clap::value_parser!(Service))
             .help("The host's quote service: vsock:CID:PORT or unix:PATH")
@@ -78,7 +74,7 @@ pub(super) fn act(matches: &ArgMatches) -> Outcome {
     let findings =
         if name == "guest" { guest(root, service, matches.get_one("save")) } else { host(root, service) };
     let is_well = findings.iter().all(|finding| finding.found.is_ok() || !finding.is_needed);
-    if is_json(matches) {
+    if flags::is_json(matches) {
         let values: Vec<_> = findings
             .iter()
             .map(|Finding { what, found, is_needed }| {
@@ -105,13 +101,6 @@ pub(super) fn act(matches: &ArgMatches) -> Outcome {
 fn guest(root: &Path, service: &Service, save: Option<&PathBuf>) -> Vec<Finding> {
     let device = root.join(DEVICE);
     let reports = root.join(REPORTS);
-    let there = |path: &Path, helps: &str| {
-        if path.exists() {
-            Ok(path.display().to_string())
-        } else {
-            Err(format!("{} is missing: {helps}", path.display()))
-        }
-    };
     // Nobody has to be deceived with it: it is all zeros.
     let quote = Platform::new(root.to_owned(), service.clone()).quote(&ReportData([0; 64]), QUOTE_WITHIN);
     let saved = |quote: &[u8]| match save {
@@ -122,12 +111,12 @@ fn guest(root: &Path, service: &Service, save: Option<&PathBuf>) -> Vec<Finding>
     vec![
         Finding {
             what: "device",
-            found: there(&device, "this is not a TDX guest, or the module tdx-guest is not loaded"),
+            found: exists(&device, "this is not a TDX guest, or the module tdx-guest is not loaded"),
             is_needed: true,
         },
         Finding {
             what: "configfs",
-            found: there(&reports, "mount configfs, and load the modules tsm and tdx-guest"),
+            found: exists(&reports, "mount configfs, and load the modules tsm and tdx-guest"),
             is_needed: true,
         },
         Finding {
@@ -155,15 +144,7 @@ fn host(root: &Path, service: &Service) -> Vec<Finding> {
         }
     };
     let enclaves = |name: &str| {
-        let path = root.join("dev").join(name);
-        if path.exists() {
-            Ok(path.display().to_string())
-        } else {
-            Err(format!(
-                "{} is missing: enable SGX in the BIOS; the quoting enclaves need it",
-                path.display()
-            ))
-        }
+        exists(&root.join("dev").join(name), "enable SGX in the BIOS; the quoting enclaves need it")
     };
     vec![
         Finding { what: "kernel", found: kernel, is_needed: true },
@@ -171,6 +152,12 @@ fn host(root: &Path, service: &Service) -> Vec<Finding> {
         Finding { what: "provisioning", found: enclaves("sgx_provision"), is_needed: true },
         Finding { what: "quote service", found: reach(service), is_needed: true },
     ]
+}
+
+/// The path if it exists, or else a message with the remedy.
+fn exists(path: &Path, remedy: &str) -> Result<String, String> {
+    let shown = path.display();
+    if path.exists() { Ok(shown.to_string()) } else { Err(format!("{shown} is missing: {remedy}")) }
 }
 
 /// Whether somebody listens. That it gives quotes is seen in a guest.

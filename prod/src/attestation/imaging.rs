@@ -60,25 +60,15 @@ pub(super) fn command() -> Command {
                     .long("state"),
                 )
                 .arg(
-                    Arg::new("emulated")
-                        .long("emulated")
-                        .action(ArgAction::SetTrue)
+                    flags::switch("emulated")
                         .help("Boot an emulated machine instead of a trust domain; this gives no protection"),
                 )
                 .arg(
-                    Arg::new("netdev")
-                        .long("netdev")
-                        .value_name("BACKEND")
+                    flags::option("netdev", "BACKEND")
                         .default_value("user")
                         .help("Network backend, as for QEMU's -netdev"),
                 )
-                .arg(
-                    Arg::new("memory")
-                        .long("memory")
-                        .value_name("SIZE")
-                        .default_value("2G")
-                        .help("Memory size of the guest"),
-                )
+                .arg(flags::option("memory", "SIZE").default_value("2G").help("Memory size of the guest"))
                 .arg(more().last(true).help("Extra arguments for QEMU")),
         )
 }

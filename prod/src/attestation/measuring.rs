@@ -4,7 +4,7 @@ use clap::{ArgMatches, Command};
 use serde_json::json;
 use zipnet_tdx::firmware::{FIRMWARE_BYTES_MAX, Firmware, Order};
 
-use super::{Outcome, file_argument, is_json, line, path, read};
+use super::{Outcome, file_argument, line, path, read};
 use crate::flags;
 
 pub(super) fn command() -> Command {
@@ -24,7 +24,7 @@ pub(super) fn measure(matches: &ArgMatches) -> Outcome {
     let firmware =
         Firmware::read(&image).map_err(|reason| format!("{}: failed to {reason}", path.display()))?;
     let values = Order::ALL.map(|order| (order.name(), firmware.mr_td(order)));
-    if is_json(matches) {
+    if flags::is_json(matches) {
         let values: serde_json::Map<_, _> =
             values.iter().map(|(order, value)| ((*order).to_owned(), json!(value))).collect();
         flags::print(&format!("{}\n", json!({ "mr_td": values, "sections": firmware.sections() })));

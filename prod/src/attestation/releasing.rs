@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::{ArgAction, ArgMatches, Command};
 use serde_json::json;
 use zipnet_core::key::NodeSecret;
 use zipnet_node::config::parse_peer;
@@ -14,15 +14,14 @@ use zipnet_tdx::measurement::Measurement;
 use zipnet_tdx::tcb::Status;
 
 use super::{
-    Outcome, at_argument, file_argument, is_json, key_argument, line, path, read_manifest, read_text, span,
-    time,
+    Outcome, at_argument, file_argument, key_argument, line, path, read_manifest, read_text, span, time,
 };
 use crate::{files, flags};
 
 pub(super) fn command() -> Command {
     let file = || file_argument("manifest", "FILE", "Manifest file").required(true);
     let date = |name: &'static str, help: &'static str| {
-        Arg::new(name).long(name).value_name("TIME").value_parser(clap::value_parser!(Date)).help(help)
+        flags::option(name, "TIME").value_parser(clap::value_parser!(Date)).help(help)
     };
     Command::new("manifest")
         .about("Create, sign and check release manifests, which list the admitted images")
@@ -45,9 +44,7 @@ pub(super) fn command() -> Command {
                         .long("from"),
                 )
                 .arg(
-                    Arg::new("release")
-                        .long("release")
-                        .value_name("LABEL=MR_TD")
+                    flags::option("release", "LABEL=MR_TD")
                         .action(ArgAction::Append)
                         .requires_all(["not-before", "not-after"])
                         .value_parser(release)
@@ -65,16 +62,10 @@ pub(super) fn command() -> Command {
                 )
                 .arg(date("not-before", "Start of the validity period of these releases"))
                 .arg(date("not-after", "End of the validity period of these releases"))
-                .arg(
-                    Arg::new("evaluation-number-min")
-                        .long("evaluation-number-min")
-                        .value_name("N")
-                        .value_parser(clap::value_parser!(u32))
-                        .help(
-                            "Minimum TCB evaluation number of collateral [default: 0, or the value in \
+                .arg(flags::option("evaluation-number-min", "N").value_parser(clap::value_parser!(u32)).help(
+                    "Minimum TCB evaluation number of collateral [default: 0, or the value in \
                              --from]",
-                        ),
-                )
+                ))
                 .arg(at_argument().help("Creation time of the manifest [default: now]")),
         )
         .subcommand(
@@ -211,7 +202,7 @@ fn show(matches: &ArgMatches) -> Outcome {
     let signer = signed.signed_by();
     // Whether it has signed is another question than whose name stands there.
     let holds = signer.is_some_and(|key| signed.clone().open(&key).is_ok());
-    if is_json(matches) {
+    if flags::is_json(matches) {
         let releases: Vec<_> = manifest
             .releases
             .iter()

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::{ArgAction, ArgMatches, Command};
 use serde_json::{Value, json};
 use zipnet_tdx::collateral::{Collateral, Standing};
 use zipnet_tdx::date::Date;
@@ -13,7 +13,7 @@ use zipnet_tdx::tcb::Status;
 use zipnet_tdx::verifier::{Genuine, Verifier};
 
 use super::{
-    Outcome, at_argument, file_argument, is_json, key_argument, line, read_all_collateral, read_collateral,
+    Outcome, at_argument, file_argument, key_argument, line, read_all_collateral, read_collateral,
     read_manifest, read_quote, span, time,
 };
 use crate::flags;
@@ -66,7 +66,7 @@ pub(super) fn collateral(matches: &ArgMatches) -> Outcome {
             "parts": parts,
         }));
     }
-    if is_json(matches) {
+    if flags::is_json(matches) {
         text = format!("{}\n", json!({ "at": now, "standing": worst, "collateral": values }));
     }
     flags::print(&text);
@@ -105,9 +105,7 @@ pub(super) fn tcb_status_command() -> Command {
                 .action(ArgAction::Append),
         )
         .arg(
-            Arg::new("standard-from")
-                .long("standard-from")
-                .value_name("TIME")
+            flags::option("standard-from", "TIME")
                 .requires("early")
                 .value_parser(clap::value_parser!(Date))
                 .help("Date on which the early collateral becomes the standard one, as announced by Intel"),
@@ -142,7 +140,7 @@ pub(super) fn tcb_status(matches: &ArgMatches) -> Outcome {
     let paths = matches.get_many::<PathBuf>("quote").into_iter().flatten();
     let quotes = paths.map(|path| Ok((path.display().to_string(), read_quote(path)?)));
     let answer = question.answer(&quotes.collect::<Result<Vec<_>, String>>()?);
-    flags::print(&if is_json(matches) { format!("{}\n", answer.value) } else { answer.text });
+    flags::print(&if flags::is_json(matches) { format!("{}\n", answer.value) } else { answer.text });
     Ok(answer.code)
 }
 

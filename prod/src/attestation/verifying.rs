@@ -1,6 +1,6 @@
 //! Is this quote acceptable?
 
-use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command};
+use clap::{ArgAction, ArgGroup, ArgMatches, Command};
 use serde_json::{Value, json};
 use zipnet_core::id::PeerId;
 use zipnet_core::instance::Instance;
@@ -13,8 +13,8 @@ use zipnet_tdx::refused::Refused;
 use zipnet_tdx::verifier::{Genuine, Verifier};
 
 use super::{
-    Outcome, at_argument, file_argument, is_json, key_argument, path, read_all_collateral, read_manifest,
-    read_quote, time,
+    Outcome, at_argument, file_argument, key_argument, path, read_all_collateral, read_manifest, read_quote,
+    time,
 };
 use crate::flags;
 
@@ -36,47 +36,35 @@ pub(super) fn command() -> Command {
         .arg(key_argument().required(true))
         .arg(at_argument())
         .arg(
-            Arg::new("floor")
-                .long("floor")
-                .value_name("TIME")
+            flags::option("floor", "TIME")
                 .value_parser(clap::value_parser!(Date))
                 .help("Latest signed date seen so far; an earlier current time is refused"),
         )
         .arg(
-            Arg::new("report-data")
-                .long("report-data")
-                .value_name("HEX")
+            flags::option("report-data", "HEX")
                 .value_parser(clap::value_parser!(ReportData))
                 .help("Expected report data, which binds the quote to a process: 128 hexadecimal digits"),
         )
         .arg(
-            Arg::new("instance")
-                .long("instance")
-                .value_name("NAME")
+            flags::option("instance", "NAME")
                 .requires_all(["peer", "boot-key"])
                 .value_parser(instance)
                 .help("Compute the expected report data from this instance name, --peer and --boot-key"),
         )
         .arg(
-            Arg::new("peer")
-                .long("peer")
-                .value_name("PEER")
+            flags::option("peer", "PEER")
                 .requires("instance")
                 .value_parser(peer)
                 .help("Peer id of the process"),
         )
         .arg(
-            Arg::new("boot-key")
-                .long("boot-key")
-                .value_name("HEX")
+            flags::option("boot-key", "HEX")
                 .requires("instance")
                 .value_parser(boot_key)
                 .help("Boot key of the process: 64 hexadecimal digits"),
         )
         .arg(
-            Arg::new("any-process")
-                .long("any-process")
-                .action(ArgAction::SetTrue)
+            flags::switch("any-process")
                 .help("Skip the report data check; the quote then proves nothing about any particular peer"),
         )
         .group(ArgGroup::new("whom").args(["report-data", "instance", "any-process"]).required(true))
@@ -164,7 +152,7 @@ fn shown(genuine: &Genuine, release: &str, until: Date, now: Date) -> Value {
 
 fn say(matches: &ArgMatches, fields: &Value, is_bound: bool) {
     let verdict = if is_bound { "attested" } else { "released" };
-    if is_json(matches) {
+    if flags::is_json(matches) {
         flags::print(&format!("{}\n", json!({ "verdict": verdict, "quote": fields })));
         return;
     }
@@ -183,7 +171,7 @@ fn say(matches: &ArgMatches, fields: &Value, is_bound: bool) {
 }
 
 fn refuse(matches: &ArgMatches, refused: &Refused) {
-    if is_json(matches) {
+    if flags::is_json(matches) {
         flags::print(&format!("{}\n", json!({ "verdict": "refused", "refused": refused })));
     } else {
         let (reason, have, need) = (refused.reason(), refused.have(), refused.need());

@@ -17,9 +17,7 @@ use crate::flags;
 
 /// The command line.
 pub(super) fn command() -> Command {
-    let file = |name: &'static str| {
-        Arg::new(name).long(name).value_name("FILE").value_parser(value_parser!(PathBuf))
-    };
+    let file = |name: &'static str| flags::option(name, "FILE").value_parser(value_parser!(PathBuf));
     Command::new("audit")
         .about(
             "Check that the audit logs of an instance are intact and that no property was violated; works \
@@ -43,9 +41,7 @@ pub(super) fn command() -> Command {
                 .help("Expected aggregator of every round; after a replacement, name both"),
         )
         .arg(
-            Arg::new("min-participants")
-                .long("min-participants")
-                .value_name("N")
+            flags::option("min-participants", "N")
                 .default_value("2")
                 .value_parser(value_parser!(u32))
                 .help("Minimum number of participants in a round"),
@@ -59,9 +55,7 @@ pub(super) fn command() -> Command {
              must not exist yet",
         ))
         .arg(
-            Arg::new("format")
-                .long("format")
-                .value_name("FORMAT")
+            flags::option("format", "FORMAT")
                 .value_parser(["human", "json"])
                 .default_value("human")
                 .help("Output format"),
@@ -88,7 +82,7 @@ fn audit(matches: &ArgMatches) -> Result<Exit, (Exit, String)> {
     let broadcasts = matches.get_one::<PathBuf>("broadcasts").map(PathBuf::as_path);
     let audit =
         Audit::of(&logs, unreadable, &expected, broadcasts).map_err(|reason| (Exit::Inconclusive, reason))?;
-    if matches.get_one::<String>("format").is_some_and(|format| format == "json") {
+    if flags::is_json(matches) {
         let mut object = json!(audit);
         object["exit"] = json!(audit.exit().code());
         object["skipped"] = json!(skipped);

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::{ArgMatches, Command};
 use hdrhistogram::Histogram;
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
@@ -46,20 +46,13 @@ const MESSAGE: usize = 32;
 /// The command line.
 pub(super) fn command() -> Command {
     let number = |name: &'static str, default: &'static str, help: &'static str| {
-        Arg::new(name)
-            .long(name)
-            .value_name("N")
+        flags::option(name, "N")
             .default_value(default)
             .value_parser(clap::value_parser!(u16).range(1..=10_000))
             .help(help)
     };
     let time = |name: &'static str, default: &'static str, help: &'static str| {
-        Arg::new(name)
-            .long(name)
-            .value_name("TIME")
-            .default_value(default)
-            .value_parser(flags::duration)
-            .help(help)
+        flags::duration_option(name).default_value(default).help(help)
     };
     Command::new("bench").about("Measure the performance of an instance").subcommand_required(true).arg_required_else_help(true).subcommand(
         Command::new("live")
@@ -73,9 +66,7 @@ pub(super) fn command() -> Command {
                     .value_parser(clap::value_parser!(u16).range(0..=1_000)),
             )
             .arg(
-                Arg::new("rolling-restart")
-                    .long("rolling-restart")
-                    .action(ArgAction::SetTrue)
+                flags::switch("rolling-restart")
                     .help("Restart every server in turn, halfway through"),
             )
             .arg(bin_dir())
@@ -116,9 +107,10 @@ pub(super) async fn run(matches: &ArgMatches) -> Ended {
     let stopped = network.stop(nodes).await;
     let summary = measured?;
     stopped?;
-    match matches.get_one::<String>("format").map(String::as_str) {
-        Some("json") => flags::print(&(serde_json::to_string(&summary).expect("it is plain data") + "\n")),
-        _ => flags::print(&summary.to_string()),
+    if flags::is_json(matches) {
+        flags::print(&(serde_json::to_string(&summary).expect("it is plain data") + "\n"));
+    } else {
+        flags::print(&summary.to_string());
     }
     summary.failures.iter().for_each(|failure| flags::say(&format!("error: {failure}")));
     Ok(u8::from(!summary.failures.is_empty()))

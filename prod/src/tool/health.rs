@@ -32,7 +32,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             Ok(status) => standing::causes(status),
             Err(sentence) => sentence.clone(),
         };
-        let line = if standing::is_json(matches) {
+        let line = if flags::is_json(matches) {
             let status = answer.unwrap_or_default();
             let node = target.to_string();
             json!({ "node": node, "healthy": healthy, "detail": detail, "peer": status["peer"], "role": status["role"] }).to_string()

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches, Command};
+use clap::{ArgMatches, Command};
 use zipnet::{Config, PeerAddress, Reader};
 
 use super::Outcome;
@@ -15,9 +15,7 @@ use crate::{admin, flags};
 /// The command line.
 pub(super) fn command() -> Command {
     let count = |name: &'static str, default: &'static str, help: &'static str| {
-        Arg::new(name)
-            .long(name)
-            .value_name("N")
+        flags::option(name, "N")
             .default_value(default)
             .value_parser(clap::value_parser!(u16).range(1..=1000))
             .help(help)
@@ -30,20 +28,11 @@ pub(super) fn command() -> Command {
         .arg(count("servers", "3", "Number of servers"))
         .arg(count("clients", "4", "Number of clients; each publishes a message in every round"))
         .arg(
-            Arg::new("rounds")
-                .long("rounds")
-                .value_name("N")
+            flags::option("rounds", "N")
                 .value_parser(clap::value_parser!(u64).range(1..))
                 .help("Stop after this many rounds"),
         )
-        .arg(
-            Arg::new("period")
-                .long("period")
-                .value_name("TIME")
-                .default_value("2s")
-                .value_parser(flags::duration)
-                .help("Interval between rounds"),
-        )
+        .arg(flags::duration_option("period").default_value("2s").help("Interval between rounds"))
         .arg(bin_dir())
         .arg(keep().help(
             "Keep the nodes' state folders and audit logs in this folder [default: a temporary folder]",

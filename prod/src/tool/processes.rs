@@ -27,17 +27,13 @@ pub(super) type Said = (String, Value);
 
 /// Where the nodes' binaries are.
 pub(super) fn bin_dir() -> Arg {
-    Arg::new("bin-dir")
-        .long("bin-dir")
-        .value_name("FOLDER")
+    flags::option("bin-dir", "FOLDER")
         .help("Folder with the node binaries [default: the folder of this binary]")
 }
 
 /// Where the nodes keep their state.
 pub(super) fn keep() -> Arg {
-    Arg::new("keep")
-        .long("keep")
-        .value_name("FOLDER")
+    flags::option("keep", "FOLDER")
         .help("Keep the nodes' state folders in this folder [default: a temporary folder]")
 }
 

@@ -13,8 +13,8 @@ use zipnet_core::machine::Outcome as Fate;
 use zipnet_node::config::Build;
 use zipnet_node::status::Status;
 
+use super::Outcome;
 use super::node::{self, order_with, page};
-use super::{Outcome, standing};
 use crate::admin::{PENDING, Published};
 use crate::{flags, lines};
 
@@ -34,19 +34,14 @@ pub(super) fn command() -> Command {
              standard input is one message",
         ))
         .arg(
-            Arg::new("file")
-                .long("file")
-                .value_name("FILE")
+            flags::option("file", "FILE")
                 .value_parser(clap::value_parser!(PathBuf))
                 .conflicts_with("message")
                 .help("Publish the bytes of this file as one message; - is standard input"),
         )
         .arg(
-            Arg::new("within")
-                .long("within")
-                .value_name("TIME")
+            flags::duration_option("within")
                 .default_value("2m")
-                .value_parser(flags::duration)
                 .help("Deadline for each message; after it, the message is not sent in any further round"),
         )
 }
@@ -114,7 +109,7 @@ async fn publish(folder: &Path, message: Vec<u8>, matches: &ArgMatches) -> Resul
             Published::named(Fate::Unknown.name())
         });
     }
-    let line = if standing::is_json(matches) {
+    let line = if flags::is_json(matches) {
         serde_json::to_string(&published).expect("it is plain data")
     } else {
         let round = published.round.map(|round| format!(" round=r{round}")).unwrap_or_default();

@@ -54,7 +54,7 @@ pub(super) async fn refuse(folder: &Path, matches: &ArgMatches) -> Outcome {
 }
 
 async fn list(folder: &Path, matches: &ArgMatches) -> Outcome {
-    if matches.get_one::<String>("format").is_some_and(|format| format == "json") {
+    if flags::is_json(matches) {
         let page: Value = page(folder, "/refused").await?;
         flags::print(&format!("{page}\n"));
         return Ok(0);

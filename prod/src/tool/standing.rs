@@ -24,10 +24,6 @@ const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
 const INFALLIBLE: &str = "writing to a string does not fail";
 
-pub(super) fn is_json(matches: &ArgMatches) -> bool {
-    matches.get_one::<String>("format").is_some_and(|format| format == "json")
-}
-
 /// Prints `status`, `nodes`, `members` or `rounds`: once, or with `--watch` until Ctrl-C.
 ///
 /// # Errors
@@ -37,7 +33,7 @@ pub(super) async fn show(
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
 ) -> Outcome {
-    let json = is_json(matches);
+    let json = flags::is_json(matches);
     let look = async || -> Result<String, NotFound> {
         let target = node::target(matches, environment).await?;
         let text = match what {
@@ -271,10 +267,14 @@ pub(super) async fn plan(target: &Target, matches: &ArgMatches) -> Outcome {
         Some(written) => server_or_aggregator(&status, written)?,
         None => status["peer"].as_str().unwrap_or_default().to_owned(),
     };
-    let format = if is_json(matches) { "" } else { "?table" };
+    let format = if flags::is_json(matches) { "" } else { "?table" };
     let answer = target.ask(&format!("/plan/{step}/{peer}{format}")).await?;
     let text = flags::tame(&answer.body);
-    flags::print(&if is_json(matches) { text.into_owned() } else { flags::fitted(&Term::stdout(), &text) });
+    flags::print(&if flags::is_json(matches) {
+        text.into_owned()
+    } else {
+        flags::fitted(&Term::stdout(), &text)
+    });
     Ok(u8::from(answer.status != 200))
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches, Command};
+use clap::{ArgMatches, Command};
 use serde_json::{Value, json};
 use zipnet::{Broadcast, Config, ConnectError, Doubt, ExitCode, Message, Position, Reader, Refused, Round};
 use zipnet_facts::Variable;
@@ -51,50 +51,36 @@ pub(super) fn command() -> Command {
     }
     command
         .arg(
-            Arg::new("listen")
-                .long("listen")
-                .value_name("ADDR")
+            flags::option("listen", "ADDR")
                 .value_parser(clap::value_parser!(SocketAddr))
                 .help("Address to bind to, for example because of a firewall [default: [::]:0]"),
         )
         .arg(
-            Arg::new("from")
-                .long("from")
-                .value_name("ROUND")
+            flags::option("from", "ROUND")
                 .value_parser(round)
                 .help("First round to print, such as r7 [default: the oldest available]"),
         )
-        .arg(
-            Arg::new("resume")
-                .long("resume")
-                .value_name("FILE")
-                .value_parser(clap::value_parser!(PathBuf))
-                .help(
-                    "Resume after the position in this file if it exists, overriding --from, and save the \
+        .arg(flags::option("resume", "FILE").value_parser(clap::value_parser!(PathBuf)).help(
+            "Resume after the position in this file if it exists, overriding --from, and save the \
                      position of each confirmed round to it",
-                ),
-        )
+        ))
         .arg(
-            Arg::new("count")
-                .long("count")
-                .value_name("N")
+            flags::option("count", "N")
                 .value_parser(clap::value_parser!(u64).range(1..))
                 .help("Stop after this many rounds"),
         )
-        .arg(Arg::new("within").long("within").value_name("TIME").value_parser(flags::duration).help(
+        .arg(flags::duration_option("within").help(
             "Stop after this time, such as 500ms, 60s or 2m; with --count, fail if fewer rounds arrived",
         ))
         .arg(
-            Arg::new("state-dir")
-                .long("state-dir")
-                .value_name("FOLDER")
+            flags::option("state-dir", "FOLDER")
                 .help("Folder for the address book [default: a temporary folder]"),
         )
-        .arg(Arg::new("evidence").long("evidence").value_name("FOLDER").help(
+        .arg(flags::option("evidence", "FOLDER").help(
             "Write a file to this folder for each server that signed two different records for one round; \
              check it with zipnet evidence verify",
         ))
-        .arg(Arg::new("receipts").long("receipts").value_name("FOLDER").help(
+        .arg(flags::option("receipts", "FOLDER").help(
             "Write a receipt to this folder for each message of a confirmed round; check it with zipnet \
              receipt verify",
         ))
