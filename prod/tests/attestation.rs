@@ -10,10 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::support::attacker::{Attacker, address, hear};
+use crate::support::attacker::{Attacker, address, hear, try_say};
 use crate::support::kernel::Kernel;
-use crate::support::{COMMITTEE_SECRET, Instance, Line, NAME, Node, run, secret_of, until, variables};
-use nix::sys::signal::Signal;
+use crate::support::{Instance, Line, Node, run, server_variables, until, variables};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -66,17 +65,17 @@ struct Desk {
 }
 
 impl Desk {
-    /// Collateral is valid for 30 days, and is so many days old.
-    fn new(age_days: u64) -> Self {
+    /// Collateral is valid for 30 days, and is so many days old. The manifest has admitted `images` for a day.
+    fn new(age_days: u64, images: &[Measurement]) -> Self {
         let (folder, now) = (tempfile::tempdir().unwrap(), now());
         let key =
             tool(&["manifest", "key", "--to", &folder.path().join("release.key").display().to_string()]);
         let vendor = Vendor::new(b"the platforms of these tests", Date(now.0 - 100 * DAY));
         let desk = Self { folder, key: key.trim().to_owned(), vendor };
         fs::create_dir(desk.path("collateral")).unwrap();
-        fs::write(desk.path("collateral/standard.json"), desk.collateral(Date(now.0 - age_days * DAY)))
-            .unwrap();
+        desk.issue_collateral(Date(now.0 - age_days * DAY));
         fs::write(desk.path("root"), desk.vendor.root()).unwrap();
+        desk.release(Date(now.0 - DAY), images);
         desk
     }
 
@@ -88,8 +87,10 @@ impl Desk {
         self.path(name).display().to_string()
     }
 
-    fn collateral(&self, issued: Date) -> String {
-        self.vendor.collateral(&Bulletin::quiet(FMSPC, issued))
+    /// Writes the collateral that nodes read.
+    fn issue_collateral(&self, issued: Date) {
+        let collateral = self.vendor.collateral(&Bulletin::quiet(FMSPC, issued));
+        fs::write(self.path("collateral/standard.json"), collateral).unwrap();
     }
 
     /// Signs a manifest that admits these images from `since` on, after the one that is there, and puts it into its place.
@@ -149,7 +150,7 @@ impl Desk {
         self.place(node, guest);
         node.variables.extend(self.gate());
         if node.role != "client" {
-            node.variables.insert("ZIPNET_GATED_CLIENTS".to_owned(), "true".to_owned());
+            node.set("ZIPNET_GATED_CLIENTS", "true");
         }
     }
 }
@@ -219,56 +220,35 @@ fn what_is_wrong_with_manifest_or_collateral_is_said_before_a_node_starts() {
             "other.json cannot be read: it is not a regular file",
         ),
         (
-            |desk, _| {
-                fs::write(desk.path("collateral/standard.json"), desk.collateral(Date(now().0 - 31 * DAY)))
-                    .unwrap()
-            },
+            |desk, _| desk.issue_collateral(Date(now().0 - 31 * DAY)),
             "collateral-expired: have TCB info, valid before ",
         ),
-        (
-            |desk, _| {
-                fs::write(desk.path("collateral/standard.json"), desk.collateral(now().after(DAY))).unwrap()
-            },
-            "collateral-from-the-future: ",
-        ),
+        (|desk, _| desk.issue_collateral(now().after(DAY)), "collateral-from-the-future: "),
     ];
     let state = tempfile::tempdir().unwrap();
     let check = |desk: &Desk, spoil: Spoil| {
-        let mut all = variables([
-            ("ZIPNET_INSTANCE", NAME),
-            ("ZIPNET_SECRET", &secret_of("server-1")),
-            ("ZIPNET_COMMITTEE_SECRET", COMMITTEE_SECRET),
-            ("ZIPNET_LISTEN", "127.0.0.1:0"),
-            ("ZIPNET_STATE_DIR", &state.path().join("state").display().to_string()),
-            ("ZIPNET_ATTESTATION", "none"),
-        ]);
+        let mut all = server_variables("server-1", &state.path().join("state"));
+        all.extend(variables([("ZIPNET_ATTESTATION", "none")]));
         all.extend(desk.gate());
         spoil(desk, &mut all);
         run("server", &["check"], &all)
     };
     for (spoil, sentence) in cases {
-        let desk = Desk::new(1);
-        desk.release(Date(now().0 - DAY), &[NEW]);
-        let ended = check(&desk, spoil);
-        assert_eq!(ended.code, 78, "{sentence}: {}", ended.stderr);
-        assert!(ended.stderr.contains(sentence), "{sentence}: {}", ended.stderr);
+        let desk = Desk::new(1, &[NEW]);
+        check(&desk, spoil).assert_stderr(sentence).assert_code(78);
         assert!(!state.path().join("state").exists(), "nothing was written");
     }
-    let desk = Desk::new(1);
-    desk.release(Date(now().0 - DAY), &[NEW]);
-    let ended = check(&desk, |_, _| {});
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    let desk = Desk::new(1, &[NEW]);
+    check(&desk, |_, _| {}).assert_code(0);
 }
 
 #[test]
 fn an_instance_that_is_gated_throughout_follows_its_manifest() {
     be_a_node();
-    let desk = Desk::new(1);
-    desk.release(Date(now().0 - DAY), &[OLD, NEW]);
+    let desk = Desk::new(1, &[OLD, NEW]);
     let (old, new) = (desk.guest(OLD), desk.guest(NEW));
-    let mut instance = Instance::new(2, |node| {
-        desk.enrol(node, if node.name == "server-3" { &old } else { &new });
-    });
+    let mut instance =
+        Instance::new(2, |node| desk.enrol(node, if node.name == "server-3" { &old } else { &new }));
     instance.start_all();
     let judging = instance.servers[0].process().wait_event("judging-by");
     assert!(
@@ -300,14 +280,13 @@ fn an_instance_that_is_gated_throughout_follows_its_manifest() {
         ] {
             silent.variables.remove(name);
         }
-        silent.variables.insert("ZIPNET_ATTESTATION".to_owned(), "none".to_owned());
-        silent.variables.insert("ZIPNET_BOOTSTRAP".to_owned(), asks.peer.clone());
+        silent.set("ZIPNET_ATTESTATION", "none");
+        silent.set("ZIPNET_BOOTSTRAP", asks.peer.clone());
         silent.begin();
         silent.process().wait_text("attestation none: this node presents no attestation evidence");
         let refused = silent.process().wait_event("refused-by-peer");
         assert_eq!(refused.field("reason"), Some("attestation;"), "{}", refused.raw);
-        silent.process_mut().signal(Signal::SIGTERM);
-        assert_eq!(silent.process_mut().code(), 0, "{}", silent.process().tail());
+        silent.stop();
     }
 
     // Half a manifest changes nothing; a whole one withdraws the old image.
@@ -334,29 +313,26 @@ fn an_instance_that_is_gated_throughout_follows_its_manifest() {
 
     // Its host rolls to the new one.
     let late = &mut instance.servers[2];
-    late.process_mut().signal(Signal::SIGTERM);
-    assert_eq!(late.process_mut().code(), 0, "{}", late.process().tail());
+    late.stop();
     desk.place(late, &new);
     late.start();
     instance.wait_rounds(2);
     assert_eq!(runs("v34", &instance.servers[0]), 3);
     for node in instance.nodes_mut() {
-        node.process_mut().signal(Signal::SIGTERM);
-        assert_eq!(node.process_mut().code(), 0, "{}", node.process().tail());
+        node.stop();
     }
 
     // The file of what was seen is in the way of older manifests.
     fs::write(desk.path("manifest.json"), &manifest).unwrap();
     let first = &mut instance.servers[0];
     first.begin();
-    assert_eq!(first.process_mut().code(), 78, "{}", first.process().tail());
+    first.process_mut().assert_exits(78);
     first.process().wait_text("has number 1, but this node has already seen 2; install the newest ones");
 }
 
 #[test]
 fn operators_are_told_before_evidence_ends() {
-    let desk = Desk::new(20);
-    desk.release(Date(now().0 - DAY), &[NEW]);
+    let desk = Desk::new(20, &[NEW]);
     let guest = desk.guest(NEW);
     let mut instance = Instance::new(0, |node| {
         desk.place(node, &guest);
@@ -373,10 +349,9 @@ fn operators_are_told_before_evidence_ends() {
     assert_eq!(server.metric("zipnet_evidence_ending", "collateral-expired"), 1);
 
     // With new collateral there is nothing to say.
-    fs::write(desk.path("collateral/standard.json"), desk.collateral(Date(now().0 - DAY))).unwrap();
+    desk.issue_collateral(Date(now().0 - DAY));
     until("nothing ends any more", || (server.metric("zipnet_evidence_ending", "") == 0).then_some(()));
-    server.process_mut().signal(Signal::SIGTERM);
-    assert_eq!(server.process_mut().code(), 0, "{}", server.process().tail());
+    server.stop();
 }
 
 /// Somebody who says that he is a client, and has a genuine quote.
@@ -402,8 +377,7 @@ impl Stranger {
         let link = Prover { exporter: &exporter, role: Role::Client, peer: &peer, verifier: &verifier };
         let mut hello = self.attacker.hello(connection);
         hello.attestation = Some(self.boot.evidence(&link, &self.quote).encode());
-        let hello = Frame::Hello(Box::new(hello)).encode();
-        connection.send(Channel::Control, hello.into()).unwrap_or_default();
+        try_say(connection, &Frame::Hello(Box::new(hello)));
     }
 
     /// How long it takes from the first packet until it is welcome.
@@ -437,12 +411,9 @@ async fn show_quotes(machine: Arc<Machine>, number: u8, to: Address, stop: Arc<A
 #[test]
 #[expect(clippy::print_stderr, reason = "whoever measures wants to read it")]
 fn whoever_shows_a_quote_is_welcome_within_moments() {
-    let desk = Desk::new(1);
-    desk.release(Date(now().0 - DAY), &[NEW]);
+    let desk = Desk::new(1, &[NEW]);
     let guest = desk.guest(NEW);
-    let mut instance = Instance::new(0, |node| {
-        desk.enrol(node, &guest);
-    });
+    let mut instance = Instance::new(0, |node| desk.enrol(node, &guest));
     let server = &mut instance.servers[0];
     server.start();
     let to = address(server);
@@ -464,12 +435,9 @@ fn whoever_shows_a_quote_is_welcome_within_moments() {
 
 #[test]
 fn strangers_with_quotes_cost_no_rounds() {
-    let desk = Desk::new(1);
-    desk.release(Date(now().0 - DAY), &[NEW]);
+    let desk = Desk::new(1, &[NEW]);
     let guest = desk.guest(NEW);
-    let mut instance = Instance::new(2, |node| {
-        desk.enrol(node, &guest);
-    });
+    let mut instance = Instance::new(2, |node| desk.enrol(node, &guest));
     instance.start_all();
     instance.wait_rounds(3);
     let server = &instance.servers[0];

@@ -8,16 +8,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use zipnet_core::checkpoint::{Note, Origin};
 use zipnet_core::id::Digest;
-use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_reports::audit_log::{Entry, Header, Reader, Writer};
 
-use crate::support::{Ended, Instance, NAME, run, secret_of, until};
+use crate::support::attacker::identity;
+use crate::support::{Ended, Instance, NAME, until, zipnet};
 
 /// Whose log is changed. It has one file.
 const CULPRIT: &str = "server-1";
@@ -60,8 +59,7 @@ fn honest_logs_are_verified_also_those_of_a_killed_server() {
     let mut alone = RUN.clone();
     alone.files.retain(|node, _| node == CULPRIT);
     finds(&alone.audit(&[]), 3, "cannot tell", "witnesses", "no other log vouches");
-    let nowhere = run("zipnet", &["audit", "/nowhere"], &BTreeMap::new());
-    assert!(nowhere.code == 3 && nowhere.stdout.contains("/nowhere"), "{}", nowhere.stdout);
+    zipnet(&["audit", "/nowhere"]).assert_code(3).assert_stdout("/nowhere");
 }
 
 #[test]
@@ -282,16 +280,16 @@ impl Run {
         let mut instance = Instance::start(2, |node| {
             if node.role != "client" {
                 let folder = node.folder.with_extension("logs").display().to_string();
-                node.variables.insert("ZIPNET_AUDIT_LOG".to_owned(), folder);
+                node.set("ZIPNET_AUDIT_LOG", folder);
             } else if node.name == "client-1" {
-                node.variables.insert("ZIPNET_MESSAGE".to_owned(), "no\ttext".to_owned());
+                node.set("ZIPNET_MESSAGE", "no\ttext");
             }
         });
         let state = instance.folder().join("reader");
         let from = ["tail", "--instance", NAME, "--bootstrap", &instance.aggregator.peer, "--count", "4"];
         let to = ["--format", "json", "--state-dir", state.to_str().unwrap()];
-        let read = run("zipnet", &[&from[..], &to].concat(), &BTreeMap::new());
-        assert_eq!(read.code, 0, "{}", read.stderr);
+        let read = zipnet(&[&from[..], &to].concat());
+        read.assert_code(0);
         let broadcasts = read.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         wait_witnessed(&instance);
         instance.servers[2].process_mut().kill();
@@ -300,8 +298,7 @@ impl Run {
         wait_witnessed(&instance);
         let mut files = BTreeMap::new();
         for node in instance.nodes_mut().filter(|node| node.role != "client") {
-            node.process().signal(Signal::SIGTERM);
-            assert_eq!(node.process_mut().code(), 0, "{}", node.process().tail());
+            node.stop();
             files.insert(node.name.clone(), files_beside(&node.folder));
         }
         Self { files, broadcasts }
@@ -331,15 +328,14 @@ impl Run {
         for (number, bytes) in self.files.values().flatten().enumerate() {
             fs::write(folder.path().join(format!("{number}.audit")), bytes).unwrap();
         }
-        run("zipnet", &[&["audit", folder.path().to_str().unwrap()], flags].concat(), &BTreeMap::new())
+        zipnet(&[&["audit", folder.path().to_str().unwrap()], flags].concat())
     }
 }
 
 /// Waits until the first two servers have written down a checkpoint of each file of the others.
 fn wait_witnessed(instance: &Instance) {
     for witness in &instance.servers[..2] {
-        let others =
-            instance.servers.iter().chain([&instance.aggregator]).filter(|it| it.name != witness.name);
+        let others = instance.servers_and_aggregator().filter(|it| it.name != witness.name);
         for process in others.flat_map(|it| files_beside(&it.folder)).map(|file| read(&file).header.process) {
             let names = |it: &Entry| matches!(&it.account.fact, Fact::Witnessed { checkpoint, .. } if checkpoint.contains(&process));
             until("a file is witnessed", || {
@@ -359,10 +355,6 @@ fn files_beside(state: &Path) -> Vec<Vec<u8>> {
 fn read(bytes: &[u8]) -> AuditLog {
     let mut reader = Reader::open(std::io::Cursor::new(bytes)).unwrap().unwrap();
     AuditLog { entries: reader.entries().unwrap(), header: reader.header }
-}
-
-fn identity(name: &str) -> Identity {
-    Identity::from_secret(&NodeSecret::from_bytes(hex::decode(secret_of(name)).unwrap().try_into().unwrap()))
 }
 
 fn last<'a>(entries: &'a mut [Entry], name: &str) -> &'a mut Fact {

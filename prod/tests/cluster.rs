@@ -1,24 +1,18 @@
 //! Looking at all nodes, from near and far, and moving leadership and membership.
 
 use std::net::{TcpListener, TcpStream};
-use std::process::Command;
 
 use nix::sys::signal::Signal;
-use serde_json::Value;
 
-use crate::support::{Ended, Instance, Node, Process, binary, exchange, run, until, variables};
+use crate::support::{Instance, Node, Process, exchange, until, variables, zipnet};
 
 fn with_metrics(node: &mut Node) {
     let free = TcpListener::bind("127.0.0.1:0").and_then(|port| port.local_addr()).expect("a port is free");
-    node.variables.insert("ZIPNET_METRICS".to_owned(), free.to_string());
+    node.set("ZIPNET_METRICS", free.to_string());
 }
 
 fn endpoint(node: &Node) -> &str {
     &node.variables["ZIPNET_METRICS"]
-}
-
-fn zipnet(arguments: &[&str]) -> Ended {
-    run("zipnet", arguments, &variables([]))
 }
 
 #[test]
@@ -28,10 +22,10 @@ fn any_server_shows_all_nodes_and_their_health() {
         let nodes = until("all answers", || {
             let listed =
                 zipnet(&["nodes", "--endpoint", &format!("http://{}/", endpoint(asked)), "--format", "json"]);
-            let nodes = serde_json::from_str::<Value>(&listed.stdout).unwrap()["nodes"].as_array()?.clone();
+            let nodes = listed.json()["nodes"].as_array()?.clone();
             (nodes.len() == 4 && nodes.iter().all(|node| node["uptime_s"].is_u64())).then_some(nodes)
         });
-        for node in instance.servers.iter().chain([&instance.aggregator]) {
+        for node in instance.servers_and_aggregator() {
             let row = nodes.iter().find(|row| row["peer"] == node.id()).unwrap();
             assert_eq!(format!("{}@{}", node.id(), row["address"].as_str().unwrap()), node.peer);
             assert!(row["build"].as_str().unwrap().starts_with(env!("CARGO_PKG_VERSION")));
@@ -50,7 +44,7 @@ fn any_server_shows_all_nodes_and_their_health() {
 
     // A client that pins a stranger declines, and rounds go on without it.
     instance.clients[0].process_mut().kill();
-    instance.clients[0].variables.insert("ZIPNET_SERVERS".to_owned(), "ab".repeat(32));
+    instance.clients[0].set("ZIPNET_SERVERS", "ab".repeat(32));
     instance.clients[0].start();
     for (node, note) in
         [(&instance.aggregator, "reason pin-missing"), (&instance.servers[0], "clients-missing")]
@@ -61,19 +55,12 @@ fn any_server_shows_all_nodes_and_their_health() {
 
     // Its output is a pipe here, and errors go to standard error.
     let watched = endpoint(&instance.servers[2]).to_owned();
-    let mut watch = Command::new(binary("zipnet"));
-    let mut watch = Process::start(
-        "watch",
-        watch.args(["status", "--watch", "200ms", "--endpoint", &watched]),
-        &variables([]),
-    );
+    let mut watch =
+        Process::of("zipnet", &["status", "--watch", "200ms", "--endpoint", &watched], &variables([]));
     instance.servers[2].process_mut().kill();
-    let health = zipnet(&["health", "--endpoint", &all]);
-    assert!(
-        health.code == 1 && health.stdout.contains(&format!("{watched} is unhealthy: no node answers")),
-        "{}",
-        health.stdout
-    );
+    zipnet(&["health", "--endpoint", &all])
+        .assert_code(1)
+        .assert_stdout(&format!("{watched} is unhealthy: no node answers"));
     until("it keeps asking", || (watch.lines().len() >= 2).then_some(()));
     watch.signal(Signal::SIGINT);
     assert_eq!(watch.code(), 0);
@@ -84,12 +71,10 @@ fn leadership_is_handed_over_and_a_server_leaves_with_one_command() {
     let mut instance = Instance::start(2, with_metrics);
     let leader = instance.leader();
     let (next, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    let refused = instance.servers[next].tool(&["transfer-leadership"]);
-    assert!(
-        refused.code == 1 && refused.stderr.contains("run this command on the leader"),
-        "{}",
-        refused.stderr
-    );
+    instance.servers[next]
+        .tool(&["transfer-leadership"])
+        .assert_code(1)
+        .assert_stderr("run this command on the leader");
     let moved = instance.servers[leader].tool(&["transfer-leadership", &instance.servers[next].id()[..8]]);
     assert_eq!((moved.code, instance.leader()), (0, next), "{}", moved.stderr);
 
@@ -109,7 +94,7 @@ fn leadership_is_handed_over_and_a_server_leaves_with_one_command() {
 fn libraries_log_only_where_the_filter_names_them() {
     let mut instance = Instance::new(0, |_| {});
     for (server, filter) in instance.servers.iter_mut().zip(["info,openraft=debug", "debug"]) {
-        server.variables.insert("RUST_LOG".to_owned(), filter.to_owned());
+        server.set("RUST_LOG", filter);
         server.start();
         server.process().wait_event("leader");
         let has_lines =

@@ -14,7 +14,7 @@ use crate::support::{binary, run};
 const ROLL: &str = "may serve one instance: roll one node at a time\n";
 
 fn build_info(name: &str) -> Value {
-    serde_json::from_str(&run(name, &["build-info", "--format", "json"], &BTreeMap::new()).stdout).unwrap()
+    run(name, &["build-info", "--format", "json"], &BTreeMap::new()).json()
 }
 
 fn fixture(release: &str, file: &str) -> String {

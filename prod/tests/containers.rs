@@ -31,8 +31,7 @@ fn the_variables_of_kubernetes_services_are_passed_over_and_typos_are_not() {
         settings.extend(links.map(|(name, value)| (format!("{service}_{name}"), value.to_owned())));
     }
     for command in [&["check"][..], &["config", "show"]] {
-        let checked = run("aggregator", command, &settings);
-        assert_eq!(checked.code, 0, "{}", checked.stderr);
+        run("aggregator", command, &settings).assert_code(0);
     }
     settings.insert("ZIPNET_PORT".to_owned(), "4100".to_owned());
     assert_eq!(run("aggregator", &["check"], &settings).code, 78);
@@ -66,7 +65,7 @@ fn systemd_is_told_when_a_node_is_up_and_when_it_stops() {
         String::from_utf8_lossy(&text[..len]).lines().any(|line| line == state).then_some(())
     };
     for node in instance.nodes_mut().skip(2) {
-        node.variables.insert("NOTIFY_SOCKET".to_owned(), path.display().to_string());
+        node.set("NOTIFY_SOCKET", path.display().to_string());
         node.begin();
         until("it is ready", || told("READY=1"));
         assert_eq!(node.tool(&["status"]).code, 0);

@@ -20,11 +20,10 @@ use zipnet_node::consensus::types::{Payload, Vote};
 use zipnet_node::event::Event;
 use zipnet_node::world::Channel;
 
+use crate::support::PATIENCE;
+use crate::support::attacker::identity;
 use crate::support::disk::{Kept, Syncs, TestDisk, lock};
 use crate::support::world::{Task, Watch, variables};
-
-/// How long anything may take on a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
 
 /// What is claimed by messages, and looked for on disks.
 const CLAIMS: [&str; 5] = ["vote", "append", "commit", "partial", "record"];
@@ -204,10 +203,7 @@ async fn rounds(syncs: Syncs, count: u64, middle: Middle) -> Court {
         let variables = variables(role, &name, &folder, bootstrap.as_deref());
         let task = if role == Role::Server {
             let disk = TestDisk::new(&folder, syncs);
-            let secret = zipnet_core::key::NodeSecret::from_bytes(
-                zipnet_core::id::UniqueId::from_text(&variables["ZIPNET_SECRET"]).0,
-            );
-            let me = zipnet_core::key::Identity::from_secret(&secret).peer();
+            let me = identity(&name).peer();
             lock(&court).disks.insert(me, disk.clone());
             let (watched, ended) = (Arc::clone(&court), Arc::clone(&over));
             let watch: Watch = Arc::new(move |to, channel, message| {

@@ -8,7 +8,7 @@ use std::future::ready;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -26,9 +26,9 @@ use zipnet_tdx::tcb::Status;
 use zipnet_tdx::verifier::Verifier;
 use zipnet_tdx_mock::platform::{self, FMSPC, Guest, Machine};
 use zipnet_tdx_mock::vendor::{Bulletin, Vendor};
-use zipnet_world::attestation::{Criteria, Trust};
+use zipnet_world::attestation::{Criteria, Trust, now};
 
-use crate::durability::PATIENCE;
+use crate::support::PATIENCE;
 use crate::support::disk::{Syncs, TestDisk, lock};
 use crate::support::world::{Task, variables};
 
@@ -56,7 +56,7 @@ struct Scene {
 
 impl Scene {
     fn new() -> Self {
-        let now = Date(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs());
+        let now = now();
         let vendor = Vendor::new(b"a gated committee", Date(now.0 - 100 * DAY));
         let files = TempDir::new().unwrap();
         let bulletin = Bulletin::quiet(FMSPC, Date(now.0 - DAY));

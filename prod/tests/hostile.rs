@@ -1,10 +1,8 @@
 //! A committee that goes on while others do their worst: strangers on the network, and nodes that lie with real keys.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::process::Command as Program;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -37,12 +35,10 @@ use zipnet_node::gossip::book::PeerEntry;
 use zipnet_node::world::{Address, Channel, Connection, Link};
 use zipnet_world::network::QuicConnection;
 
-use crate::support::attacker::{Attacker, address, hear, identity, say, shown_out};
+use crate::support::attacker::{Attacker, address, hear, identity, say, shown_out, try_say};
 use crate::support::disk::{Syncs, TestDisk};
 use crate::support::world::{Task, Watch};
-use crate::support::{
-    COMMITTEE_SECRET, Instance, NAME, Node, PATIENCE, Process, binary, run, until, variables,
-};
+use crate::support::{COMMITTEE_SECRET, Instance, NAME, Node, PATIENCE, Process, until, variables, zipnet};
 
 /// Bytes that mean nothing, the same in every run.
 fn rubbish(len: usize, seed: u32) -> Bytes {
@@ -197,15 +193,15 @@ fn strangers_do_not_stop_a_committee() {
 fn strangers_take_no_room_of_those_who_belong_here() {
     let mut instance = Instance::new(3, |node| {
         if node.role != "client" {
-            node.variables.insert("ZIPNET_STRANGERS_MAX".to_owned(), "8".to_owned());
+            node.set("ZIPNET_STRANGERS_MAX", "8");
         }
         if node.name == "client-3" {
-            node.variables.insert("ZIPNET_MESSAGE".to_owned(), "late, and heard".to_owned());
+            node.set("ZIPNET_MESSAGE", "late, and heard");
         }
     });
     let mut late = instance.clients.pop().unwrap();
     instance.start_all();
-    late.variables.insert("ZIPNET_BOOTSTRAP".to_owned(), instance.servers[0].peer.clone());
+    late.set("ZIPNET_BOOTSTRAP", instance.servers[0].peer.clone());
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
 
@@ -216,20 +212,7 @@ fn strangers_take_no_room_of_those_who_belong_here() {
         let name = format!("stranger-{}", number.fetch_add(1, Ordering::Relaxed));
         Attacker::from(Ipv4Addr::new(127, 0, 0, host), &name, Role::Client, None)
     };
-    let refused = |stranger: &Attacker, to: &Address| {
-        runtime.block_on(async {
-            let connection = stranger.dial(to).await;
-            say(&connection, &Frame::Hello(Box::new(stranger.hello(&connection))));
-            loop {
-                let (_, frame) = hear(&connection).await.expect("a reason comes before the end");
-                match Frame::decode(&frame) {
-                    Ok(Frame::HelloRefused { reason }) => break reason,
-                    Ok(Frame::Welcome) => panic!("it was let in"),
-                    _ => {}
-                }
-            }
-        })
-    };
+    let refused = |stranger: &Attacker, to: &Address| runtime.block_on(stranger.refusal(to));
     let mut here = Vec::new();
     for to in &targets {
         for host in [11, 11, 12, 12, 13, 13, 14, 14] {
@@ -284,8 +267,7 @@ fn servers_that_are_none(instance: &Instance, runtime: &Runtime, target: &Node) 
     // They live until what they say was judged.
     let attack = runtime.block_on(async {
         let guesser = Attacker::new("guesser", Role::Server, Some("a guess at the committee secret"));
-        let guessed = guesser.dial(&to).await;
-        say(&guessed, &Frame::Hello(Box::new(guesser.hello(&guessed))));
+        let guessed = guesser.greet(&to).await;
         // A hello that was right on another connection, said again by the same node and by another.
         let first = insider.dial(&to).await;
         let hello = Frame::Hello(Box::new(insider.hello(&first)));
@@ -341,18 +323,19 @@ fn servers_that_are_none(instance: &Instance, runtime: &Runtime, target: &Node) 
     instance.wait_rounds(2);
 }
 
-/// Variables of a node as they are for a process, for a node within this one.
-fn variables_of(node: &Node, instance: &Instance) -> BTreeMap<String, String> {
+/// Runs `node` within this process, in a new state folder, with `watch` on the messages that it sends.
+fn start_watched(instance: &Instance, role: Role, node: &Node, folder: &str, watch: Watch) -> Task {
     let mut variables = node.variables.clone();
     variables.insert("ZIPNET_BOOTSTRAP".to_owned(), instance.servers[0].peer.clone());
-    variables
+    let disk = TestDisk::new(&instance.folder().join(folder), Syncs::Prompt);
+    Task::start(role, &variables, disk, watch, Arc::new(|_| {}))
 }
 
 #[test]
 fn lies_with_real_keys_are_refused_or_come_to_nothing() {
     let mut instance = Instance::start(2, |node| {
         if node.name == "client-1" {
-            node.variables.insert("ZIPNET_MESSAGE".to_owned(), "the first message".to_owned());
+            node.set("ZIPNET_MESSAGE", "the first message");
         }
     });
     let runtime = Runtime::new().unwrap();
@@ -380,12 +363,11 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
             Some(vec![message.clone(), second.into()])
         })
     };
-    let disk = TestDisk::new(&instance.folder().join("liar"), Syncs::Prompt);
-    let liar = Task::start(Role::Client, &variables_of(&liar, &instance), disk, watch, Arc::new(|_| {}));
+    let liar = start_watched(&instance, Role::Client, &liar, "liar", watch);
     wait_counted(&instance.aggregator, "envelope", "equivocation", 3);
-    let opened = instance.servers[0].metric("zipnet_rounds_finalized_total", "");
+    let opened = finalized(&instance.servers[0]);
     instance.wait_rounds(2);
-    assert!(instance.servers[0].metric("zipnet_rounds_finalized_total", "") > opened);
+    assert!(finalized(&instance.servers[0]) > opened);
     mute.store(true, Ordering::Relaxed);
     // The message of an honest client has landed all the same.
     instance.clients[0].process().wait_for(0, "its message to land", |line| {
@@ -393,8 +375,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
     });
 
     // An aggregator that lies about who takes part. With the same keys, since the servers approve no other.
-    instance.aggregator.process().signal(Signal::SIGTERM);
-    assert_eq!(instance.aggregator.process_mut().code(), 0);
+    instance.aggregator.stop();
     let key = identity("aggregator-1");
     let forged = Arc::new(AtomicU64::new(0));
     let watch: Watch = {
@@ -426,9 +407,8 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
             }
         })
     };
-    let disk = TestDisk::new(&instance.folder().join("lying-aggregator"), Syncs::Prompt);
-    let variables = variables_of(&instance.aggregator, &instance);
-    let aggregator = Task::start(Role::Aggregator, &variables, disk, watch, Arc::new(|_| {}));
+    let aggregator =
+        start_watched(&instance, Role::Aggregator, &instance.aggregator, "lying-aggregator", watch);
     let sum = |reason: &str| {
         instance.servers.iter().map(|server| counted(server, "aggregate", reason)).sum::<u64>()
     };
@@ -475,9 +455,7 @@ fn pester(runtime: &Runtime, name: &str, role: Role, to: Address) -> tokio::task
     runtime.spawn(async move {
         loop {
             if let Ok(connection) = stranger.link.dial(&to).await {
-                let hello = hello_about_a_log(&stranger, &connection);
-                // The node may have closed it already.
-                connection.send(Channel::Control, hello.encode().into()).unwrap_or_default();
+                try_say(&connection, &hello_about_a_log(&stranger, &connection));
                 sleep(Duration::from_millis(30)).await;
             }
             sleep(Duration::from_millis(10)).await;
@@ -530,7 +508,7 @@ fn strangers_that_speak_of_a_log_take_none_from_fresh_servers() {
     let mut tasks = Vec::new();
     for node in &mut instance.servers {
         if let Some(bootstrap) = &bootstrap {
-            node.variables.insert("ZIPNET_BOOTSTRAP".to_owned(), bootstrap.clone());
+            node.set("ZIPNET_BOOTSTRAP", bootstrap);
         }
         node.start();
         let name = format!("stranger of {}", node.name);
@@ -542,7 +520,7 @@ fn strangers_that_speak_of_a_log_take_none_from_fresh_servers() {
         wait_counted(server, "hello", "malformed", 50);
     }
     for node in instance.nodes_mut().skip(3) {
-        node.variables.insert("ZIPNET_BOOTSTRAP".to_owned(), bootstrap.clone().unwrap());
+        node.set("ZIPNET_BOOTSTRAP", bootstrap.clone().unwrap());
         node.start();
     }
     instance.wait_rounds(2);
@@ -558,8 +536,7 @@ async fn lead_astray(leader: &Attacker, victim: &Node, number: u8) -> QuicConnec
     // What gave up its log may still be on its way out.
     let connection = 'entered: loop {
         let connection = leader.dial(&address(victim)).await;
-        let hello = Frame::Hello(Box::new(leader.hello(&connection)));
-        connection.send(Channel::Control, hello.encode().into()).unwrap_or_default();
+        try_say(&connection, &Frame::Hello(Box::new(leader.hello(&connection))));
         while let Ok((channel, frame)) = hear(&connection).await {
             match Frame::decode(&frame) {
                 Ok(Frame::Hello(hello)) if channel == Channel::Control => store = hello.store,
@@ -664,7 +641,7 @@ fn nothing_is_read_before_acceptance_and_the_book_keeps_the_committee() {
     let _entered = runtime.enter();
     let (server, aggregator) = (&instance.servers[0], &instance.aggregator);
     let mut genuine: Vec<String> =
-        instance.servers.iter().chain([aggregator]).map(|node| node.id().to_owned()).collect();
+        instance.servers_and_aggregator().map(|node| node.id().to_owned()).collect();
     genuine.sort();
 
     let curious = Attacker::new("curious", Role::Client, None);
@@ -747,8 +724,7 @@ fn a_message_that_overtakes_its_welcome_is_heard() {
     let _entered = runtime.enter();
     let client = Attacker::new("hasty", Role::Client, None);
     runtime.block_on(async {
-        let connection = client.dial(&address(&instance.aggregator)).await;
-        say(&connection, &Frame::Hello(Box::new(client.hello(&connection))));
+        let connection = client.greet(&address(&instance.aggregator)).await;
         while !matches!(hear(&connection).await, Ok((Channel::Control, frame)) if Frame::decode(&frame) == Ok(Frame::Welcome)) {}
         let wanted = wire::encode(&Message::RecordsWanted { from: Round(1) });
         connection.send(Channel::Protocol, Bytes::from_owner(wanted)).unwrap();
@@ -820,7 +796,7 @@ fn a_refusal_by_somebody_met_by_rumour_ends_no_joiner() {
     let teller = Attacker::new("teller", Role::Aggregator, None);
     let joiner = &mut instance.servers[1];
     let bootstrap = format!("{named},{}@{}", teller.own.peer, teller.link.address());
-    joiner.variables.insert("ZIPNET_BOOTSTRAP".to_owned(), bootstrap);
+    joiner.set("ZIPNET_BOOTSTRAP", bootstrap);
     joiner.start();
     let to = address(joiner);
 
@@ -850,11 +826,7 @@ fn a_refusal_by_somebody_met_by_rumour_ends_no_joiner() {
     refusing.abort();
     // The one that was named comes back and is believed.
     instance.servers[0].start();
-    let voters = |node: &Node| {
-        let servers = node.data("/status")["servers"].as_array().cloned().unwrap_or_default();
-        servers.iter().filter(|server| server["vote"] == "voter").count()
-    };
-    until("the joiner to get a vote", || (voters(&instance.servers[1]) >= 2).then_some(()));
+    until("the joiner to get a vote", || (instance.servers[1].voters().len() >= 2).then_some(()));
 }
 
 /// Rounds that a server has finished.
@@ -923,7 +895,7 @@ fn genuine_header(runtime: &Runtime, aggregator: &Address) -> Arc<Header> {
 fn strangers_who_call_themselves_servers_do_not_move_the_aggregator() {
     let mut instance = Instance::start(2, |node| {
         if node.role == "client" {
-            node.variables.insert("ZIPNET_MIN_SERVERS".to_owned(), "2".to_owned());
+            node.set("ZIPNET_MIN_SERVERS", "2");
         }
     });
     instance.wait_rounds(2);
@@ -940,10 +912,8 @@ fn strangers_who_call_themselves_servers_do_not_move_the_aggregator() {
 
     // The aggregator comes back while they are at its door, and while the one server that it was pointed to is away: it knows
     // the others of old.
-    instance.aggregator.process().signal(Signal::SIGTERM);
-    assert_eq!(instance.aggregator.process_mut().code(), 0);
-    instance.servers[0].process().signal(Signal::SIGTERM);
-    assert_eq!(instance.servers[0].process_mut().code(), 0);
+    instance.aggregator.stop();
+    instance.servers[0].stop();
     instance.aggregator.start();
     assert_eq!(address(&instance.aggregator), to, "it has the same port");
     wait_counted(&instance.aggregator, "message", "not-in-roster", 50);
@@ -1020,7 +990,7 @@ fn whoever_calls_himself_an_aggregator_gets_no_envelope() {
     assert_eq!(count(&envelopes), 0, "envelopes go to the aggregator that the header names");
     // Those whom the client is linked with know its address, and tell nobody.
     let (_, port) = client.peer.rsplit_once(':').unwrap();
-    for node in instance.servers.iter().chain([&instance.aggregator]) {
+    for node in instance.servers_and_aggregator() {
         let pages = ["/status", "/metrics", "/readyz?verbose"].map(|path| node.page(path).unwrap().1);
         let lines = node.process().lines().into_iter().map(|line| line.raw);
         for text in lines.chain(pages) {
@@ -1037,8 +1007,7 @@ fn whoever_is_not_listed_is_not_let_in_and_a_voter_is_not_cut_off() {
     };
     let mut instance = Instance::start(2, |node| {
         if node.role == "server" {
-            let all = list(&["server-1", "server-2", "server-3"]);
-            node.variables.insert("ZIPNET_ALLOWED_SERVERS".to_owned(), all);
+            node.set("ZIPNET_ALLOWED_SERVERS", list(&["server-1", "server-2", "server-3"]));
         }
     });
     let mut fourth = instance.servers[0].sibling("server-4");
@@ -1060,9 +1029,8 @@ fn whoever_is_not_listed_is_not_let_in_and_a_voter_is_not_cut_off() {
 
     // One operator forgets a server that has a vote.
     let forgetful = &mut instance.servers[1];
-    forgetful.process().signal(Signal::SIGTERM);
-    assert_eq!(forgetful.process_mut().code(), 0);
-    forgetful.variables.insert("ZIPNET_ALLOWED_SERVERS".to_owned(), list(&["server-1", "server-2"]));
+    forgetful.stop();
+    forgetful.set("ZIPNET_ALLOWED_SERVERS", list(&["server-1", "server-2"]));
     forgetful.start();
     forgetful.process().wait_text("has a vote but is not in ZIPNET_ALLOWED_SERVERS");
     wait_counted(forgetful, "voter", "not-listed", 2);
@@ -1078,30 +1046,15 @@ fn a_servers_secret_admits_nobody_in_another_role() {
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
     let mut third = instance.servers.remove(2);
-    third.process().signal(Signal::SIGTERM);
-    assert_eq!(third.process_mut().code(), 0);
+    third.stop();
     // Whoever holds that server's own secret, and neither the committee's nor its platform, comes while it is away.
     for role in [Role::Aggregator, Role::Client] {
         let thief = Attacker::new(&third.name, role, None);
-        for node in instance.servers.iter().chain([&instance.aggregator]) {
+        for node in instance.servers_and_aggregator() {
             if role == Role::Aggregator && node.role == "aggregator" {
                 continue;
             }
-            runtime.block_on(async {
-                let connection = thief.dial(&address(node)).await;
-                say(&connection, &Frame::Hello(Box::new(thief.hello(&connection))));
-                let refused = loop {
-                    match hear(&connection).await {
-                        Ok((_, frame)) => match Frame::decode(&frame) {
-                            Ok(Frame::HelloRefused { reason }) => break reason,
-                            Ok(Frame::Welcome) => panic!("{} lets it in", node.name),
-                            _ => {}
-                        },
-                        Err(error) => panic!("{}: failed to {error}", node.name),
-                    }
-                };
-                assert_eq!(refused, Refusal::Role, "{}", node.name);
-            });
+            assert_eq!(runtime.block_on(thief.refusal(&address(node))), Refusal::Role, "{}", node.name);
         }
     }
     third.start();
@@ -1126,9 +1079,6 @@ async fn trouble_maker(number: usize, to: Address, stop: Arc<AtomicBool>) {
     let role = [Role::Client, Role::Client, Role::Server, Role::Aggregator][number / 4 % 4];
     let stranger = Attacker::new(&format!("trouble maker {number}"), role, None);
     let wanted: Bytes = wire::encode(&Message::RecordsWanted { from: Round(1) }).to_vec().into();
-    let tell = |connection: &QuicConnection, frame: &Frame| {
-        connection.send(Channel::Control, frame.encode().into()).unwrap_or_default();
-    };
     let mut times: u32 = 0;
     while !stop.load(Ordering::Relaxed) {
         times += 1;
@@ -1137,12 +1087,12 @@ async fn trouble_maker(number: usize, to: Address, stop: Arc<AtomicBool>) {
             0 => {
                 let dialled = timeout(Duration::from_secs(2), stranger.link.dial(&to)).await;
                 let Ok(Ok(connection)) = dialled else { continue };
-                tell(&connection, &Frame::PeersWanted { have: vec![] });
-                tell(&connection, &invented(&stranger, 0, Role::Aggregator));
+                try_say(&connection, &Frame::PeersWanted { have: vec![] });
+                try_say(&connection, &invented(&stranger, 0, Role::Aggregator));
                 if times.is_multiple_of(2) {
-                    tell(&connection, &hello_about_a_log(&stranger, &connection));
+                    try_say(&connection, &hello_about_a_log(&stranger, &connection));
                 } else {
-                    tell(&connection, &Frame::HelloRefused { reason: Refusal::WireVersion });
+                    try_say(&connection, &Frame::HelloRefused { reason: Refusal::WireVersion });
                 }
                 connection
             }
@@ -1152,9 +1102,9 @@ async fn trouble_maker(number: usize, to: Address, stop: Arc<AtomicBool>) {
             },
         };
         for nonce in 0..20 {
-            tell(&connection, &Frame::Ping { nonce });
-            tell(&connection, &Frame::PeersWanted { have: vec![] });
-            tell(&connection, &invented(&stranger, 1, Role::Server));
+            try_say(&connection, &Frame::Ping { nonce });
+            try_say(&connection, &Frame::PeersWanted { have: vec![] });
+            try_say(&connection, &invented(&stranger, 1, Role::Server));
             for _ in 0..20 {
                 connection.send(Channel::Protocol, wanted.clone()).unwrap_or_default();
             }
@@ -1186,6 +1136,13 @@ fn all_keep_their_log(instance: &Instance) {
     }
 }
 
+/// Asserts that the servers and the aggregator still run, keep their log, and finalize rounds.
+fn assert_unharmed(instance: &Instance) {
+    all_live(instance.servers_and_aggregator());
+    all_keep_their_log(instance);
+    instance.wait_rounds(2);
+}
+
 #[test]
 fn many_strangers_at_once_cost_no_round_and_no_memory() {
     let (lasting, strangers) = trouble();
@@ -1193,15 +1150,9 @@ fn many_strangers_at_once_cost_no_round_and_no_memory() {
     instance.wait_rounds(3);
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
-    let nodes: Vec<&Node> = instance.servers.iter().chain([&instance.aggregator]).collect();
-    let abandoned = || -> u64 {
-        instance
-            .servers
-            .iter()
-            .map(|server| server.metric("zipnet_rounds_abandoned_total", ""))
-            .max()
-            .unwrap()
-    };
+    let nodes: Vec<&Node> = instance.servers_and_aggregator().collect();
+    let abandoned_at = |server: &Node| server.metric("zipnet_rounds_abandoned_total", "");
+    let abandoned = || instance.servers.iter().map(abandoned_at).max().unwrap();
     let aggregator = address(&instance.aggregator);
     let header = genuine_header(&runtime, &aggregator);
     let (rounds, lost) = (finalized(&instance.servers[0]), abandoned());
@@ -1277,22 +1228,15 @@ fn a_server_without_a_vote_gives_the_committee_no_state() {
         }
         wait_counted(server, "consensus", "not-member", refused + 6);
     }
-    all_live(instance.servers.iter().chain([&instance.aggregator]));
-    all_keep_their_log(&instance);
-    instance.wait_rounds(2);
+    assert_unharmed(&instance);
     assert_eq!(instance.servers.iter().map(log).collect::<Vec<_>>(), known);
 }
 
 /// A fourth server in this process, once it has a vote.
 fn join_as_member(instance: &Instance, watch: Watch) -> Task {
-    let variables = variables_of(&instance.servers[0].sibling("server-4"), instance);
-    let disk = TestDisk::new(&instance.folder().join("member"), Syncs::Prompt);
-    let member = Task::start(Role::Server, &variables, disk, watch, Arc::new(|_| {}));
-    until("the fourth server to get a vote", || {
-        let status = instance.servers[0].data("/status");
-        let known = status["servers"].as_array()?;
-        (known.iter().filter(|server| server["vote"] == "voter").count() == 4).then_some(())
-    });
+    let member =
+        start_watched(instance, Role::Server, &instance.servers[0].sibling("server-4"), "member", watch);
+    until("the fourth server to get a vote", || (instance.servers[0].voters().len() == 4).then_some(()));
     member
 }
 
@@ -1321,14 +1265,13 @@ fn a_server_that_signs_two_records_is_convicted_by_whoever_reads() {
     let environment = variables([("XDG_STATE_HOME", instance.folder().to_str().unwrap())]);
     let tail = ["tail", "--instance", NAME, "--bootstrap", &member.peer, "--evidence", kept];
     // It asks one server after the other, so the number of rounds until it asks the liar varies.
-    let mut command = Program::new(binary("zipnet"));
-    let mut reader = Process::start("reader", command.args(tail).args(["--from", &from]), &environment);
+    let mut reader = Process::of("zipnet", &[&tail[..], &["--from", &from]].concat(), &environment);
     reader.wait_text("evidence against ");
     reader.signal(Signal::SIGTERM);
     assert_eq!(reader.code(), 1);
     for file in fs::read_dir(kept).unwrap() {
         let file = file.unwrap().path();
-        let verdict = run("zipnet", &["evidence", "verify", file.to_str().unwrap()], &BTreeMap::new());
+        let verdict = zipnet(&["evidence", "verify", file.to_str().unwrap()]);
         let sentence = format!("server {} has signed two records of ", identity("server-4").peer());
         assert!(verdict.code == 0 && verdict.stdout.starts_with(&sentence), "{}", verdict.stdout);
     }
@@ -1338,11 +1281,10 @@ fn a_server_that_signs_two_records_is_convicted_by_whoever_reads() {
 #[test]
 fn a_server_witnesses_only_members_only_what_they_signed_and_not_too_often() {
     let mut instance = Instance::start(2, |node| {
-        node.variables.insert("RUST_LOG".to_owned(), "info,zipnet_node::links=debug".to_owned());
+        node.set("RUST_LOG", "info,zipnet_node::links=debug");
     });
     instance.wait_rounds(3);
-    instance.aggregator.process().signal(Signal::SIGTERM);
-    assert_eq!(instance.aggregator.process_mut().code(), 0);
+    instance.aggregator.stop();
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
     let server = &instance.servers[0];
@@ -1443,9 +1385,7 @@ fn a_holder_of_the_secret_ends_no_server_by_what_it_sends() {
     let sent = runtime.block_on(async { futures_util::future::join_all(insiders).await });
     let sent: u64 = sent.into_iter().map(Result::unwrap).sum();
     assert!(sent > 1_000, "only {sent} messages were sent");
-    all_live(instance.servers.iter().chain([&instance.aggregator]));
-    all_keep_their_log(&instance);
-    instance.wait_rounds(2);
+    assert_unharmed(&instance);
     let refused: u64 = instance.servers.iter().map(|server| server.metric("zipnet_rejected_total", "")).sum();
     assert!(refused > 100, "{refused} of {sent} messages were refused by name");
 }
@@ -1474,8 +1414,6 @@ fn a_member_ends_no_server_by_what_it_sends() {
     wild.store(false, Ordering::Relaxed);
     let sent = sent.load(Ordering::Relaxed);
     assert!(sent > 100, "only {sent} messages were altered");
-    all_live(instance.servers.iter().chain([&instance.aggregator]));
-    all_keep_their_log(&instance);
-    instance.wait_rounds(2);
+    assert_unharmed(&instance);
     drop(runtime.block_on(member.stop()));
 }

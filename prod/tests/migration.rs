@@ -1,13 +1,13 @@
 //! Upgrades from release d345382: real processes on state folders that its binaries wrote.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
 use serde_json::Value;
 
-use crate::support::{Ended, Instance, Node, run, until};
+use crate::support::{Instance, Node, run, until};
 
 const DATABASES: [&str; 3] = ["node.redb", "log.redb", "machine.redb"];
 
@@ -29,9 +29,9 @@ impl Upgraded {
             serde_json::from_slice(&fs::read(instance.folder().join("facts.json")).unwrap()).unwrap();
         let mut retired = instance.servers[0].sibling("server-4");
         for node in instance.nodes_mut().chain([&mut retired]) {
-            set(node, "ZIPNET_SECRET", facts["secrets"][&node.name].as_str().unwrap());
+            node.set("ZIPNET_SECRET", facts["secrets"][&node.name].as_str().unwrap());
             if node.role == "server" {
-                set(node, "ZIPNET_COMMITTEE_SECRET", facts["committee_secret"].as_str().unwrap());
+                node.set("ZIPNET_COMMITTEE_SECRET", facts["committee_secret"].as_str().unwrap());
             }
             // Other processes may have these ports by now.
             for name in ["port", "peers"] {
@@ -79,7 +79,7 @@ impl Upgraded {
     /// Asserts that `zipnet rounds --legacy` prints the rounds that the old server listed, and their messages.
     fn assert_old_records(&self, expected: &[&str]) {
         let server = &self.instance.servers[0];
-        let printed = tool(server, &["rounds", "--legacy", "--format", "json"]);
+        let printed = server.tool(&["rounds", "--legacy", "--format", "json"]);
         let printed: Vec<Value> = serde_json::from_str(&printed.stdout).expect(&printed.stderr);
         let listed = self.facts["rounds"].as_array().unwrap();
         assert_eq!(printed.len(), listed.len());
@@ -89,31 +89,23 @@ impl Upgraded {
             }
             assert_eq!((&printed["signers"], &printed["verified"]), (&listed["servers"], &false.into()));
         }
-        let text = tool(server, &["rounds", "--legacy"]);
+        let text = server.tool(&["rounds", "--legacy"]);
         let messages: Vec<_> = text.stdout.lines().filter_map(|line| line.strip_prefix("    ")).collect();
         assert_eq!(messages, expected);
-        assert!(text.stderr.contains("unverified"), "{}", text.stderr);
+        text.assert_stderr("unverified");
     }
 }
 
-fn set(node: &mut Node, name: &str, value: &str) {
-    node.variables.insert(name.to_owned(), value.to_owned());
-}
-
 fn join(node: &mut Node, bootstrap: &str) {
-    set(node, "ZIPNET_BOOTSTRAP", bootstrap);
+    node.set("ZIPNET_BOOTSTRAP", bootstrap);
     node.start();
-}
-
-fn tool(node: &Node, arguments: &[&str]) -> Ended {
-    run("zipnet", &[arguments, &["--state-dir", node.folder.to_str().unwrap()]].concat(), &BTreeMap::new())
 }
 
 /// Starts a server that must be refused, and returns what it printed.
 fn refused(node: &mut Node, bootstrap: &str) -> String {
-    set(node, "ZIPNET_BOOTSTRAP", bootstrap);
+    node.set("ZIPNET_BOOTSTRAP", bootstrap);
     let ended = run("server", &[], &node.variables);
-    assert_eq!(ended.code, 77, "{}", ended.stderr);
+    ended.assert_code(77);
     ended.stderr
 }
 
@@ -122,20 +114,17 @@ fn databases(node: &Node, below: &str) -> [Vec<u8>; 3] {
 }
 
 fn wait_for_voters(server: &Node, expected: &[&str]) {
-    until("the voters", || {
-        let status = server.data("/status");
-        let voters = status["servers"].as_array()?.iter().filter(|member| member["vote"] == "voter");
-        let voters: BTreeSet<_> = voters.filter_map(|member| member["peer"].as_str()).collect();
-        (voters == expected.iter().copied().collect()).then_some(())
-    });
+    let expected: BTreeSet<_> = expected.iter().map(ToString::to_string).collect();
+    until("the voters", || (BTreeSet::from_iter(server.voters()) == expected).then_some(()));
 }
 
 #[test]
 fn an_instance_without_a_snapshot_comes_back_and_a_late_server_joins() {
     let mut upgraded = Upgraded::new("hex-young");
     let before = databases(&upgraded.instance.servers[0], "");
-    let checked = run("server", &["check"], &upgraded.instance.servers[0].variables);
-    assert!(checked.code == 0 && checked.stderr.contains("the next start migrates it"), "{}", checked.stderr);
+    run("server", &["check"], &upgraded.instance.servers[0].variables)
+        .assert_code(0)
+        .assert_stderr("the next start migrates it");
     upgraded.assert_old_records(&["first message", "second message"]);
     assert!(databases(&upgraded.instance.servers[0], "") == before, "neither command changes a database");
 
@@ -173,7 +162,7 @@ fn an_instance_without_a_snapshot_comes_back_and_a_late_server_joins() {
 
     let wiped = &mut upgraded.instance.servers[0];
     wiped.process_mut().kill();
-    assert_eq!(tool(wiped, &["wipe", "--yes"]).code, 0);
+    assert_eq!(wiped.tool(&["wipe", "--yes"]).code, 0);
     assert!(!wiped.folder.exists());
 }
 
@@ -203,18 +192,18 @@ fn an_instance_with_a_snapshot_and_text_secrets_comes_back() {
     fs::remove_dir_all(&lost.folder).unwrap();
     assert!(refused(lost, &first).contains("ZIPNET_COMMITTEE_SECRET_DERIVATION=legacy"));
     let without_settings = lost.variables.clone();
-    set(lost, "ZIPNET_SECRET_DERIVATION", "legacy");
-    set(lost, "ZIPNET_COMMITTEE_SECRET_DERIVATION", "legacy");
+    lost.set("ZIPNET_SECRET_DERIVATION", "legacy");
+    lost.set("ZIPNET_COMMITTEE_SECRET_DERIVATION", "legacy");
     lost.start();
     upgraded.assert_is_back(&upgraded.instance.servers[2]);
     upgraded.assert_identities();
 
     // With a backup of the old release, it needs none.
     let lost = &mut upgraded.instance.servers[2];
-    assert_eq!(tool(lost, &["wait", "vote"]).code, 0);
+    assert_eq!(lost.tool(&["wait", "vote"]).code, 0);
     lost.process_mut().kill();
     fs::remove_dir_all(&lost.folder).unwrap();
-    assert_eq!(tool(lost, &["restore", "--from", backup.to_str().unwrap()]).code, 0);
+    assert_eq!(lost.tool(&["restore", "--from", backup.to_str().unwrap()]).code, 0);
     for name in ["port", "peers"] {
         fs::remove_file(lost.folder.join(name)).unwrap();
     }
@@ -227,7 +216,7 @@ fn an_instance_with_a_snapshot_and_text_secrets_comes_back() {
 #[test]
 fn a_new_log_that_the_operator_forces_keeps_the_retired_servers() {
     let mut upgraded = Upgraded::new("hex-young");
-    set(&mut upgraded.instance.servers[0], "ZIPNET_NEW_LOG", "true");
+    upgraded.instance.servers[0].set("ZIPNET_NEW_LOG", "true");
     let first = upgraded.start_servers(&[0]);
     let has_log = |server: &Node| server.data("/status")["log"].is_string();
     until("a log", || has_log(&upgraded.instance.servers[0]).then_some(()));

@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 
-use nix::sys::signal::Signal;
-
 use crate::support::{COMMITTEE_SECRET, Ended, Instance, Node, run, until};
 
 fn check(node: &Node, name: &str, value: &str) -> Ended {
@@ -16,7 +14,7 @@ fn check(node: &Node, name: &str, value: &str) -> Ended {
 
 fn restart(server: &mut Node, name: &str, value: &str) {
     server.process_mut().kill();
-    server.variables.insert(name.to_owned(), value.to_owned());
+    server.set(name, value);
     server.start();
 }
 
@@ -83,12 +81,12 @@ fn check_predicts_the_start_beside_a_running_node_and_changes_nothing() {
         (udp.local_addr().unwrap().to_string(), tcp.local_addr().unwrap().to_string());
     let scratch = tempfile::tempdir().unwrap();
     server.folder = scratch.path().join("state");
-    server.variables.insert("ZIPNET_STATE_DIR".to_owned(), server.folder.display().to_string());
+    server.set("ZIPNET_STATE_DIR", server.folder.display().to_string());
     assert_eq!(check(&server, "RUST_LOG", "info").code, 0);
     assert!(!server.folder.exists());
 
     let own = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    server.variables.insert("ZIPNET_METRICS".to_owned(), own);
+    server.set("ZIPNET_METRICS", own);
     server.start();
     server.process().wait_event("leader");
     let (other, below_a_file) = ("5a".repeat(32), server.folder.join("lock/x").display().to_string());
@@ -116,8 +114,7 @@ fn check_predicts_the_start_beside_a_running_node_and_changes_nothing() {
         );
     }
 
-    server.process().signal(Signal::SIGTERM);
-    assert_eq!(server.process_mut().code(), 0);
+    server.stop();
     let before = contents(&server.folder);
     assert_eq!(check(&server, "ZIPNET_COMMITTEE_SECRET", &other).code, 0);
     assert!(contents(&server.folder) == before);

@@ -6,14 +6,15 @@ use std::fs;
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
 use crate::support::{
-    COMMITTEE_SECRET, Instance, Line, NAME, Node, Process, binary, run, secret_of, until, variables,
+    COMMITTEE_SECRET, Instance, Line, NAME, Node, Process, binary, command, run, secret_of, send_signal,
+    server_variables, until, variables,
 };
 
 /// As the operators' document has it.
@@ -100,8 +101,7 @@ fn the_documented_lines_bring_up_a_committee() {
     let state = home.path().join(".local/state/zipnet/acme.mainnet");
     assert!(fs::read_dir(state).unwrap().count() >= 4);
     for mut process in servers.into_iter().chain([aggregator]).chain(clients) {
-        process.signal(Signal::SIGTERM);
-        assert_eq!(process.code(), 0, "{}", process.tail());
+        process.stop();
     }
 }
 
@@ -131,6 +131,15 @@ fn compare_records(servers: &[Node], known: &mut BTreeMap<u64, String>) {
     }
 }
 
+/// Stops a server gracefully, and asserts that this takes less than five seconds.
+#[track_caller]
+fn stop_promptly(server: &mut Process) {
+    let asked = Instant::now();
+    server.stop();
+    let took = asked.elapsed();
+    assert!(took < Duration::from_secs(5), "it took {took:?}{}", server.tail());
+}
+
 #[test]
 fn a_server_that_is_asked_to_stop_leaves_in_order_at_any_moment() {
     let mut instance = Instance::start(3, |_| {});
@@ -142,12 +151,8 @@ fn a_server_that_is_asked_to_stop_leaves_in_order_at_any_moment() {
         let seen: Vec<_> =
             others.iter().map(|other| instance.servers[*other].process().lines().len()).collect();
         sleep(Duration::from_millis(delay));
-        let asked = Instant::now();
         let server = instance.servers[number].process_mut();
-        server.signal(Signal::SIGTERM);
-        assert_eq!(server.code(), 0, "{}", server.tail());
-        let took = asked.elapsed();
-        assert!(took < Duration::from_secs(5), "it took {took:?}{}", server.tail());
+        stop_promptly(server);
         server.wait_event("departing");
         assert_eq!(server.wait_event("exiting").message, "exiting code=0: stopped gracefully");
 
@@ -180,12 +185,7 @@ fn a_server_stops_in_time_beside_one_that_hangs() {
     // A round is open that cannot be finished.
     sleep(Duration::from_millis(700));
     for number in [stopping, leader] {
-        let asked = Instant::now();
-        let server = instance.servers[number].process_mut();
-        server.signal(Signal::SIGTERM);
-        assert_eq!(server.code(), 0, "{}", server.tail());
-        let took = asked.elapsed();
-        assert!(took < Duration::from_secs(5), "it took {took:?}{}", server.tail());
+        stop_promptly(instance.servers[number].process_mut());
     }
     instance.servers[hanging].process().signal(Signal::SIGCONT);
 }
@@ -195,7 +195,7 @@ fn a_server_that_is_killed_at_any_moment_loses_nothing() {
     // A round that misses a partial is given up soon.
     let mut instance = Instance::start(3, |node| {
         if node.role == "server" {
-            node.variables.insert("ZIPNET_ROUND_DEADLINE".to_owned(), "2s".to_owned());
+            node.set("ZIPNET_ROUND_DEADLINE", "2s");
         }
     });
     let mut known = BTreeMap::new();
@@ -242,7 +242,7 @@ fn everything_that_was_stopped_comes_up_again_whatever_it_is_told_to_start_from(
     // As the page on deploying advises: bootstrap peers everywhere, the first server's own included.
     let peers: Vec<String> = instance.servers.iter().map(|server| server.peer.clone()).collect();
     for node in instance.nodes_mut() {
-        node.variables.insert("ZIPNET_BOOTSTRAP".to_owned(), peers.join(","));
+        node.set("ZIPNET_BOOTSTRAP", peers.join(","));
     }
     let secrets = [COMMITTEE_SECRET.to_owned(), secret_of("another committee"), secret_of("a third one")];
     for (turn, secret) in secrets.into_iter().enumerate() {
@@ -251,11 +251,10 @@ fn everything_that_was_stopped_comes_up_again_whatever_it_is_told_to_start_from(
             if (place + turn) % 2 == 0 {
                 node.process_mut().kill();
             } else {
-                node.process_mut().signal(Signal::SIGTERM);
-                assert_eq!(node.process_mut().code(), 0, "{}", node.process().tail());
+                node.stop();
             }
             if node.role == "server" {
-                node.variables.insert("ZIPNET_COMMITTEE_SECRET".to_owned(), secret.clone());
+                node.set("ZIPNET_COMMITTEE_SECRET", secret.clone());
             }
         }
         let count = nodes.len();
@@ -298,7 +297,7 @@ fn strangers_and_copies_are_refused_and_the_committee_goes_on() {
 
     // The identity of a server that lives.
     let mut copy = begin(&instance, "copy", &[]);
-    assert_eq!(copy.code(), 77, "{}", copy.tail());
+    copy.assert_exits(77);
     copy.wait_text("ZIPNET_SECRET must be unique to each node");
 
     // Not of this committee.
@@ -310,7 +309,7 @@ fn strangers_and_copies_are_refused_and_the_committee_goes_on() {
             ("ZIPNET_COMMITTEE_SECRET", "another committee's secret, also long enough for no warning"),
         ],
     );
-    assert_eq!(stranger.code(), 77, "{}", stranger.tail());
+    stranger.assert_exits(77);
     stranger.wait_text("check ZIPNET_COMMITTEE_SECRET");
     let refused: u64 =
         instance.servers.iter().map(|server| server.metric("zipnet_rejected_total", "group-proof")).sum();
@@ -324,8 +323,7 @@ fn strangers_and_copies_are_refused_and_the_committee_goes_on() {
     assert_eq!(warned.level, "WARN", "{}", warned.raw);
     assert!(warned.message.contains("trying again"), "{}", warned.raw);
     assert!(warned.message.contains("the name does not resolve"), "{}", warned.raw);
-    lost.signal(Signal::SIGTERM);
-    assert_eq!(lost.code(), 0, "{}", lost.tail());
+    lost.stop();
 
     // A port that somebody has; the saved one is left for another.
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -377,35 +375,29 @@ fn every_mistake_in_the_configuration_is_named_at_once() {
         ("ZIPNET_INSTANSE", "acme"),
     ]);
     let refused = run("server", &[], &several);
-    assert_eq!(refused.code, 78, "{}", refused.stderr);
+    refused.assert_code(78);
     for expected in [
         "error: ZIPNET_ROUND_PERIOD=three is invalid: expected ",
         "error: ZIPNET_MIN_PARTICIPANTS=-1 is invalid: expected ",
         "error: ZIPNET_LISTEN=everywhere is invalid: expected ",
         "error: ZIPNET_INSTANSE is not a zipnet variable: did you mean ZIPNET_INSTANCE?",
     ] {
-        assert!(refused.stderr.contains(expected), "{expected}: {}", refused.stderr);
+        refused.assert_stderr(expected);
     }
     assert!(refused.stdout.is_empty());
 
     let refused = run("client", &[], &complete);
-    assert_eq!(refused.code, 78);
-    assert!(refused.stderr.contains("only committee servers may hold it"), "{}", refused.stderr);
+    refused.assert_code(78).assert_stderr("only committee servers may hold it");
     assert!(!refused.stderr.contains(COMMITTEE_SECRET));
-    let refused = run("aggregator", &[], &complete);
-    assert_eq!(refused.code, 78);
+    run("aggregator", &[], &complete).assert_code(78);
     let refused = run("server", &[], &BTreeMap::new());
-    assert_eq!(refused.code, 78);
-    assert!(refused.stderr.contains("ZIPNET_COMMITTEE_SECRET is not set: a server requires it"));
+    refused.assert_code(78).assert_stderr("ZIPNET_COMMITTEE_SECRET is not set: a server requires it");
 
-    let mistyped = run("server", &["--round-periode", "3s"], &complete);
-    assert_eq!(mistyped.code, 2, "{}", mistyped.stderr);
-    assert!(mistyped.stderr.contains("--round-period"), "{}", mistyped.stderr);
-    let wrong = run("server", &["--round-period", "three"], &complete);
-    assert_eq!(wrong.code, 78, "{}", wrong.stderr);
-    let wrong = run("server", &[], &with(&[("RUST_LOG", "zipnet=loud"), ("ZIPNET_STATE_DIR", "/proc/none")]));
-    assert_eq!(wrong.code, 78, "{}", wrong.stderr);
-    assert!(wrong.stderr.contains("RUST_LOG=zipnet=loud is invalid"), "{}", wrong.stderr);
+    run("server", &["--round-periode", "3s"], &complete).assert_code(2).assert_stderr("--round-period");
+    run("server", &["--round-period", "three"], &complete).assert_code(78);
+    run("server", &[], &with(&[("RUST_LOG", "zipnet=loud"), ("ZIPNET_STATE_DIR", "/proc/none")]))
+        .assert_code(78)
+        .assert_stderr("RUST_LOG=zipnet=loud is invalid");
     assert_eq!(run("server", &["--help"], &BTreeMap::new()).code, 0);
 }
 
@@ -432,9 +424,9 @@ fn questions_about_a_node_are_answered_without_starting_it() {
     assert!(!folder.exists(), "asking makes nothing");
 
     let checked = run("server", &["check"], &environment);
-    assert_eq!(checked.code, 0, "{}", checked.stderr);
+    checked.assert_code(0);
     assert!(checked.stdout.starts_with(&format!("ok: {id}@127.0.0.1:")), "{}", checked.stdout);
-    assert!(checked.stderr.contains("warning: ZIPNET_AGGREGATOR is not set"), "{}", checked.stderr);
+    checked.assert_stderr("warning: ZIPNET_AGGREGATOR is not set");
 
     for arguments in [&["config", "show"] as &[&str], &["config", "show", "--origin"]] {
         let mut environment = environment.clone();
@@ -443,7 +435,7 @@ fn questions_about_a_node_are_answered_without_starting_it() {
         {
             // From the credential, then from the environment.
             let shown = run("server", arguments, &environment);
-            assert_eq!(shown.code, 0, "{}", shown.stderr);
+            shown.assert_code(0);
             let all = shown.stdout + &shown.stderr;
             assert!(!all.contains(&secret) && !all.contains(COMMITTEE_SECRET), "{all}");
             assert!(all.contains("ZIPNET_ROUND_PERIOD=7s"), "{all}");
@@ -456,14 +448,13 @@ fn questions_about_a_node_are_answered_without_starting_it() {
     }
 
     // The node itself takes its secrets from there as well.
-    let mut server = Process::start("server", &mut Command::new(binary("server")), &environment);
+    let mut server = Process::of("server", &[], &environment);
     assert!(server.wait_text("zipnet up: ").field("peer").unwrap().starts_with(id));
     server.signal(Signal::SIGINT);
-    assert_eq!(server.code(), 0, "{}", server.tail());
+    server.assert_exits(0);
 
     for name in ["server", "aggregator", "client", "zipnet"] {
-        let built = run(name, &["build-info", "--format", "json"], &BTreeMap::new());
-        let built: serde_json::Value = serde_json::from_str(&built.stdout).unwrap();
+        let built = run(name, &["build-info", "--format", "json"], &BTreeMap::new()).json();
         assert!(built["wire_version"].is_number() && built["machine_signature"].is_string(), "{built}");
         let completions = run(name, &["completions", "bash"], &BTreeMap::new());
         assert!(completions.code == 0 && completions.stdout.contains("complete -F"), "{name}");
@@ -476,24 +467,17 @@ fn questions_about_a_node_are_answered_without_starting_it() {
 
 /// A server that has a log of its own, and has stopped.
 fn stopped_server(scratch: &Path) -> BTreeMap<String, String> {
-    let environment = variables([
-        ("ZIPNET_INSTANCE", NAME),
-        ("ZIPNET_SECRET", &secret_of("kept")),
-        ("ZIPNET_COMMITTEE_SECRET", COMMITTEE_SECRET),
-        ("ZIPNET_STATE_DIR", &scratch.join("state").display().to_string()),
-        ("ZIPNET_LISTEN", "127.0.0.1:0"),
-        ("ZIPNET_FORMAT", "json"),
-    ]);
-    let mut server = Process::start("kept", &mut Command::new(binary("server")), &environment);
+    let mut environment = server_variables("kept", &scratch.join("state"));
+    environment.extend(variables([("ZIPNET_FORMAT", "json")]));
+    let mut server = Process::of("server", &[], &environment);
     server.wait_event("log-started");
-    server.signal(Signal::SIGTERM);
-    assert_eq!(server.code(), 0, "{}", server.tail());
+    server.stop();
     environment
 }
 
 /// Starts a server that cannot go on with what it finds, and gives what it says and its code.
 fn refused_start(environment: &BTreeMap<String, String>) -> (i32, String) {
-    let mut server = Process::start("refused", &mut Command::new(binary("server")), environment);
+    let mut server = Process::of("server", &[], environment);
     let code = server.code();
     (code, server.wait_event("exiting").message)
 }
@@ -563,10 +547,9 @@ fn state_that_can_not_be_used_ends_with_65_and_with_what_to_do() {
     assert!(said.contains("check ZIPNET_SECRET and ZIPNET_STATE_DIR"), "{said}");
 
     environment.insert("ZIPNET_SECRET".to_owned(), secret_of("kept"));
-    let mut server = Process::start("kept", &mut Command::new(binary("server")), &environment);
+    let mut server = Process::of("server", &[], &environment);
     server.wait_event("restored");
-    server.signal(Signal::SIGTERM);
-    assert_eq!(server.code(), 0, "{}", server.tail());
+    server.stop();
 }
 
 /// A mounted file system, unmounted when this is dropped.
@@ -603,19 +586,12 @@ fn a_folder_that_can_not_be_written_is_named() {
         // Whoever may not mount is held by permissions.
         fs::set_permissions(&folder, fs::Permissions::from_mode(0o500)).unwrap();
     }
-    let environment = variables([
-        ("ZIPNET_INSTANCE", NAME),
-        ("ZIPNET_SECRET", &secret_of("server")),
-        ("ZIPNET_COMMITTEE_SECRET", COMMITTEE_SECRET),
-        ("ZIPNET_STATE_DIR", &folder.display().to_string()),
-        ("ZIPNET_LISTEN", "127.0.0.1:0"),
-    ]);
+    let environment = server_variables("server", &folder);
     for arguments in [&[] as &[&str], &["check"]] {
         let refused = run("server", arguments, &environment);
-        assert_eq!(refused.code, 1, "{}", refused.stderr);
+        refused.assert_code(1);
         let expected = format!("error: failed to use the state folder {}: ", folder.display());
-        assert!(refused.stderr.contains(&expected), "{}", refused.stderr);
-        assert!(refused.stderr.contains("make it writable for this user"), "{}", refused.stderr);
+        refused.assert_stderr(&expected).assert_stderr("make it writable for this user");
     }
 }
 
@@ -665,27 +641,18 @@ fn a_full_disk_stops_a_server_with_a_reason_and_loses_nothing() {
 fn a_reader_that_is_stuck_keeps_no_node_from_ending() {
     let scratch = tempfile::tempdir().unwrap();
     let folder = scratch.path().join("state");
-    let environment = variables([
-        ("ZIPNET_INSTANCE", NAME),
-        ("ZIPNET_SECRET", &secret_of("stuck")),
-        ("ZIPNET_COMMITTEE_SECRET", COMMITTEE_SECRET),
-        ("ZIPNET_STATE_DIR", &folder.display().to_string()),
-        ("ZIPNET_LISTEN", "127.0.0.1:0"),
-        ("RUST_LOG", "debug"),
-    ]);
+    let mut environment = server_variables("stuck", &folder);
+    environment.extend(variables([("RUST_LOG", "debug")]));
     let (reader, writer) = crate::support::full_pipe();
-    let mut node = Command::new(binary("server"))
-        .env_clear()
-        .envs(&environment)
-        .stdin(std::process::Stdio::null())
-        .stdout(std::process::Stdio::null())
+    let mut node = command("server", &environment)
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
         .stderr(writer)
         .spawn()
         .unwrap();
     until("the node answers", || crate::support::page(&folder, "/livez"));
     let begun = Instant::now();
-    let id = nix::unistd::Pid::from_raw(i32::try_from(node.id()).unwrap());
-    nix::sys::signal::kill(id, Signal::SIGTERM).unwrap();
+    send_signal(&node, Signal::SIGTERM);
     let ended = until("the node ends", || node.try_wait().unwrap());
     assert_eq!(ended.code(), Some(0));
     assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
@@ -711,10 +678,8 @@ fn data_that_can_not_be_printed_is_an_error_and_a_closed_pipe_is_none() {
         ("server", &["--help"]),
         ("client", &["man"]),
     ] {
-        let started = |stdout: std::process::Stdio| {
-            let mut command = Command::new(binary(name));
-            command.args(arguments).env_clear().envs(&environment).stdout(stdout).output().unwrap()
-        };
+        let started =
+            |stdout: Stdio| command(name, &environment).args(arguments).stdout(stdout).output().unwrap();
         let full = started(fs::OpenOptions::new().write(true).open("/dev/full").unwrap().into());
         let said = String::from_utf8(full.stderr).unwrap();
         assert_eq!(full.status.code(), Some(1), "{name} {arguments:?}: {said}");
@@ -734,13 +699,11 @@ fn every_line_of_standard_input_has_a_fate() {
         ("ZIPNET_STATE_DIR", &folder.display().to_string()),
         ("ZIPNET_LISTEN", "127.0.0.1:0"),
     ]);
-    let mut client = Command::new(binary("client"))
+    let mut client = command("client", &environment)
         .arg("--stdin")
-        .env_clear()
-        .envs(&environment)
-        .stdin(std::process::Stdio::piped())
-        .stdout(std::process::Stdio::piped())
-        .stderr(std::process::Stdio::null())
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
         .spawn()
         .unwrap();
     let mut lines = client.stdin.take().unwrap();
@@ -756,8 +719,7 @@ fn every_line_of_standard_input_has_a_fate() {
     std::io::BufRead::read_line(&mut told, &mut first).unwrap();
     assert!(first.starts_with("refused line=3: "), "{first}");
     sleep(Duration::from_millis(300));
-    let id = nix::unistd::Pid::from_raw(i32::try_from(client.id()).unwrap());
-    nix::sys::signal::kill(id, Signal::SIGTERM).unwrap();
+    send_signal(&client, Signal::SIGTERM);
     let mut rest = String::new();
     std::io::Read::read_to_string(&mut told, &mut rest).unwrap();
     let expected: String =
@@ -781,7 +743,7 @@ fn a_broken_invariant_ends_with_70() {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", "process::a_broken_invariant_ends_with_70", "--nocapture"]);
     let mut process = Process::start("broken", &mut command, &variables([("ZIPNET_TEST_BREAKS", "1")]));
-    assert_eq!(process.code(), 70, "{}", process.tail());
+    process.assert_exits(70);
     assert!(process.wait_event("fatal").message.contains("the rounds of this test went backwards"));
     assert!(process.wait_event("exiting").message.starts_with("exiting code=70: "));
 
@@ -789,7 +751,7 @@ fn a_broken_invariant_ends_with_70() {
     let (reader, writer) = crate::support::full_pipe();
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", "process::a_broken_invariant_ends_with_70", "--nocapture"]);
-    command.env("ZIPNET_TEST_BREAKS", "1").stdout(std::process::Stdio::null()).stderr(writer);
+    command.env("ZIPNET_TEST_BREAKS", "1").stdout(Stdio::null()).stderr(writer);
     let (begun, mut stuck) = (Instant::now(), command.spawn().unwrap());
     let ended = until("the process ends", || stuck.try_wait().unwrap());
     assert_eq!(ended.code(), Some(70));

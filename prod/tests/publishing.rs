@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::support::{Ended, Instance, NAME, Node, run, until, variables};
+use crate::support::{Ended, Instance, NAME, Node, run, until, variables, zipnet};
 
 /// An instance whose clients pin its servers and have a participant floor.
 fn pinned(clients: usize) -> Instance {
@@ -33,7 +33,7 @@ fn tail(instance: &Instance, more: &[&str]) -> Ended {
     let pins = &instance.clients[0].variables["ZIPNET_SERVERS"];
     let state = instance.folder().join("reader").display().to_string();
     let common = ["tail", "--instance", NAME, "--bootstrap", &instance.servers[0].peer, "--servers", pins];
-    run("zipnet", &[&common[..], &["--state-dir", &state, "--format", "json"], more].concat(), &variables([]))
+    zipnet(&[&common[..], &["--state-dir", &state, "--format", "json"], more].concat())
 }
 
 fn records(read: &Ended) -> Vec<Value> {
@@ -48,7 +48,7 @@ fn beside_three_cover_clients_nothing_changes_but_the_message() {
     instance.wait_rounds(3);
     let published = writer.tool(&["publish", "thanks \u{2764}\u{fe0f}", "--format", "json"]);
     assert_eq!((published.code, published.stderr.as_str()), (0, ""));
-    let published: Value = serde_json::from_str(&published.stdout).unwrap();
+    let published = published.json();
     assert_eq!((&published["outcome"], &published["participants"]), (&"landed".into(), &4.into()));
     instance.wait_rounds(3);
 
@@ -88,13 +88,13 @@ fn beside_three_cover_clients_nothing_changes_but_the_message() {
 fn a_message_waits_below_the_clients_floor_until_its_deadline_and_is_never_sent_then() {
     let mut instance = pinned(2);
     instance.clients[0].process_mut().kill();
-    instance.clients[0].variables.insert("ZIPNET_MIN_PARTICIPANTS".to_owned(), "3".to_owned());
+    instance.clients[0].set("ZIPNET_MIN_PARTICIPANTS", "3");
     instance.clients[0].start();
     let client = &instance.clients[0];
     client.process().wait_text("sends only cover traffic");
     let published = client.tool(&["publish", "secret", "--within", "2s"]);
     assert_eq!((published.code, published.stdout.as_str()), (1, "dropped\n"), "{}", published.stderr);
-    assert!(published.stderr.contains("the servers guarantee only 2"), "{}", published.stderr);
+    published.assert_stderr("the servers guarantee only 2");
     instance.wait_rounds(2);
 
     let refused = client.tool(&["publish", &"x".repeat(241)]);
@@ -102,16 +102,16 @@ fn a_message_waits_below_the_clients_floor_until_its_deadline_and_is_never_sent_
         (refused.code, refused.stderr.lines().last()),
         (1, Some("error: a message has at most 240 bytes"))
     );
-    let refused = instance.servers[0].tool(&["publish", "hello"]);
-    assert!(refused.code == 1 && refused.stderr.contains("is not a client"), "{}", refused.stderr);
+    instance.servers[0].tool(&["publish", "hello"]).assert_code(1).assert_stderr("is not a client");
 }
 
 #[test]
 fn one_shot_use_warns() {
     let mut client = Instance::new(1, |_| {}).clients.remove(0);
-    let ended = run("client", &["--stdin", "--within", "1s"], &client.variables);
-    assert!(ended.code == 0 && ended.stderr.contains("is identified as the author"), "{}", ended.stderr);
-    client.variables.insert("ZIPNET_MESSAGE".to_owned(), "hello".to_owned());
+    run("client", &["--stdin", "--within", "1s"], &client.variables)
+        .assert_code(0)
+        .assert_stderr("is identified as the author");
+    client.set("ZIPNET_MESSAGE", "hello");
     assert!(run("client", &["check"], &client.variables).stderr.contains("identifies its author"));
 }
 
@@ -120,7 +120,7 @@ fn a_list_without_pins_is_refused() {
     for pins in [",", ",,", " , "] {
         let checked =
             run("client", &["check"], &variables([("ZIPNET_INSTANCE", NAME), ("ZIPNET_SERVERS", pins)]));
-        assert!(checked.code == 78 && checked.stderr.contains("at least one peer id"), "{}", checked.stderr);
+        checked.assert_code(78).assert_stderr("at least one peer id");
     }
 }
 
@@ -137,15 +137,14 @@ fn a_reader_resumes_without_a_gap_and_follows_a_new_log_from_its_start() {
 
     instance.nodes_mut().for_each(|node| node.process_mut().kill());
     for server in &mut instance.servers {
-        server.variables.insert("ZIPNET_COMMITTEE_SECRET".to_owned(), "5a".repeat(32));
+        server.set("ZIPNET_COMMITTEE_SECRET", "5a".repeat(32));
     }
     instance.start_all();
     let moved = tail(&instance, &["--resume", &file, "--count", "1"]);
-    assert!(moved.stderr.contains("has replaced log"), "{}", moved.stderr);
+    moved.assert_stderr("has replaced log");
     assert_ne!(records(&moved)[0]["log"], before[0]["log"]);
     assert_eq!(records(&moved)[0]["previous"], "0".repeat(64));
-    let ahead = tail(&instance, &["--from", "r9000", "--within", "6s"]);
-    assert!(ahead.stderr.contains("waiting for r9000, but log"), "{}", ahead.stderr);
+    tail(&instance, &["--from", "r9000", "--within", "6s"]).assert_stderr("waiting for r9000, but log");
 
     // Another peer answers at the address.
     let (_, address) = instance.servers[0].peer.split_once('@').unwrap();
@@ -153,10 +152,5 @@ fn a_reader_resumes_without_a_gap_and_follows_a_new_log_from_its_start() {
     let state = instance.folder().join("lost").display().to_string();
     let arguments =
         ["tail", "--instance", NAME, "--bootstrap", &wrong, "--within", "4s", "--state-dir", &state];
-    let lost = run("zipnet", &arguments, &variables([]));
-    assert!(
-        lost.stderr.contains(&format!("another peer, {}, answers", &instance.servers[0].id()[..10])),
-        "{}",
-        lost.stderr
-    );
+    zipnet(&arguments).assert_stderr(&format!("another peer, {}, answers", &instance.servers[0].id()[..10]));
 }

@@ -8,10 +8,12 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
-use crate::support::{Instance, NAME, Process, binary, page, run, variables};
+use nix::sys::signal::Signal;
+
+use crate::support::{Instance, NAME, Process, command, page, send_signal, variables, zipnet};
 
 /// What every secret has in it: nothing of it is a word of ours.
 const MARK: &str = "zq7Kx9";
@@ -108,10 +110,8 @@ fn told(
     environment: &BTreeMap<OsString, OsString>,
     input: &[u8],
 ) -> (Option<i32>, String) {
-    let mut process = Command::new(binary(role))
+    let mut process = command(role, environment)
         .args(arguments)
-        .env_clear()
-        .envs(environment)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -280,10 +280,8 @@ fn lines_to_publish_are_not_repeated_by_the_client() {
     ]);
     for format in ["human", "json"] {
         environment.insert("ZIPNET_FORMAT".into(), format.into());
-        let mut client = Command::new(binary("client"))
+        let mut client = command("client", &environment)
             .arg("--stdin")
-            .env_clear()
-            .envs(&environment)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -300,8 +298,7 @@ fn lines_to_publish_are_not_repeated_by_the_client() {
         while !seen.contains(&format!("refused line={}: ", telling().len() + 1)) {
             assert_ne!(said.read_line(&mut seen).unwrap(), 0, "it ended: {}", &seen[..seen.len().min(2_000)]);
         }
-        let id = nix::unistd::Pid::from_raw(i32::try_from(client.id()).unwrap());
-        nix::sys::signal::kill(id, nix::sys::signal::Signal::SIGTERM).unwrap();
+        send_signal(&client, Signal::SIGTERM);
         said.read_to_string(&mut seen).unwrap();
         client.stderr.take().unwrap().read_to_string(&mut seen).unwrap();
         drop(input);
@@ -325,7 +322,7 @@ fn exchange(folder: &Path, request: &[u8]) -> String {
 #[test]
 fn orders_are_not_repeated_by_whoever_gets_them() {
     let mut instance = Instance::start(2, |node| {
-        node.variables.insert("RUST_LOG".to_owned(), "trace".to_owned());
+        node.set("RUST_LOG", "trace");
     });
     let secret = secret("order");
     let peer = "ab".repeat(32);
@@ -497,7 +494,7 @@ fn a_running_node_says_nothing_of_its_secrets() {
         ("ZIPNET_FORMAT", "json"),
         ("RUST_LOG", "debug"),
     ]);
-    let mut server = Process::start("server", &mut Command::new(binary("server")), &environment);
+    let mut server = Process::of("server", &[], &environment);
     server.wait_event("up");
     let mut answers = String::new();
     for path in
@@ -507,14 +504,13 @@ fn a_running_node_says_nothing_of_its_secrets() {
     }
     holds_no_secret("admin", &answers);
     assert!(answers.contains(NAME));
-    let status = run("zipnet", &["status", "--state-dir", folder.to_str().unwrap()], &BTreeMap::new());
+    let status = zipnet(&["status", "--state-dir", folder.to_str().unwrap()]);
     holds_no_secret("status", &(status.stdout + &status.stderr));
-    server.signal(nix::sys::signal::Signal::SIGTERM);
-    assert_eq!(server.code(), 0, "{}", server.tail());
+    server.stop();
     let lines: String = server.lines().into_iter().map(|line| line.raw + "\n").collect();
     holds_no_secret("log", &lines);
     assert!(lines.contains("ANOTHER is ignored"), "{lines}");
-    let backup = run("zipnet", &["backup", "--state-dir", folder.to_str().unwrap()], &BTreeMap::new());
+    let backup = zipnet(&["backup", "--state-dir", folder.to_str().unwrap()]);
     holds_no_secret("backup", &(backup.stdout + &backup.stderr));
     files_hold_no_secret(&folder);
 }

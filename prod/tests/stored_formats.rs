@@ -87,8 +87,8 @@ fn unpack(node: &str, to: &Path) {
 /// Gives a node its stored folder and the secrets that it was made with.
 fn restore(node: &mut Node) {
     unpack(&node.name, &node.folder);
-    node.variables.insert("ZIPNET_INSTANCE".to_owned(), "acme.fixtures".to_owned());
-    node.variables.insert("ZIPNET_SECRET".to_owned(), format!("the fixture secret of {}", node.name));
+    node.set("ZIPNET_INSTANCE", "acme.fixtures");
+    node.set("ZIPNET_SECRET", format!("the fixture secret of {}", node.name));
     if let Some(secret) = node.variables.get_mut("ZIPNET_COMMITTEE_SECRET") {
         "the fixture secret of the committee".clone_into(secret);
     }
@@ -103,7 +103,7 @@ fn an_instance_continues_from_its_state_folders() {
     let mut instance = Instance::new(2, restore);
     let mut peers = Vec::new();
     let mut start = |node: &mut Node| {
-        node.variables.insert("ZIPNET_BOOTSTRAP".to_owned(), peers.join(","));
+        node.set("ZIPNET_BOOTSTRAP", peers.join(","));
         node.start();
         assert_eq!(node.id(), stored_id(&node.name));
         if node.role == "server" {
@@ -146,7 +146,7 @@ fn an_instance_continues_from_its_state_folders() {
 
     for client in &mut instance.clients {
         // Without pins, a round can be finalized before the last server has registered again.
-        client.variables.insert("ZIPNET_SERVERS".to_owned(), stored_servers());
+        client.set("ZIPNET_SERVERS", stored_servers());
         start(client);
     }
     instance.wait_rounds(1);
@@ -166,7 +166,7 @@ fn an_instance_continues_from_its_state_folders() {
     let mut retired = instance.servers[0].sibling("server-4");
     restore(&mut retired);
     retired.begin();
-    assert_eq!(retired.process_mut().code(), 77, "{}", retired.process().tail());
+    retired.process_mut().assert_exits(77);
 
     for node in instance.nodes_mut() {
         let set_aside = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().starts_with("set-aside");

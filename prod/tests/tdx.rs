@@ -6,11 +6,11 @@ use std::io::{Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::UnixListener;
 use std::path::Path;
-use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
 use crate::support::kernel::Kernel;
+use crate::support::{Ended, run, variables};
 use serde_json::Value;
 use tempfile::TempDir;
 use zipnet_prod::attestation::platform::service::Service;
@@ -28,27 +28,15 @@ const MR_TD: &str =
 const REPORT_DATA: &str = "9a9d48e7f6799642d3d1b34e1e5e1742d4bb02dd6ddd551862c1211d35c304f9\
     eca3efdbb481601c163cf52493d6e44aed55d51ec39b7e518fadb92c2b523f20";
 
-/// What the tool said, and its exit code.
-struct Said {
-    code: i32,
-    out: String,
-    err: String,
-}
-
-fn tool(arguments: &[&str]) -> Said {
-    let output = Command::new(env!("CARGO_BIN_EXE_zipnet-tdx")).args(arguments).output().unwrap();
-    Said {
-        code: output.status.code().unwrap(),
-        out: String::from_utf8(output.stdout).unwrap(),
-        err: String::from_utf8(output.stderr).unwrap(),
-    }
+fn tool(arguments: &[&str]) -> Ended {
+    run("zipnet-tdx", arguments, &variables([]))
 }
 
 /// It did what it was asked, and said so.
 fn done(arguments: &[&str]) -> String {
-    let Said { code, out, err } = tool(arguments);
-    assert_eq!((code, err.as_str()), (0, ""), "{arguments:?}: {out}");
-    out
+    let Ended { code, stdout, stderr } = tool(arguments);
+    assert_eq!((code, stderr.as_str()), (0, ""), "{arguments:?}: {stdout}");
+    stdout
 }
 
 /// A file of a real quote.
@@ -99,7 +87,7 @@ impl Desk {
     }
 
     /// Judges the real quote by a manifest of this folder.
-    fn verify(&self, manifest: &str, more: &[&str]) -> Said {
+    fn verify(&self, manifest: &str, more: &[&str]) -> Ended {
         let (quote, collateral) = (real("v4_td10.quote.bin"), real("v4_td10.collateral.json"));
         let manifest = self.file(manifest);
         let asked =
@@ -129,8 +117,8 @@ fn firmware_is_measured_in_both_orders() {
     assert_eq!(value["sections"].as_array().unwrap().len(), 5);
     fs::write(&file, "no firmware").unwrap();
     let said = tool(&["measure", &text(&file)]);
-    assert_eq!((said.code, said.out.as_str()), (65, ""));
-    assert!(said.err.contains("failed to read the firmware: no TDVF metadata in it"), "{}", said.err);
+    assert_eq!((said.code, said.stdout.as_str()), (65, ""));
+    said.assert_stderr("failed to read the firmware: no TDVF metadata in it");
 }
 
 #[test]
@@ -138,10 +126,9 @@ fn a_real_quote_is_judged() {
     let desk = Desk::new();
     let bound = ["--report-data", REPORT_DATA, "--at", THEN];
     let said = desk.verify("signed.json", &bound);
-    assert_eq!((said.code, said.err.as_str()), (0, ""), "{}", said.out);
-    assert!(said.out.starts_with(&format!("attested: v1 on {THEN}, until 2025-07-")), "{}", said.out);
-    let said = desk.verify("signed.json", &[&bound[..], &["--format", "json"]].concat());
-    let value: Value = serde_json::from_str(&said.out).unwrap();
+    assert_eq!((said.code, said.stderr.as_str()), (0, ""), "{}", said.stdout);
+    assert!(said.stdout.starts_with(&format!("attested: v1 on {THEN}, until 2025-07-")), "{}", said.stdout);
+    let value = desk.verify("signed.json", &[&bound[..], &["--format", "json"]].concat()).json();
     assert_eq!(
         (&value["verdict"], &value["quote"]["mr_td"]),
         (&Value::from("attested"), &Value::from(MR_TD))
@@ -149,12 +136,8 @@ fn a_real_quote_is_judged() {
 
     // Whoever does not ask for whom it speaks is told what that is worth.
     let said = desk.verify("signed.json", &["--any-process", "--at", THEN]);
-    assert_eq!(said.code, 0);
-    assert!(
-        said.out.starts_with("released: v1 on ") && said.err.contains("any node could present this quote"),
-        "{}",
-        said.err
-    );
+    said.assert_code(0).assert_stderr("any node could present this quote");
+    assert!(said.stdout.starts_with("released: v1 on "), "{}", said.stdout);
 
     let zeros = "00".repeat(32);
     let another = ["--instance", "acme.mainnet", "--peer", &zeros, "--boot-key", &zeros, "--at", THEN];
@@ -166,16 +149,18 @@ fn a_real_quote_is_judged() {
         ("new.json", &bound, "manifest-unsigned"),
     ] {
         let said = desk.verify(manifest, more);
-        assert_eq!((said.code, said.err.as_str()), (1, ""), "{reason}: {}", said.out);
-        assert!(said.out.starts_with(&format!("refused: {reason}\n  have    ")), "{reason}: {}", said.out);
-        assert!(said.out.contains("\n  need    ") && said.out.contains("\n  remedy  "), "{}", said.out);
-        let said = desk.verify(manifest, &[more, &["--format", "json"]].concat());
-        let value: Value = serde_json::from_str(&said.out).unwrap();
+        assert_eq!((said.code, said.stderr.as_str()), (1, ""), "{reason}: {}", said.stdout);
+        assert!(
+            said.stdout.starts_with(&format!("refused: {reason}\n  have    ")),
+            "{reason}: {}",
+            said.stdout
+        );
+        said.assert_stdout("\n  need    ").assert_stdout("\n  remedy  ");
+        let value = desk.verify(manifest, &[more, &["--format", "json"]].concat()).json();
         assert_eq!(value["refused"]["reason"], reason);
     }
     let said = desk.verify("missing.json", &bound);
-    assert_eq!(said.code, 65);
-    assert!(said.err.contains("failed to read ") && said.err.contains("missing.json"), "{}", said.err);
+    said.assert_code(65).assert_stderr("failed to read ").assert_stderr("missing.json");
     // One of them has to be said.
     assert_eq!(desk.verify("signed.json", &["--at", THEN]).code, 78);
     assert_eq!(desk.verify("signed.json", &["--any-process", "--att", THEN]).code, 64);
@@ -248,19 +233,17 @@ fn a_manifest_is_made_signed_shown_and_checked() {
             "admits no release on 2027-01-01T00:00:00Z",
         ),
     ] {
-        let said = tool(&[&["manifest", "check"], &arguments[..]].concat());
-        assert_eq!(said.code, 1, "{sentence}");
-        assert!(said.out.contains(sentence), "{sentence}: {}", said.out);
+        tool(&[&["manifest", "check"], &arguments[..]].concat()).assert_stdout(sentence).assert_code(1);
     }
     fs::write(&changed, next.replace("releases", "release")).unwrap();
-    let said = tool(&["manifest", "show", &changed]);
-    assert_eq!(said.code, 65);
-    assert!(said.err.contains("failed to read the manifest: unknown field `release`"), "{}", said.err);
+    tool(&["manifest", "show", &changed])
+        .assert_code(65)
+        .assert_stderr("failed to read the manifest: unknown field `release`");
     // The secret is not repeated, whatever is wrong with it.
     fs::write(&secret, "nobody may read this").unwrap();
     let said = tool(&["manifest", "sign", &signed, "--secret-file", &secret]);
     assert_eq!(said.code, 65);
-    assert!(!said.err.contains("nobody may"), "{}", said.err);
+    assert!(!said.stderr.contains("nobody may"), "{}", said.stderr);
 }
 
 #[test]
@@ -272,11 +255,10 @@ fn collateral_says_until_when_it_holds() {
         ("2025-07-20", 2, "  EXPIRED  TCB info "),
     ] {
         let said = tool(&["collateral", &file, "--at", at]);
-        assert_eq!((said.code, said.err.as_str()), (code, ""), "{at}: {}", said.out);
-        assert!(said.out.contains(word), "{at}: {}", said.out);
+        assert_eq!((said.code, said.stderr.as_str()), (code, ""), "{at}: {}", said.stdout);
+        assert!(said.stdout.contains(word), "{at}: {}", said.stdout);
     }
-    let said = tool(&["collateral", &file, "--at", "2025-07-10", "--format", "json"]);
-    let value: Value = serde_json::from_str(&said.out).unwrap();
+    let value = tool(&["collateral", &file, "--at", "2025-07-10", "--format", "json"]).json();
     assert_eq!(
         (&value["standing"], &value["collateral"][0]["fmspc"]),
         (&"SOON".into(), &"b0c06f000000".into())
@@ -292,12 +274,11 @@ fn real_platforms_stand_as_intel_says() {
     assert!(out.ends_with("  standard  UpToDate, evaluation number 17\n"), "{out}");
     let old = [real("v5_td15_azure_outdated.quote.bin"), real("v5_td15_azure_outdated.collateral.json")];
     let asked = ["tcb-status", &old[0], "--collateral", &old[1], "--at", "2026-02-20T12:00:00Z"];
-    let said = tool(&asked);
-    assert_eq!(said.code, 2);
-    assert!(said.out.contains("  standard  refused: tcb-below-every-level\n"), "{}", said.out);
-    assert!(said.out.contains("remedy: update BIOS, microcode and TDX module"), "{}", said.out);
-    let said = tool(&[&asked[..], &["--format", "json"]].concat());
-    let value: Value = serde_json::from_str(&said.out).unwrap();
+    tool(&asked)
+        .assert_code(2)
+        .assert_stdout("  standard  refused: tcb-below-every-level\n")
+        .assert_stdout("remedy: update BIOS, microcode and TDX module");
+    let value = tool(&[&asked[..], &["--format", "json"]].concat()).json();
     assert_eq!(value["quotes"][0]["standard"]["told"]["refused"]["reason"], "tcb-below-every-level");
 
     // By a manifest that asks for more than the collateral has.
@@ -318,8 +299,7 @@ fn real_platforms_stand_as_intel_says() {
         "--at",
         THEN,
     ]);
-    assert_eq!(said.code, 2);
-    assert!(said.out.contains("does not accept it: evaluation-number"), "{}", said.out);
+    said.assert_code(2).assert_stdout("does not accept it: evaluation-number");
 }
 
 fn quote(report_data: &ReportData) -> Vec<u8> {
@@ -456,28 +436,24 @@ fn a_doctor_says_what_is_missing() {
     let saved = text(&kernel.root.path().join("quote.bin"));
     let guest = ["doctor", "guest", "--root", &root, "--quote-service", &service, "--save", &saved];
 
-    let said = tool(&guest);
-    assert_eq!(said.code, 1);
-    assert!(said.out.contains("MISSING  device "), "{}", said.out);
-    assert!(
-        said.out.contains("ok       test quote ")
-            && said.out.contains(" bytes, through the kernel\n")
-            && said.out.contains("warning  quote service "),
-        "{}",
-        said.out
-    );
+    tool(&guest)
+        .assert_code(1)
+        .assert_stdout("MISSING  device ")
+        .assert_stdout("ok       test quote ")
+        .assert_stdout(" bytes, through the kernel\n")
+        .assert_stdout("warning  quote service ");
 
     assert_eq!(fs::read(&saved).unwrap(), quote(&ReportData([0; 64])));
     fs::write(kernel.root.path().join("dev/tdx_guest"), "").unwrap();
     let listening = UnixListener::bind(&socket).unwrap();
     let said = tool(&guest);
-    assert_eq!((said.code, said.err.as_str()), (0, ""), "{}", said.out);
-    assert_eq!(said.out.lines().filter(|line| line.starts_with("ok ")).count(), 4, "{}", said.out);
+    assert_eq!((said.code, said.stderr.as_str()), (0, ""), "{}", said.stdout);
+    assert_eq!(said.stdout.lines().filter(|line| line.starts_with("ok ")).count(), 4, "{}", said.stdout);
 
     let host = ["doctor", "host", "--root", &root, "--quote-service", &service, "--format", "json"];
     let said = tool(&host);
     assert_eq!(said.code, 1);
-    let value: Value = serde_json::from_str(&said.out).unwrap();
+    let value = said.json();
     assert_eq!((&value["ok"], &value["findings"][0]["what"]), (&Value::from(false), &Value::from("kernel")));
     let parameters = kernel.root.path().join("sys/module/kvm_intel/parameters");
     fs::create_dir_all(&parameters).unwrap();
@@ -485,11 +461,9 @@ fn a_doctor_says_what_is_missing() {
     for name in ["sgx_enclave", "sgx_provision"] {
         fs::write(kernel.root.path().join("dev").join(name), "").unwrap();
     }
-    let said = tool(&host);
-    assert!(said.code == 1 && said.out.contains("KVM cannot start TDX guests"), "{}", said.out);
+    tool(&host).assert_code(1).assert_stdout("KVM cannot start TDX guests");
     fs::write(parameters.join("tdx"), "Y\n").unwrap();
     assert_eq!(tool(&host).code, 0);
     drop(listening);
-    let said = tool(&host);
-    assert!(said.code == 1 && said.out.contains("start qgsd on the host"), "{}", said.out);
+    tool(&host).assert_code(1).assert_stdout("start qgsd on the host");
 }

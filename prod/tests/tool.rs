@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::net::{TcpListener, TcpStream};
-use std::process::Command;
+use std::process::Stdio;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
@@ -13,25 +13,21 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{Ended, Instance, NAME, Node, Process, binary, exchange, run, until, variables};
+use crate::support::{
+    Ended, Instance, NAME, Node, Process, binary, command, exchange, run, send_signal, until, variables,
+    zipnet,
+};
 
-/// Asks the tool about a node.
-fn ask(node: &Node, arguments: &[&str]) -> Ended {
-    let folder = node.folder.display().to_string();
-    run("zipnet", &[arguments, &["--state-dir", &folder]].concat(), &BTreeMap::new())
-}
-
-/// The same, for data.
+/// Runs the tool for a node, and returns its JSON output.
 fn data(node: &Node, arguments: &[&str]) -> Value {
-    let asked = ask(node, &[arguments, &["--format", "json"]].concat());
+    let asked = node.tool(&[arguments, &["--format", "json"]].concat());
     assert_eq!((asked.code, asked.stderr.as_str()), (0, ""), "{arguments:?}");
-    serde_json::from_str(&asked.stdout)
-        .unwrap_or_else(|error| panic!("{arguments:?}: {error}: {}", asked.stdout))
+    asked.json()
 }
 
 /// The tool refuses with a sentence that has this in it.
 fn refused(ended: &Ended, sentence: &str) {
-    assert_eq!(ended.code, 1, "{}", ended.stderr);
+    ended.assert_code(1);
     assert!(ended.stderr.starts_with("error: ") && ended.stderr.contains(sentence), "{}", ended.stderr);
 }
 
@@ -44,11 +40,11 @@ fn a_committee_is_watched_and_changed_with_the_tool() {
     let port = free_port();
     let mut instance = Instance::start(2, |node| {
         if node.name == "server-1" {
-            node.variables.insert("ZIPNET_METRICS".to_owned(), format!("127.0.0.1:{port}"));
+            node.set("ZIPNET_METRICS", format!("127.0.0.1:{port}"));
         }
         // Servers leave for good until one is left, and clients are to go on.
         if node.role == "client" {
-            node.variables.insert("ZIPNET_MIN_SERVERS".to_owned(), "1".to_owned());
+            node.set("ZIPNET_MIN_SERVERS", "1");
         }
     });
     let server = &instance.servers[0];
@@ -62,10 +58,9 @@ fn a_committee_is_watched_and_changed_with_the_tool() {
         &run("zipnet", &["status", "--instance", NAME], &several),
         "no node of acme.tests runs with its state in",
     );
-    refused(&run("zipnet", &["status"], &BTreeMap::new()), "select a node with");
-    let wrong = run("zipnet", &["wait", "rounds", "--within", "long"], &BTreeMap::new());
-    assert_eq!(wrong.code, 78, "{}", wrong.stderr);
-    assert_eq!(run("zipnet", &["statsu"], &BTreeMap::new()).code, 2);
+    refused(&zipnet(&["status"]), "select a node with");
+    zipnet(&["wait", "rounds", "--within", "long"]).assert_code(78);
+    assert_eq!(zipnet(&["statsu"]).code, 2);
 
     stop_and_wipe(&mut instance);
     retire(&mut instance);
@@ -103,7 +98,7 @@ fn tail(server: &Node, instance: &Instance) {
 
     let strange = tail(&["--servers", instance.aggregator.id(), "--count", "1", "--within", "3s"]);
     assert_eq!((strange.code, strange.stdout.as_str()), (1, ""), "{}", strange.stderr);
-    assert!(strange.stderr.contains(" was refused: pin-missing\n"), "{}", strange.stderr);
+    strange.assert_stderr(" was refused: pin-missing\n");
     assert_eq!(strange.stderr.matches("change --servers").count(), 1, "{}", strange.stderr);
     let mistyped = tail(&["--min-servers", "0"]);
     assert_eq!((mistyped.code, mistyped.stdout.as_str()), (78, ""), "{}", mistyped.stderr);
@@ -111,20 +106,18 @@ fn tail(server: &Node, instance: &Instance) {
     assert_eq!(left, 0, "nobody is these readers again");
 
     let begin = |bootstrap: &str, pins: &str, stdout: std::io::PipeWriter| {
-        Command::new(binary("zipnet"))
+        command("zipnet", &environment)
             .args(["tail", "--instance", NAME, "--bootstrap", bootstrap, "--servers", pins])
-            .env_clear()
-            .envs(&environment)
             .stdout(stdout)
-            .stderr(std::process::Stdio::null())
+            .stderr(Stdio::null())
             .spawn()
             .unwrap()
     };
     // Nobody reads what it prints, and it ends all the same.
     let (reader, writer) = crate::support::full_pipe();
     let mut stuck = begin(&server.peer, &pins, writer);
-    assert_eq!(ask(server, &["wait", "rounds", "--count", "3"]).code, 0);
-    kill(Pid::from_raw(i32::try_from(stuck.id()).unwrap()), Signal::SIGTERM).unwrap();
+    assert_eq!(server.tool(&["wait", "rounds", "--count", "3"]).code, 0);
+    send_signal(&stuck, Signal::SIGTERM);
     assert_eq!(until("the stuck one ends", || stuck.try_wait().unwrap()).code(), Some(0));
     drop(reader);
     // Its reader is gone, and it has nothing to print that would tell it so: nobody answers, or not whom it believes.
@@ -140,18 +133,17 @@ fn tail(server: &Node, instance: &Instance) {
 }
 
 fn watch(server: &Node, instance: &Instance) {
-    let ready = ask(server, &["wait", "ready"]);
-    assert_eq!(ready.code, 0, "{}", ready.stderr);
+    server.tool(&["wait", "ready"]).assert_code(0);
     let before = server.round();
-    assert_eq!(ask(server, &["wait", "rounds", "--count", "2"]).code, 0);
+    assert_eq!(server.tool(&["wait", "rounds", "--count", "2"]).code, 0);
     assert!(server.round() >= before + 2);
-    assert_eq!(ask(server, &["wait", "leader", "--within", "30s"]).code, 0);
+    assert_eq!(server.tool(&["wait", "leader", "--within", "30s"]).code, 0);
     let (asked, none) = (std::time::Instant::now(), instance.folder().join("none").display().to_string());
     let none = variables([("XDG_STATE_HOME", &none)]);
     let unborn = run("zipnet", &["wait", "ready", "--instance", NAME, "--within", "600ms"], &none);
     refused(&unborn, "timed out after 600 ms waiting for ready: no node of acme.tests runs");
     assert!(asked.elapsed() >= Duration::from_millis(600), "it may still be starting");
-    let timed_out = ask(server, &["wait", "rounds", "--count", "100000", "--within", "300ms"]);
+    let timed_out = server.tool(&["wait", "rounds", "--count", "100000", "--within", "300ms"]);
     refused(&timed_out, "timed out after 300 ms waiting for rounds: ");
 
     let status = data(server, &["status"]);
@@ -167,8 +159,7 @@ fn watch(server: &Node, instance: &Instance) {
     );
     assert!(status["finalized_round"].as_u64() >= Some(before), "{status}");
     assert_eq!(status["aggregator"].as_str().map(|peer| &peer[..10]), Some(&instance.aggregator.id()[..10]));
-    let table = ask(server, &["status"]);
-    assert!(table.code == 0 && table.stdout.contains(NAME), "{}", table.stdout);
+    server.tool(&["status"]).assert_code(0).assert_stdout(NAME);
 
     let members = data(server, &["members"]);
     let members = members.as_array().unwrap();
@@ -179,29 +170,29 @@ fn watch(server: &Node, instance: &Instance) {
         assert_eq!((&member["linked"], &member["in_roster"]), (&true.into(), &true.into()));
     }
     assert_eq!(members.iter().filter(|member| member["leader"] == true).count(), 1);
-    let table = ask(server, &["members"]);
+    let table = server.tool(&["members"]);
     assert_eq!(table.stdout.lines().filter(|line| line.ends_with("leads")).count(), 1, "{}", table.stdout);
 
     let rounds = data(server, &["rounds"]);
     let rounds = rounds.as_array().unwrap();
     assert!(!rounds.is_empty());
     let newest = rounds.last().unwrap();
-    let parts = ask(server, &["parts", &format!("r{}", newest["round"])]);
-    assert_eq!(parts.code, 0, "{}", parts.stderr);
-    let parts: Value = serde_json::from_str(&parts.stdout).unwrap();
+    let parts = server.tool(&["parts", &format!("r{}", newest["round"])]);
+    parts.assert_code(0);
+    let parts = parts.json();
     assert_eq!((&parts["format"], &parts["digest"]), (&"zipnet parts 1".into(), &newest["digest"]));
     assert!(parts["entries"].as_array().is_some_and(|entries| entries.len() > 3), "{parts}");
-    refused(&ask(server, &["parts", "r100000"]), "this node does not hold the parts of that round");
+    refused(&server.tool(&["parts", "r100000"]), "this node does not hold the parts of that round");
     for round in rounds {
         assert_eq!(round["servers"].as_array().map(Vec::len), Some(3), "{round}");
         assert!(round["round"].is_u64() && round["digest"].is_string() && round["confirmed"].is_boolean());
         assert_eq!(round["participants"], 2);
     }
-    assert!(ask(server, &["rounds"]).stdout.contains("confirmed"));
+    assert!(server.tool(&["rounds"]).stdout.contains("confirmed"));
 
     // A client and the aggregator answer as well.
     assert_eq!(data(&instance.aggregator, &["status"])["role"], "aggregator");
-    assert_eq!(ask(&instance.clients[0], &["wait", "ready"]).code, 0);
+    assert_eq!(instance.clients[0].tool(&["wait", "ready"]).code, 0);
     assert_eq!(data(&instance.clients[0], &["status"])["role"], "client");
 
     let aggregator = data(server, &["plan", "stop", &instance.aggregator.id()[..8]]);
@@ -210,13 +201,17 @@ fn watch(server: &Node, instance: &Instance) {
     assert_eq!((&stop["safe"], &stop["may_leave"]), (&true.into(), &0.into()));
     assert!(stop["consequences"][0].as_str().unwrap().contains("2 of 3 votes remain"), "{stop}");
     assert_eq!(data(server, &["plan", "add"])["may_leave"], 1);
-    assert_eq!(ask(server, &["wait", "vote"]).code, 0);
-    let disk = ask(server, &["plan", "replace-disk", &instance.servers[2].id()[..6]]);
-    assert!(disk.code == 0 && disk.stdout.contains("until zipnet wait vote"), "{}", disk.stdout);
-    let remove = ask(server, &["plan", "remove", &instance.servers[2].id()[..6]]);
-    assert!(remove.code == 0 && remove.stdout.contains("two servers remain"), "{}", remove.stdout);
+    assert_eq!(server.tool(&["wait", "vote"]).code, 0);
+    server
+        .tool(&["plan", "replace-disk", &instance.servers[2].id()[..6]])
+        .assert_code(0)
+        .assert_stdout("until zipnet wait vote");
+    server
+        .tool(&["plan", "remove", &instance.servers[2].id()[..6]])
+        .assert_code(0)
+        .assert_stdout("two servers remain");
     refused(
-        &ask(server, &["plan", "remove", "zz"]),
+        &server.tool(&["plan", "remove", "zz"]),
         "no server of the committee has a peer id that begins with zz",
     );
 }
@@ -277,29 +272,24 @@ fn pages(port: u16, server: &Node) {
 fn stop_and_wipe(instance: &mut Instance) {
     let folder = instance.clients[1].folder.clone();
     let path = folder.display().to_string();
-    let wipe =
-        |more: &[&str]| run("zipnet", &[&["wipe", "--state-dir", &path], more].concat(), &BTreeMap::new());
+    let wipe = |more: &[&str]| zipnet(&[&["wipe", "--state-dir", &path], more].concat());
     refused(&wipe(&["--yes"]), "another process holds it; stop that one first");
     assert!(folder.exists());
 
-    assert_eq!(ask(&instance.clients[1], &["stop"]).code, 0);
+    assert_eq!(instance.clients[1].tool(&["stop"]).code, 0);
     assert_eq!(instance.clients[1].process_mut().code(), 0);
-    refused(&ask(&instance.clients[1], &["stop"]), "no node answers in ");
-    let timed_out = ask(&instance.clients[1], &["wait", "ready", "--within", "200ms"]);
+    refused(&instance.clients[1].tool(&["stop"]), "no node answers in ");
+    let timed_out = instance.clients[1].tool(&["wait", "ready", "--within", "200ms"]);
     refused(&timed_out, "timed out after 200 ms waiting for ready: no node answers in ");
 
     // Through a link, the folder is what is wiped.
     let link = folder.with_file_name("link");
     std::os::unix::fs::symlink(&folder, &link).unwrap();
     let path = link.display().to_string();
-    let wipe =
-        |more: &[&str]| run("zipnet", &[&["wipe", "--state-dir", &path], more].concat(), &BTreeMap::new());
-    let asked = wipe(&[]);
-    assert_eq!(asked.code, 1);
-    assert!(asked.stderr.contains("Run again with --yes"), "{}", asked.stderr);
+    let wipe = |more: &[&str]| zipnet(&[&["wipe", "--state-dir", &path], more].concat());
+    wipe(&[]).assert_code(1).assert_stderr("Run again with --yes");
     assert!(folder.exists());
-    let wiped = wipe(&["--yes"]);
-    assert_eq!(wiped.code, 0, "{}", wiped.stderr);
+    wipe(&["--yes"]).assert_code(0);
     assert!(!folder.exists());
     refused(&wipe(&["--yes"]), "there is no such folder");
     fs::remove_file(&link).unwrap();
@@ -307,10 +297,7 @@ fn stop_and_wipe(instance: &mut Instance) {
     fs::write(other.path().join("lock"), "of another program").unwrap();
     fs::write(other.path().join("thesis.txt"), "mine").unwrap();
     let path = other.path().display().to_string();
-    refused(
-        &run("zipnet", &["wipe", "--yes", "--state-dir", &path], &BTreeMap::new()),
-        "it is not a node's state folder",
-    );
+    refused(&zipnet(&["wipe", "--yes", "--state-dir", &path]), "it is not a node's state folder");
     assert!(other.path().join("thesis.txt").exists());
     instance.clients[1].start();
     instance.wait_rounds(1);
@@ -318,11 +305,11 @@ fn stop_and_wipe(instance: &mut Instance) {
 
 fn retire(instance: &mut Instance) {
     let ids: Vec<_> = instance.servers.iter().map(|server| server.id().to_owned()).collect();
-    let others = ask(&instance.servers[0], &["retire", &ids[1]]);
+    let others = instance.servers[0].tool(&["retire", &ids[1]]);
     refused(&others, "a server must announce its own retirement");
-    let living = ask(&instance.servers[0], &["retire", "--dead", &ids[1][..8]]);
+    let living = instance.servers[0].tool(&["retire", "--dead", &ids[1][..8]]);
     refused(&living, "it is still reachable; retire it without --dead instead");
-    let stranger = ask(&instance.servers[0], &["retire", "--dead", &"ab".repeat(32)]);
+    let stranger = instance.servers[0].tool(&["retire", "--dead", &"ab".repeat(32)]);
     refused(&stranger, "it has no vote in this committee");
 
     // One is dead: another one may not leave.
@@ -332,17 +319,13 @@ fn retire(instance: &mut Instance) {
         let gone = |member: &Value| member["peer"] == ids[2].as_str() && member["linked"] == false;
         members["servers"].as_array()?.iter().any(gone).then_some(())
     });
-    refused(&ask(&instance.servers[0], &["retire"]), "the majority would be lost");
-    let plan = ask(&instance.servers[0], &["plan", "remove"]);
-    assert!(plan.code == 1 && plan.stdout.contains("the majority would be lost"), "{}", plan.stdout);
-    let disk = ask(&instance.servers[0], &["plan", "replace-disk"]);
-    assert!(disk.code == 1 && disk.stdout.contains("would lose the log"), "{}", disk.stdout);
-    let stop = ask(&instance.servers[0], &["plan", "stop"]);
-    assert!(
-        stop.code == 1 && stop.stdout.contains("the committee stops until it is back"),
-        "{}",
-        stop.stdout
-    );
+    refused(&instance.servers[0].tool(&["retire"]), "the majority would be lost");
+    instance.servers[0].tool(&["plan", "remove"]).assert_code(1).assert_stdout("the majority would be lost");
+    instance.servers[0].tool(&["plan", "replace-disk"]).assert_code(1).assert_stdout("would lose the log");
+    instance.servers[0]
+        .tool(&["plan", "stop"])
+        .assert_code(1)
+        .assert_stdout("the committee stops until it is back");
     // Status names who is awaited, in words.
     let awaited = until("a cause", || {
         let (code, text) = instance.servers[0].page("/readyz?verbose")?;
@@ -351,12 +334,13 @@ fn retire(instance: &mut Instance) {
     assert!(awaited.contains("cause: "), "{awaited}");
 
     // Dead for good: its vote goes, and rounds go on with two.
-    let dead = ask(&instance.servers[0], &["retire", "--dead", &ids[2][..8]]);
-    assert_eq!(dead.code, 0, "{}", dead.stderr);
-    assert!(dead.stderr.contains("advice: two servers remain"), "{}", dead.stderr);
+    instance.servers[0]
+        .tool(&["retire", "--dead", &ids[2][..8]])
+        .assert_code(0)
+        .assert_stderr("advice: two servers remain");
     // The word of one server would do after ten minutes.
     until("the other server to be told", || {
-        (ask(&instance.servers[1], &["retire", "--dead", &ids[2][..8]]).code == 0).then_some(())
+        (instance.servers[1].tool(&["retire", "--dead", &ids[2][..8]]).code == 0).then_some(())
     });
     for server in &instance.servers[..2] {
         let retired = server.process().wait_event("server-retired");
@@ -373,37 +357,33 @@ fn retire(instance: &mut Instance) {
     // Its identity is barred.
     instance.servers[2].begin();
     let process = instance.servers[2].process_mut();
-    assert_eq!(process.code(), 77, "{}", process.tail());
+    process.assert_exits(77);
     process.wait_text("give the server a fresh ZIPNET_SECRET and add it again");
 
     // Two could not agree any more that one of them is gone.
-    refused(&ask(&instance.servers[1], &["retire"]), "the majority would be lost");
+    refused(&instance.servers[1].tool(&["retire"]), "the majority would be lost");
     let mut added = instance.servers[0].sibling("server-4");
     added.start();
     added.wait_rounds(1);
-    until("three voters", || {
-        let members = instance.servers[1].data("/status")["servers"].clone();
-        let voters = members.as_array()?.iter().filter(|member| member["vote"] == "voter").count();
-        (voters == 3).then_some(())
-    });
+    until("three voters", || (instance.servers[1].voters().len() == 3).then_some(()));
 
     // In order: announced, then stopped.
-    let asked = ask(&instance.servers[1], &["retire"]);
-    assert_eq!(asked.code, 0, "{}", asked.stderr);
-    assert!(asked.stderr.contains("advice: two servers remain"), "{}", asked.stderr);
-    assert!(asked.stderr.contains("announced: stop the server one gossip cycle"), "{}", asked.stderr);
+    instance.servers[1]
+        .tool(&["retire"])
+        .assert_code(0)
+        .assert_stderr("advice: two servers remain")
+        .assert_stderr("announced: stop the server one gossip cycle");
     let told = |line: &crate::support::Line| {
         ["server-leaving", "server-retired"].contains(&&*line.event)
             && line.field("server") == Some(&ids[1][..10])
     };
     instance.servers[0].process().wait_for(0, "the leave", told);
-    assert_eq!(ask(&instance.servers[1], &["stop"]).code, 0);
-    let code = instance.servers[1].process_mut().code();
-    assert_eq!(code, 0, "{}", instance.servers[1].process().tail());
+    assert_eq!(instance.servers[1].tool(&["stop"]).code, 0);
+    instance.servers[1].process_mut().assert_exits(0);
     // What starts it again is told that it is over.
     instance.servers[1].begin();
     let process = instance.servers[1].process_mut();
-    assert_eq!(process.code(), 77, "{}", process.tail());
+    process.assert_exits(77);
     process.wait_text("this server announced its retirement");
     for server in [&instance.servers[0], &added] {
         server.wait_rounds(2);
@@ -424,32 +404,29 @@ fn the_vote_of_a_lost_disk_is_not_taken_for_that_of_the_new_one() {
     fs::remove_dir_all(&instance.servers[2].folder).unwrap();
     instance.servers[2].start();
     // With one vote of three, nobody can give that of the old disk to the new one.
-    let early = ask(&instance.servers[2], &["wait", "vote", "--within", "3s"]);
-    assert_eq!(early.code, 1, "{}{}", early.stdout, early.stderr);
+    instance.servers[2].tool(&["wait", "vote", "--within", "3s"]).assert_code(1);
     instance.servers[1].start();
-    let voted = ask(&instance.servers[2], &["wait", "vote", "--within", "60s"]);
-    assert_eq!(voted.code, 0, "{}", voted.stderr);
+    instance.servers[2].tool(&["wait", "vote", "--within", "60s"]).assert_code(0);
 }
 
 #[test]
 fn two_binaries_are_compared() {
     let server = binary("server");
-    let same = run("zipnet", &["compat", server, binary("client")], &BTreeMap::new());
-    assert_eq!(same.code, 0, "{}", same.stderr);
-    assert!(same.stdout.contains("may serve one instance: roll one node at a time"), "{}", same.stdout);
+    zipnet(&["compat", server, binary("client")])
+        .assert_code(0)
+        .assert_stdout("may serve one instance: roll one node at a time");
     let scratch = tempfile::tempdir().unwrap();
     let saved = scratch.path().join("old.json");
-    let about = run("server", &["build-info", "--format", "json"], &BTreeMap::new()).stdout;
-    let mut about: Value = serde_json::from_str(&about).unwrap();
+    let mut about = run("server", &["build-info", "--format", "json"], &BTreeMap::new()).json();
     about["wire_version"] = 99.into();
     about["params"]["slot_bytes"] = 512.into();
     fs::write(&saved, about.to_string()).unwrap();
-    let crossed = run("zipnet", &["compat", &saved.display().to_string(), server], &BTreeMap::new());
-    assert_eq!(crossed.code, 1, "{}", crossed.stderr);
-    assert!(crossed.stdout.contains("boundary crossed: wire format: 99 and "), "{}", crossed.stdout);
-    assert!(crossed.stdout.contains("boundary crossed: round parameters: "), "{}", crossed.stdout);
-    refused(&run("zipnet", &["compat", "/no/such/binary", server], &BTreeMap::new()), "/no/such/binary");
-    refused(&run("zipnet", &["compat", "/bin/false", server], &BTreeMap::new()), "/bin/false");
+    zipnet(&["compat", &saved.display().to_string(), server])
+        .assert_code(1)
+        .assert_stdout("boundary crossed: wire format: 99 and ")
+        .assert_stdout("boundary crossed: round parameters: ");
+    refused(&zipnet(&["compat", "/no/such/binary", server]), "/no/such/binary");
+    refused(&zipnet(&["compat", "/bin/false", server]), "/bin/false");
 }
 
 /// A folder for temporary files that a local network gets. Whatever the network leaves running is killed with it.
@@ -500,11 +477,10 @@ fn a_local_network_runs_and_leaves_nothing() {
     let scratch = Scratch::new();
     let environment = scratch.environment();
     let ran = run("zipnet", &["local", "--rounds", "3", "--clients", "2", "--period", "400ms"], &environment);
-    assert_eq!(ran.code, 0, "{}", ran.stderr);
+    ran.assert_code(0);
     let broadcast = ran.stdout.lines().filter(|line| line.ends_with(" participants  confirmed")).count();
     assert_eq!(broadcast, 3, "{}", ran.stdout);
-    assert!(ran.stdout.contains("    hello number 1 of client-1\n"), "{}", ran.stdout);
-    assert!(ran.stderr.contains("stopping every node gracefully"), "{}", ran.stderr);
+    ran.assert_stdout("    hello number 1 of client-1\n").assert_stderr("stopping every node gracefully");
     scratch.assert_nothing_is_left();
 }
 
@@ -514,9 +490,8 @@ fn a_local_network_that_is_interrupted_leaves_nothing() {
     for moment in ["", "server-2", "client-1", "participants  confirmed"] {
         let scratch = Scratch::new();
         let environment = scratch.environment();
-        let mut command = Command::new(binary("zipnet"));
-        command.args(["local", "--clients", "2", "--period", "400ms"]);
-        let mut local = Process::start("local", &mut command, &environment);
+        let mut local =
+            Process::of("zipnet", &["local", "--clients", "2", "--period", "400ms"], &environment);
         if moment.is_empty() {
             until("the first node", || (scratch.processes().len() > 1).then_some(()));
         } else {
@@ -533,19 +508,17 @@ fn a_local_network_that_is_interrupted_leaves_nothing() {
 fn a_local_network_ends_with_its_terminal_and_with_its_reader() {
     for how in ["terminal", "reader"] {
         let scratch = Scratch::new();
-        let mut local = Command::new(binary("zipnet"))
+        let mut local = command("zipnet", &scratch.environment())
             .args(["local", "--servers", "1", "--clients", "2", "--period", "500ms"])
-            .env_clear()
-            .envs(scratch.environment())
-            .stdin(std::process::Stdio::null())
-            .stdout(std::process::Stdio::piped())
-            .stderr(std::process::Stdio::null())
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(local.stdout.take().unwrap());
         lines.read_line(&mut String::new()).unwrap();
         if how == "terminal" {
-            kill(Pid::from_raw(i32::try_from(local.id()).unwrap()), Signal::SIGHUP).unwrap();
+            send_signal(&local, Signal::SIGHUP);
             std::io::copy(&mut lines, &mut std::io::sink()).unwrap();
         }
         drop(lines);
@@ -566,8 +539,7 @@ fn a_node_is_found_by_who_it_says_it_is() {
             ("ZIPNET_SECRET", &crate::support::secret_of(secret)),
             ("ZIPNET_LISTEN", "127.0.0.1:0"),
         ]);
-        let node =
-            Process::start(instance, Command::new(binary("client")).args(["--format", "json"]), &environment);
+        let node = Process::of("client", &["--format", "json"], &environment);
         node.wait_event("up");
         node
     };
@@ -607,18 +579,15 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
     registered(&instance.servers[0], 3);
     let server = &instance.servers[0];
     assert_eq!(data(server, &["refuse"]), serde_json::json!({ "clients": [], "most": 16 }));
-    refused(&ask(server, &["refuse", "client-3"]), "client-3 is not a peer id");
-    refused(&ask(server, &["refuse", "00ff00ff00ff00ff"]), "give all 64 digits");
-    refused(&ask(&instance.aggregator, &["refuse", &client]), "only a server can refuse clients");
+    refused(&server.tool(&["refuse", "client-3"]), "client-3 is not a peer id");
+    refused(&server.tool(&["refuse", "00ff00ff00ff00ff"]), "give all 64 digits");
+    refused(&instance.aggregator.tool(&["refuse", &client]), "only a server can refuse clients");
 
     // By the beginning of its id, as the aggregator's log prints it.
-    let asked = ask(server, &["refuse", &client[..10]]);
-    assert_eq!(asked.code, 0, "{}", asked.stderr);
-    assert!(
-        asked.stderr.contains(&format!("refused: {client} is removed from the registry")),
-        "{}",
-        asked.stderr
-    );
+    server
+        .tool(&["refuse", &client[..10]])
+        .assert_code(0)
+        .assert_stderr(&format!("refused: {client} is removed from the registry"));
     for other in &instance.servers {
         let line = other.process().wait_event("client-refused");
         assert_eq!(line.field("client"), Some(&client[..10]), "{}", line.raw);
@@ -627,22 +596,16 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
         registered(other, 2);
     }
     instance.clients[2].process().wait_event("client-barred");
-    let status = ask(&instance.clients[2], &["status"]);
-    assert!(
-        status.stdout.contains("not ready: refused: the operator of a server refuses"),
-        "{}",
-        status.stdout
-    );
+    instance.clients[2]
+        .tool(&["status"])
+        .assert_stdout("not ready: refused: the operator of a server refuses");
     instance.wait_rounds(2);
-    let again = ask(server, &["refuse", &client]);
-    assert!(again.code == 0 && again.stderr.contains("was on the list"), "{}", again.stderr);
+    server.tool(&["refuse", &client]).assert_code(0).assert_stderr("was on the list");
     let listed = serde_json::json!([{ "client": client, "refused": true, "registered": false }]);
     assert_eq!(data(server, &["refuse"])["clients"], listed);
-    let table = ask(server, &["refuse"]);
-    assert!(table.stdout.contains(&format!("{client}  refused\n")), "{}", table.stdout);
-    let status = ask(&instance.servers[1], &["status"]);
+    server.tool(&["refuse"]).assert_stdout(&format!("{client}  refused\n"));
     let line = format!("\nrefused       1 by {}\n", &server.id()[..10]);
-    assert!(status.stdout.contains(&line), "{}", status.stdout);
+    instance.servers[1].tool(&["status"]).assert_stdout(&line);
     assert_eq!(data(&instance.servers[1], &["status"])["refusals"][server.id()], 1);
 
     // The file is the truth: it outlives the process, and a person may edit it.
@@ -653,10 +616,10 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
     fs::write(&file, format!("# mine\n{text}rubbish\n")).unwrap();
     let wrong = format!("failed to read {path}: line 3: `rubbish` is not a peer id of 64 hexadecimal digits");
     server.process().wait_text(&wrong);
-    refused(&ask(server, &["refuse", &"ab".repeat(32)]), &wrong);
+    refused(&server.tool(&["refuse", &"ab".repeat(32)]), &wrong);
     assert_eq!(fs::read_to_string(&file).unwrap(), format!("# mine\n{text}rubbish\n"));
     let server = &mut instance.servers[0];
-    assert_eq!(ask(server, &["stop"]).code, 0);
+    assert_eq!(server.tool(&["stop"]).code, 0);
     assert_eq!(server.process_mut().code(), 0);
     server.begin();
     assert_eq!(server.process_mut().code(), 78);
@@ -683,27 +646,30 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
     let client = instance.clients[2].process();
     let (first, _) = client.wait_for(0, "its first registration", enrolled);
     client.wait_for(first + 1, "its second registration", enrolled);
-    let none = ask(&instance.servers[0], &["refuse", "--withdraw", &"ab".repeat(32)]);
-    assert!(none.code == 0 && none.stderr.contains("was not on the list"), "{}", none.stderr);
+    instance.servers[0]
+        .tool(&["refuse", "--withdraw", &"ab".repeat(32)])
+        .assert_code(0)
+        .assert_stderr("was not on the list");
 }
 
 #[test]
 fn another_aggregator_is_approved_by_its_id() {
     let instance = Instance::start(2, |_| {});
     let server = &instance.servers[0];
-    refused(&ask(server, &["approve", "aggregator-2"]), "aggregator-2 is not a full peer id");
-    refused(&ask(&instance.aggregator, &["approve", &"ab".repeat(32)]), "only a server can do that");
-    let present = ask(server, &["approve", instance.aggregator.id()]);
-    assert_eq!(present.code, 0, "{}", present.stderr);
-    assert!(present.stderr.contains("it is already the committee's aggregator"), "{}", present.stderr);
-    let other = ask(server, &["approve", &"ab".repeat(32)]);
-    assert_eq!(other.code, 0, "{}", other.stderr);
+    refused(&server.tool(&["approve", "aggregator-2"]), "aggregator-2 is not a full peer id");
+    refused(&instance.aggregator.tool(&["approve", &"ab".repeat(32)]), "only a server can do that");
+    server
+        .tool(&["approve", instance.aggregator.id()])
+        .assert_code(0)
+        .assert_stderr("it is already the committee's aggregator");
+    let other = server.tool(&["approve", &"ab".repeat(32)]);
+    other.assert_code(0);
     for text in [
         "approved: it becomes the committee's aggregator",
         "is not linked with it yet",
         "set ZIPNET_AGGREGATOR",
     ] {
-        assert!(other.stderr.contains(text), "{text}: {}", other.stderr);
+        other.assert_stderr(text);
     }
     instance.wait_rounds(2);
 }
@@ -712,17 +678,15 @@ fn another_aggregator_is_approved_by_its_id() {
 fn a_reader_makes_receipts_that_are_verified_offline() {
     let instance = Instance::start(2, |node| {
         if node.name == "client-1" {
-            node.variables.insert("ZIPNET_MESSAGE".to_owned(), "hello".to_owned());
+            node.set("ZIPNET_MESSAGE", "hello");
         }
     });
     let (folder, state) = (instance.folder().join("receipts"), instance.folder().join("reader"));
-    let tool = |arguments: &[&str]| run("zipnet", arguments, &BTreeMap::new());
     let from = ["tail", "--instance", NAME, "--bootstrap", &instance.aggregator.peer, "--count", "4"];
     let to = ["--receipts", folder.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
-    let read = tool(&[&from[..], &to].concat());
-    assert_eq!(read.code, 0, "{}", read.stderr);
+    zipnet(&[&from[..], &to].concat()).assert_code(0);
     let file = fs::read_dir(&folder).unwrap().next().expect("the message has landed").unwrap().path();
-    let verify = |servers: &str| tool(&["receipt", "verify", file.to_str().unwrap(), "--servers", servers]);
+    let verify = |servers: &str| zipnet(&["receipt", "verify", file.to_str().unwrap(), "--servers", servers]);
     let servers = instance.servers.iter().map(Node::id).collect::<Vec<_>>().join(",");
     let good = verify(&servers);
     assert!(good.code == 0 && good.stdout.ends_with(":\n    hello\n"), "{}{}", good.stdout, good.stderr);

@@ -4,7 +4,7 @@ use std::io::Write as _;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use serde_json::{Value, json};
+use serde_json::json;
 use zipnet_core::checkpoint::{Note, Origin};
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_reports::audit_log::{Entry, Header, MAGIC, Reader};
@@ -154,7 +154,7 @@ fn json_has_the_exit_code_the_checks_and_the_coverage() {
         (&partial, "2", 3, "completeness", "cannot-tell", 2),
     ] {
         let audit = run.audit(&["--format", "json", "--min-participants", least]);
-        let object: Value = serde_json::from_str(&audit.stdout).unwrap();
+        let object = audit.json();
         let check = object["checks"].as_array().unwrap().iter().find(|check| check["name"] == name).unwrap();
         let coverage = &object["coverage"];
         assert_eq!(

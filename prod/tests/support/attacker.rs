@@ -10,7 +10,7 @@ use zipnet_core::key::{CommitteeSecret, Identity, NodeSecret};
 use zipnet_core::params::RoundParams;
 use zipnet_node::admit::{Own, Present};
 use zipnet_node::config::Build;
-use zipnet_node::frame::{Frame, Hello};
+use zipnet_node::frame::{Frame, Hello, Refusal};
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError};
 use zipnet_world::network::{Limits, QuicConnection, QuicLink};
 
@@ -73,6 +73,26 @@ impl Attacker {
         self.own.hello(&connection.exporter(), &connection.peer(), present)
     }
 
+    /// Dials and sends a valid hello.
+    pub(crate) async fn greet(&self, to: &Address) -> QuicConnection {
+        let connection = self.dial(to).await;
+        say(&connection, &Frame::Hello(Box::new(self.hello(&connection))));
+        connection
+    }
+
+    /// Dials, sends a valid hello, and returns why the node refuses it.
+    pub(crate) async fn refusal(&self, to: &Address) -> Refusal {
+        let connection = self.greet(to).await;
+        loop {
+            let (_, frame) = hear(&connection).await.expect("a reason comes before the end");
+            match Frame::decode(&frame) {
+                Ok(Frame::HelloRefused { reason }) => return reason,
+                Ok(Frame::Welcome) => panic!("{to} lets it in"),
+                _ => {}
+            }
+        }
+    }
+
     /// Dials, and is let in unless the node is away or going.
     pub(crate) async fn try_enter(&self, to: &Address) -> Option<QuicConnection> {
         let connection = self.link.dial(to).await.ok()?;
@@ -90,8 +110,7 @@ impl Attacker {
 
     /// Dials and is let in.
     pub(crate) async fn enter(&self, to: &Address) -> QuicConnection {
-        let connection = self.dial(to).await;
-        say(&connection, &Frame::Hello(Box::new(self.hello(&connection))));
+        let connection = self.greet(to).await;
         loop {
             match hear(&connection).await {
                 Ok((Channel::Control, frame)) => match Frame::decode(&frame) {
@@ -114,6 +133,11 @@ pub(crate) fn identity(name: &str) -> Identity {
 
 pub(crate) fn say(connection: &QuicConnection, frame: &Frame) {
     connection.send(Channel::Control, frame.encode().into()).expect("it is open");
+}
+
+/// Sends a frame on a connection that the node may have closed.
+pub(crate) fn try_say(connection: &QuicConnection, frame: &Frame) {
+    connection.send(Channel::Control, frame.encode().into()).unwrap_or_default();
 }
 
 pub(crate) async fn hear(connection: &QuicConnection) -> Result<(Channel, Bytes), LinkError> {

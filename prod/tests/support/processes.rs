@@ -1,6 +1,7 @@
 //! Nodes as processes: started, listened to, asked, and never left behind.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::io::{BufRead as _, BufReader, Read};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt as _;
@@ -31,6 +32,19 @@ pub(crate) fn binary(name: &str) -> &'static str {
         "zipnet-tdx" => env!("CARGO_BIN_EXE_zipnet-tdx"),
         _ => panic!("there is no binary {name}"),
     }
+}
+
+/// A command for one of the tested binaries, whose environment is `variables` and nothing else.
+pub(crate) fn command<K: AsRef<OsStr>, V: AsRef<OsStr>>(name: &str, variables: &BTreeMap<K, V>) -> Command {
+    let mut command = Command::new(binary(name));
+    command.env_clear().envs(variables);
+    command
+}
+
+/// Sends a signal to a child process that was not waited for yet.
+pub(crate) fn send_signal(child: &Child, signal: Signal) {
+    let id = i32::try_from(child.id()).expect("process ids fit");
+    kill(Pid::from_raw(id), signal).expect("it is a child that was not waited for");
 }
 
 /// A pipe without room, so that whoever writes to it waits for a reader.
@@ -103,18 +117,16 @@ pub(crate) struct Process {
 impl Process {
     /// Starts a process whose environment is `variables` and nothing else.
     pub(crate) fn start(name: &str, command: &mut Command, variables: &BTreeMap<String, String>) -> Self {
-        let mut child = command
-            .env_clear()
-            .envs(variables)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("the binaries are built before their tests");
+        let mut child = spawn_piped(command.env_clear().envs(variables));
         let said = Arc::new(Said::default());
         listen(child.stdout.take().expect("it is piped"), &said);
         listen(child.stderr.take().expect("it is piped"), &said);
         Self { name: name.to_owned(), child, said }
+    }
+
+    /// Starts one of the tested binaries.
+    pub(crate) fn of(name: &str, arguments: &[&str], variables: &BTreeMap<String, String>) -> Self {
+        Self::start(name, Command::new(binary(name)).args(arguments), variables)
     }
 
     /// Everything that it has written.
@@ -157,8 +169,20 @@ impl Process {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        let id = i32::try_from(self.child.id()).expect("process ids fit");
-        kill(Pid::from_raw(id), signal).expect("it is a child that was not waited for");
+        send_signal(&self.child, signal);
+    }
+
+    /// Sends SIGTERM and asserts that the process exits with code 0.
+    #[track_caller]
+    pub(crate) fn stop(&mut self) {
+        self.signal(Signal::SIGTERM);
+        self.assert_exits(0);
+    }
+
+    /// Waits for the end of the process and asserts its exit code.
+    #[track_caller]
+    pub(crate) fn assert_exits(&mut self, code: i32) {
+        assert_eq!(self.code(), code, "{}", self.tail());
     }
 
     /// Waits for the end of the process. `None` if it goes on.
@@ -213,6 +237,11 @@ impl Drop for Process {
     }
 }
 
+fn spawn_piped(command: &mut Command) -> Child {
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.spawn().expect("the binaries are built before their tests")
+}
+
 fn listen(from: impl Read + Send + 'static, said: &Arc<Said>) {
     let said = Arc::clone(said);
     drop(std::thread::spawn(move || {
@@ -232,17 +261,42 @@ pub(crate) struct Ended {
     pub(crate) stderr: String,
 }
 
+impl Ended {
+    /// Asserts the exit code.
+    #[track_caller]
+    pub(crate) fn assert_code(&self, code: i32) -> &Self {
+        assert_eq!(self.code, code, "{}{}", self.stdout, self.stderr);
+        self
+    }
+
+    /// Asserts that standard output contains `text`.
+    #[track_caller]
+    pub(crate) fn assert_stdout(&self, text: &str) -> &Self {
+        assert!(self.stdout.contains(text), "{text:?} is not in: {}", self.stdout);
+        self
+    }
+
+    /// Asserts that standard error contains `text`.
+    #[track_caller]
+    pub(crate) fn assert_stderr(&self, text: &str) -> &Self {
+        assert!(self.stderr.contains(text), "{text:?} is not in: {}", self.stderr);
+        self
+    }
+
+    /// Parses standard output as one JSON value.
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error}: {self:?}"))
+    }
+}
+
+/// Runs `zipnet` to its end, with an empty environment.
+pub(crate) fn zipnet(arguments: &[&str]) -> Ended {
+    run("zipnet", arguments, &BTreeMap::new())
+}
+
 /// Runs a command to its end.
 pub(crate) fn run(name: &str, arguments: &[&str], variables: &BTreeMap<String, String>) -> Ended {
-    let mut child = Command::new(binary(name))
-        .args(arguments)
-        .env_clear()
-        .envs(variables)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the binaries are built before their tests");
+    let mut child = spawn_piped(command(name, variables).args(arguments));
     let collect = |mut from: Box<dyn Read + Send>| {
         std::thread::spawn(move || {
             let mut text = String::new();
@@ -292,6 +346,17 @@ pub(crate) fn variables<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<St
     pairs.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
+/// The least that a server needs, with the secret of `name` and its state in `folder`.
+pub(crate) fn server_variables(name: &str, folder: &Path) -> BTreeMap<String, String> {
+    variables([
+        ("ZIPNET_INSTANCE", NAME),
+        ("ZIPNET_SECRET", &secret_of(name)),
+        ("ZIPNET_COMMITTEE_SECRET", COMMITTEE_SECRET),
+        ("ZIPNET_STATE_DIR", &folder.display().to_string()),
+        ("ZIPNET_LISTEN", "127.0.0.1:0"),
+    ])
+}
+
 /// A node of an [`Instance`].
 #[derive(Debug)]
 pub(crate) struct Node {
@@ -326,6 +391,11 @@ impl Node {
             program,
             process: None,
         }
+    }
+
+    /// Sets a variable for the next start.
+    pub(crate) fn set(&mut self, name: &str, value: impl Into<String>) {
+        self.variables.insert(name.to_owned(), value.into());
     }
 
     /// The process that runs, or ran last.
@@ -365,6 +435,12 @@ impl Node {
         self.peer = up.field("peer").expect("the line has it").to_owned();
     }
 
+    /// Sends SIGTERM and asserts that the process exits with code 0.
+    #[track_caller]
+    pub(crate) fn stop(&mut self) {
+        self.process_mut().stop();
+    }
+
     /// A page of it.
     pub(crate) fn page(&self, path: &str) -> Option<(u16, String)> {
         page(&self.folder, path)
@@ -372,17 +448,21 @@ impl Node {
 
     /// Runs `zipnet` with this node's state folder.
     pub(crate) fn tool(&self, arguments: &[&str]) -> Ended {
-        run(
-            "zipnet",
-            &[arguments, &["--state-dir", &self.folder.display().to_string()]].concat(),
-            &BTreeMap::new(),
-        )
+        zipnet(&[arguments, &["--state-dir", &self.folder.display().to_string()]].concat())
     }
 
     /// A page of data; nothing while it does not answer.
     pub(crate) fn data(&self, path: &str) -> Value {
         let body = self.page(path).filter(|(status, _)| *status == 200).map(|(_, body)| body);
         body.and_then(|body| serde_json::from_str(&body).ok()).unwrap_or_default()
+    }
+
+    /// The peer ids of the servers that have a vote, as its status shows them; none while it does not answer.
+    pub(crate) fn voters(&self) -> Vec<String> {
+        let status = self.data("/status");
+        let voters =
+            status["servers"].as_array().into_iter().flatten().filter(|server| server["vote"] == "voter");
+        voters.map(|server| server["peer"].as_str().expect("a server has a peer id").to_owned()).collect()
     }
 
     /// A metric, summed over all labels that contain `label`.
@@ -478,7 +558,7 @@ impl Instance {
         let mut bootstrap: Option<String> = None;
         for node in self.nodes_mut() {
             if let Some(bootstrap) = &bootstrap {
-                node.variables.insert("ZIPNET_BOOTSTRAP".to_owned(), bootstrap.clone());
+                node.set("ZIPNET_BOOTSTRAP", bootstrap);
             }
             node.start();
             bootstrap.get_or_insert_with(|| node.peer.clone());
@@ -497,6 +577,11 @@ impl Instance {
     pub(crate) fn nodes_mut(&mut self) -> impl Iterator<Item = &mut Node> {
         let Self { servers, aggregator, clients, .. } = self;
         servers.iter_mut().chain([aggregator]).chain(clients)
+    }
+
+    /// The servers and the aggregator.
+    pub(crate) fn servers_and_aggregator(&self) -> impl Iterator<Item = &Node> {
+        self.servers.iter().chain([&self.aggregator])
     }
 
     /// Where the state folders are.

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use tokio::task::JoinHandle;
 use zipnet_core::checks::Strict;
-use zipnet_core::id::{PeerId, Role, UniqueId};
+use zipnet_core::id::{PeerId, Role};
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_core::time::Time;
 use zipnet_node::config::{Build, Config};
@@ -21,6 +21,7 @@ use zipnet_world::runtime::Runtime;
 use zipnet_world::world::{RealWorld, Sink};
 
 use super::disk::TestDisk;
+use super::{NAME, secret_of};
 
 /// Sees a message before it leaves, and says what leaves instead; `None` leaves it as it is.
 pub(crate) type Watch = Arc<dyn Fn(PeerId, Channel, &Bytes) -> Option<Vec<Bytes>> + Send + Sync>;
@@ -199,8 +200,8 @@ pub(crate) fn variables(
     bootstrap: Option<&str>,
 ) -> BTreeMap<String, String> {
     let mut all = BTreeMap::from([
-        ("ZIPNET_INSTANCE", "acme.tests".to_owned()),
-        ("ZIPNET_SECRET", UniqueId::from_text(&format!("the secret of {name} in these tests")).to_string()),
+        ("ZIPNET_INSTANCE", NAME.to_owned()),
+        ("ZIPNET_SECRET", secret_of(name)),
         ("ZIPNET_STATE_DIR", folder.display().to_string()),
         ("ZIPNET_ANNOUNCE_INTERVAL", "2s".to_owned()),
     ]);
