@@ -1,7 +1,6 @@
 //! Connections over real sockets: between two links, and with strangers who keep no rules.
 
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
-use std::sync::Arc;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -26,6 +25,9 @@ const LIMITS: Limits = Limits { vector_bytes: 16 << 10 };
 /// The longest message of a stranger under [`LIMITS`].
 const STRANGER_MESSAGE: usize = (16 << 10) + (16 << 10);
 
+/// A loopback port that the system chooses.
+const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+
 const STREAMS: [Channel; 4] = [Channel::Control, Channel::Consensus, Channel::Bulk, Channel::Protocol];
 
 fn identity(name: &str) -> Identity {
@@ -33,8 +35,7 @@ fn identity(name: &str) -> Identity {
 }
 
 fn link(name: &str) -> QuicLink {
-    let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    QuicLink::bind(&identity(name), any, None, LIMITS).expect("loopback has free ports")
+    QuicLink::bind(&identity(name), ANY_PORT, None, LIMITS).expect("loopback has free ports")
 }
 
 async fn soon<T>(what: &str, happens: impl Future<Output = T>) -> T {
@@ -412,7 +413,7 @@ fn a_peer_that_vanishes_is_noticed() {
 async fn where_nobody_answers_is_unreachable_and_the_reason_is_kept() {
     let one = link("one");
     // A port at which nobody speaks QUIC.
-    let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let silent = UdpSocket::bind(ANY_PORT).unwrap();
     let silent = Address(silent.local_addr().unwrap().to_string());
     let nameless = Address("no-such-host.invalid:4000".to_owned());
     let (to_silent, to_nameless) =
@@ -427,8 +428,7 @@ async fn where_nobody_answers_is_unreachable_and_the_reason_is_kept() {
     let other = link("other");
     let address = other.address();
     assert_eq!(one.why_unreachable(&address), None);
-    let (dialled, _accepted) =
-        soon("a connection", async { tokio::join!(one.dial(&address), other.accept()) }).await;
+    let (dialled, _accepted) = meet(&one, &other).await;
     assert!(dialled.is_ok());
     assert_eq!(one.why_unreachable(&address), None);
 }
@@ -438,5 +438,4 @@ async fn a_port_is_held_by_one() {
     let one = link("one");
     let taken = QuicLink::bind(&identity("two"), one.local_address().unwrap(), None, LIMITS);
     assert_eq!(taken.err().map(|error| error.kind()), Some(std::io::ErrorKind::AddrInUse));
-    let _keep = Arc::new(one);
 }

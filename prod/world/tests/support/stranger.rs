@@ -1,6 +1,6 @@
 //! Whoever is no zipnet node: QUIC by hand, with its own idea of keys and streams.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use rustls::server::{AlwaysResolvesServerRawPublicKeys, ResolvesServerCert};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use tokio::time::timeout;
-use zipnet_core::id::UniqueId;
-use zipnet_core::key::{Identity, NodeSecret};
+
+use super::{ANY_PORT, identity};
 
 /// How long a handshake may take.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -60,8 +60,7 @@ impl Stranger {
         };
         tls.alpn_protocols = alpn(shows);
         let tls = QuicClientConfig::try_from(tls).expect("TLS 1.3 has what QUIC needs");
-        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let endpoint = quinn::Endpoint::client(any).expect("loopback has free ports");
+        let endpoint = quinn::Endpoint::client(ANY_PORT).expect("loopback has free ports");
         let connecting = endpoint
             .connect_with(quinn::ClientConfig::new(Arc::new(tls)), to, "zipnet")
             .map_err(|error| error.to_string())?;
@@ -129,8 +128,7 @@ pub(crate) fn server(name: &str, shows: Shows) -> (quinn::Endpoint, SocketAddr) 
     tls.alpn_protocols = alpn(shows);
     let tls = QuicServerConfig::try_from(tls).expect("TLS 1.3 has what QUIC needs");
     let config = quinn::ServerConfig::with_crypto(Arc::new(tls));
-    let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    let endpoint = quinn::Endpoint::server(config, any).expect("loopback has free ports");
+    let endpoint = quinn::Endpoint::server(config, ANY_PORT).expect("loopback has free ports");
     let address = endpoint.local_addr().expect("it is bound");
     let accepting = endpoint.clone();
     drop(tokio::spawn(async move {
@@ -160,10 +158,6 @@ fn resolver(name: &str, shows: Shows) -> Option<Arc<dyn ResolvesClientCert>> {
         Shows::Certificate => Some(Arc::new(SingleCertAndKey::from(certificate(name)))),
         Shows::Nothing => None,
     }
-}
-
-fn identity(name: &str) -> Identity {
-    Identity::from_secret(&NodeSecret::from_bytes(UniqueId::from_text(name).0))
 }
 
 /// An ed25519 key as RFC 8410 has it, and what it signs with.

@@ -332,19 +332,15 @@ fn a_simulated_platform_is_the_same_from_run_to_run() {
     for (form, expected) in digests {
         let mut scene = Scene::new();
         scene.guest.form = form;
-        assert_eq!(hex(&Sha256::digest(scene.bytes())), expected, "{form:?}");
+        assert_eq!(hex::encode(Sha256::digest(scene.bytes())), expected, "{form:?}");
         assert_eq!(scene.bytes(), Scene { guest: scene.guest.clone(), ..Scene::new() }.bytes());
     }
     let collateral = || Scene::new().vendor.collateral(&Scene::new().bulletin);
     assert_eq!(collateral(), collateral());
     assert_eq!(
-        hex(&Sha256::digest(collateral())),
+        hex::encode(Sha256::digest(collateral())),
         "6e907238f5b7745993fe672ba7d59e463b75f34809410558f169cab718f7e332"
     );
     let another = Vendor::new(b"another", SINCE);
     assert_ne!(another.root(), Scene::new().root);
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
