@@ -1,0 +1,217 @@
+//! Members that sign false statements with their real keys.
+
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use bytes::Bytes;
+use nix::sys::signal::Signal;
+use tokio::runtime::Runtime;
+use zipnet_core::bitmap::Bitmap;
+use zipnet_core::checkpoint::{Checkpoint, Origin};
+use zipnet_core::id::Role;
+use zipnet_core::message::Message;
+use zipnet_core::signed::Signed;
+use zipnet_core::tree::Tree;
+use zipnet_core::wire;
+use zipnet_facts::ExitCode;
+use zipnet_node::frame::Frame;
+use zipnet_node::world::Channel;
+
+use super::{counted, finalized, wait_counted};
+use crate::support::attacker::{Attacker, address, identity, say};
+use crate::support::disk::{Syncs, TestDisk};
+use crate::support::world::{Task, Watch};
+use crate::support::{Instance, NAME, Node, Process, until, variables, zipnet};
+
+/// Runs `node` within this process, in a new state folder, with `watch` on the messages that it sends.
+fn start_watched(instance: &Instance, role: Role, node: &Node, folder: &str, watch: Watch) -> Task {
+    let mut variables = node.variables.clone();
+    variables.insert("ZIPNET_BOOTSTRAP".to_owned(), instance.servers[0].peer.clone());
+    let disk = TestDisk::new(&instance.folder().join(folder), Syncs::Prompt);
+    Task::start(role, &variables, disk, watch, Arc::new(|_| {}))
+}
+
+#[test]
+fn lies_with_real_keys_are_refused_or_come_to_nothing() {
+    let mut instance = Instance::start(2, |node| {
+        if node.name == "client-1" {
+            node.set("ZIPNET_MESSAGE", "the first message");
+        }
+    });
+    let runtime = Runtime::new().unwrap();
+    let _entered = runtime.enter();
+
+    // A client that seals two envelopes for each round, and later none.
+    let (mute, sealed) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+    let liar = Instance::new(3, |_| {}).clients.remove(2);
+    let key = identity("client-3");
+    let watch: Watch = {
+        let (mute, sealed) = (Arc::clone(&mute), Arc::clone(&sealed));
+        Arc::new(move |_, channel, message| {
+            let (Channel::Protocol, Ok(Message::Envelope(envelope))) = (channel, wire::decode(message))
+            else {
+                return None;
+            };
+            sealed.fetch_add(1, Ordering::Relaxed);
+            if mute.load(Ordering::Relaxed) {
+                return Some(Vec::new());
+            }
+            let mut second = envelope;
+            second.body[0] ^= 1;
+            second.signature = key.sign(&second.signed_digest());
+            let second = wire::encode(&Message::Envelope(second)).to_vec();
+            Some(vec![message.clone(), second.into()])
+        })
+    };
+    let liar = start_watched(&instance, Role::Client, &liar, "liar", watch);
+    wait_counted(&instance.aggregator, "envelope", "equivocation", 3);
+    let opened = finalized(&instance.servers[0]);
+    instance.wait_rounds(2);
+    assert!(finalized(&instance.servers[0]) > opened);
+    mute.store(true, Ordering::Relaxed);
+    // The message of an honest client has landed all the same.
+    instance.clients[0].process().wait_for(0, "its message to land", |line| {
+        line.event == "published" && line.message.contains("message landed request=0")
+    });
+
+    // An aggregator that lies about who takes part. With the same keys, since the servers approve no other.
+    instance.aggregator.stop();
+    let key = identity("aggregator-1");
+    let forged = Arc::new(AtomicU64::new(0));
+    let watch: Watch = {
+        let forged = Arc::clone(&forged);
+        Arc::new(move |_, channel, message| {
+            let (Channel::Protocol, Ok(Message::Aggregate(honest))) = (channel, wire::decode(message)) else {
+                return None;
+            };
+            let everybody = honest.participants.len();
+            let lie = |participants: Bitmap| {
+                let mut lie = honest.clone();
+                lie.participants = participants;
+                lie.signature = key.sign(&lie.digest());
+                Bytes::from(wire::encode(&Message::Aggregate(lie)).to_vec())
+            };
+            let ones = |len: u32, count: u32| Bitmap::from_ones(len, 0..count).expect("within the length");
+            match honest.round.0 % 3 {
+                // Everybody is said to be in, also who has sent nothing.
+                0 => {
+                    if honest.participants.count_ones() < everybody {
+                        forged.fetch_max(honest.round.0, Ordering::Relaxed);
+                    }
+                    Some(vec![lie(ones(everybody, everybody))])
+                }
+                // Only one is, so that everybody could read what it wrote.
+                1 => Some(vec![lie(ones(everybody, 1)), message.clone()]),
+                // More are than there are.
+                _ => Some(vec![lie(ones(everybody + 1, everybody + 1)), message.clone()]),
+            }
+        })
+    };
+    let aggregator =
+        start_watched(&instance, Role::Aggregator, &instance.aggregator, "lying-aggregator", watch);
+    let sum = |reason: &str| {
+        instance.servers.iter().map(|server| counted(server, "aggregate", reason)).sum::<u64>()
+    };
+    until("aggregates of one to be refused", || (sum("too-few-participants") >= 2).then_some(()));
+    until("aggregates of too many to be refused", || (sum("wrong-length") >= 2).then_some(()));
+    let round = until("a forged round", || match forged.load(Ordering::Relaxed) {
+        0 => None,
+        round => Some(round),
+    });
+    // It is garbled: nobody reads anything in it, and the next ones are made.
+    let server = instance.servers[0].process();
+    let line = server.wait_for(0, "the forged round", |line| {
+        line.event == "round-finalized" && line.field("round") == Some(&*format!("r{round}"))
+    });
+    assert_eq!(line.1.field("participants"), Some("3"), "{}", line.1.raw);
+    let landed = |line: &crate::support::Line| {
+        line.event == "published"
+            && line.message.contains("landed")
+            && line.field("round") == Some(&*format!("r{round}"))
+    };
+    assert!(!instance.clients[0].process().lines().iter().any(landed));
+    instance.wait_rounds(4);
+    let alone = instance.servers.iter().flat_map(|server| server.process().lines());
+    let alone: Vec<_> = alone.filter(|line| line.field("participants") == Some("1")).collect();
+    assert!(alone.is_empty(), "{alone:?}");
+    assert!(sealed.load(Ordering::Relaxed) > 0);
+    runtime.block_on(async {
+        assert_eq!(aggregator.stop().await.code, ExitCode::Stopped);
+        assert_eq!(liar.stop().await.code, ExitCode::Stopped);
+    });
+}
+
+/// A fourth server in this process, once it has a vote.
+pub(super) fn join_as_member(instance: &Instance, watch: Watch) -> Task {
+    let member =
+        start_watched(instance, Role::Server, &instance.servers[0].sibling("server-4"), "member", watch);
+    until("the fourth server to get a vote", || (instance.servers[0].voters().len() == 4).then_some(()));
+    member
+}
+
+#[test]
+fn a_server_that_signs_two_records_is_convicted_by_whoever_reads() {
+    let instance = Instance::start(2, |_| {});
+    let runtime = Runtime::new().unwrap();
+    let _entered = runtime.enter();
+    let liar = identity("server-4");
+    let watch: Watch = Arc::new(move |_, channel, message| {
+        let decoded = (channel == Channel::Protocol).then(|| wire::decode(message).ok()).flatten()?;
+        let (Message::Record { signatures, .. } | Message::RecordSigned { signatures }) = decoded else {
+            return None;
+        };
+        let mut other = *signatures.iter().find(|signature| signature.server == liar.peer())?;
+        other.record.0[0] ^= 1;
+        other.signature = other.checkpoint().sign(&liar);
+        let besides = wire::encode(&Message::RecordSigned { signatures: [other].into() });
+        Some(vec![message.clone(), Bytes::from_owner(besides)])
+    });
+    let member = join_as_member(&instance, watch);
+    instance.wait_rounds(2);
+    let from = instance.servers[0].round().to_string();
+    let kept = instance.folder().join("evidence");
+    let kept = kept.to_str().unwrap();
+    let environment = variables([("XDG_STATE_HOME", instance.folder().to_str().unwrap())]);
+    let tail = ["tail", "--instance", NAME, "--bootstrap", &member.peer, "--evidence", kept];
+    // It asks one server after the other, so the number of rounds until it asks the liar varies.
+    let mut reader = Process::of("zipnet", &[&tail[..], &["--from", &from]].concat(), &environment);
+    reader.wait_text("evidence against ");
+    reader.signal(Signal::SIGTERM);
+    assert_eq!(reader.code(), 1);
+    for file in fs::read_dir(kept).unwrap() {
+        let file = file.unwrap().path();
+        let verdict = zipnet(&["evidence", "verify", file.to_str().unwrap()]);
+        let sentence = format!("server {} has signed two records of ", identity("server-4").peer());
+        assert!(verdict.code == 0 && verdict.stdout.starts_with(&sentence), "{}", verdict.stdout);
+    }
+    drop(runtime.block_on(member.stop()));
+}
+
+#[test]
+fn a_server_witnesses_only_members_only_what_they_signed_and_not_too_often() {
+    let mut instance = Instance::start(2, |node| {
+        node.set("RUST_LOG", "info,zipnet_node::links=debug");
+    });
+    instance.wait_rounds(3);
+    instance.aggregator.stop();
+    let runtime = Runtime::new().unwrap();
+    let _entered = runtime.enter();
+    let server = &instance.servers[0];
+    let _connected = [("stranger", Role::Client), ("aggregator-1", Role::Aggregator)].map(|(name, role)| {
+        let attacker = Attacker::new(name, role, None);
+        let connection = runtime.block_on(attacker.enter(&address(server)));
+        let (process, tree) = (7, Tree::default());
+        let origin = Origin::Audit { node: attacker.own.peer, process, file: 0 };
+        let signature = Checkpoint { origin, tree }.sign(&attacker.identity);
+        // Only the first is what was signed.
+        (0..if role == Role::Client { 1 } else { 40 })
+            .for_each(|file| say(&connection, &Frame::Checkpoint { process, file, tree, signature }));
+        (attacker, connection)
+    });
+    server.process().wait_text("rejected checkpoint reason=too-often");
+    wait_counted(server, "checkpoint", "bad-signature", 15);
+    let lines = server.process().lines();
+    let witnessed: Vec<_> = lines.iter().filter(|line| line.event == "witnessed").collect();
+    assert!(matches!(witnessed[..], [line] if line.raw.contains(instance.aggregator.id())), "{witnessed:?}");
+}
