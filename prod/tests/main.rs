@@ -10,6 +10,7 @@ mod durability;
 mod format_versions;
 mod gated;
 mod hostile;
+mod layers;
 mod migration;
 mod mistakes;
 mod process;
