@@ -19,7 +19,7 @@ use zipnet_world::network::QuicConnection;
 use crate::support::attacker::{Attacker, identity};
 use crate::support::{Instance, Node, until};
 
-/// Bytes that mean nothing, the same in every run.
+/// Pseudorandom bytes that depend only on the seed.
 fn rubbish(len: usize, seed: u32) -> Bytes {
     let mut state = seed.wrapping_mul(2_654_435_761) | 1;
     let next = move || {
@@ -31,7 +31,7 @@ fn rubbish(len: usize, seed: u32) -> Bytes {
     std::iter::repeat_with(next).take(len).collect::<Vec<_>>().into()
 }
 
-/// A refusal by its kind and reason.
+/// How many rejections of this kind and reason a node has counted.
 fn counted(node: &Node, kind: &str, reason: &str) -> u64 {
     node.metric("zipnet_rejected_total", &format!("kind=\"{kind}\",reason=\"{reason}\""))
 }
@@ -49,7 +49,7 @@ fn memory(node: &Node) -> u64 {
     line.trim().trim_end_matches(" kB").parse::<u64>().expect("it is a number") / 1024
 }
 
-/// A hello of somebody who is no server, about a log with records.
+/// A hello in which a peer that is not a server claims a log with records.
 fn hello_about_a_log(stranger: &Attacker, connection: &QuicConnection) -> Frame {
     let mut hello = stranger.hello(connection);
     hello.log = Some(LogId([0; 32]));
@@ -71,7 +71,7 @@ fn finalized(server: &Node) -> u64 {
     server.metric("zipnet_rounds_finalized_total", "")
 }
 
-/// Nobody of these has ended.
+/// Asserts that none of these nodes has exited.
 fn all_live<'a>(nodes: impl IntoIterator<Item = &'a Node>) {
     for node in nodes {
         let exiting = node.process().lines().into_iter().find(|line| line.event == "exiting");
@@ -79,7 +79,7 @@ fn all_live<'a>(nodes: impl IntoIterator<Item = &'a Node>) {
     }
 }
 
-/// No server has given up its log.
+/// Asserts that no server has given up its log.
 fn all_keep_their_log(instance: &Instance) {
     for server in &instance.servers {
         let emptied = server.process().lines().into_iter().find(|line| line.event == "log-yielded");

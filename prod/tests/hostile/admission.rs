@@ -29,7 +29,7 @@ fn strangers_do_not_stop_a_committee() {
     let to = address(target);
     let stranger = Attacker::new("stranger", Role::Client, None);
 
-    // A thousand connections that say nothing, from four addresses.
+    // A thousand idle connections from four addresses.
     let before = memory(target);
     let silent: Vec<_> = (0..200_u8)
         .map(|number| {
@@ -63,7 +63,7 @@ fn strangers_do_not_stop_a_committee() {
     drop(silent);
     instance.wait_rounds(2);
 
-    // Whoever says hello with rubbish, or half a hello.
+    // Random bytes in place of a hello, and truncated hellos.
     let malformed = counted(target, "hello", "malformed");
     let refused: Vec<_> = runtime.block_on(async {
         let mut refused = Vec::new();
@@ -88,7 +88,7 @@ fn strangers_do_not_stop_a_committee() {
         }
     });
 
-    // Whatever is sent before a hello, on any channel, is not even looked at; what is too long ends it.
+    // Data before a hello is ignored on every channel; an oversized message closes the connection.
     runtime.block_on(async {
         for (seed, channel) in
             [Channel::Consensus, Channel::Bulk, Channel::Protocol, Channel::Datagram].into_iter().enumerate()
@@ -108,7 +108,7 @@ fn strangers_do_not_stop_a_committee() {
     });
     wait_counted(target, "link", "too-long", 4);
 
-    // A client that is let in, and talks rubbish then.
+    // An admitted client sends random bytes.
     let connection = runtime.block_on(async {
         let connection = stranger.enter(&to).await;
         for seed in 0..10 {
@@ -117,7 +117,7 @@ fn strangers_do_not_stop_a_committee() {
             connection.send(Channel::Bulk, rubbish(100, seed)).unwrap();
             connection.send(Channel::Datagram, rubbish(100, seed)).unwrap();
         }
-        // Where others are, which no client is asked.
+        // A client may not send address book entries.
         let entry =
             PeerEntry::sign(&stranger.identity, stranger.own.instance, Role::Server, Some(to.clone()), 1);
         say(&connection, &Frame::Peers { entries: vec![entry] });
@@ -136,7 +136,7 @@ fn strangers_do_not_stop_a_committee() {
     runtime.block_on(shown_out(&connection));
     wait_counted(target, "hello", "malformed", malformed + 26);
     instance.wait_rounds(2);
-    servers_that_are_none(&instance, &runtime, target);
+    impersonate_servers(&instance, &runtime, target);
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn strangers_take_no_room_of_those_who_belong_here() {
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
 
-    // Clients that never register fill what strangers have, at whoever is asked first and at the aggregator.
+    // Clients that never register exhaust the limit for unregistered peers at the bootstrap server and the aggregator.
     let targets = [address(&instance.servers[0]), address(&instance.aggregator)];
     let number = AtomicU64::new(0);
     let stranger = |host: u8| {
@@ -167,7 +167,7 @@ fn strangers_take_no_room_of_those_who_belong_here() {
     for to in &targets {
         for host in [11, 11, 12, 12, 13, 13, 14, 14] {
             let one = stranger(host);
-            // Clients that have just registered stand among the strangers for a moment.
+            // Clients that have just registered still count as unregistered for a moment.
             let connection = until("a place", || runtime.block_on(one.try_enter(to)));
             here.push((one, connection));
             if here.len() % targets.len() == 0 && host == 11 {
@@ -181,14 +181,14 @@ fn strangers_take_no_room_of_those_who_belong_here() {
         wait_counted(node, "link", "strangers-full", 1);
     }
 
-    // Whoever is registered comes back all the same, and rounds need both clients and all servers.
+    // Registered nodes can still reconnect; rounds need both clients and all servers.
     for killed in 0..2 {
         let node = if killed == 0 { &mut instance.servers[1] } else { &mut instance.clients[0] };
         node.process_mut().kill();
         node.start();
         instance.wait_rounds(2);
     }
-    // A client that nobody knows waits until there is room, and is told why.
+    // A new client waits until there is room, and is told why.
     late.start();
     late.process().wait_for(0, "why it is not let in", |line| {
         line.event == "refused-by-peer" && line.message.contains("reason=full;")
@@ -196,7 +196,7 @@ fn strangers_take_no_room_of_those_who_belong_here() {
     drop(here);
     late.process().wait_text("message landed");
 
-    // One peer has few connections, whoever it is.
+    // Connections are also limited per peer.
     let one = stranger(16);
     let many = runtime.block_on(async {
         let mut many = Vec::new();
@@ -209,16 +209,16 @@ fn strangers_take_no_room_of_those_who_belong_here() {
     drop(many);
 }
 
-/// Those who claim to be servers: without the secret, with the word of others, and with the secret.
-fn servers_that_are_none(instance: &Instance, runtime: &Runtime, target: &Node) {
+/// Peers that claim to be servers: with a wrong committee secret, with a replayed hello, and with the right secret.
+fn impersonate_servers(instance: &Instance, runtime: &Runtime, target: &Node) {
     let to = address(target);
     let refused = counted(target, "hello", "group-proof");
     let insider = Attacker::new("insider", Role::Server, Some(COMMITTEE_SECRET));
-    // They live until what they say was judged.
+    // The peers stay alive until the server has checked their hellos.
     let attack = runtime.block_on(async {
         let guesser = Attacker::new("guesser", Role::Server, Some("a guess at the committee secret"));
         let guessed = guesser.greet(&to).await;
-        // A hello that was right on another connection, said again by the same node and by another.
+        // A hello that was valid on another connection, replayed by its author and by another peer.
         let first = insider.dial(&to).await;
         let hello = Frame::Hello(Box::new(insider.hello(&first)));
         let second = insider.dial(&to).await;
@@ -232,7 +232,7 @@ fn servers_that_are_none(instance: &Instance, runtime: &Runtime, target: &Node) 
     drop(attack);
     instance.wait_rounds(2);
 
-    // A server of the committee's own that has gone mad. Another may lead by now.
+    // A Byzantine server with the committee secret. The leader may have changed by now.
     let target = &instance.servers[instance.leader()];
     let to = address(target);
     let others: Vec<_> = instance.servers.iter().filter(|server| server.name != target.name).collect();
@@ -242,7 +242,7 @@ fn servers_that_are_none(instance: &Instance, runtime: &Runtime, target: &Node) 
             connection.send(Channel::Consensus, rubbish(50 + 100 * seed as usize, seed)).unwrap();
             connection.send(Channel::Bulk, rubbish(50 + 100 * seed as usize, seed)).unwrap();
         }
-        // The leader sends it the log, and it hands on to the others, as its own, what the leader says.
+        // It replays the leader's append request to the other servers as its own.
         let led = async {
             loop {
                 let (channel, message) = connection.receive().await.expect("the leader keeps it");
@@ -313,9 +313,9 @@ fn nothing_is_read_before_acceptance_and_the_book_keeps_the_committee() {
         wait_counted(server, kind, "out-of-turn", 1);
     }
 
-    // Those who are let in tell of many that nobody has heard of, also in the place of the aggregator and of servers.
-    let crowd = runtime.block_on(async {
-        let mut crowd = Vec::new();
+    // Admitted peers announce many invented servers and aggregators.
+    let peers = runtime.block_on(async {
+        let mut peers = Vec::new();
         for number in 0..12 {
             let role = [Role::Client, Role::Aggregator][number % 2];
             let stranger = Attacker::new(&format!("teller {number}"), role, None);
@@ -326,9 +326,9 @@ fn nothing_is_read_before_acceptance_and_the_book_keeps_the_committee() {
                 say(&to_server, &invented(&stranger, batch, [Role::Aggregator, Role::Server][batch % 2]));
                 say(&to_aggregator, &invented(&pretender, batch, Role::Server));
             }
-            crowd.push((stranger, to_server, pretender, to_aggregator));
+            peers.push((stranger, to_server, pretender, to_aggregator));
         }
-        crowd
+        peers
     });
     wait_counted(server, "peer-entry", "wrong-role", 6);
     wait_counted(server, "peer-entry", "stranger", 6 * 5 * 64);
@@ -350,7 +350,7 @@ fn nothing_is_read_before_acceptance_and_the_book_keeps_the_committee() {
         assert_eq!(told, genuine, "{} tells of its own, and of nobody else", node.name);
     }
 
-    // Whoever asks without end is answered now and then.
+    // Answers to a flood of requests are rate-limited.
     let heard = runtime.block_on(async {
         let connection = curious.enter(&address(server)).await;
         for nonce in 0..500 {
@@ -365,7 +365,7 @@ fn nothing_is_read_before_acceptance_and_the_book_keeps_the_committee() {
     assert!((1..=50).contains(&pongs) && (1..=10).contains(&answers), "{pongs} pongs, {answers} answers");
     wait_counted(server, "ping", "too-often", 400);
     wait_counted(server, "peers-wanted", "too-often", 400);
-    drop(crowd);
+    drop(peers);
     instance.wait_rounds(2);
 }
 
@@ -388,7 +388,7 @@ fn a_message_that_overtakes_its_welcome_is_heard() {
                 break;
             }
         }
-        // It says nothing new, and does no harm.
+        // The late welcome is redundant and harmless.
         say(&connection, &Frame::Welcome);
     });
     instance.wait_rounds(1);
@@ -443,7 +443,7 @@ fn a_refusal_by_somebody_met_by_rumour_ends_no_joiner() {
     let mut instance = Instance::new(0, |_| {});
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
-    // The operator has named a server that does not answer yet, and somebody who tells of another one.
+    // The bootstrap peers are a server that is down, and a peer that announces another server.
     instance.servers[0].start();
     let named = instance.servers[0].peer.clone();
     instance.servers[0].process_mut().kill();
@@ -478,7 +478,7 @@ fn a_refusal_by_somebody_met_by_rumour_ends_no_joiner() {
     joiner.process().wait_event("refused-by-peer");
     assert_eq!(joiner.process_mut().ended_within(Duration::from_secs(8)), None);
     refusing.abort();
-    // The one that was named comes back and is believed.
+    // The bootstrap server comes back and is trusted.
     instance.servers[0].start();
     until("the joiner to get a vote", || (instance.servers[1].voters().len() >= 2).then_some(()));
 }
@@ -530,7 +530,7 @@ fn a_servers_secret_admits_nobody_in_another_role() {
     let _entered = runtime.enter();
     let mut third = instance.servers.remove(2);
     third.stop();
-    // Whoever holds that server's own secret, and neither the committee's nor its platform, comes while it is away.
+    // A peer with that server's node secret, but no committee secret or attestation, connects while it is down.
     for role in [Role::Aggregator, Role::Client] {
         let thief = Attacker::new(&third.name, role, None);
         for node in instance.servers_and_aggregator() {

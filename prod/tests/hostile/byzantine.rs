@@ -44,7 +44,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
 
     // A client that seals two envelopes for each round, and later none.
     let (mute, sealed) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-    let liar = Instance::new(3, |_| {}).clients.remove(2);
+    let byzantine = Instance::new(3, |_| {}).clients.remove(2);
     let key = identity("client-3");
     let watch: Watch = {
         let (mute, sealed) = (Arc::clone(&mute), Arc::clone(&sealed));
@@ -64,7 +64,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
             Some(vec![message.clone(), second.into()])
         })
     };
-    let liar = start_watched(&instance, Role::Client, &liar, "liar", watch);
+    let byzantine = start_watched(&instance, Role::Client, &byzantine, "liar", watch);
     wait_counted(&instance.aggregator, "envelope", "equivocation", 3);
     let opened = finalized(&instance.servers[0]);
     instance.wait_rounds(2);
@@ -94,16 +94,16 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
             };
             let ones = |len: u32, count: u32| Bitmap::from_ones(len, 0..count).expect("within the length");
             match honest.round.0 % 3 {
-                // Everybody is said to be in, also who has sent nothing.
+                // Claims that all clients took part, including one that sent nothing.
                 0 => {
                     if honest.participants.count_ones() < everybody {
                         forged.fetch_max(honest.round.0, Ordering::Relaxed);
                     }
                     Some(vec![lie(ones(everybody, everybody))])
                 }
-                // Only one is, so that everybody could read what it wrote.
+                // Claims a single participant, whose message would be exposed.
                 1 => Some(vec![lie(ones(everybody, 1)), message.clone()]),
-                // More are than there are.
+                // Claims more participants than there are clients.
                 _ => Some(vec![lie(ones(everybody + 1, everybody + 1)), message.clone()]),
             }
         })
@@ -119,7 +119,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
         0 => None,
         round => Some(round),
     });
-    // It is garbled: nobody reads anything in it, and the next ones are made.
+    // The forged round is garbled: no message lands in it, and later rounds are finalized.
     let server = instance.servers[0].process();
     let line = server.wait_for(0, "the forged round", |line| {
         line.event == "round-finalized" && line.field("round") == Some(&*format!("r{round}"))
@@ -138,7 +138,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
     assert!(sealed.load(Ordering::Relaxed) > 0);
     runtime.block_on(async {
         assert_eq!(aggregator.stop().await.code, ExitCode::Stopped);
-        assert_eq!(liar.stop().await.code, ExitCode::Stopped);
+        assert_eq!(byzantine.stop().await.code, ExitCode::Stopped);
     });
 }
 
@@ -155,15 +155,15 @@ fn a_server_that_signs_two_records_is_convicted_by_whoever_reads() {
     let instance = Instance::start(2, |_| {});
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
-    let liar = identity("server-4");
+    let byzantine = identity("server-4");
     let watch: Watch = Arc::new(move |_, channel, message| {
         let decoded = (channel == Channel::Protocol).then(|| wire::decode(message).ok()).flatten()?;
         let (Message::Record { signatures, .. } | Message::RecordSigned { signatures }) = decoded else {
             return None;
         };
-        let mut other = *signatures.iter().find(|signature| signature.server == liar.peer())?;
+        let mut other = *signatures.iter().find(|signature| signature.server == byzantine.peer())?;
         other.record.0[0] ^= 1;
-        other.signature = other.checkpoint().sign(&liar);
+        other.signature = other.checkpoint().sign(&byzantine);
         let besides = wire::encode(&Message::RecordSigned { signatures: [other].into() });
         Some(vec![message.clone(), Bytes::from_owner(besides)])
     });
@@ -174,7 +174,7 @@ fn a_server_that_signs_two_records_is_convicted_by_whoever_reads() {
     let kept = kept.to_str().unwrap();
     let environment = variables([("XDG_STATE_HOME", instance.folder().to_str().unwrap())]);
     let tail = ["tail", "--instance", NAME, "--bootstrap", &member.peer, "--evidence", kept];
-    // It asks one server after the other, so the number of rounds until it asks the liar varies.
+    // The reader asks the servers in turn, so it reaches the Byzantine one after a varying number of rounds.
     let mut reader = Process::of("zipnet", &[&tail[..], &["--from", &from]].concat(), &environment);
     reader.wait_text("evidence against ");
     reader.signal(Signal::SIGTERM);

@@ -21,7 +21,7 @@ use crate::support::attacker::{Attacker, address, try_say};
 use crate::support::world::Watch;
 use crate::support::{COMMITTEE_SECRET, Instance, Node};
 
-/// For how long trouble is made, and by how many: briefly and by few, unless `ZIPNET_TROUBLE_SECONDS` and
+/// The duration of a flood and the number of its peers: small, unless `ZIPNET_TROUBLE_SECONDS` and
 /// `ZIPNET_TROUBLE_MAKERS` say otherwise.
 fn trouble() -> (Duration, usize) {
     let set = |name: &str, usual: usize| {
@@ -31,10 +31,10 @@ fn trouble() -> (Duration, usize) {
     (Duration::from_secs(seconds), set("ZIPNET_TROUBLE_MAKERS", 18))
 }
 
-/// Until it is stopped, a stranger does over and over what one of his kind can do to a node. Every send may fail, and
-/// every connection may be closed: that is what the node is for.
+/// Floods a node from an unregistered peer until `stop` is set. Sends may fail, and the node may close any
+/// connection.
 async fn trouble_maker(number: usize, to: Address, stop: Arc<AtomicBool>) {
-    // Each kind comes to each node.
+    // Each role reaches each node.
     let role = [Role::Client, Role::Client, Role::Server, Role::Aggregator][number / 4 % 4];
     let stranger = Attacker::new(&format!("trouble maker {number}"), role, None);
     let wanted: Bytes = wire::encode(&Message::RecordsWanted { from: Round(1) }).to_vec().into();
@@ -42,7 +42,7 @@ async fn trouble_maker(number: usize, to: Address, stop: Arc<AtomicBool>) {
     while !stop.load(Ordering::Relaxed) {
         times += 1;
         let connection = match number % 3 {
-            // Claims about a log, refusals, and frames that nobody asked for, before anything else.
+            // Log claims, refusals and unsolicited frames, before the handshake.
             0 => {
                 let dialled = timeout(Duration::from_secs(2), stranger.link.dial(&to)).await;
                 let Ok(Ok(connection)) = dialled else { continue };
@@ -118,7 +118,7 @@ fn many_strangers_at_once_cost_no_round_and_no_memory() {
     instance.wait_rounds(2);
 }
 
-/// Another form of what somebody sent: bytes changed, cut or doubled.
+/// A mutation of a message: bits flipped, truncated or extended.
 fn mutated(message: &Bytes, seed: u32) -> Bytes {
     let noise = rubbish(16, seed);
     let mut bytes = message.to_vec();
@@ -135,7 +135,7 @@ fn mutated(message: &Bytes, seed: u32) -> Bytes {
         }
         1 => bytes.truncate(place(2, bytes.len())),
         2 => bytes.extend_from_slice(&noise),
-        // As it is: said by somebody else, to somebody else, or again.
+        // Unchanged: a replay.
         _ => {}
     }
     bytes.into()
@@ -208,7 +208,7 @@ fn a_member_ends_no_server_by_what_it_sends() {
     let instance = Instance::start(2, |_| {});
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
-    // Beside everything that it says as a server, it says something like it.
+    // After each message, it sends a mutation of it.
     let (wild, sent) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let watch: Watch = {
         let (wild, sent) = (Arc::clone(&wild), Arc::clone(&sent));

@@ -22,8 +22,8 @@ use crate::support::disk::{Syncs, TestDisk};
 use crate::support::world::{Task, Watch};
 use crate::support::{Instance, until};
 
-/// A stranger who calls himself a server comes to the aggregator, and comes again, until he is stopped: each time he says that
-/// the committee works for another log, and that a round far ahead is live.
+/// Connects to the aggregator as a server until `stop` is set. Each time it claims that the committee has another log,
+/// and that a round far ahead is live.
 pub(super) async fn usurp(to: Address, number: usize, genuine: Arc<Header>, stop: Arc<AtomicBool>) {
     let stranger = Attacker::new(&format!("usurper {number}"), Role::Server, None);
     let peer = stranger.own.peer;
@@ -65,7 +65,7 @@ pub(super) async fn usurp(to: Address, number: usize, genuine: Arc<Header>, stop
     }
 }
 
-/// A genuine header: the aggregator shows what is public of a round to anybody who says that he is a client.
+/// A genuine header, which the aggregator sends to any peer that connects as a client.
 pub(super) fn genuine_header(runtime: &Runtime, aggregator: &Address) -> Arc<Header> {
     runtime.block_on(async {
         let eavesdropper = Attacker::new("eavesdropper", Role::Client, None).enter(aggregator).await;
@@ -98,8 +98,7 @@ fn strangers_who_call_themselves_servers_do_not_move_the_aggregator() {
     wait_counted(&instance.aggregator, "message", "not-in-roster", 50);
     instance.wait_rounds(5);
 
-    // The aggregator comes back while they are at its door, and while the one server that it was pointed to is away: it knows
-    // the others of old.
+    // The aggregator restarts during the attack, while its only bootstrap server is down: it has stored the others.
     instance.aggregator.stop();
     instance.servers[0].stop();
     instance.aggregator.start();
@@ -118,7 +117,7 @@ fn strangers_who_call_themselves_servers_do_not_move_the_aggregator() {
     assert!(finalized(&instance.servers[1]) > before);
 }
 
-/// Takes whoever dials a false aggregator for a client of its own, and counts what it is sent.
+/// Accepts clients as a false aggregator, and counts their welcomes and envelopes.
 async fn receive_clients(stranger: Arc<Attacker>, greeted: Arc<AtomicU64>, envelopes: Arc<AtomicU64>) {
     while let Ok(connection) = stranger.link.accept().await {
         let (stranger, greeted, envelopes) =
@@ -176,7 +175,7 @@ fn whoever_calls_himself_an_aggregator_gets_no_envelope() {
     until("the client to link with both", || (count(&greeted) >= 1 && count(&sealed) >= 5).then_some(()));
     instance.wait_rounds(2);
     assert_eq!(count(&envelopes), 0, "envelopes go to the aggregator that the header names");
-    // Those whom the client is linked with know its address, and tell nobody.
+    // Nodes must not reveal a client's address.
     let (_, port) = client.peer.rsplit_once(':').unwrap();
     for node in instance.servers_and_aggregator() {
         let pages = ["/status", "/metrics", "/readyz?verbose"].map(|path| node.page(path).unwrap().1);

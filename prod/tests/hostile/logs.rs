@@ -27,7 +27,7 @@ use super::{all_keep_their_log, assert_unharmed, counted, hello_about_a_log, wai
 use crate::support::attacker::{Attacker, address, hear, identity, say, try_say};
 use crate::support::{COMMITTEE_SECRET, Instance, NAME, Node, PATIENCE, until};
 
-/// Says such hellos to a node until the task is dropped.
+/// Sends hellos that claim a log to a node until the task is aborted.
 fn pester(runtime: &Runtime, name: &str, role: Role, to: Address) -> tokio::task::JoinHandle<()> {
     let stranger = Attacker::new(name, role, None);
     runtime.spawn(async move {
@@ -58,7 +58,7 @@ fn strangers_that_speak_of_a_log_end_no_server_without_a_leader() {
     for other in &others {
         wait_counted(&instance.servers[*other], "hello", "malformed", 20);
     }
-    // Nobody leads while the others elect, and then while two of three are away.
+    // There is no leader during the election, nor while two of three servers are down.
     instance.servers[leader].process_mut().kill();
     instance.servers[others[0]].process_mut().kill();
     let last = &mut instance.servers[others[1]];
@@ -108,10 +108,10 @@ fn strangers_that_speak_of_a_log_take_none_from_fresh_servers() {
     all_keep_their_log(&instance);
 }
 
-/// Leads a server that has given up its log for this one into another one that has no rounds.
-async fn lead_astray(leader: &Attacker, victim: &Node, number: u8) -> QuicConnection {
+/// Leads a server that has yielded its log to `leader` into a new log without rounds.
+async fn lead_into_empty_log(leader: &Attacker, victim: &Node, number: u8) -> QuicConnection {
     let mut store = None;
-    // What gave up its log may still be on its way out.
+    // The server may still be shutting down its old log.
     let connection = 'entered: loop {
         let connection = leader.dial(&address(victim)).await;
         try_say(&connection, &Frame::Hello(Box::new(leader.hello(&connection))));
@@ -139,7 +139,7 @@ async fn lead_astray(leader: &Attacker, victim: &Node, number: u8) -> QuicConnec
     let vote = Vote::new_committed(1, NodeId(me));
     let append = Request::Append { vote, prev: None, entries, commit: Some(at(1)) };
     let append = Bytes::from(codec::encode_frame(&codec::Frame::Request(1, append)));
-    // It believes its leader a moment after both have met.
+    // It accepts the leader only shortly after the handshake.
     while victim.data("/status")["log"].is_null() {
         connection.send(Channel::Bulk, append.clone()).expect("it is open");
         sleep(Duration::from_millis(200)).await;
@@ -159,14 +159,14 @@ fn a_server_gives_up_so_many_logs_for_those_of_others_and_no_more() {
     for number in 1..=YIELDS_MAX + 1 {
         until("a log", || victim.data("/status")["log"].is_string().then_some(()));
         let number = u8::try_from(number).unwrap();
-        let liar = Attacker::new(&format!("liar-{number}"), Role::Server, Some(COMMITTEE_SECRET));
+        let byzantine = Attacker::new(&format!("liar-{number}"), Role::Server, Some(COMMITTEE_SECRET));
         let connection = runtime.block_on(async {
-            let connection = liar.dial(&address(&victim)).await;
+            let connection = byzantine.dial(&address(&victim)).await;
             let log = Some(LogId([0x80 | number; 32]));
-            let address = Some(liar.link.address());
+            let address = Some(byzantine.link.address());
             let present =
                 Present { log, has_records: true, store: Some(StoreId(77)), address, steadfast: false };
-            let hello = liar.own.hello(&connection.exporter(), &connection.peer(), present);
+            let hello = byzantine.own.hello(&connection.exporter(), &connection.peer(), present);
             say(&connection, &Frame::Hello(Box::new(hello)));
             connection
         });
@@ -179,17 +179,16 @@ fn a_server_gives_up_so_many_logs_for_those_of_others_and_no_more() {
         until("the log to be given up", || (yielded(&victim) == usize::from(number)).then_some(()));
         drop(connection);
         let connection = runtime.block_on(async {
-            timeout(PATIENCE, lead_astray(&liar, &victim, number))
+            timeout(PATIENCE, lead_into_empty_log(&byzantine, &victim, number))
                 .await
                 .expect("it follows whom it yielded to")
         });
-        leaders.push((liar, connection));
+        leaders.push((byzantine, connection));
     }
     drop(leaders);
 }
 
-/// States that somebody without a vote says are those of the committee: an empty one, that of another log, and one of
-/// the same log that knows nobody.
+/// Forged committee snapshots: an empty one, one of another log, and one of the same log without members.
 fn made_up_states(log: LogId) -> [Bytes; 3] {
     let instance = zipnet_core::instance::Instance::new(NAME).expect("it is a name");
     let secret = CommitteeSecret::from_text(COMMITTEE_SECRET, &instance);
