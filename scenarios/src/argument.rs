@@ -51,9 +51,6 @@ impl Argument for String {
     fn read(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<Self> {
         text(reader, value, || Self::shape().words()).map(str::to_owned)
     }
-    fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-        self.clone()
-    }
     fn write(&self) -> Option<String> {
         Some(quoted(self))
     }
@@ -70,9 +67,6 @@ impl Argument for bool {
         }
         truth
     }
-    fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-        *self
-    }
     fn write(&self) -> Option<String> {
         Some(self.to_string())
     }
@@ -88,7 +82,7 @@ impl Argument for Span {
             DeValue::String(text) => text,
             DeValue::Integer(_) | DeValue::Float(_) => {
                 let found = format!("{} without a unit", found(value.get_ref()));
-                reader.error(Kind::WrongUnit, value.span(), expected, found, None);
+                reader.error(Kind::WrongUnit, value.span(), expected, found);
                 return None;
             }
             DeValue::Boolean(_) | DeValue::Datetime(_) | DeValue::Array(_) | DeValue::Table(_) => {
@@ -101,23 +95,26 @@ impl Argument for Span {
             Ok(span) => Some(span),
             Err(NotSpan::TooLong) => {
                 let expected = format!("a duration of at most {}", Self::MAX);
-                reader.error(Kind::OutOfRange, value.span(), expected, found(value.get_ref()), None);
+                reader.error(Kind::OutOfRange, value.span(), expected, found(value.get_ref()));
                 None
             }
             Err(_) if duration::parse(written) == Err(duration::Invalid::TooPrecise) => {
                 let expected = "a duration in whole milliseconds";
-                reader.error(Kind::OutOfRange, value.span(), expected, found(value.get_ref()), None);
+                reader.error(Kind::OutOfRange, value.span(), expected, found(value.get_ref()));
                 None
             }
             Err(NotSpan::NoNumber | NotSpan::NoUnit | NotSpan::WrongUnit) => {
                 let suggestion = nearest_span(written);
-                reader.error(Kind::WrongUnit, value.span(), expected, found(value.get_ref()), suggestion);
+                reader.error_suggesting(
+                    Kind::WrongUnit,
+                    value.span(),
+                    expected,
+                    found(value.get_ref()),
+                    suggestion,
+                );
                 None
             }
         }
-    }
-    fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-        *self
     }
     fn write(&self) -> Option<String> {
         Some(format!("\"{self}\""))
@@ -150,12 +147,9 @@ impl<const MIN: u64, const MAX: u64> Argument for Int<MIN, MAX> {
         };
         let number = u64::from_str_radix(number.as_str(), number.radix()).ok().and_then(Self::new);
         if number.is_none() {
-            reader.error(Kind::OutOfRange, value.span(), Self::shape().words(), found(value.get_ref()), None);
+            reader.error(Kind::OutOfRange, value.span(), Self::shape().words(), found(value.get_ref()));
         }
         number
-    }
-    fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-        *self
     }
     fn write(&self) -> Option<String> {
         Some(self.get().to_string())
@@ -190,7 +184,7 @@ impl<A: Argument> Argument for Vec<A> {
             return None;
         };
         if items.is_empty() {
-            reader.error(Kind::Missing, value.span(), Self::shape().words(), "an empty list", None);
+            reader.error(Kind::Missing, value.span(), Self::shape().words(), "an empty list");
             return None;
         }
         // Every item is read, so that every item's error is seen.
@@ -220,13 +214,7 @@ impl<T: Argument + Scalar> Argument for Drawn<T> {
                 body.finish();
                 let (min, max) = (min?, max?);
                 if min > max {
-                    reader.error(
-                        Kind::OutOfRange,
-                        value.span(),
-                        "`min` not above `max`",
-                        "an empty range",
-                        None,
-                    );
+                    reader.error(Kind::OutOfRange, value.span(), "`min` not above `max`", "an empty range");
                     return None;
                 }
                 Some(Self::Range { min, max })
@@ -272,9 +260,6 @@ impl<T: Argument + Scalar> Argument for Spread<T> {
     fn read(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<Self> {
         Drawn::read(reader, value).map(Self)
     }
-    fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-        self.clone()
-    }
     fn write(&self) -> Option<String> {
         self.0.write()
     }
@@ -296,13 +281,8 @@ impl Argument for Share {
         body.finish();
         let share = share?;
         if share.min > share.max {
-            reader.error(
-                Kind::OutOfRange,
-                value.span(),
-                "`min_permille` not above `max_permille`",
-                "an empty range",
-                None,
-            );
+            let expected = "`min_permille` not above `max_permille`";
+            reader.error(Kind::OutOfRange, value.span(), expected, "an empty range");
             return None;
         }
         Some(share)
@@ -340,9 +320,6 @@ macro_rules! word_arguments {
                 }
                 word
             }
-            fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-                *self
-            }
             fn write(&self) -> Option<String> {
                 Some(quoted(self.name()))
             }
@@ -363,9 +340,6 @@ impl Argument for NodeRef {
         let written = text(reader, value, || Self::shape().words())?.to_owned();
         node(reader, &written, value.span())
     }
-    fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-        self.clone()
-    }
     fn write(&self) -> Option<String> {
         Some(quoted(&self.to_string()))
     }
@@ -378,23 +352,16 @@ pub(crate) fn node(reader: &mut Reader<'_>, written: &str, span: std::ops::Range
     let parsed = NodeRef::parse(written, instances);
     let Some(node) = parsed else {
         let known = known_nodes(reader);
-        reader.unknown(
-            Kind::UnknownNode,
-            span,
-            "a node of the topology, or a selector such as `server:any`",
-            written,
-            known.iter().map(String::as_str),
-        );
+        let expected = "a node of the topology, or a selector such as `server:any`";
+        reader.unknown(Kind::UnknownNode, span, expected, written, known.iter().map(String::as_str));
         return None;
     };
     let count =
         reader.sizes.get(node.instance.as_deref().unwrap_or("")).map_or(0, |sizes| sizes.of(node.role));
     let wrong = match node.which {
-        Which::Number(number) if number == 0 || number > count => Some(if count == 0 {
-            format!("a node that exists; the topology has no {}", node.role)
-        } else {
-            format!("a {0} from {0}-1 to {0}-{count}", node.role)
-        }),
+        Which::Number(number) if count > 0 && !(1..=count).contains(&number) => {
+            Some(format!("a {0} from {0}-1 to {0}-{count}", node.role))
+        }
         Which::Each if reader.each != Some(node.role) && !reader.each_unknown => Some(match reader.each {
             None => {
                 format!("a node; `{}:each` exists only in a step with `for_each`, or `with` one", node.role)
@@ -421,7 +388,7 @@ pub(crate) fn node(reader: &mut Reader<'_>, written: &str, span: std::ops::Range
         let suggestion = matches!(node.which, Which::Number(_))
             .then(|| crate::diagnostic::nearest(written, known.iter().map(String::as_str)))
             .flatten();
-        reader.error(Kind::UnknownNode, span, expected, format!("`{written}`"), suggestion);
+        reader.error_suggesting(Kind::UnknownNode, span, expected, format!("`{written}`"), suggestion);
         return None;
     }
     Some(node)
@@ -463,9 +430,6 @@ impl Argument for Nodes {
             NodeRef::read(reader, value).map(|node| Self(vec![node]))
         }
     }
-    fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-        self.clone()
-    }
     fn write(&self) -> Option<String> {
         match self.0.as_slice() {
             [node] => node.write(),
@@ -498,9 +462,6 @@ macro_rules! id_arguments {
                 reader.unknown(Kind::UnknownId, value.span(), &what, &written, known.iter().map(String::as_str));
                 None
             }
-            fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-                self.clone()
-            }
             fn write(&self) -> Option<String> {
                 Some(quoted(&self.0))
             }
@@ -526,13 +487,10 @@ impl Argument for Image {
         let plain = written.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
         if written.is_empty() || written.len() > IMAGE_LEN_MAX || !plain {
             let found = format!("the text \"{}\"", written.escape_debug());
-            reader.error(Kind::UnknownWord, value.span(), Self::shape().words(), found, None);
+            reader.error(Kind::UnknownWord, value.span(), Self::shape().words(), found);
             return None;
         }
         Some(Self(written))
-    }
-    fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-        self.clone()
     }
     fn write(&self) -> Option<String> {
         Some(quoted(&self.0))
@@ -581,9 +539,6 @@ impl Argument for Identity {
             Some(_) | None => NodeRef::read(reader, value).map(Self::Of),
         }
     }
-    fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-        self.clone()
-    }
     fn write(&self) -> Option<String> {
         match self {
             Self::Same => Some(quoted("same")),
@@ -609,9 +564,6 @@ impl Argument for Bootstrap {
             Some("none") => Some(Self::None),
             Some(_) | None => Nodes::read(reader, value).map(Self::Nodes),
         }
-    }
-    fn resolve(&self, _: &mut dyn FnMut(u64) -> u64) -> Self {
-        self.clone()
     }
     fn write(&self) -> Option<String> {
         match self {
@@ -642,13 +594,8 @@ impl Argument for Latency {
         body.finish();
         let (median, p99) = (median?, p99?);
         if median.0.greatest() > p99.0.least() {
-            reader.error(
-                Kind::OutOfRange,
-                value.span(),
-                "`median` not above `p99`",
-                "an impossible distribution",
-                None,
-            );
+            let expected = "`median` not above `p99`";
+            reader.error(Kind::OutOfRange, value.span(), expected, "an impossible distribution");
             return None;
         }
         Some(Self { median, p99 })

@@ -45,6 +45,25 @@ impl<'r, 'a, 't> Body<'r, 'a, 't> {
         self.table.get_key_value(name).map(|(key, _)| key)
     }
 
+    /// The span of a key, or of the table if the key is missing.
+    pub(crate) fn key_span(&self, name: &str) -> Range<usize> {
+        self.key(name).map_or_else(|| self.span(), Spanned::span)
+    }
+
+    /// The span of a key's value, or of the table if the key is missing.
+    pub(crate) fn value_span(&mut self, name: &'static str) -> Range<usize> {
+        self.value(name).map_or_else(|| self.span(), Spanned::span)
+    }
+
+    /// The value behind a key. Reports `expected` if the key is missing.
+    pub(crate) fn required(&mut self, name: &'static str, expected: &str) -> Option<&'a Value<'a>> {
+        let value = self.value(name);
+        if value.is_none() {
+            self.reader.error(Kind::Missing, self.span(), expected, "nothing");
+        }
+        value
+    }
+
     /// The value behind a key, if the key is there.
     pub(crate) fn value(&mut self, name: &'static str) -> Option<&'a Value<'a>> {
         self.taken.push(name);
@@ -66,13 +85,8 @@ impl<'r, 'a, 't> Body<'r, 'a, 't> {
         }
         let absent = A::absent();
         if absent.is_none() {
-            self.reader.error(
-                Kind::Missing,
-                self.span(),
-                format!("`{name}`: {}", A::shape().words()),
-                "nothing",
-                None,
-            );
+            let expected = format!("`{name}`: {}", A::shape().words());
+            self.reader.error(Kind::Missing, self.span(), expected, "nothing");
         }
         absent
     }
@@ -82,20 +96,15 @@ impl<'r, 'a, 't> Body<'r, 'a, 't> {
         for key in self.table.keys() {
             let name: &str = key.get_ref();
             if !self.taken.contains(&name) {
-                self.reader.unknown(
-                    Kind::UnknownKey,
-                    key.span(),
-                    "one of the keys",
-                    name,
-                    self.taken.iter().copied(),
-                );
+                let known = self.taken.iter().copied();
+                self.reader.unknown(Kind::UnknownKey, key.span(), "one of the keys", name, known);
             }
         }
     }
 }
 
 /// A value behind a key.
-pub(crate) trait Argument: Sized {
+pub(crate) trait Argument: Clone {
     fn shape() -> Shape;
     /// Reads it; `None` after an error.
     fn read(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<Self>;
@@ -103,8 +112,10 @@ pub(crate) trait Argument: Sized {
     fn absent() -> Option<Self> {
         None
     }
-    /// The same with everything drawn that is drawn once per run.
-    fn resolve(&self, draw: &mut dyn FnMut(u64) -> u64) -> Self;
+    /// The same with everything drawn that is drawn once per run. The default is for types without such values.
+    fn resolve(&self, _draw: &mut dyn FnMut(u64) -> u64) -> Self {
+        self.clone()
+    }
     /// Its text in TOML; `None` is a missing key.
     fn write(&self) -> Option<String>;
 }

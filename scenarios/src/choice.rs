@@ -44,7 +44,7 @@ impl Choice {
                 Ok(_) => (Kind::DuplicateId, "one choice for each decision point".to_owned()),
                 Err(expected) => (Kind::UnknownWord, expected),
             };
-            body.reader.error(kind, item.span(), expected, format!("\"{}\"", line.escape_debug()), None);
+            body.reader.error(kind, item.span(), expected, format!("\"{}\"", line.escape_debug()));
             None
         });
         // Every item is read, so that every item's error is seen.

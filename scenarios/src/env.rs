@@ -10,7 +10,7 @@ use crate::argument::{node, quoted};
 use crate::body::{Argument, Shape};
 use crate::diagnostic::Kind;
 use crate::reader::{Reader, Value};
-use crate::value::{NotSpan, Span};
+use crate::value::Span;
 
 /// Whether the engine sets a variable for each node, so that no scenario does: where a node lives, what it runs on, and how it
 /// speaks.
@@ -115,30 +115,19 @@ fn read(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<Env> {
             }
             let known: Vec<&str> = VARIABLES.iter().filter(allowed).map(|variable| variable.name).collect();
             let suggestion = crate::diagnostic::nearest(name, known);
-            reader.error(
-                Kind::UnknownVariable,
-                key.span(),
-                "a documented variable",
-                format!("`{name}`"),
-                suggestion,
-            );
+            let expected = "a documented variable";
+            let found = format!("`{name}`");
+            reader.error_suggesting(Kind::UnknownVariable, key.span(), expected, found, suggestion);
             good = false;
             continue;
         };
         if !allowed(&variable) {
             let readers: Vec<&str> = variable.roles.iter().map(|role| role.name()).collect();
             let here: Vec<&str> = roles.iter().map(|role| role.name()).collect();
-            reader.error(
-                Kind::UnknownVariable,
-                key.span(),
-                format!("a variable of the {}", here.join(" or ")),
-                format!(
-                    "`{name}`, which only the {} {}",
-                    readers.join(" and the "),
-                    if readers.len() == 1 { "reads" } else { "read" }
-                ),
-                None,
-            );
+            let verb = if readers.len() == 1 { "reads" } else { "read" };
+            let expected = format!("a variable of the {}", here.join(" or "));
+            let found = format!("`{name}`, which only the {} {verb}", readers.join(" and the "));
+            reader.error(Kind::UnknownVariable, key.span(), expected, found);
             good = false;
             continue;
         }
@@ -192,94 +181,44 @@ fn setting(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<Setting> {
 fn holds(reader: &mut Reader<'_>, variable: &Variable, setting: &Setting, value: &Value<'_>) -> bool {
     let mut good = true;
     for text in setting.texts() {
-        let found = || format!("the text \"{}\"", text.escape_debug());
-        if is_set_by_engine(variable) {
-            reader.error(
-                Kind::UnknownVariable,
-                value.span(),
-                format!("nothing: {} is set for each node by the engine", variable.name),
-                found(),
-                None,
-            );
-            good = false;
-            continue;
-        }
-        // The empty text takes a variable away, whatever it holds.
-        if text.is_empty() {
-            continue;
-        }
-        match variable.holds {
-            Holds::Name | Holds::Message | Holds::Filter => {}
-            Holds::Secret => {
-                let label = text.strip_prefix(SECRET_PREFIX);
-                if !label.is_some_and(|label| !label.is_empty() && label.len() <= 32) {
-                    reader.conceal(value.span());
-                    reader.error(
-                        Kind::SecretLiteral,
-                        value.span(),
-                        format!("`{SECRET_PREFIX}<label>` for {}: scenario files are public", variable.name),
-                        "a literal secret",
-                        None,
-                    );
-                    good = false;
-                }
-            }
-            Holds::Time => match Span::parse(text) {
-                Ok(_) => {}
-                Err(NotSpan::TooLong | NotSpan::NoNumber | NotSpan::NoUnit | NotSpan::WrongUnit) => {
-                    reader.error(
-                        Kind::WrongUnit,
-                        value.span(),
-                        format!(
-                            "a duration with its unit for {}, such as \"500ms\" or \"3s\"",
-                            variable.name
-                        ),
-                        found(),
-                        None,
-                    );
-                    good = false;
-                }
-            },
-            Holds::Count { most } => {
-                if !text.parse::<u32>().is_ok_and(|number| (1..=most).contains(&number)) {
-                    reader.error(
-                        Kind::OutOfRange,
-                        value.span(),
-                        format!("a whole number from 1 to {most} for {}", variable.name),
-                        found(),
-                        None,
-                    );
-                    good = false;
-                }
-            }
-            Holds::Flag => {
-                if !matches!(text.as_str(), "true" | "false") {
-                    reader.error(
-                        Kind::OutOfRange,
-                        value.span(),
-                        format!("`true` or `false` for {}", variable.name),
-                        found(),
-                        None,
-                    );
-                    good = false;
-                }
-            }
-            Holds::Peer | Holds::Peers => {
-                for name in text.split(',') {
-                    good &= node(reader, name.trim(), value.span()).is_some();
-                }
-            }
-            Holds::SecretFile
-            | Holds::File
-            | Holds::Folder
-            | Holds::Key
-            | Holds::Address
-            | Holds::Format
-            | Holds::Derivation
-            | Holds::Platform => unreachable!("set by the engine"),
-        }
+        good &= text_fits(reader, variable, text, value);
     }
     good
+}
+
+/// Checks one possible value of a variable, and reports what is wrong with it.
+fn text_fits(reader: &mut Reader<'_>, variable: &Variable, text: &str, value: &Value<'_>) -> bool {
+    let name = variable.name;
+    let is_label = |label: &str| !label.is_empty() && label.len() <= 32;
+    let (kind, expected) = match variable.holds {
+        _ if is_set_by_engine(variable) => {
+            (Kind::UnknownVariable, format!("nothing: {name} is set for each node by the engine"))
+        }
+        // The empty text takes a variable away, whatever it holds.
+        _ if text.is_empty() => return true,
+        Holds::Secret if !text.strip_prefix(SECRET_PREFIX).is_some_and(is_label) => {
+            reader.conceal(value.span());
+            let expected = format!("`{SECRET_PREFIX}<label>` for {name}: scenario files are public");
+            reader.error(Kind::SecretLiteral, value.span(), expected, "a literal secret");
+            return false;
+        }
+        Holds::Time if Span::parse(text).is_err() => {
+            (Kind::WrongUnit, format!("a duration with its unit for {name}, such as \"500ms\" or \"3s\""))
+        }
+        Holds::Count { most } if !text.parse::<u32>().is_ok_and(|number| (1..=most).contains(&number)) => {
+            (Kind::OutOfRange, format!("a whole number from 1 to {most} for {name}"))
+        }
+        Holds::Flag if !matches!(text, "true" | "false") => {
+            (Kind::OutOfRange, format!("`true` or `false` for {name}"))
+        }
+        Holds::Peer | Holds::Peers => {
+            let unknown = text.split(',').filter(|peer| node(reader, peer.trim(), value.span()).is_none());
+            return unknown.count() == 0;
+        }
+        _ => return true,
+    };
+    reader.error(kind, value.span(), expected, format!("the text \"{}\"", text.escape_debug()));
+    false
 }
 
 fn resolve(env: &Env, draw: &mut dyn FnMut(u64) -> u64) -> Env {

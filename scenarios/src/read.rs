@@ -23,7 +23,7 @@ mod tables;
 mod topology;
 
 use step::condition_fits;
-use tables::{act, calls, each, id, one, sentence};
+use tables::{act, calls, each, id, one, one_or_defaults, sentence};
 
 /// Reads a scenario, or says everything that is wrong with it in the order of the file.
 pub fn read(file: &str, text: &str) -> Result<Scenario, Vec<Diagnostic>> {
@@ -32,7 +32,7 @@ pub fn read(file: &str, text: &str) -> Result<Scenario, Vec<Diagnostic>> {
     if !errors.is_empty() {
         for error in errors {
             let span = error.span().unwrap_or(0..0);
-            reader.error(Kind::Syntax, span, "TOML 1.0", error.message().replace('\n', ", "), None);
+            reader.error(Kind::Syntax, span, "TOML 1.0", error.message().replace('\n', ", "));
         }
         return Err(reader.into_diagnostics());
     }
@@ -52,10 +52,10 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let judged_by = body.take::<Option<Vec<Property>>>("judged_by", None);
     let seeds = body.take::<Option<Vec<Int<0, { u64::MAX }>>>>("seeds", None);
     let choices = Choice::read_all(&mut body);
-    let limits = limits(&mut body);
+    let limits = one_or_defaults(&mut body, "limits", limits);
     let deployments = topology::deployments(&mut body);
     let runbook = runbook(&mut body, deployments.as_ref().and_then(|all| all.first()));
-    let network = network(&mut body);
+    let network = one_or_defaults(&mut body, "network", network);
     let tuning = one(&mut body, "tuning", Tuning::read);
     let generated = one(&mut body, "generated", |body| {
         let place = body.reader.place(body.span().start);
@@ -87,7 +87,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
             && let Some(deviation) = overruled.get(always.verb())
         {
             let expected = format!("a property that is guaranteed despite \"{deviation}\"");
-            body.reader.error(Kind::Unreachable, span, expected, format!("`{}`", always.verb()), None);
+            body.reader.error(Kind::Unreachable, span, expected, format!("`{}`", always.verb()));
             return None;
         }
         if let Expectation::Always(always) = &found.what
@@ -95,7 +95,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
             && judged.iter().all(|property| property.name() != always.verb())
         {
             let found = format!("`{}`", always.verb());
-            body.reader.error(Kind::Unreachable, span, "a property of `judged_by`", found, None);
+            body.reader.error(Kind::Unreachable, span, "a property of `judged_by`", found);
             return None;
         }
         Some(found)
@@ -143,9 +143,9 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
 fn only_waits(body: &mut Body<'_, '_, '_>, steps: &[Step]) {
     let mut acts = steps.iter().flat_map(|step| &step.acts);
     if let Some(act) = acts.find(|act| !matches!(act.verb, Do::Wait { .. })) {
-        let span = body.value("generated").map_or_else(|| body.span(), toml::Spanned::span);
+        let span = body.value_span("generated");
         let expected = "steps that only `wait`, because the seed generates the other actions";
-        body.reader.error(Kind::Unreachable, span, expected, format!("`{}`", act.verb.verb()), None);
+        body.reader.error(Kind::Unreachable, span, expected, format!("`{}`", act.verb.verb()));
     }
 }
 
@@ -162,15 +162,9 @@ fn overruled(steps: &[Step]) -> BTreeMap<&'static str, Deviation> {
 }
 
 fn limits(body: &mut Body<'_, '_, '_>) -> Option<Limits> {
-    let read = |body: &mut Body<'_, '_, '_>| {
-        let time = body.take::<Span>("time_limit", Some("'10m'"));
-        let events = body.take::<Int<1, 1_000_000_000>>("max_events", Some("5000000"));
-        Some(Limits { time_limit: time?, max_events: events?.get() })
-    };
-    match one(body, "limits", read)? {
-        Some(limits) => Some(limits),
-        None => read(&mut Body::new(body.reader, &DeTable::new(), 0..0)),
-    }
+    let time = body.take::<Span>("time_limit", Some("'10m'"));
+    let events = body.take::<Int<1, 1_000_000_000>>("max_events", Some("5000000"));
+    Some(Limits { time_limit: time?, max_events: events?.get() })
 }
 
 fn runbook(body: &mut Body<'_, '_, '_>, main: Option<&Deployment>) -> Option<Option<String>> {
@@ -184,13 +178,9 @@ fn runbook(body: &mut Body<'_, '_, '_>, main: Option<&Deployment>) -> Option<Opt
         return None;
     };
     if let Some(main) = main.filter(|main| main.servers < *least) {
-        body.reader.error(
-            Kind::ImpossibleTopology,
-            value.span(),
-            format!("at least {least} servers for this procedure"),
-            format!("`servers = {}`", main.servers),
-            None,
-        );
+        let expected = format!("at least {least} servers for this procedure");
+        let found = format!("`servers = {}`", main.servers);
+        body.reader.error(Kind::ImpossibleTopology, value.span(), expected, found);
         return None;
     }
     Some(Some(name))
@@ -199,27 +189,18 @@ fn runbook(body: &mut Body<'_, '_, '_>, main: Option<&Deployment>) -> Option<Opt
 fn network(body: &mut Body<'_, '_, '_>) -> Option<Network> {
     const LATENCY: &str = "{ median = '20ms', p99 = '150ms' }";
     const NONE: &str = "{ permille = 0 }";
-    let read = |body: &mut Body<'_, '_, '_>| {
-        let latency = body.take("latency", Some(LATENCY));
-        let loss = body.take("loss", Some(NONE));
-        let duplicate = body.take("duplicate", Some(NONE));
-        let reorder = body.take("reorder", Some(NONE));
-        let bandwidth = body.take("bandwidth_kib", Some("0"));
-        Some(Network {
-            latency: latency?,
-            loss: loss?,
-            duplicate: duplicate?,
-            reorder: reorder?,
-            bandwidth_kib: bandwidth?,
-        })
-    };
-    match one(body, "network", read)? {
-        Some(network) => Some(network),
-        None => {
-            let empty = DeTable::new();
-            read(&mut Body::new(body.reader, &empty, 0..0))
-        }
-    }
+    let latency = body.take("latency", Some(LATENCY));
+    let loss = body.take("loss", Some(NONE));
+    let duplicate = body.take("duplicate", Some(NONE));
+    let reorder = body.take("reorder", Some(NONE));
+    let bandwidth = body.take("bandwidth_kib", Some("0"));
+    Some(Network {
+        latency: latency?,
+        loss: loss?,
+        duplicate: duplicate?,
+        reorder: reorder?,
+        bandwidth_kib: bandwidth?,
+    })
 }
 
 /// Finds the ids before anything refers to them, and those that stand twice.
@@ -238,7 +219,7 @@ fn collect_ids(body: &mut Body<'_, '_, '_>) {
             };
             if !seen.insert(id.to_owned()) {
                 let found = format!("`{}` again", id.escape_debug());
-                body.reader.error(Kind::DuplicateId, value.span(), "a unique id", found, None);
+                body.reader.error(Kind::DuplicateId, value.span(), "a unique id", found);
             }
             match table {
                 "step" => body.reader.steps.push(id.to_owned()),
@@ -275,14 +256,9 @@ fn workload(body: &mut Body<'_, '_, '_>, place: Place, room: u64) -> Option<Work
     if let Some(WorkloadDo::Publish { payload_bytes, .. }) = &act {
         let greatest = payload_bytes.0.greatest().get();
         if greatest > room {
-            let span = body.key("do").map_or_else(|| body.span(), toml::Spanned::span);
-            body.reader.error(
-                Kind::OutOfRange,
-                span,
-                format!("payloads of at most {room} bytes, which is the capacity of a slot"),
-                format!("{greatest} bytes"),
-                None,
-            );
+            let span = body.key_span("do");
+            let expected = format!("payloads of at most {room} bytes, which is the capacity of a slot");
+            body.reader.error(Kind::OutOfRange, span, expected, format!("{greatest} bytes"));
         }
     }
     Some(Workload { id: id?, say: say?, place, during: during?.unwrap_or_default(), act: act? })
@@ -334,23 +310,13 @@ fn expect(body: &mut Body<'_, '_, '_>, place: Place) -> Option<Expect> {
         }
         (None, None, None) => {
             // A misspelt kind is named by the check for unknown keys; this one says that something is missing.
-            body.reader.error(
-                Kind::Missing,
-                body.span(),
-                "`always`, `eventually` or `sometimes`",
-                "an empty expectation",
-                None,
-            );
+            let expected = "`always`, `eventually` or `sometimes`";
+            body.reader.error(Kind::Missing, body.span(), expected, "an empty expectation");
             None
         }
         (Some(_), Some(_), _) | (Some(_), _, Some(_)) | (_, Some(_), Some(_)) => {
-            body.reader.error(
-                Kind::UnknownKey,
-                body.span(),
-                "one of `always`, `eventually` and `sometimes`",
-                "several",
-                None,
-            );
+            let expected = "one of `always`, `eventually` and `sometimes`";
+            body.reader.error(Kind::UnknownKey, body.span(), expected, "several");
             None
         }
     };
@@ -375,7 +341,7 @@ fn threshold(body: &mut Body<'_, '_, '_>, place: Place) -> Option<Threshold> {
     let min = bound("min");
     let max = bound("max");
     if min == Some(None) && max == Some(None) {
-        body.reader.error(Kind::Missing, body.span(), "`min` or `max`", "nothing", None);
+        body.reader.error(Kind::Missing, body.span(), "`min` or `max`", "nothing");
         return None;
     }
     Some(Threshold { id: id?, say: say?, place, metric: metric?, stat: stat?, min: min?, max: max? })

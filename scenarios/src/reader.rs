@@ -104,6 +104,17 @@ impl<'t> Reader<'t> {
         span: Range<usize>,
         expected: impl Into<String>,
         found: impl Into<String>,
+    ) {
+        self.error_suggesting(kind, span, expected, found, None);
+    }
+
+    /// Like [`Self::error`], with the name that was probably meant.
+    pub(crate) fn error_suggesting(
+        &mut self,
+        kind: Kind,
+        span: Range<usize>,
+        expected: impl Into<String>,
+        found: impl Into<String>,
         suggestion: Option<String>,
     ) {
         if self.diagnostics.len() == DIAGNOSTICS_MAX {
@@ -162,7 +173,7 @@ impl<'t> Reader<'t> {
 
     pub(crate) fn wrong_type(&mut self, value: &Value<'_>, expected: impl Into<String>) {
         let found = found(value.get_ref());
-        self.error(Kind::WrongType, value.span(), expected, found, None);
+        self.error(Kind::WrongType, value.span(), expected, found);
     }
 
     /// A name that is not in the list of those that can stand here.
@@ -184,7 +195,7 @@ impl<'t> Reader<'t> {
             what.to_owned()
         };
         let suggestion = nearest(written, known);
-        self.error(kind, span, expected, format!("`{written}`"), suggestion);
+        self.error_suggesting(kind, span, expected, format!("`{written}`"), suggestion);
     }
 }
 

@@ -37,7 +37,7 @@ impl Tuning {
                 values.insert(name, number);
             } else {
                 let expected = Shape::Integer { min, max }.words();
-                body.reader.error(Kind::OutOfRange, value.span(), expected, found(value.get_ref()), None);
+                body.reader.error(Kind::OutOfRange, value.span(), expected, found(value.get_ref()));
                 good = false;
             }
         }

@@ -953,32 +953,22 @@ pub(crate) fn read_call<V: Verbs, C>(
             let elsewhere = all.iter().filter(|other| other.verbs.iter().any(|verb| verb.name == name));
             let elsewhere: Vec<_> = elsewhere.map(|other| format!("`{}`", other.name)).collect();
             if elsewhere.is_empty() {
-                reader.unknown(
-                    Kind::UnknownVerb,
-                    key.span(),
-                    &expected,
-                    name,
-                    verbs.iter().map(|verb| verb.name),
-                );
+                let known = verbs.iter().map(|verb| verb.name);
+                reader.unknown(Kind::UnknownVerb, key.span(), &expected, name, known);
             } else {
                 let found = format!("`{name}`, which is a verb of {}", elsewhere.join(" and "));
-                reader.error(Kind::UnknownVerb, key.span(), expected, found, None);
+                reader.error(Kind::UnknownVerb, key.span(), expected, found);
             }
         } else if known.is_some() {
-            reader.error(
-                Kind::UnknownKey,
-                key.span(),
-                "one verb per table; use a list for several",
-                format!("a second verb `{name}`"),
-                None,
-            );
+            let expected = "one verb per table; use a list for several";
+            reader.error(Kind::UnknownKey, key.span(), expected, format!("a second verb `{name}`"));
         } else {
             known = Some((key, body));
         }
     }
     let Some((key, value)) = known else {
         if table.is_empty() {
-            reader.error(Kind::Missing, value.span(), format!("a verb of `{place}`"), "an empty table", None);
+            reader.error(Kind::Missing, value.span(), format!("a verb of `{place}`"), "an empty table");
         }
         return None;
     };

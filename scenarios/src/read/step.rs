@@ -1,5 +1,7 @@
 //! The procedure: `[[step]]`.
 
+use core::slice;
+
 use zipnet_facts::Variable;
 
 use super::tables::{calls, each, id, placed, sentence};
@@ -27,7 +29,7 @@ pub(super) fn steps(body: &mut Body<'_, '_, '_>) -> Option<Vec<Step>> {
     let steps = each(body, "step", |body, place| step(body, place, &mut before, &down));
     body.reader.each = None;
     if !found {
-        body.reader.error(Kind::Missing, 0..0, "at least one `[[step]]`", "nothing", None);
+        body.reader.error(Kind::Missing, 0..0, "at least one `[[step]]`", "nothing");
         return None;
     }
     steps
@@ -89,13 +91,7 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before, down: &[
     before.started |=
         acts.as_ref().is_none_or(|acts| acts.iter().any(|act| matches!(act.verb, Do::Start { .. })));
     if body.key("do").is_none() && body.key("until").is_none() && body.key("check").is_none() {
-        body.reader.error(
-            Kind::Missing,
-            body.span(),
-            "`do`, `until` or `check`",
-            "a step that does nothing",
-            None,
-        );
+        body.reader.error(Kind::Missing, body.span(), "`do`, `until` or `check`", "a step that does nothing");
     }
     body.reader.each = None;
     body.reader.each_unknown = false;
@@ -122,13 +118,8 @@ fn for_each(
         let role = nodes.first().map(|node| node.role);
         let numbered = |node: &NodeRef| matches!(node.which, Which::Number(_)) && Some(node.role) == role;
         if !nodes.iter().all(numbered) {
-            reader.error(
-                Kind::Unreachable,
-                value.span(),
-                "single nodes of one role, such as [\"server-1\", \"server-2\"]",
-                "a list with other entries",
-                None,
-            );
+            let expected = "single nodes of one role, such as [\"server-1\", \"server-2\"]";
+            reader.error(Kind::Unreachable, value.span(), expected, "a list with other entries");
             return None;
         }
         return Some(ForEach::Nodes(nodes));
@@ -138,13 +129,8 @@ fn for_each(
     })?
     .to_owned();
     let Some(role) = Role::ALL.into_iter().find(|role| role.name() == written) else {
-        reader.unknown(
-            Kind::UnknownWord,
-            value.span(),
-            "a role or a list of nodes",
-            &written,
-            Role::ALL.map(Role::name),
-        );
+        let known = Role::ALL.map(Role::name);
+        reader.unknown(Kind::UnknownWord, value.span(), "a role or a list of nodes", &written, known);
         return None;
     };
     let count = reader.sizes.get("").map_or(0, |sizes| sizes.of(role));
@@ -154,13 +140,10 @@ fn for_each(
         })
     };
     if !before.started && (1..=count).all(absent) {
-        reader.error(
-            Kind::Unreachable,
-            value.span(),
-            format!("a role with a node that is up; every {role} is `down`, and no step before this one starts any"),
-            format!("`{written}`"),
-            None,
+        let expected = format!(
+            "a role with a node that is up; every {role} is `down`, and no step before this one starts any"
         );
+        reader.error(Kind::Unreachable, value.span(), expected, format!("`{written}`"));
         return None;
     }
     Some(ForEach::Role(role))
@@ -174,80 +157,67 @@ fn with(
 ) -> Option<StepId> {
     let id = StepId::read(reader, value)?;
     if for_each.as_ref().is_some_and(Option::is_some) {
-        reader.error(Kind::Unreachable, value.span(), "`for_each` or `with`, not both", "both", None);
+        reader.error(Kind::Unreachable, value.span(), "`for_each` or `with`, not both", "both");
         return None;
     }
     match &before.group {
         Some((open, _)) if *open == id.0 => Some(id),
         Some((open, _)) => {
             let (expected, open) = (format!("`{open}`, whose group is open here"), open.clone());
-            reader.error(Kind::Unreachable, value.span(), expected, format!("`{}`", id.0), Some(open));
-            None
-        }
-        None => {
-            reader.error(
+            reader.error_suggesting(
                 Kind::Unreachable,
                 value.span(),
-                "a step with `for_each` directly before this one, or separated from it only by steps `with` it",
+                expected,
                 format!("`{}`", id.0),
-                None,
+                Some(open),
             );
             None
         }
+        None => {
+            let expected = "a step with `for_each` directly before this one, or separated from it only by steps `with` it";
+            reader.error(Kind::Unreachable, value.span(), expected, format!("`{}`", id.0));
+            None
+        }
     }
 }
 
-/// More servers asked for than there are.
-fn servers_fit(reader: &mut Reader<'_>, call: &Value<'_>, count: u64) {
-    let servers = reader.sizes.get("").map_or(0, |sizes| sizes.of(Role::Server));
-    if count > u64::from(servers) {
-        reader.error(
-            Kind::ImpossibleTopology,
-            call.span(),
-            format!("at most {servers}: the topology has {servers} servers"),
-            format!("{count} servers"),
-            None,
-        );
-    }
-}
-
-fn clients_fit(reader: &mut Reader<'_>, call: &Value<'_>, count: u64) {
-    let clients = reader.sizes.get("").map_or(0, |sizes| sizes.of(Role::Client));
-    if count > u64::from(clients) {
-        reader.error(
-            Kind::ImpossibleTopology,
-            call.span(),
-            format!("at most {clients}: the topology has {clients} clients"),
-            format!("{count} clients"),
-            None,
-        );
+/// Reports a count above the number of nodes of this role.
+fn count_fits(reader: &mut Reader<'_>, call: &Value<'_>, role: Role, count: u64) {
+    let most = reader.sizes.get("").map_or(0, |sizes| sizes.of(role));
+    if count > u64::from(most) {
+        let expected = format!("at most {most}: the topology has {most} {role}s");
+        reader.error(Kind::ImpossibleTopology, call.span(), expected, format!("{count} {role}s"));
     }
 }
 
 /// How many are registered: of the servers, the clients or both.
 fn registry_fits(reader: &mut Reader<'_>, call: &Value<'_>, servers: Option<u64>, clients: Option<u64>) {
     if let Some(servers) = servers {
-        servers_fit(reader, call, servers);
+        count_fits(reader, call, Role::Server, servers);
     }
     if let Some(clients) = clients {
-        clients_fit(reader, call, clients);
+        count_fits(reader, call, Role::Client, clients);
     }
     if servers.is_none() && clients.is_none() {
         asks_for_nothing(reader, call, "`servers` or `clients`");
     }
 }
 
+/// `until.metric` and `check.metric` need a value to compare with.
+fn metric_fits<T>(reader: &mut Reader<'_>, call: &Value<'_>, equals: Option<T>, at_least: Option<T>) {
+    if equals.or(at_least).is_none() {
+        asks_for_nothing(reader, call, "`equals` or `at_least`");
+    }
+}
+
 pub(super) fn condition_fits(reader: &mut Reader<'_>, call: &Value<'_>, condition: &Condition) {
     match condition {
-        Condition::Voters { count, .. } => servers_fit(reader, call, count.get()),
+        Condition::Voters { count, .. } => count_fits(reader, call, Role::Server, count.get()),
         Condition::Registered { servers, clients } => {
             registry_fits(reader, call, servers.map(Int::get), clients.map(Int::get));
         }
-        Condition::Metric { equals: None, at_least: None, .. } => {
-            asks_for_nothing(reader, call, "`equals` or `at_least`")
-        }
+        Condition::Metric { equals, at_least, .. } => metric_fits(reader, call, *equals, *at_least),
         Condition::RoundsFinalized { .. }
-        | Condition::Metric { .. }
         | Condition::Readiness { .. }
         | Condition::LogEvent { .. }
         | Condition::Leader { .. }
@@ -261,24 +231,20 @@ pub(super) fn condition_fits(reader: &mut Reader<'_>, call: &Value<'_>, conditio
 
 fn check_fits(reader: &mut Reader<'_>, call: &Value<'_>, check: &Check) {
     match check {
-        Check::Voters { exactly, .. } => servers_fit(reader, call, exactly.get()),
-        Check::Leaders { exactly } => servers_fit(reader, call, exactly.get()),
+        Check::Voters { exactly, .. } => count_fits(reader, call, Role::Server, exactly.get()),
+        Check::Leaders { exactly } => count_fits(reader, call, Role::Server, exactly.get()),
         Check::Registry { servers, clients } => {
             registry_fits(reader, call, servers.map(Int::get), clients.map(Int::get));
         }
         Check::Roster { count, includes, excludes } => {
             if let Some(count) = count {
-                servers_fit(reader, call, count.get());
+                count_fits(reader, call, Role::Server, count.get());
             }
             if count.is_none() && includes.is_none() && excludes.is_none() {
                 asks_for_nothing(reader, call, "`count`, `includes` or `excludes`");
             }
         }
-        Check::Metric { equals, at_least, .. } => {
-            if equals.is_none() && at_least.is_none() {
-                asks_for_nothing(reader, call, "`equals` or `at_least`");
-            }
-        }
+        Check::Metric { equals, at_least, .. } => metric_fits(reader, call, *equals, *at_least),
         Check::ExitCode { .. }
         | Check::AnnouncedDeparture { .. }
         | Check::NoRoundFinalized { .. }
@@ -300,7 +266,7 @@ fn check_fits(reader: &mut Reader<'_>, call: &Value<'_>, check: &Check) {
 }
 
 fn asks_for_nothing(reader: &mut Reader<'_>, call: &Value<'_>, expected: &str) {
-    reader.error(Kind::Missing, call.span(), expected, "nothing", None);
+    reader.error(Kind::Missing, call.span(), expected, "nothing");
 }
 
 /// What is asked of images and platforms, where there are any.
@@ -316,7 +282,7 @@ fn platform_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
     };
     if reader.images.is_empty() {
         let expected = "`image` in `[topology]`: without it, no node runs in a TDX guest";
-        reader.error(Kind::ImpossibleTopology, call.span(), expected, format!("`{}`", act.verb()), None);
+        reader.error(Kind::ImpossibleTopology, call.span(), expected, format!("`{}`", act.verb()));
         return;
     }
     let Do::Admit { images, .. } = act else { return };
@@ -331,26 +297,23 @@ fn platform_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
 
 fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
     platform_fits(reader, call, act);
-    let wrong_role = |nodes: &[NodeRef], role: Role| nodes.iter().find(|node| node.role != role).cloned();
-    if let Do::Refuse { client, .. } = act
-        && let Some(stranger) = wrong_role(&client.0, Role::Client)
-    {
-        let expected = format!("a {}", Role::Client);
-        reader.error(Kind::UnknownNode, call.span(), expected, format!("`{stranger}`"), None);
-    }
-    if let Do::Approve { aggregator, .. } = act
-        && let Some(stranger) = wrong_role(core::slice::from_ref(aggregator), Role::Aggregator)
-    {
-        let expected = format!("a {}", Role::Aggregator);
-        reader.error(Kind::UnknownNode, call.span(), expected, format!("`{stranger}`"), None);
-    }
-    let (stranger, role) = match act {
-        Do::Retire { node, .. } => (wrong_role(core::slice::from_ref(node), Role::Server), Role::Server),
-        Do::Approve { node, .. } | Do::Refuse { node, .. } => {
-            (wrong_role(&node.0, Role::Server), Role::Server)
+    let mut expect_role = |role: Role, nodes: &[NodeRef]| {
+        if let Some(other) = nodes.iter().find(|node| node.role != role) {
+            reader.error(Kind::UnknownNode, call.span(), format!("a {role}"), format!("`{other}`"));
         }
-        Do::Suspect { node, by } => (wrong_role(&[node.clone(), by.clone()], Role::Server), Role::Server),
-        Do::Publish { node, .. } => (wrong_role(&node.0, Role::Client), Role::Client),
+    };
+    match act {
+        Do::Retire { node, .. } => expect_role(Role::Server, slice::from_ref(node)),
+        Do::Approve { node, aggregator } => {
+            expect_role(Role::Aggregator, slice::from_ref(aggregator));
+            expect_role(Role::Server, &node.0);
+        }
+        Do::Refuse { node, client, .. } => {
+            expect_role(Role::Client, &client.0);
+            expect_role(Role::Server, &node.0);
+        }
+        Do::Suspect { node, by } => expect_role(Role::Server, &[node.clone(), by.clone()]),
+        Do::Publish { node, .. } => expect_role(Role::Client, &node.0),
         Do::Start { .. }
         | Do::Stop { .. }
         | Do::Crash { .. }
@@ -371,10 +334,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         | Do::Revoke { .. }
         | Do::FetchCollateral { .. }
         | Do::SkipDays { .. }
-        | Do::Lie { .. } => (None, Role::Server),
-    };
-    if let Some(stranger) = stranger {
-        reader.error(Kind::UnknownNode, call.span(), format!("a {role}"), format!("`{stranger}`"), None);
+        | Do::Lie { .. } => {}
     }
     let (Do::Start { node, env, .. } | Do::TryStart { node, env, .. } | Do::SetEnv { node, env }) = act
     else {
@@ -384,13 +344,9 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         for name in env.0.keys() {
             let variable = Variable::named(name).expect("the env was read with the same table");
             if !variable.roles.contains(&node.role) {
-                reader.error(
-                    Kind::UnknownVariable,
-                    call.span(),
-                    format!("variables of the {}", node.role),
-                    format!("`{name}`, which it does not read"),
-                    None,
-                );
+                let expected = format!("variables of the {}", node.role);
+                let found = format!("`{name}`, which it does not read");
+                reader.error(Kind::UnknownVariable, call.span(), expected, found);
             }
         }
     }

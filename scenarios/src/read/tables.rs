@@ -1,6 +1,6 @@
 //! The shapes that tables of a scenario have in common.
 
-use toml::de::DeValue;
+use toml::de::{DeTable, DeValue};
 
 use crate::body::{Argument as _, Body};
 use crate::diagnostic::Kind;
@@ -11,13 +11,10 @@ use crate::verbs::{Verbs, read_call};
 /// A text that people read: it must be there and say something.
 pub(super) fn sentence(body: &mut Body<'_, '_, '_>, name: &'static str) -> Option<String> {
     let expected = format!("`{name}`: a sentence that describes this to readers");
-    let Some(value) = body.value(name) else {
-        body.reader.error(Kind::Missing, body.span(), expected, "nothing", None);
-        return None;
-    };
+    let value = body.required(name, &expected)?;
     let text = String::read(body.reader, value)?;
     if text.trim().is_empty() {
-        body.reader.error(Kind::Missing, value.span(), expected, "an empty text", None);
+        body.reader.error(Kind::Missing, value.span(), expected, "an empty text");
         return None;
     }
     Some(text)
@@ -38,6 +35,15 @@ pub(super) fn one<T>(
     read.map(Some)
 }
 
+/// A table whose keys all have defaults. A missing one is read as an empty one.
+pub(super) fn one_or_defaults<T>(
+    body: &mut Body<'_, '_, '_>,
+    name: &'static str,
+    read: impl Fn(&mut Body<'_, '_, '_>) -> Option<T>,
+) -> Option<T> {
+    one(body, name, &read)?.or_else(|| read(&mut Body::new(body.reader, &DeTable::new(), 0..0)))
+}
+
 /// The tables of `[[name]]`.
 pub(super) fn each<T>(
     body: &mut Body<'_, '_, '_>,
@@ -51,36 +57,27 @@ pub(super) fn each<T>(
         body.reader.wrong_type(value, format!("tables `[[{name}]]`"));
         return None;
     };
-    let mut all = Vec::new();
-    let mut good = true;
-    for item in items {
-        let Some(mut table) = Body::of(body.reader, item, &format!("a table `[[{name}]]`")) else {
-            good = false;
-            continue;
-        };
+    let read_table = |item| {
+        let mut table = Body::of(body.reader, item, &format!("a table `[[{name}]]`"))?;
         let place = table.reader.place(item.span().start);
         let read = read(&mut table, place);
         table.finish();
-        match read {
-            Some(read) => all.push(read),
-            None => good = false,
-        }
-    }
-    good.then_some(all)
+        read
+    };
+    // Every table is read, so that every table's errors are reported.
+    let all: Vec<Option<T>> = items.iter().map(read_table).collect();
+    all.into_iter().collect()
 }
 
 /// An id in kebab case.
 pub(super) fn id(body: &mut Body<'_, '_, '_>) -> Option<String> {
     let expected = "`id`: lower-case letters, digits and hyphens";
-    let Some(value) = body.value("id") else {
-        body.reader.error(Kind::Missing, body.span(), expected, "nothing", None);
-        return None;
-    };
+    let value = body.required("id", expected)?;
     let id = String::read(body.reader, value)?;
     let plain = id.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
     if id.is_empty() || id.len() > 64 || !plain {
         let found = format!("the text \"{}\"", id.escape_debug());
-        body.reader.error(Kind::UnknownId, value.span(), expected, found, None);
+        body.reader.error(Kind::UnknownId, value.span(), expected, found);
         return None;
     }
     Some(id)
@@ -88,18 +85,8 @@ pub(super) fn id(body: &mut Body<'_, '_, '_>) -> Option<String> {
 
 /// One table of a verb, or a list of such tables.
 pub(super) fn calls<'a, 't>(value: Option<&'a Value<'t>>) -> Vec<&'a Value<'t>> {
-    match value {
-        None => Vec::new(),
-        Some(value) => match value.get_ref() {
-            DeValue::Array(items) => items.iter().collect(),
-            DeValue::String(_)
-            | DeValue::Integer(_)
-            | DeValue::Float(_)
-            | DeValue::Boolean(_)
-            | DeValue::Datetime(_)
-            | DeValue::Table(_) => vec![value],
-        },
-    }
+    let Some(value) = value else { return Vec::new() };
+    value.get_ref().as_array().map_or_else(|| vec![value], |items| items.iter().collect())
 }
 
 /// The verbs of a list, all of them read and given to `fits` even after an error.
@@ -122,16 +109,7 @@ pub(super) fn placed<V: Verbs>(
 
 /// The single verb behind `do` of a workload or fault.
 pub(super) fn act<V: Verbs>(body: &mut Body<'_, '_, '_>, place: &str) -> Option<V> {
-    let Some(value) = body.value("do") else {
-        let names: Vec<&str> = V::table().iter().map(|verb| verb.name).collect();
-        body.reader.error(
-            Kind::Missing,
-            body.span(),
-            format!("`do` with one of {}", names.join(", ")),
-            "nothing",
-            None,
-        );
-        return None;
-    };
+    let names: Vec<&str> = V::table().iter().map(|verb| verb.name).collect();
+    let value = body.required("do", &format!("`do` with one of {}", names.join(", ")))?;
     read_call(body.reader, value, place, |_| Some(())).map(|(_, verb, ())| verb)
 }

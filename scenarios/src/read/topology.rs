@@ -11,29 +11,19 @@ use crate::value::Int;
 
 /// A name that can stand in front of `-server-1` without being mistaken for a role.
 fn instance_name(body: &mut Body<'_, '_, '_>, others: &[Deployment]) -> Option<String> {
-    let value = body.value("name");
     let expected = "`name`: lower-case letters and digits, not the name of a role";
-    let Some(value) = value else {
-        body.reader.error(Kind::Missing, body.span(), expected, "nothing", None);
-        return None;
-    };
+    let value = body.required("name", expected)?;
     let name = String::read(body.reader, value)?;
     let plain = !name.is_empty()
         && name.len() <= 16
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit())
         && Role::ALL.into_iter().all(|role| !name.starts_with(role.name()));
     if !plain {
-        body.reader.error(
-            Kind::UnknownWord,
-            value.span(),
-            expected,
-            format!("`{}`", name.escape_debug()),
-            None,
-        );
+        body.reader.error(Kind::UnknownWord, value.span(), expected, format!("`{}`", name.escape_debug()));
         return None;
     }
     if others.iter().any(|other| other.name == name) {
-        body.reader.error(Kind::DuplicateId, value.span(), "a unique name", format!("`{name}` again"), None);
+        body.reader.error(Kind::DuplicateId, value.span(), "a unique name", format!("`{name}` again"));
         return None;
     }
     Some(name)
@@ -41,16 +31,7 @@ fn instance_name(body: &mut Body<'_, '_, '_>, others: &[Deployment]) -> Option<S
 
 pub(super) fn deployments(body: &mut Body<'_, '_, '_>) -> Option<Vec<Deployment>> {
     body.reader.sizes.insert(String::new(), Sizes::new(None, None, None));
-    let Some(value) = body.value("topology") else {
-        body.reader.error(
-            Kind::Missing,
-            body.span(),
-            "`[topology]` with `servers`, `aggregators` and `clients`",
-            "nothing",
-            None,
-        );
-        return None;
-    };
+    let value = body.required("topology", "`[topology]` with `servers`, `aggregators` and `clients`")?;
     let mut table = Body::of(body.reader, value, "a table `[topology]`")?;
     let main = deployment(&mut table, String::new());
     table.finish();
@@ -71,14 +52,9 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
     let mut count = |key: &'static str, least: u64, why: &str| {
         let read = body.take::<Int<0, { NODES_MAX as u64 }>>(key, None)?;
         if read.get() < least {
-            let span = body.value(key).map_or_else(|| body.span(), toml::Spanned::span);
-            body.reader.error(
-                Kind::ImpossibleTopology,
-                span,
-                format!("at least {least}: {why}"),
-                format!("`{key} = {}`", read.get()),
-                None,
-            );
+            let span = body.value_span(key);
+            let expected = format!("at least {least}: {why}");
+            body.reader.error(Kind::ImpossibleTopology, span, expected, format!("`{key} = {}`", read.get()));
             return None;
         }
         u32::try_from(read.get()).ok()
@@ -92,25 +68,21 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
     if let Some(Some(readers)) = &readers
         && let Some(other) = readers.0.iter().find(|node| node.role != Role::Client)
     {
-        let span = body.value("readers").map_or_else(|| body.span(), toml::Spanned::span);
-        body.reader.error(Kind::UnknownNode, span, "clients", format!("`{other}`"), None);
+        let span = body.value_span("readers");
+        body.reader.error(Kind::UnknownNode, span, "clients", format!("`{other}`"));
     }
     let gated = gated(body, &name);
     let first = body.take::<Int<1, 64>>("first_voters", Some("3"));
     if let (Some(first), Some(servers)) = (first, servers)
         && first.get() > u64::from(servers)
     {
-        let span = body.key("servers").map_or_else(|| body.span(), toml::Spanned::span);
-        body.reader.error(
-            Kind::ImpossibleTopology,
-            span,
-            format!(
-                "at least {} servers: a log's first round waits for that many voters (`first_voters` asks for fewer)",
-                first.get()
-            ),
-            format!("`servers = {servers}`, which can never form a majority"),
-            None,
+        let span = body.key_span("servers");
+        let expected = format!(
+            "at least {} servers: a log's first round waits for that many voters (`first_voters` asks for fewer)",
+            first.get()
         );
+        let found = format!("`servers = {servers}`, which can never form a majority");
+        body.reader.error(Kind::ImpossibleTopology, span, expected, found);
     }
     let params = params(body);
     let mut env = |key: &'static str, roles: &[Role]| {
@@ -148,7 +120,7 @@ fn gated(body: &mut Body<'_, '_, '_>, name: &str) -> Option<Option<Gated>> {
     let Some(image) = image? else {
         if let Some(guests) = body.value("guests") {
             let expected = "`image` together with `guests`: the image that they boot";
-            body.reader.error(Kind::Missing, guests.span(), expected, "nothing", None);
+            body.reader.error(Kind::Missing, guests.span(), expected, "nothing");
             return None;
         }
         return Some(None);
@@ -188,23 +160,13 @@ fn floors(body: &mut Body<'_, '_, '_>, deployment: &Deployment) {
             ("server_env", &deployment.server_env),
             ("client_env", &deployment.client_env),
         ] {
-            let greatest = env
-                .0
-                .get(name)
-                .map(Setting::texts)
-                .unwrap_or_default()
-                .iter()
-                .filter_map(|text| text.parse::<u64>().ok())
-                .max();
+            let texts = env.0.get(name).map(Setting::texts).unwrap_or_default();
+            let greatest = texts.iter().filter_map(|text| text.parse::<u64>().ok()).max();
             if let Some(greatest) = greatest.filter(|greatest| *greatest > u64::from(count)) {
-                let span = body.key(key).map_or_else(|| body.span(), toml::Spanned::span);
-                body.reader.error(
-                    Kind::ImpossibleTopology,
-                    span,
-                    format!("{name} of at most {count}: the topology has {count} {what}"),
-                    format!("{greatest}, with which no round can ever run"),
-                    None,
-                );
+                let span = body.key_span(key);
+                let expected = format!("{name} of at most {count}: the topology has {count} {what}");
+                let found = format!("{greatest}, with which no round can ever run");
+                body.reader.error(Kind::ImpossibleTopology, span, expected, found);
             }
         }
     }
