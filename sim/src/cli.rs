@@ -164,29 +164,34 @@ pub fn main() -> Exit {
         }
     };
     terminal::set_color(cli.color);
-    finish(match cli.command {
+    finish(execute(cli.command).unwrap_or_else(|exit| exit))
+}
+
+/// Runs a command. `Err` is the exit code of one that ended early and has printed why.
+fn execute(command: Command) -> Result<Exit, Exit> {
+    match command {
         Command::Run(flags) => run::run(flags),
-        Command::Init(flags) => init::run(&flags),
+        Command::Init(flags) => Ok(init::run(&flags)),
         Command::Branch(flags) => branch::run(&flags),
         Command::Crash(flags) => crash::run(&flags),
         Command::Show(flags) => trace::show(&flags),
         Command::Replay(flags) => trace::replay(&flags),
         Command::Diff(flags) => trace::diff(&flags),
-        Command::Shrink(flags) => shrink::run(&flags),
+        Command::Shrink(flags) => Ok(shrink::run(&flags)),
         Command::Explain(flags) => explain::run(&flags),
         Command::Explore(flags) => explore::run(&flags),
         Command::Query(flags) => query::run(&flags),
         Command::Export(flags) => export::run(&flags),
-        Command::Merge(flags) => merge::run(&flags),
+        Command::Merge(flags) => Ok(merge::run(&flags)),
         Command::Check(flags) => select::check(&flags),
         Command::List(flags) => select::list(&flags),
-        Command::Schema => print(zipnet_scenarios::schema::text().trim_end()),
+        Command::Schema => Ok(print(zipnet_scenarios::schema::text().trim_end())),
         Command::Conform(flags) => conform::run(&flags),
-        Command::Doctor(flags) => doctor::examine(&flags.out),
-        Command::BuildInfo { format } => print(&about::build_info(format)),
-        Command::One(flags) => one::run(&flags),
-        Command::Guard(flags) => process::guard(&flags),
-    })
+        Command::Doctor(flags) => Ok(doctor::examine(&flags.out)),
+        Command::BuildInfo { format } => Ok(print(&about::build_info(format))),
+        Command::One(flags) => Ok(one::run(&flags)),
+        Command::Guard(flags) => Ok(process::guard(&flags)),
+    }
 }
 
 fn print(text: &str) -> Exit {

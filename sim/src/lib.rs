@@ -26,6 +26,7 @@ mod site;
 mod stopwatch;
 mod sweep;
 mod ui;
+mod util;
 pub mod world;
 
 pub use engine::generate;

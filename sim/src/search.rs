@@ -4,6 +4,7 @@ pub(crate) mod branch;
 pub(crate) mod crash;
 pub(crate) mod explain;
 pub(crate) mod failing;
+pub(crate) mod flags;
 pub(crate) mod shrink;
 pub mod strike;
 pub(crate) mod swarm;

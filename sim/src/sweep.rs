@@ -18,7 +18,7 @@ use zipnet_reports::{Exit, Plan, input};
 
 use self::one::Extra;
 use crate::stopwatch::Stopwatch;
-use crate::ui::say::{Format, warn};
+use crate::ui::say::{Format, fail, warn};
 use crate::ui::{output, terminal};
 
 pub(crate) mod choice;
@@ -43,7 +43,7 @@ use task::Task;
 const INTERRUPTED: &str = "the sweep was interrupted";
 
 /// What to run and how.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Options {
     /// Which seeds.
     pub(crate) seeds: Choice,
@@ -119,7 +119,7 @@ impl Options {
 }
 
 /// Runs everything, prints what it comes to, and returns the exit code.
-pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Exit {
+pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, Exit> {
     let plan = options.plan(&scenarios);
     let mut tasks: Vec<Task> = scenarios
         .into_iter()
@@ -127,16 +127,11 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Exit {
         .filter(|task| !task.is_idle())
         .collect();
     if tasks.is_empty() {
-        warn("error: nothing was selected: there is no seed to run");
-        return Exit::NothingSelected;
+        return Err(fail(Exit::NothingSelected, "nothing was selected: there is no seed to run"));
     }
-    if let Err(exit) = options.prepare_outputs() {
-        return exit;
-    }
-    if let Some(Err(reason)) = options.save_baseline.as_deref().map(saved_baselines) {
-        warn(&format!("error: {reason}"));
-        return Exit::Configuration;
-    }
+    options.prepare_outputs()?;
+    let misconfigured = |reason| fail(Exit::Configuration, reason);
+    options.save_baseline.as_deref().map(saved_baselines).transpose().map_err(misconfigured)?;
 
     let fence = Arc::new(Fence::default());
     let at_interrupt = Arc::clone(&fence);
@@ -149,16 +144,11 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Exit {
     carry_out(&mut tasks, options, &fence, &mut reporter);
     let exit = reporter.conclude(&mut tasks, fence.reason(), fence.unwritten().as_deref());
     match &options.save_baseline {
-        Some(path) if exit == Exit::Held => save(path, &tasks).unwrap_or_else(|reason| {
-            warn(&format!("error: {reason}"));
-            Exit::Configuration
-        }),
-        Some(path) => {
-            warn(&format!("{} was not updated, because the sweep did not pass", path.display()));
-            exit
-        }
-        None => exit,
+        Some(path) if exit == Exit::Held => save(path, &tasks).map_err(misconfigured)?,
+        Some(path) => warn(&format!("{} was not updated, because the sweep did not pass", path.display())),
+        None => {}
     }
+    Ok(exit)
 }
 
 /// Reads a file of baselines.
@@ -174,7 +164,7 @@ fn saved_baselines(path: &Path) -> Result<BTreeMap<String, Baseline>, String> {
 }
 
 /// Puts what the scenarios came to into a file. Those that were not run stay there.
-fn save(path: &Path, tasks: &[Task]) -> Result<Exit, String> {
+fn save(path: &Path, tasks: &[Task]) -> Result<(), String> {
     // Somebody else may have saved other scenarios meanwhile.
     let mut all = saved_baselines(path)?;
     for task in tasks {
@@ -192,8 +182,7 @@ fn save(path: &Path, tasks: &[Task]) -> Result<Exit, String> {
     let new = path.with_extension("new");
     std::fs::write(&new, baseline::write(&all))
         .and_then(|()| std::fs::rename(&new, path))
-        .map_err(|reason| format!("failed to write {}: {reason}", path.display()))?;
-    Ok(Exit::Held)
+        .map_err(|reason| format!("failed to write {}: {reason}", path.display()))
 }
 
 /// Hands out jobs to as many threads as asked for, until there are none or the fence is closed.

@@ -8,6 +8,7 @@ use zipnet_reports::Exit;
 use crate::about;
 use crate::ui::say::say;
 use crate::ui::{output, terminal};
+use crate::util::count;
 
 /// Prints what matters about this machine and this build; fails if something is in the way.
 pub(crate) fn examine(out: &Path) -> Exit {
@@ -16,7 +17,7 @@ pub(crate) fn examine(out: &Path) -> Exit {
     row("ok", "compiler flag", "--cfg madsim is set");
     row("ok", "cores", &format!("{}, the default for --jobs", cores()));
     match memory_mib() {
-        Some(available) if available < MEMORY_MIB_PER_RUN.saturating_mul(cores_u64()) => row(
+        Some(available) if available < MEMORY_MIB_PER_RUN.saturating_mul(count(cores())) => row(
             "warn",
             "memory",
             &format!("{available} MiB available; a run may take {MEMORY_MIB_PER_RUN}: lower --jobs"),
@@ -60,10 +61,6 @@ pub(crate) fn cores() -> usize {
 
 /// The target of one simulated run, in MiB.
 const MEMORY_MIB_PER_RUN: u64 = 100;
-
-fn cores_u64() -> u64 {
-    u64::try_from(cores()).unwrap_or(u64::MAX)
-}
 
 /// Available memory in MiB, if the system reports it.
 fn memory_mib() -> Option<u64> {

@@ -4,17 +4,16 @@ use core::time::Duration;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use clap::builder::PossibleValuesParser;
 use zipnet_reports::Exit;
 
 use super::select::{SelectFlags, select};
 use crate::cli::doctor;
-use crate::defect::Defect;
+use crate::search::flags::defects;
 use crate::site::live::{self, Binaries};
 use crate::sweep;
 use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
 use crate::sweep::one;
-use crate::ui::say::warn;
+use crate::ui::say::fail;
 use crate::ui::values;
 
 #[derive(Debug, Args)]
@@ -97,30 +96,12 @@ pub(super) struct RunFlags {
     save_baseline: Option<PathBuf>,
 }
 
-/// The names that `--defect` takes.
-fn defects() -> PossibleValuesParser {
-    PossibleValuesParser::new(Defect::names())
-}
-
-pub(super) fn run(flags: RunFlags) -> Exit {
-    let scenarios = match select(&flags.select) {
-        Ok(scenarios) => scenarios,
-        Err(exit) => return exit,
-    };
-    let binaries = match flags.live.then(|| find_binaries(flags.bin_dir.as_deref())).transpose() {
-        Ok(binaries) => binaries,
-        Err(reason) => {
-            warn(&format!("error: {reason}"));
-            return Exit::Configuration;
-        }
-    };
-    let baselines = match flags.baseline.as_deref().map(sweep::baselines).transpose() {
-        Ok(baselines) => baselines,
-        Err(reason) => {
-            warn(&format!("error: {reason}"));
-            return Exit::Configuration;
-        }
-    };
+pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
+    let scenarios = select(&flags.select)?;
+    let misconfigured = |reason| fail(Exit::Configuration, reason);
+    let binaries =
+        flags.live.then(|| find_binaries(flags.bin_dir.as_deref())).transpose().map_err(misconfigured)?;
+    let baselines = flags.baseline.as_deref().map(sweep::baselines).transpose().map_err(misconfigured)?;
     let seeds = match (flags.seed, flags.seeds) {
         (Some(seed), _) => Choice::One(seed),
         (None, Some(seeds)) => Choice::Sweep(seeds),
@@ -135,7 +116,7 @@ pub(super) fn run(flags: RunFlags) -> Exit {
             until_saturated: flags.until_saturated,
             jobs: flags.jobs.map_or_else(jobs, usize::from),
             live: binaries.map(|binaries| binaries.folder().to_owned()),
-            shard: flags.shard.unwrap_or(Shard { index: 0, count: 1 }),
+            shard: flags.shard.unwrap_or_default(),
             wall_budget: flags.wall_budget,
             fail_fast: flags.fail_fast,
             check_determinism: if flags.live { Permille(0) } else { flags.check_determinism },

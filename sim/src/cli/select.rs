@@ -31,25 +31,19 @@ pub(super) struct SelectFlags {
     pub(super) format: Format,
 }
 
-pub(super) fn check(flags: &SelectFlags) -> Exit {
-    let scenarios = match select(flags) {
-        Ok(scenarios) => scenarios,
-        Err(exit) => return exit,
-    };
+pub(super) fn check(flags: &SelectFlags) -> Result<Exit, Exit> {
+    let scenarios = select(flags)?;
     for scenario in &scenarios {
         match flags.format {
             Format::Human => say(&format!("ok    {}", shown(scenario))),
             Format::Json => say(&serde_json::json!({ "scenario": scenario.path, "valid": true }).to_string()),
         }
     }
-    Exit::Held
+    Ok(Exit::Held)
 }
 
-pub(super) fn list(flags: &SelectFlags) -> Exit {
-    let scenarios = match select(flags) {
-        Ok(scenarios) => scenarios,
-        Err(exit) => return exit,
-    };
+pub(super) fn list(flags: &SelectFlags) -> Result<Exit, Exit> {
+    let scenarios = select(flags)?;
     let width = scenarios.iter().map(|scenario| shown(scenario).chars().count()).max().unwrap_or(0);
     // Scripts get one line for each scenario, however long.
     let is_too_wide = console::user_attended()
@@ -70,7 +64,7 @@ pub(super) fn list(flags: &SelectFlags) -> Exit {
             .to_string()),
         }
     }
-    Exit::Held
+    Ok(Exit::Held)
 }
 
 /// What selects this scenario again: its file, or its name for `--builtin`.

@@ -24,7 +24,7 @@ use zipnet_node::integrity;
 use zipnet_reports::Exit;
 use zipnet_reports::broadcast::Broadcast;
 
-use crate::ui::say::{say, warn};
+use crate::ui::say::{fail, say, warn};
 
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
@@ -43,30 +43,17 @@ pub(crate) struct Flags {
 type Records = BTreeMap<(LogId, Round), (Arc<Record>, Digest)>;
 
 /// Runs the comparison and prints the differences.
-pub(crate) fn run(flags: &Flags) -> Exit {
-    let (recording, seen) =
-        match (read(&flags.state), Broadcast::read(&flags.records).collect::<Result<Vec<_>, _>>()) {
-            (Ok(recording), Ok(seen)) => (recording, seen),
-            (recording, seen) => {
-                for sentence in [recording.err(), seen.err()].into_iter().flatten() {
-                    warn(&format!("error: {sentence}"));
-                }
-                return Exit::InvalidScenario;
-            }
-        };
-    let mut recording = recording;
+pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
+    // Both are read first, so that both errors are printed.
+    let invalid = |reason: String| fail(Exit::InvalidScenario, reason);
+    let recording = read(&flags.state).map_err(invalid);
+    let seen = Broadcast::read(&flags.records).collect::<Result<Vec<_>, _>>().map_err(invalid);
+    let (mut recording, seen) = (recording?, seen?);
     let rounds: BTreeSet<_> = seen.iter().map(|line| (line.log, line.round)).collect();
     if flags.canary && !alter(&mut recording, &rounds) {
-        warn("error: no partial of a round that the reader saw was recorded");
-        return Exit::NothingSelected;
+        return Err(fail(Exit::NothingSelected, "no partial of a round that the reader saw was recorded"));
     }
-    let applied = match apply(&recording) {
-        Ok(applied) => applied,
-        Err(sentence) => {
-            warn(&format!("error: {sentence}"));
-            return Exit::InvalidScenario;
-        }
-    };
+    let applied = apply(&recording).map_err(invalid)?;
     let all = rounds.len();
     let compared: BTreeSet<_> = rounds.into_iter().filter(|place| applied.knows_of(*place)).collect();
     let differences = applied.compare(&seen, &compared);
@@ -85,18 +72,17 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         say(&format!("{older} records are older than the server's snapshot, and are not compared"));
     }
     let Some(((_, first), (_, last))) = compared.first().zip(compared.last()) else {
-        warn("error: there is nothing to compare");
-        return Exit::NothingSelected;
+        return Err(fail(Exit::NothingSelected, "there is nothing to compare"));
     };
     say(&format!(
         "compared {} of {all} records with their messages, rounds {first} to {last}",
         compared.len()
     ));
-    match (differences.is_empty(), older) {
+    Ok(match (differences.is_empty(), older) {
         (false, _) => Exit::Diverged,
         (true, 1..) => Exit::Inconclusive,
         (true, 0) => Exit::Held,
-    }
+    })
 }
 
 /// Reads the log of a server that has stopped, cleanly or not.
@@ -269,8 +255,8 @@ mod tests {
 
     #[test]
     fn the_database_of_a_server_that_was_killed_is_read_and_left_alone() {
-        let scratch = std::env::temp_dir().join(format!("zipnet-conform-test-{}", std::process::id()));
-        std::fs::create_dir_all(&scratch).unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let scratch = folder.path();
         let table = redb::TableDefinition::<u64, u64>::new("t");
         let running = redb::Database::create(scratch.join("running")).unwrap();
         let change = running.begin_write().unwrap();
@@ -281,13 +267,12 @@ mod tests {
         let before = std::fs::read(scratch.join("killed")).unwrap();
         let refused = redb::Builder::new().open_read_only(scratch.join("killed"));
         assert!(matches!(refused, Err(DatabaseError::RepairAborted)), "it needs no repair");
-        let whole = open(&scratch, "killed").unwrap();
+        let whole = open(scratch, "killed").unwrap();
         let read = redb::ReadableDatabase::begin_read(&whole).unwrap();
         let value = redb::ReadableTable::get(&read.open_table(table).unwrap(), 1).unwrap().unwrap().value();
         assert_eq!(value, 2);
         assert!(std::fs::read(scratch.join("killed")).unwrap() == before, "the server's own was changed");
-        assert!(open(&scratch, "running").err().unwrap().contains("is the server still running?"));
+        assert!(open(scratch, "running").err().unwrap().contains("is the server still running?"));
         drop(running);
-        std::fs::remove_dir_all(&scratch).unwrap();
     }
 }

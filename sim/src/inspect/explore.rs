@@ -12,7 +12,7 @@ use zipnet_reports::events::{Event, Events};
 
 use crate::inspect::trace;
 use crate::sweep::process::{self, Fence, Job};
-use crate::ui::say::warn;
+use crate::ui::say::{fail, warn};
 
 mod view;
 
@@ -34,11 +34,10 @@ pub(crate) struct Flags {
 struct Screen(Term);
 
 /// Shows a trace until the user quits.
-pub(crate) fn run(flags: &Flags) -> Exit {
-    let Some(trace) = trace::read(&flags.file) else { return Exit::Configuration };
+pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
+    let trace = trace::read(&flags.file)?;
     if !io::stdin().is_terminal() || !io::stdout().is_terminal() {
-        warn("error: explore needs a terminal; show, query and export do not");
-        return Exit::Configuration;
+        return Err(fail(Exit::Configuration, "explore needs a terminal; show, query and export do not"));
     }
     if let Some(damage) = &trace.damage {
         warn(&format!("warning: {damage}"));
@@ -48,17 +47,11 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     let title = format!("{verdict}: {} seed {}", trace.header.scenario, trace.header.seed);
     let failure = trace.result.as_ref().and_then(|result| result.failure.as_ref());
     let Some(view) = View::new(title, &events, failure) else {
-        warn("error: there is no event in this trace");
-        return Exit::NothingSelected;
+        return Err(fail(Exit::NothingSelected, "there is no event in this trace"));
     };
-    match show(view, &Job::of_trace(&trace.header)) {
-        Ok(()) if trace.damage.is_some() => Exit::Inconclusive,
-        Ok(()) => Exit::Held,
-        Err(reason) => {
-            warn(&format!("error: failed to use the terminal: {reason}"));
-            Exit::Configuration
-        }
-    }
+    show(view, &Job::of_trace(&trace.header))
+        .map_err(|reason| fail(Exit::Configuration, format!("failed to use the terminal: {reason}")))?;
+    Ok(trace::exit(&trace))
 }
 
 fn show(mut view: View<'_>, job: &Job) -> io::Result<()> {

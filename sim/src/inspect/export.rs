@@ -15,7 +15,7 @@ use zipnet_reports::{Exit, Seconds, report};
 
 use crate::inspect::trace;
 use crate::ui::output;
-use crate::ui::say::{note, warn};
+use crate::ui::say::{fail, note};
 use crate::ui::values::{self, Moment};
 
 mod perfetto;
@@ -87,23 +87,14 @@ struct ExportedMessage {
 }
 
 /// Writes the intact part of a trace in another format.
-pub(crate) fn run(flags: &Flags) -> Exit {
+pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
     if flags.to == Target::Perfetto && flags.out.is_none() && io::stdout().is_terminal() {
-        warn("error: this format is binary: name a file with --out");
-        return Exit::Configuration;
+        return Err(fail(Exit::Configuration, "this format is binary: name a file with --out"));
     }
-    let Some(trace) = trace::read(&flags.file) else { return Exit::Configuration };
-    if let Some(damage) = &trace.damage {
-        warn(&format!("warning: the trace is {damage}"));
-    }
+    let trace = trace::read(&flags.file)?;
+    trace::warn_of_damage(&trace);
     let events = Events::read(&trace.events);
-    let places = match places(flags, &events) {
-        Ok(places) => places,
-        Err(reason) => {
-            warn(&format!("error: {reason}"));
-            return Exit::Configuration;
-        }
-    };
+    let places = places(flags, &events).map_err(|reason| fail(Exit::Configuration, reason))?;
     let write = |to: &mut dyn Write| {
         let mut to = BufWriter::new(to);
         match flags.to {
@@ -119,15 +110,12 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     match &flags.out {
         None => note(write(&mut io::stdout().lock())),
         Some(path) => {
-            if let Err(exit) = output::prepare_file(path).and_then(|()| trace::spare(&flags.file, path)) {
-                return exit;
-            }
-            if let Err(reason) = File::create(path).and_then(|mut file| write(&mut file)) {
-                return output::refuse(path, &reason);
-            }
+            output::prepare_other_than(&flags.file, path)?;
+            let written = File::create(path).and_then(|mut file| write(&mut file));
+            written.map_err(|reason| output::refuse(path, &reason))?;
         }
     }
-    if trace.damage.is_some() { Exit::Inconclusive } else { Exit::Held }
+    Ok(trace::exit(&trace))
 }
 
 /// The index range of the requested events.

@@ -16,7 +16,7 @@ use zipnet_reports::{Exit, Verdict};
 
 use crate::inspect::export::Exported;
 use crate::inspect::trace;
-use crate::ui::say::{Format, say, warn};
+use crate::ui::say::{Format, fail, say, warn};
 use crate::ui::values;
 
 /// What to look for, and where.
@@ -68,22 +68,21 @@ struct Share {
 }
 
 /// Prints the traces that match, and what their failures have in common.
-pub(crate) fn run(flags: &Flags) -> Exit {
+pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
     let mut files = BTreeSet::new();
     for path in &flags.paths {
-        if let Err(reason) = find(path, &mut files) {
-            warn(&format!("error: failed to read {}: {reason}", path.display()));
-            return Exit::Configuration;
-        }
+        let unreadable =
+            |reason| fail(Exit::Configuration, format!("failed to read {}: {reason}", path.display()));
+        find(path, &mut files).map_err(unreadable)?;
     }
     if files.is_empty() {
-        warn("error: there is no trace in these folders; `run --traces DIR` writes traces");
-        return Exit::Configuration;
+        let reason = "there is no trace in these folders; `run --traces DIR` writes traces";
+        return Err(fail(Exit::Configuration, reason));
     }
     let (mut exit, mut clusters) = (Exit::Held, Clusters::default());
     let [mut failing, mut holding, mut damaged] = <[Share; 3]>::default();
     for file in &files {
-        let Some(trace) = trace::read(file) else {
+        let Ok(trace) = trace::read(file) else {
             exit = exit.and(Exit::Configuration);
             continue;
         };
@@ -121,7 +120,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         tell(&clusters.to_string());
     }
     // What could not be read might have matched.
-    if matching == 0 && exit == Exit::Held { Exit::NothingSelected } else { exit }
+    Ok(if matching == 0 && exit == Exit::Held { Exit::NothingSelected } else { exit })
 }
 
 /// A regular expression for [`Events::matches`]. Case matters only if it has a capital letter.

@@ -15,9 +15,10 @@ use crate::sweep::determinism;
 use crate::sweep::determinism::Parting;
 use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
-use crate::ui::say::{say, warn};
+use crate::ui::say::{fail, say, warn};
 use crate::ui::values::{self, Moment};
 use crate::ui::{output, terminal};
+use crate::util::count;
 use crate::world::chance;
 
 mod compare;
@@ -72,11 +73,9 @@ pub(crate) struct DiffFlags {
 }
 
 /// Prints a summary of a trace and the events that led to its end.
-pub(crate) fn show(flags: &ShowFlags) -> Exit {
-    let Some(trace) = read(&flags.file) else { return Exit::Configuration };
-    if let Some(damage) = &trace.damage {
-        warn(&format!("warning: the trace is {damage}"));
-    }
+pub(crate) fn show(flags: &ShowFlags) -> Result<Exit, Exit> {
+    let trace = read(&flags.file)?;
+    warn_of_damage(&trace);
     if flags.events {
         let events = Events::read(&trace.events);
         events.all().iter().for_each(|event| say(&events.line(event)));
@@ -96,14 +95,14 @@ pub(crate) fn show(flags: &ShowFlags) -> Exit {
         let notable: Vec<_> = notable.take(BEFORE).collect();
         notable.into_iter().rev().for_each(|event| say(&events.words(event)));
     }
-    if trace.damage.is_some() { Exit::Inconclusive } else { Exit::Held }
+    Ok(exit(&trace))
 }
 
 /// Prints where two runs diverge, and the causal chain in each.
-pub(crate) fn diff(flags: &DiffFlags) -> Exit {
-    let (Some(first), Some(second)) = (read(&flags.first), read(&flags.second)) else {
-        return Exit::Configuration;
-    };
+pub(crate) fn diff(flags: &DiffFlags) -> Result<Exit, Exit> {
+    // Both are read first, so that both errors are printed.
+    let (first, second) = (read(&flags.first), read(&flags.second));
+    let (first, second) = (first?, second?);
     let runs = [("first", &first), ("second", &second)];
     for (name, trace) in runs {
         say(&format!("{name}:"));
@@ -114,7 +113,7 @@ pub(crate) fn diff(flags: &DiffFlags) -> Exit {
         } else {
             trace.result.iter().for_each(conclude);
         }
-        trace.damage.iter().for_each(|damage| warn(&format!("warning: the trace is {damage}")));
+        warn_of_damage(trace);
     }
     if first.header.text != second.header.text {
         say("\nThese are runs of two scenarios, or of two versions of one.");
@@ -127,27 +126,27 @@ pub(crate) fn diff(flags: &DiffFlags) -> Exit {
         .and_then(|(one, other)| determinism::difference(one, other));
     if let Some(window) = window.filter(|window| window.start < from) {
         say(&format!("\n{}", somewhere(&window)));
-        return Exit::Diverged;
+        return Ok(Exit::Diverged);
     }
     let lines = |trace: &Trace| lines(trace, &(from..u64::MAX));
     let names = runs.map(|(name, _)| name);
     let Some(Parting { event, shown, .. }) =
         determinism::first_line(names, &lines(&first), &lines(&second), from)
     else {
-        return diff_results(&first, &second, from);
+        return Ok(diff_results(&first, &second, from));
     };
     // A truncated file has no information about the rest of its run.
-    let kept = |trace: &Trace| from.saturating_add(u64::try_from(lines(trace).len()).unwrap_or(u64::MAX));
+    let kept = |trace: &Trace| from.saturating_add(count(lines(trace).len()));
     let ends = |trace: &Trace| trace.damage.is_some() && kept(trace) <= event;
     if let Some((name, _)) = runs.into_iter().find(|(_, trace)| ends(trace)) {
         say(&format!("\nnot verified: the {name} is cut short at event {event}; earlier events agree"));
-        return Exit::Inconclusive;
+        return Ok(Exit::Inconclusive);
     }
     say(&format!("\nfirst difference at event {event}:\n{}", shown.trim_end()));
     for (name, trace) in runs {
         led_to(&format!("the causal chain in the {name}:"), &Events::read(&trace.events), event, BEFORE);
     }
-    Exit::Diverged
+    Ok(Exit::Diverged)
 }
 
 /// Compares the results of two traces that have the same events.
@@ -202,38 +201,27 @@ fn led_to(title: &str, events: &Events<'_>, event: u64, most: usize) {
 }
 
 /// Replays a trace and reports whether the new run matches it. Only the result of the new run is printed.
-pub(crate) fn replay(flags: &ReplayFlags) -> Exit {
-    let Some(trace) = read(&flags.file) else { return Exit::Configuration };
+pub(crate) fn replay(flags: &ReplayFlags) -> Result<Exit, Exit> {
+    let trace = read(&flags.file)?;
     introduce(&trace);
     if trace.header.build != *about::build() {
         let text = format!("This is a different build, which may behave differently: {}", about::build());
         say(&format!("\n{}", terminal::wrap("", &text)));
     }
-    trace.damage.iter().for_each(|damage| warn(&format!("warning: the trace is {damage}")));
+    warn_of_damage(&trace);
     let Header { scenario, text, defect, .. } = &trace.header;
     let is_known = defect.as_deref().is_none_or(|name| Defect::named(name).is_some());
     if !is_known || zipnet_scenarios::read(scenario, text).is_err() {
-        warn("error: this build cannot read the scenario or the defect of the trace");
-        return Exit::Configuration;
+        let reason = "this build cannot read the scenario or the defect of the trace";
+        return Err(fail(Exit::Configuration, reason));
     }
     let job = Job::of_trace(&trace.header);
     if flags.until.is_some() || flags.inspect.is_some() {
-        return match event_at(flags.until, &trace) {
-            Ok(event) => at_event(&job, event, flags.inspect.as_ref()),
-            Err(reason) => {
-                warn(&format!("error: {reason}"));
-                Exit::NothingSelected
-            }
-        };
+        let event = event_at(flags.until, &trace).map_err(|reason| fail(Exit::NothingSelected, reason))?;
+        return at_event(&job, event, flags.inspect.as_ref());
     }
-    let prepare = |out| output::prepare_file(out).and_then(|()| spare(&flags.file, out));
-    if let Some(Err(exit)) = flags.out.as_deref().map(prepare) {
-        return exit;
-    }
-    let (now, result) = match again(&job, flags.out.as_deref(), trace.header.whole_from == 0) {
-        Ok(again) => again,
-        Err(exit) => return exit,
-    };
+    flags.out.as_deref().map(|out| output::prepare_other_than(&flags.file, out)).transpose()?;
+    let (now, result) = again(&job, flags.out.as_deref(), trace.header.whole_from == 0)?;
     conclude(&result);
     let differences = compare::differences(&trace, &now);
     let covered = compare::covered(&trace, trace.header.whole_from);
@@ -259,28 +247,23 @@ pub(crate) fn replay(flags: &ReplayFlags) -> Exit {
         ),
     };
     say(&format!("\n{last}"));
-    exit
+    Ok(exit)
 }
 
 /// Re-executes a run and returns its trace. Prints any error.
 fn again(job: &Job, out: Option<&Path>, whole: bool) -> Result<(Trace, RunResult), Exit> {
-    let failed = |exit, reason: &dyn core::fmt::Display| {
-        warn(&format!("error: {reason}"));
-        exit
-    };
-    let scratch = tempfile::tempdir().map_err(|reason| failed(Exit::Configuration, &reason))?;
+    let scratch = tempfile::tempdir().map_err(|reason| fail(Exit::Configuration, reason))?;
     let path = out.map_or_else(|| scratch.path().join("again.trace"), Path::to_owned);
     let (job, fence) = (Job { trace_all: whole || out.is_some(), ..job.clone() }, Fence::default());
-    let result =
-        process::again_into(&job, &path, &fence).map_err(|reason| failed(Exit::Internal, &reason))?;
+    let result = process::again_into(&job, &path, &fence).map_err(|reason| fail(Exit::Internal, reason))?;
     if let Some(said) = fence.unwritten() {
         warn(said.trim_end());
         return Err(Exit::Configuration);
     }
     let trace = File::open(&path).map_err(TraceError::Io).and_then(Trace::read);
-    let trace = trace.map_err(|reason| failed(Exit::Internal, &reason))?;
+    let trace = trace.map_err(|reason| fail(Exit::Internal, reason))?;
     // Its result would be missing from the comparison.
-    trace.damage.as_ref().map_or(Ok(()), |damage| Err(failed(Exit::Inconclusive, damage)))?;
+    trace.damage.as_ref().map_or(Ok(()), |damage| Err(fail(Exit::Inconclusive, damage)))?;
     Ok((trace, result))
 }
 
@@ -313,31 +296,22 @@ fn event_at(moment: Option<Moment>, trace: &Trace) -> Result<u64, String> {
 }
 
 /// Prints the status of the nodes after an event.
-fn at_event(job: &Job, event: u64, only: Option<&String>) -> Exit {
-    match process::again(&Job { until: Some(event), ..job.clone() }, None, &Fence::default()) {
-        Err(reason) => {
-            warn(&format!("error: {reason}"));
-            Exit::Internal
-        }
-        Ok(result) if result.statuses.is_empty() => {
-            warn(&format!("error: the run ends after {} events, before event {event}", result.events));
-            Exit::NothingSelected
-        }
-        Ok(result) => {
-            if let Some(node) = only.filter(|node| !result.statuses.contains_key(*node)) {
-                let known: Vec<_> = result.statuses.into_keys().collect();
-                warn(&format!("error: there is no node `{node}`: expected one of {}", known.join(", ")));
-                return Exit::Configuration;
-            }
-            say(&format!("\nafter event {event}:"));
-            for (node, status) in
-                result.statuses.iter().filter(|(node, _)| only.is_none_or(|only| only == *node))
-            {
-                say(&format!("\n{node}\n{}", status.trim_end()));
-            }
-            Exit::Held
-        }
+fn at_event(job: &Job, event: u64, only: Option<&String>) -> Result<Exit, Exit> {
+    let result = process::again(&Job { until: Some(event), ..job.clone() }, None, &Fence::default());
+    let RunResult { statuses, events, .. } = result.map_err(|reason| fail(Exit::Internal, reason))?;
+    if statuses.is_empty() {
+        let reason = format!("the run ends after {events} events, before event {event}");
+        return Err(fail(Exit::NothingSelected, reason));
     }
+    if let Some(node) = only.filter(|node| !statuses.contains_key(*node)) {
+        let known = Vec::from_iter(statuses.into_keys()).join(", ");
+        return Err(fail(Exit::Configuration, format!("there is no node `{node}`: expected one of {known}")));
+    }
+    say(&format!("\nafter event {event}:"));
+    for (node, status) in statuses.iter().filter(|(node, _)| only.is_none_or(|only| only == *node)) {
+        say(&format!("\n{node}\n{}", status.trim_end()));
+    }
+    Ok(Exit::Held)
 }
 
 /// Prints where a replay diverged from its trace.
@@ -368,33 +342,28 @@ fn lines(trace: &Trace, events: &Range<u64>) -> Vec<String> {
     meant.map(str::to_owned).collect()
 }
 
-/// Refuses to write into the file that a command reads.
-pub(crate) fn spare(input: &Path, out: &Path) -> Result<(), Exit> {
-    if out.canonicalize().is_ok_and(|out| input.canonicalize().is_ok_and(|input| input == out)) {
-        warn(&format!("error: {} would be overwritten; choose another name with --out", input.display()));
-        return Err(Exit::Configuration);
+/// Reads a trace, and prints the error if that fails.
+pub(crate) fn read(path: &Path) -> Result<Trace, Exit> {
+    let name = path.display();
+    let unreadable = |reason: String| fail(Exit::Configuration, format!("failed to read {name}: {reason}"));
+    let file = File::open(path).map_err(|reason| unreadable(reason.to_string()))?;
+    let trace = Trace::read(file).map_err(|reason| unreadable(reason.to_string()))?;
+    let first = trace.header.whole_from;
+    if first > 0 {
+        warn(&format!(
+            "note: {name} lacks most events before event {first}; `replay --out FILE` writes all of them"
+        ));
     }
-    Ok(())
+    Ok(trace)
 }
 
-/// Reads a trace, and prints the error if that fails.
-pub(crate) fn read(path: &Path) -> Option<Trace> {
-    let trace = File::open(path).map_err(|reason| reason.to_string());
-    match trace.and_then(|file| Trace::read(file).map_err(|reason| reason.to_string())) {
-        Ok(trace) => {
-            if trace.header.whole_from > 0 {
-                let (path, first) = (path.display(), trace.header.whole_from);
-                warn(&format!(
-                    "note: {path} lacks most events before event {first}; `replay --out FILE` writes all of them"
-                ));
-            }
-            Some(trace)
-        }
-        Err(reason) => {
-            warn(&format!("error: failed to read {}: {reason}", path.display()));
-            None
-        }
-    }
+pub(crate) fn warn_of_damage(trace: &Trace) {
+    trace.damage.iter().for_each(|damage| warn(&format!("warning: the trace is {damage}")));
+}
+
+/// The exit code of a command that has shown the intact part of a trace.
+pub(crate) const fn exit(trace: &Trace) -> Exit {
+    if trace.damage.is_some() { Exit::Inconclusive } else { Exit::Held }
 }
 
 fn introduce(trace: &Trace) {

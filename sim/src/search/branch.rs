@@ -8,17 +8,15 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
-use clap::builder::PossibleValuesParser;
 use zipnet_reports::events::Events;
 use zipnet_reports::{Exit, RunResult, Verdict};
 use zipnet_scenarios::scenario::Expectation;
 
-use crate::cli::doctor;
-use crate::defect::Defect;
 use crate::search::failing;
+use crate::search::flags::{Jobs, defects};
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
-use crate::sweep::selection;
+use crate::sweep::{one, selection};
 use crate::ui::input::Input;
 use crate::ui::say::{say, warn};
 use crate::ui::{output, values};
@@ -39,26 +37,25 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..))]
     branches: u16,
     /// Plant this defect in every run.
-    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(Defect::names()), hide_possible_values = true)]
+    #[arg(long, value_name = "NAME", value_parser = defects(), hide_possible_values = true)]
     defect: Option<String>,
     /// Write the scenario, the result and the events of a failing run into this folder.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// How many runs to execute in parallel [default: one per core].
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
-    jobs: Option<u16>,
+    #[command(flatten)]
+    jobs: Jobs,
 }
 
 /// Branches where each `sometimes` first happens, until a run does not hold.
-pub(crate) fn run(flags: &Flags) -> Exit {
-    flags.search().unwrap_or_else(|exit| exit)
+pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
+    flags.search()
 }
 
 impl Flags {
     fn search(&self) -> Result<Exit, Exit> {
-        let text = selection::read_text(self.input.path()).map_err(failing::refuse)?;
-        let expects = selection::parse(self.input.path(), &text).map_err(failing::refuse)?.expects;
-        let sometimes = expects.iter().filter(|expect| matches!(expect.what, Expectation::Sometimes { .. }));
+        let (scenario, text) = selection::load(self.input.path()).map_err(failing::refuse)?;
+        let sometimes =
+            scenario.expects.iter().filter(|expect| matches!(expect.what, Expectation::Sometimes { .. }));
         let mut wanted: BTreeSet<&str> = sometimes.map(|expect| &*expect.id).collect();
         if wanted.is_empty() {
             warn("error: nothing was selected: the scenario has no `sometimes` at which to branch");
@@ -67,7 +64,12 @@ impl Flags {
         self.out.as_deref().map(output::prepare_folder).transpose()?;
         for seed in self.seed..=self.seed.saturating_add(SEEDS_MAX - 1) {
             let job = Job::alone(self.input.path().clone(), text.as_str().into(), seed, self.defect.clone());
-            let trunk = self.held(&job, process::again(&job, Some(&(0..u64::MAX)), &Fence::default()))?;
+            let run = |window| self.held(&job, process::again(&job, window, &Fence::default()));
+            // Recording every event is slow, so it is done only for a seed that has something to branch at.
+            if !run(None)?.sometimes.iter().any(|(id, happened)| *happened && wanted.contains(id.as_str())) {
+                continue;
+            }
+            let trunk = run(Some(&(0..u64::MAX)))?;
             for event in
                 Events::read(&trunk.window.join("\n")).all().iter().filter(|event| event.kind == "note")
             {
@@ -87,18 +89,13 @@ impl Flags {
     fn branch(&self, trunk: &Job, event: u64) -> Result<(), Exit> {
         let branch = |number| Job { branch: Some(Branch { event, number, ends: u64::MAX }), ..trunk.clone() };
         let (jobs, holds) = (Vec::from_iter((1..=self.branches.into()).map(branch)), AtomicBool::new(true));
-        let mut made = process::in_parallel(
-            &jobs,
-            self.jobs.map_or_else(doctor::cores, usize::from),
-            || holds.load(Relaxed),
-            |job| {
-                let result = process::again(job, None, &Fence::default());
-                holds.fetch_and(result.as_ref().is_ok_and(|result| result.verdict == Verdict::Held), Relaxed);
-                (job.clone(), result)
-            },
-        );
-        made.sort_by_key(|(job, _)| job.branch.map(|branch| branch.number));
-        let chains = made.into_iter().map(|(job, result)| Ok(self.held(&job, result)?.chain));
+        let run = |job: &Job| {
+            let result = process::again(job, None, &Fence::default());
+            holds.fetch_and(result.as_ref().is_ok_and(|result| result.verdict == Verdict::Held), Relaxed);
+            result
+        };
+        let results = process::in_parallel(&jobs, self.jobs.count(), || holds.load(Relaxed), run);
+        let chains = jobs.iter().zip(results).map(|(job, result)| Ok(self.held(job, result)?.chain));
         let futures = chains.collect::<Result<BTreeSet<_>, Exit>>()?.len();
         say(&format!("{0} of {0} runs held from there, {futures} of them distinct", self.branches));
         Ok(())
@@ -109,8 +106,8 @@ impl Flags {
         let mut result = result.inspect_err(|reason| warn(reason)).map_err(|_| Exit::Internal)?;
         let Some(failure) = &mut result.failure else { return Ok(result) };
         if let Some(Branch { number, .. }) = job.branch {
-            failure.reproduce =
-                format!("{} --branches {number}", failure.reproduce.replacen(" run ", " branch ", 1));
+            let command = one::command("branch", &job.scenario, job.seed, job.extra, job.defect.as_deref());
+            failure.reproduce = format!("{command} --branches {number}");
         }
         say(&describe(&result));
         if let Some(out) = &self.out {

@@ -9,17 +9,14 @@ use core::time::Duration;
 use std::path::PathBuf;
 
 use clap::Args;
-use clap::builder::PossibleValuesParser;
 use zipnet_reports::events::{Event, Events};
 use zipnet_reports::words::counted_len;
 use zipnet_reports::{Exit, RunResult, Verdict};
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::words::DiskFate;
 
-use crate::cli::doctor;
-use crate::defect::Defect;
-use crate::inspect::trace;
 use crate::search::failing;
+use crate::search::flags::{Jobs, defects};
 use crate::search::strike::{self, Case};
 use crate::site::simulated;
 use crate::stopwatch::Stopwatch;
@@ -49,14 +46,13 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "ID")]
     step: Option<String>,
     /// Plant this defect in every run, to see whether a crash exposes it.
-    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(Defect::names()), hide_possible_values = true)]
+    #[arg(long, value_name = "NAME", value_parser = defects(), hide_possible_values = true)]
     defect: Option<String>,
     /// Where to write the scenario of a failing crash [default: FILE-crashed.toml, in this folder].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// How many runs to execute in parallel [default: one per core].
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
-    jobs: Option<u16>,
+    #[command(flatten)]
+    jobs: Jobs,
     /// Stop after this time, for example 90s or 2h. The crash points tested by then are a random sample, and the
     /// result is inconclusive.
     #[arg(long, value_name = "TIME", value_parser = values::budget)]
@@ -72,8 +68,8 @@ struct Point<'a> {
 }
 
 /// Tests crash points until one fails, and prints how many were tested.
-pub(crate) fn run(flags: &Flags) -> Exit {
-    Visit::new(flags).and_then(|visit| visit.all()).unwrap_or_else(|exit| exit)
+pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
+    Visit::new(flags)?.all()
 }
 
 struct Visit<'a> {
@@ -87,8 +83,7 @@ struct Visit<'a> {
 
 impl<'a> Visit<'a> {
     fn new(flags: &'a Flags) -> Result<Self, Exit> {
-        let text = selection::read_text(flags.input.path()).map_err(failing::refuse)?;
-        let scenario = selection::parse(flags.input.path(), &text).map_err(failing::refuse)?;
+        let (scenario, _) = selection::load(flags.input.path()).map_err(failing::refuse)?;
         let scenario = simulated::resolve(&scenario, flags.seed).scenario().clone();
         let steps: Vec<_> = scenario.steps.iter().map(|step| step.id.as_str()).collect();
         if let Some(step) = flags.step.as_deref().filter(|step| !steps.contains(step)) {
@@ -97,7 +92,7 @@ impl<'a> Visit<'a> {
         }
         let out = flags.out.clone().unwrap_or_else(|| failing::named_after(flags.input.path(), "crashed"));
         flags.out.as_deref().map(output::prepare_file).transpose()?;
-        trace::spare(flags.input.path(), &out)?;
+        output::refuse_overwrite(flags.input.path(), &out)?;
         Ok(Self { flags, scenario, out, watch: Stopwatch::start(), has_failed: AtomicBool::new(false) })
     }
 
@@ -158,7 +153,7 @@ impl<'a> Visit<'a> {
         work: impl Fn(&T) -> Result<R, Exit> + Sync,
     ) -> Result<Vec<R>, Exit> {
         let has_time = || self.flags.wall_budget.is_none_or(|budget| self.watch.elapsed() < budget);
-        let jobs = self.flags.jobs.map_or_else(doctor::cores, usize::from);
+        let jobs = self.flags.jobs.count();
         process::in_parallel(items, jobs, || has_time() && !self.has_failed.load(Relaxed), work)
             .into_iter()
             .collect()

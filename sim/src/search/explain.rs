@@ -13,15 +13,15 @@ use clap::Args;
 use zipnet_reports::events::Events;
 use zipnet_reports::{Exit, Seconds};
 
-use crate::cli::doctor;
 use crate::defect::Defect;
 use crate::inspect::trace;
 use crate::search::failing::{self, Failure};
+use crate::search::flags::Jobs;
 use crate::search::shrink::Shrinker;
 use crate::stopwatch::Stopwatch;
 use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
-use crate::ui::say::{say, warn};
+use crate::ui::say::{fail, say};
 use crate::ui::values;
 use crate::world::random::Branch;
 
@@ -46,50 +46,36 @@ pub(crate) struct Flags {
     /// How many runs to fork at each point.
     #[arg(long, value_name = "N", default_value_t = 12, value_parser = clap::value_parser!(u16).range(2..))]
     futures: u16,
-    /// How many runs to execute in parallel [default: one per core].
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
-    jobs: Option<u16>,
+    #[command(flatten)]
+    jobs: Jobs,
     /// Stop after this time and report the results so far, for example 90s or 10m.
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = values::budget)]
     wall_budget: Duration,
 }
 
 /// Prints the failure, its causal chain, and the deciding event.
-pub(crate) fn run(flags: &Flags) -> Exit {
-    let (watch, jobs) = (Stopwatch::start(), flags.jobs.map_or_else(doctor::cores, usize::from));
-    let job = match flags.failing.job() {
-        Ok(job) => job,
-        Err(exit) => return exit,
-    };
-    if let Some(Err(exit)) = flags.out.as_deref().map(|out| flags.failing.prepare(out)) {
-        return exit;
-    }
+pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
+    let (watch, jobs) = (Stopwatch::start(), flags.jobs.count());
+    let job = flags.failing.job()?;
+    flags.out.as_deref().map(|out| flags.failing.prepare(out)).transpose()?;
     let (failure, result) = match failing::made(&job) {
         Some((failure, Some(result))) => (failure, result),
         Some((Failure::Broken(place), _)) => {
-            warn(&format!("error: the run aborted, so there are no events to compare: {place}"));
-            return Exit::Internal;
+            let reason = format!("the run aborted, so there are no events to compare: {place}");
+            return Err(fail(Exit::Internal, reason));
         }
-        Some((Failure::Found { .. }, None)) | None => return failing::holds(&job),
+        Some((Failure::Found { .. }, None)) | None => return Err(failing::holds(&job)),
     };
     say(&describe(&result));
     let end = result.failure.as_ref().map_or(0, |failure| failure.event);
-    let lines = match process::again(&job, Some(&(0..end.saturating_add(1))), &Fence::default()) {
-        Ok(again) => again.window.join("\n"),
-        Err(reason) => {
-            warn(&format!("error: {reason}"));
-            return Exit::Internal;
-        }
-    };
+    let lines = events_through(&job, end).map_err(|reason| fail(Exit::Internal, reason))?.join("\n");
     let events = Events::read(&lines);
     result.failure.iter().for_each(|failure| trace::causal_chain(&events, failure));
     if let Some(event) = first_effect(&job, &lines, end) {
         say("\nthe first difference from a run without the planted defect:");
         events.last(1, event).iter().for_each(|event| say(&events.words(event)));
     }
-    if let Err(exit) = shortest(&job, jobs, flags) {
-        return exit;
-    }
+    shortest(&job, jobs, flags)?;
     let at = result.failure.as_ref().map_or(0, |failure| failure.at_s.millis());
     let futures = Futures {
         job,
@@ -101,21 +87,21 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         budget: flags.wall_budget,
     };
     futures.explain(&events, end);
-    Exit::Held
+    Ok(Exit::Held)
+}
+
+/// Repeats a run, and returns the lines of its events up to and including `end`.
+fn events_through(job: &Job, end: u64) -> Result<Vec<String>, String> {
+    Ok(process::again(job, Some(&(0..end.saturating_add(1))), &Fence::default())?.window)
 }
 
 /// The event at which a run with a planted defect diverges from the run without it.
 fn first_effect(job: &Job, lines: &str, end: u64) -> Option<u64> {
     let (_, marker) = job.defect.as_deref().and_then(Defect::named)?;
-    let sound = process::again(
-        &Job { defect: None, ..job.clone() },
-        Some(&(0..end.saturating_add(1))),
-        &Fence::default(),
-    )
-    .ok()?;
+    let sound = events_through(&Job { defect: None, ..job.clone() }, end).ok()?;
     // Planting the defect is itself an event, and shifts the numbers of all others.
     let planted = lines.lines().filter(|line| !line.contains(marker)).filter_map(|line| line.split_once(' '));
-    let sound = sound.window.iter().filter_map(|line| line.split_once(' '));
+    let sound = sound.iter().filter_map(|line| line.split_once(' '));
     let ((number, _), _) = planted.zip(sound).find(|((_, one), (_, other))| one != other)?;
     number.parse().ok()
 }

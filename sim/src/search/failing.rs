@@ -4,12 +4,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use clap::builder::PossibleValuesParser;
 use zipnet_reports::cluster::Alike;
 use zipnet_reports::{Class, Exit, RunResult};
 
-use crate::defect::Defect;
 use crate::inspect::trace;
+use crate::search::flags::defects;
 use crate::sweep::one::Extra;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::selection;
@@ -36,16 +35,15 @@ pub(crate) struct Flags {
     #[arg(long, requires = "seed", conflicts_with = "strike")]
     swarm: bool,
     /// The defect that was planted.
-    #[arg(long, value_name = "NAME", requires = "seed", value_parser = PossibleValuesParser::new(Defect::names()), hide_possible_values = true)]
+    #[arg(long, value_name = "NAME", requires = "seed", value_parser = defects(), hide_possible_values = true)]
     defect: Option<String>,
 }
 
 impl Flags {
     /// Checks that a scenario and the trace beside it can be written, and that neither is the file that is read.
     pub(crate) fn prepare(&self, out: &Path) -> Result<(), Exit> {
-        [out, &trace_beside(out)]
-            .into_iter()
-            .try_for_each(|out| output::prepare_file(out).and_then(|()| trace::spare(self.input.path(), out)))
+        output::prepare_other_than(self.input.path(), out)?;
+        output::prepare_other_than(self.input.path(), &trace_beside(out))
     }
 
     /// The job that reproduces the run. Prints an error if the flags select none.
@@ -55,7 +53,7 @@ impl Flags {
                 warn("error: a scenario file needs --seed: give the seed with which it fails");
                 return Err(Exit::Configuration);
             }
-            return Ok(Job::of_trace(&trace::read(self.input.path()).ok_or(Exit::Configuration)?.header));
+            return Ok(Job::of_trace(&trace::read(self.input.path())?.header));
         };
         let text = selection::read_text(self.input.path()).map_err(refuse)?;
         let job = Job::alone(self.input.path().clone(), Arc::from(text.as_str()), seed, self.defect.clone());

@@ -3,9 +3,10 @@
 use core::ops::RangeInclusive;
 
 /// Which seeds were asked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Choice {
     /// None in particular: [`DEFAULT_SEEDS`] for a sweep, up to [`HUNT_SEEDS`] for a canary.
+    #[default]
     Default,
     /// A single one. What must happen in some seed is not judged.
     One(u64),
@@ -50,8 +51,15 @@ pub(crate) struct Shard {
 }
 
 /// A share in thousandths.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Permille(pub(crate) u16);
+
+impl Default for Shard {
+    /// All seeds.
+    fn default() -> Self {
+        Self { index: 0, count: 1 }
+    }
+}
 
 impl Shard {
     /// As it is written on the command line; none for the whole.

@@ -3,7 +3,6 @@
 //! A sample of runs is repeated in a new process, and the hash chains are compared. The sample is derived from
 //! their names, so that the same command repeats the same ones on every machine.
 
-use core::fmt::Write as _;
 use core::ops::Range;
 
 use zipnet_core::time::Time;
@@ -60,20 +59,10 @@ pub(crate) fn diverged<E>(
         "run: {} events, {}, chain {}; repeat: {} events, {}, chain {}",
         one.events, one.verdict, one.chain, other.events, other.verdict, other.chain
     );
-    let Parting { event, at_s, node, shown } = parting(["run", "repeat"], (&one, other), pair)?;
-    let failure = Failure {
-        property: PROPERTY.to_owned(),
-        event,
-        at_s,
-        node,
-        class: Class::default(),
-        events: Vec::new(),
-        sentence: "The same scenario with the same seed produces the same events every time.".to_owned(),
-        file: one.scenario.clone(),
-        line: 1,
-        detail: format!("{ends}\n{shown}"),
-        reproduce: format!("{reproduce} --check-determinism 1"),
-    };
+    let sentence = "The same scenario with the same seed produces the same events every time.";
+    let reproduce = format!("{reproduce} --check-determinism 1");
+    let parting = parting(["run", "repeat"], (&one, other), pair)?;
+    let failure = parting.into_failure(&one, PROPERTY, sentence, &ends, reproduce);
     Ok(RunResult { verdict: Verdict::Diverged, failure: Some(failure), repeated: true, ..one })
 }
 
@@ -84,20 +73,11 @@ pub(crate) fn told_apart<E>(
     reproduce: &str,
     pair: impl FnMut(Range<u64>) -> Result<(RunResult, RunResult), E>,
 ) -> Result<RunResult, E> {
-    let Parting { event, at_s, node, shown } = parting(["writes", "silent"], (&writes, silent), pair)?;
-    let failure = Failure {
-        property: "unlinkable".to_owned(),
-        event,
-        at_s,
-        node,
-        class: Class::default(),
-        events: Vec::new(),
-        sentence: "An outside observer cannot tell whether a client publishes.".to_owned(),
-        file: run.scenario.clone(),
-        line: 1,
-        detail: format!("the observable behavior depends on what clients publish\n{shown}"),
-        reproduce: format!("{reproduce} --unlink"),
-    };
+    let sentence = "An outside observer cannot tell whether a client publishes.";
+    let summary = "the observable behavior depends on what clients publish";
+    let parting = parting(["writes", "silent"], (&writes, silent), pair)?;
+    let failure =
+        parting.into_failure(&run, "unlinkable", sentence, summary, format!("{reproduce} --unlink"));
     Ok(RunResult { verdict: Verdict::Violated, failure: Some(failure), ..run })
 }
 
@@ -108,6 +88,32 @@ pub(crate) struct Parting {
     node: Option<String>,
     /// Both runs around it, in words.
     pub(crate) shown: String,
+}
+
+impl Parting {
+    /// The failure of a property that compares `run` with another run.
+    fn into_failure(
+        self,
+        run: &RunResult,
+        property: &str,
+        sentence: &str,
+        summary: &str,
+        reproduce: String,
+    ) -> Failure {
+        Failure {
+            property: property.to_owned(),
+            event: self.event,
+            at_s: self.at_s,
+            node: self.node,
+            class: Class::default(),
+            events: Vec::new(),
+            sentence: sentence.to_owned(),
+            file: run.scenario.clone(),
+            line: 1,
+            detail: format!("{summary}\n{}", self.shown),
+            reproduce,
+        }
+    }
 }
 
 fn parting<E>(
@@ -159,22 +165,14 @@ pub(crate) fn first_line(names: [&str; 2], left: &[String], right: &[String], st
             .map_or_else(|| line.to_owned(), |it| format!("{} #{}", events.words(&it).trim_start(), it.hash))
     };
     let mut shown = String::new();
-    for at in first.saturating_sub(CONTEXT)..first {
-        if let Some(line) = left.get(at) {
-            writeln!(shown, "    both    {}", words(line)).expect("text grows without limit");
-        }
+    let mut show = |name: &str, text: &str| shown.push_str(&format!("    {name:7} {text}\n"));
+    for line in left.iter().take(first).skip(first.saturating_sub(CONTEXT)) {
+        show("both", &words(line));
     }
     for (name, lines) in names.into_iter().zip([left, right]) {
-        for at in first..first.saturating_add(CONTEXT) {
-            match lines.get(at) {
-                Some(line) => {
-                    writeln!(shown, "    {name:7} {}", words(line)).expect("text grows without limit")
-                }
-                None => {
-                    writeln!(shown, "    {name:7} (nothing more)").expect("text grows without limit");
-                    break;
-                }
-            }
+        lines.iter().skip(first).take(CONTEXT).for_each(|line| show(name, &words(line)));
+        if lines.len() < first + CONTEXT {
+            show(name, "(nothing more)");
         }
     }
     // Long lines are shortened, and may differ only in what is left out.
@@ -185,8 +183,7 @@ pub(crate) fn first_line(names: [&str; 2], left: &[String], right: &[String], st
         for (name, line) in names.into_iter().zip([one, other]).filter(|_| is_hidden) {
             // The value of a metric is the word after its name.
             let from = line[..word.saturating_sub(1)].rfind(' ').map_or(0, |at| at + 1);
-            writeln!(shown, "    {name:7} …{}", shortened(&line[from..], LETTERS))
-                .expect("text grows without limit");
+            show(name, &format!("…{}", shortened(&line[from..], LETTERS)));
         }
     }
     let earlier = [left, right]

@@ -8,14 +8,14 @@ use zipnet_reports::{Exit, RunResult};
 use zipnet_scenarios::builtin;
 
 use super::Options;
-use super::choice::{Choice, Permille, Seeds, Shard};
+use super::choice::{Choice, Seeds};
 use super::judge::BASELINE;
 use super::report::Reporter;
 use super::selection::{self, Selected};
 use super::task::Task;
 use crate::about;
 use crate::sweep::one::Extra;
-use crate::ui::say::{Format, warn};
+use crate::ui::say::{Format, fail, warn};
 use crate::ui::terminal;
 
 mod shards;
@@ -48,10 +48,7 @@ pub(crate) struct Flags {
 
 /// Judges the runs of all files as one sweep. Scenarios are read again; they must not have changed.
 pub(crate) fn run(flags: &Flags) -> Exit {
-    merge(flags).unwrap_or_else(|(exit, reason)| {
-        warn(&format!("error: {reason}"));
-        exit
-    })
+    merge(flags).unwrap_or_else(|(exit, reason)| fail(exit, reason))
 }
 
 /// The runs of all shards, by scenario file.
@@ -74,28 +71,17 @@ fn merge(flags: &Flags) -> Result<Exit, (Exit, String)> {
     };
     let options = Options {
         seeds: Choice::Sweep(Seeds::None),
-        until_saturated: false,
         live: sweeps.iter().find_map(|sweep| sweep.live.as_ref()).map(PathBuf::from),
-        jobs: 0,
-        shard: Shard { index: 0, count: 1 },
-        wall_budget: None,
-        fail_fast: false,
-        check_determinism: Permille(0),
         control: scenarios.iter().any(|scenario| has_control(scenario, &runs[&scenario.path])),
-        defect: None,
         // Either way, the faults of the files have not struck.
         extra: Extra { strike: runs.values().flatten().any(|run| run.strike.is_some()), swarm: false },
-        unlink: false,
         junit: flags.junit.clone(),
         report: flags.report.clone(),
         statement: flags.statement.clone(),
         format: flags.format,
         verbose: flags.verbose,
-        out: None,
         traces: flags.traces.clone(),
-        trace_all: false,
-        baselines: None,
-        save_baseline: None,
+        ..Options::default()
     };
     if options.live.is_some() && options.statement.is_some() {
         let reason = "cannot write a statement about runs on real processes: their results do not identify the binaries";

@@ -23,7 +23,7 @@ use crate::site::simulated::Speech;
 use crate::site::{live, simulated};
 use crate::stopwatch::{Stopwatch, processor_time, processor_time_of_children};
 use crate::sweep::selection::{self, Unreadable};
-use crate::ui::say::warn;
+use crate::ui::say::{fail, warn};
 use crate::world::random::Branch;
 use crate::{about, engine};
 
@@ -128,19 +128,8 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         None => simulate(&scenario, flags),
         Some(folder) => run_live(&scenario, flags, folder),
     };
-    let named = |mut ran: Ran| {
-        if let Some(result) = &mut ran.result {
-            result.strike = strike;
-        }
-        ran
-    };
-    match done.map(named).and_then(|ran| conclude(ran, &text, flags)) {
-        Ok(exit) => exit,
-        Err(reason) => {
-            warn(&format!("error: failed to {reason}"));
-            Exit::Internal
-        }
-    }
+    done.and_then(|ran| conclude(ran, strike, &text, flags))
+        .unwrap_or_else(|reason| fail(Exit::Internal, format!("failed to {reason}")))
 }
 
 /// The scenario with the steps and the injected fault drawn from the seed, and a description of that fault.
@@ -161,12 +150,11 @@ pub(crate) fn decided(scenario: &Scenario, seed: u64, extra: Extra) -> (Scenario
 
 /// The scenario and its text.
 fn read(flags: &Flags) -> Result<(Scenario, String), Unreadable> {
-    let text = if flags.read_stdin {
-        io::read_to_string(io::stdin())
-            .map_err(|reason| Unreadable::Path { path: flags.scenario.clone(), reason })?
-    } else {
-        selection::read_text(&flags.scenario)?
-    };
+    if !flags.read_stdin {
+        return selection::load(&flags.scenario);
+    }
+    let text = io::read_to_string(io::stdin())
+        .map_err(|reason| Unreadable::Path { path: flags.scenario.clone(), reason })?;
     Ok((selection::parse(&flags.scenario, &text)?, text))
 }
 
@@ -234,13 +222,14 @@ fn run_live(scenario: &Scenario, flags: &Flags, folder: &Path) -> Result<Ran, St
 }
 
 /// Adds what only this process knows, and prints the result, also if something beside it could not be written.
-fn conclude(ran: Ran, text: &str, flags: &Flags) -> Result<Exit, String> {
+fn conclude(ran: Ran, strike: Option<String>, text: &str, flags: &Flags) -> Result<Exit, String> {
     let Ran { result: Some(mut result), mut unwritten } = ran else { return Ok(Exit::Inconclusive) };
     // The engine knows a scenario and a seed; where they came from is known here.
     result.scenario = flags.scenario.display().to_string();
     result.text = about::digest(text.as_bytes());
     result.build = flags.build.clone().unwrap_or_else(|| about::build().short().to_owned());
     result.seed = flags.seed;
+    result.strike = strike;
     result.defect.clone_from(&flags.defect);
     if let Some(failure) = &mut result.failure {
         failure.file.clone_from(&result.scenario);
@@ -270,11 +259,7 @@ fn conclude(ran: Ran, text: &str, flags: &Flags) -> Result<Exit, String> {
         unwritten = unwritten.or(written.err());
     }
     result.write_line(io::stdout().lock()).map_err(|reason| format!("print the result: {reason}"))?;
-    if let Some(reason) = unwritten {
-        warn(&format!("error: failed to {reason}"));
-        return Ok(Exit::Configuration);
-    }
-    Ok(Exit::Held)
+    Ok(unwritten.map_or(Exit::Held, |reason| fail(Exit::Configuration, format!("failed to {reason}"))))
 }
 
 /// Packs a run into one file. Its events are taken from `events`.
@@ -296,13 +281,18 @@ pub(crate) const fn whole_from(events: u64) -> u64 {
 
 /// The command that reproduces a run.
 pub(crate) fn reproduce(scenario: &Path, seed: u64, extra: Extra, defect: Option<&str>) -> String {
+    command("run", scenario, seed, extra, defect)
+}
+
+/// The command line of a subcommand, with the flags that select a run.
+pub(crate) fn command(name: &str, scenario: &Path, seed: u64, extra: Extra, defect: Option<&str>) -> String {
     let extra = extra.flag().map(|flag| format!(" {flag}")).unwrap_or_default();
     let defect = defect.map(|name| format!(" --defect {name}")).unwrap_or_default();
     let scenario = match Builtin::at(scenario) {
         Some(builtin) => format!("--builtin {}", builtin.name),
         None => quoted(&scenario.display().to_string()),
     };
-    format!("zipnet-sim run {scenario} --seed {seed}{extra}{defect}")
+    format!("zipnet-sim {name} {scenario} --seed {seed}{extra}{defect}")
 }
 
 /// The command that repeats a run on real processes.

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::io::{Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use clap::ValueEnum as _;
 use nix::sys::signal::{Signal, kill};
@@ -19,10 +19,11 @@ use crate::site::live::process::own_binary;
 use crate::site::simulated::Speech;
 use crate::sweep::one::Extra;
 use crate::sweep::{determinism, one};
+use crate::util::lock;
 use crate::world::random::Branch;
 
 /// One run to be made.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Job {
     /// Which task it belongs to.
     pub(crate) task: usize,
@@ -61,24 +62,7 @@ pub(crate) struct Job {
 impl Job {
     /// A run that belongs to no sweep.
     pub(crate) fn alone(scenario: PathBuf, text: Arc<str>, seed: u64, defect: Option<String>) -> Self {
-        Self {
-            task: 0,
-            part: Part::Sweep,
-            scenario,
-            text,
-            seed,
-            live: None,
-            defect,
-            extra: Extra::default(),
-            repeat: false,
-            unlink: false,
-            out: None,
-            trace: None,
-            trace_all: false,
-            branch: None,
-            until: None,
-            choices: false,
-        }
+        Self { scenario, text, seed, defect, ..Self::default() }
     }
 
     /// The run that a trace is of.
@@ -89,12 +73,21 @@ impl Job {
             ..Self::alone(scenario.into(), text.as_str().into(), *seed, defect.clone())
         }
     }
+
+    /// The command that repeats this run.
+    fn reproduce(&self) -> String {
+        match &self.live {
+            None => one::reproduce(&self.scenario, self.seed, self.extra, self.defect.as_deref()),
+            Some(folder) => one::reproduce_live(&self.scenario, self.seed, self.extra, folder),
+        }
+    }
 }
 
 /// The two things a scenario is run for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Part {
     /// Everything must hold.
+    #[default]
     Sweep,
     /// A planted defect must be found.
     Hunt,
@@ -200,14 +193,9 @@ pub(crate) fn run(job: &Job, fence: &Fence) -> Outcome {
     match attempt(job, fence) {
         Ok(result) => Outcome::Finished(Box::new(result)),
         Err(Trouble::Cut) => Outcome::Cut,
-        Err(Trouble::Broken(what, said)) => Outcome::Broken(Broken {
-            what,
-            said,
-            reproduce: match &job.live {
-                None => one::reproduce(&job.scenario, job.seed, job.extra, job.defect.as_deref()),
-                Some(folder) => one::reproduce_live(&job.scenario, job.seed, job.extra, folder),
-            },
-        }),
+        Err(Trouble::Broken(what, said)) => {
+            Outcome::Broken(Broken { what, said, reproduce: job.reproduce() })
+        }
     }
 }
 
@@ -256,8 +244,8 @@ fn attempt(job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
     if determinism::agree(&first, &second) {
         return unlinked(RunResult { repeated: true, ..first }, job, fence);
     }
-    let reproduce = one::reproduce(&job.scenario, job.seed, job.extra, job.defect.as_deref());
-    determinism::diverged(first, &second, reproduce, |window| {
+
+    determinism::diverged(first, &second, job.reproduce(), |window| {
         let wanted = Wanted { window: Some(&window), ..Wanted::default() };
         Ok((start(job, &wanted, fence)?, start(job, &wanted, fence)?))
     })
@@ -277,8 +265,8 @@ fn unlinked(first: RunResult, job: &Job, fence: &Fence) -> Result<RunResult, Tro
     if determinism::agree(&writes, &silent) {
         return Ok(RunResult { unlinked: silent.unlinked, ..first });
     }
-    let reproduce = one::reproduce(&job.scenario, job.seed, job.extra, job.defect.as_deref());
-    determinism::told_apart(first, (writes, &silent), &reproduce, |window| pair(Some(&window)))
+
+    determinism::told_apart(first, (writes, &silent), &job.reproduce(), |window| pair(Some(&window)))
 }
 
 /// What is wanted of a run beside its result.
@@ -414,8 +402,4 @@ fn read(pipe: Option<impl Read>) -> Vec<u8> {
         drop(pipe.read_to_end(&mut bytes));
     }
     bytes
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

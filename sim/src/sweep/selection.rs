@@ -179,12 +179,18 @@ fn warn_of_left_out(paths: &[PathBuf], selected: &BTreeSet<PathBuf>) {
 pub(crate) fn read_files(files: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreadable>> {
     let (mut selected, mut refusals) = (Vec::new(), Vec::new());
     for file in files {
-        match read_text(file).and_then(|text| Ok((parse(file, &text)?, text))) {
+        match load(file) {
             Ok((scenario, text)) => selected.push(Selected::new(file, text.into(), &scenario, &selected)),
             Err(refusal) => refusals.push(refusal),
         }
     }
     if refusals.is_empty() { Ok(selected) } else { Err(refusals) }
+}
+
+/// Reads one scenario, and returns it with its text.
+pub(crate) fn load(path: &Path) -> Result<(Scenario, String), Unreadable> {
+    let text = read_text(path)?;
+    Ok((parse(path, &text)?, text))
 }
 
 /// Reads the text of a file, or of the built-in scenario with this [path](Builtin::path).

@@ -5,35 +5,10 @@ use std::collections::BTreeMap;
 use zipnet_reports::{Counts, Failure, RunResult, Seconds, Verdict};
 
 use super::Options;
-use super::choice::{Choice, Permille, Shard};
 use super::selection::{Planted, Selected};
-use crate::ui::say::Format;
 
 pub(crate) fn options() -> Options {
-    Options {
-        seeds: Choice::Default,
-        until_saturated: false,
-        live: None,
-        jobs: 1,
-        shard: Shard { index: 0, count: 1 },
-        wall_budget: None,
-        fail_fast: false,
-        check_determinism: Permille(0),
-        control: false,
-        defect: None,
-        extra: crate::sweep::one::Extra::default(),
-        unlink: false,
-        junit: None,
-        report: None,
-        statement: None,
-        format: Format::Human,
-        verbose: false,
-        out: None,
-        traces: None,
-        trace_all: false,
-        baselines: None,
-        save_baseline: None,
-    }
+    Options { jobs: 1, ..Options::default() }
 }
 
 pub(crate) fn plain() -> Selected {

@@ -6,12 +6,26 @@ use std::path::Path;
 
 use zipnet_reports::Exit;
 
-use crate::ui::say::warn;
+use crate::ui::say::fail;
 
 /// Creates the folder of a file and checks that the file can be written, without creating or changing it.
 /// Prints the error if there is one.
 pub(crate) fn prepare_file(path: &Path) -> Result<(), Exit> {
     create_parent(path).and_then(|()| probe_file(path)).map_err(|reason| refuse(path, &reason))
+}
+
+/// Like [`prepare_file`], and refuses to overwrite the file that the command reads.
+pub(crate) fn prepare_other_than(input: &Path, path: &Path) -> Result<(), Exit> {
+    prepare_file(path).and_then(|()| refuse_overwrite(input, path))
+}
+
+/// Fails if the output is the file that the command reads.
+pub(crate) fn refuse_overwrite(input: &Path, out: &Path) -> Result<(), Exit> {
+    if out.canonicalize().is_ok_and(|out| input.canonicalize().is_ok_and(|input| input == out)) {
+        let reason = format!("{} would be overwritten; choose another name with --out", input.display());
+        return Err(fail(Exit::Configuration, reason));
+    }
+    Ok(())
 }
 
 /// Creates a folder and checks that it can be written to. Prints the error if there is one.
@@ -34,8 +48,7 @@ pub(crate) fn create_parent(file: &Path) -> io::Result<()> {
 
 /// Prints a write error, and returns the exit code of a path that is wrong.
 pub(crate) fn refuse(path: &Path, reason: &io::Error) -> Exit {
-    warn(&format!("error: failed to write {}: {reason}", path.display()));
-    Exit::Configuration
+    fail(Exit::Configuration, format!("failed to write {}: {reason}", path.display()))
 }
 
 fn create_folder(path: &Path) -> io::Result<()> {

@@ -1,5 +1,6 @@
 //! Console output: results on standard output, everything else on standard error.
 
+use core::fmt::Display;
 use std::io::{self, Write as _};
 use std::sync::{Mutex, PoisonError};
 
@@ -8,9 +9,10 @@ use zipnet_reports::Exit;
 use zipnet_reports::words::printable;
 
 /// How results are printed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
     /// Text.
+    #[default]
     Human,
     /// One JSON object per line.
     Json,
@@ -52,6 +54,12 @@ pub(crate) fn say_coloured(line: &str) {
 /// Prints a diagnostic line to standard error.
 pub(crate) fn warn(line: &str) {
     warn_coloured(&harmless(line));
+}
+
+/// Prints an error, and returns the exit code that goes with it.
+pub(crate) fn fail(exit: Exit, reason: impl Display) -> Exit {
+    warn(&format!("error: {reason}"));
+    exit
 }
 
 /// Prints a diagnostic line that may contain terminal escape sequences.
