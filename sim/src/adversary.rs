@@ -12,11 +12,12 @@
 //! - `censor`: selective message omission
 //! - `quote_replay`: replay of attestation evidence
 //! - `stranger`: unregistered peers, and a server that sends arbitrary messages
+//! - `parts`: helpers that these share
 
 use core::fmt;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use zipnet_core::bitmap::Bitmap;
@@ -31,6 +32,7 @@ use zipnet_node::world::Channel;
 use zipnet_scenarios::words::Deviation;
 
 use crate::defect::{Announced, Switch};
+use crate::util::lock;
 use crate::world::network::Tap;
 use crate::world::random::Random;
 use crate::world::runtime::now;
@@ -41,6 +43,7 @@ mod forged_rounds;
 mod forger;
 mod mutation;
 mod overheard;
+mod parts;
 mod quote_replay;
 mod replayer;
 mod ring;
@@ -56,6 +59,7 @@ use self::byzantine_leader::{ByzantineLeader, Plot, Way};
 use self::censor::Censor;
 use self::forged_rounds::ForgedRounds;
 use self::forger::Forger;
+use self::parts::protocol;
 use self::replayer::Replayer;
 use self::signed_mutator::SignedMutator;
 use self::stranger::Stranger;
@@ -221,7 +225,7 @@ impl Liar {
     }
 
     fn with<T>(&self, act: impl FnOnce(&mut Shared) -> T) -> T {
-        act(&mut self.shared.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut lock(&self.shared))
     }
 }
 
@@ -237,14 +241,11 @@ impl Tap for Liar {
         self.with(|shared| match (shared.deviation, channel) {
             _ if shared.loses(from, channel, message) => false,
             (Deviation::SignAnything, _) => {
-                shared
-                    .signed_mutator
-                    .iter_mut()
-                    .for_each(|signed_mutator| signed_mutator.hears(channel, message));
+                shared.signed_mutator.iter_mut().for_each(|mutator| mutator.hears(channel, message));
                 true
             }
             (Deviation::StageRounds, Channel::Protocol) => {
-                shared.forged_rounds.as_mut().is_none_or(|forged_rounds| forged_rounds.hears(from, message))
+                shared.forged_rounds.as_mut().is_none_or(|rounds| rounds.hears(from, message))
             }
             // It replicates nothing, so it is never promoted to voter.
             (Deviation::LeadUninvited, Channel::Consensus | Channel::Bulk) => false,
@@ -297,16 +298,13 @@ impl Liar {
             {
                 return vec![(channel, hello)];
             }
-            if let Some(lie) = shared
-                .signed_mutator
-                .as_mut()
-                .and_then(|signed_mutator| signed_mutator.says(channel, &message))
+            if let Some(lie) =
+                shared.signed_mutator.as_mut().and_then(|mutator| mutator.says(channel, &message))
             {
                 return vec![lie, (channel, message)];
             }
             if channel == Channel::Protocol
-                && let Some(play) =
-                    shared.forged_rounds.as_mut().and_then(|forged_rounds| forged_rounds.says(to, &message))
+                && let Some(play) = shared.forged_rounds.as_mut().and_then(|rounds| rounds.says(to, &message))
             {
                 return play;
             }
@@ -316,20 +314,12 @@ impl Liar {
             if shared.deviation == Deviation::SayNothing && channel == Channel::Protocol {
                 return Vec::new();
             }
-            let mut said = match shared.said(to, channel, &message, &self.overheard) {
-                Said::AsItIs => vec![(channel, message)],
-                Said::Instead(messages) => messages,
-            };
+            let replaced = shared.replaces(to, channel, &message, &self.overheard);
+            let mut said = replaced.unwrap_or_else(|| vec![(channel, message)]);
             said.extend(shared.byzantine_leader.waiting(to));
             said
         })
     }
-}
-
-/// What becomes of a message.
-enum Said {
-    AsItIs,
-    Instead(Vec<(Channel, Bytes)>),
 }
 
 impl Shared {
@@ -340,7 +330,7 @@ impl Shared {
         }
         let forger = self.forger.as_mut().filter(|_| channel == Channel::Protocol)?;
         let forgery = forger.forges(to, wire::decode(message).ok()?, self.identity.as_ref()?)?;
-        Some((channel, Bytes::from_owner(wire::encode(&forgery))))
+        Some(protocol(&forgery))
     }
 
     fn loses(&mut self, peer: PeerId, channel: Channel, message: &[u8]) -> bool {
@@ -377,7 +367,14 @@ impl Shared {
         self.byzantine_leader.proposed(plot, from, &command, now(), overheard)
     }
 
-    fn said(&mut self, to: PeerId, channel: Channel, message: &Bytes, overheard: &Overheard) -> Said {
+    /// The messages to send instead of this one. `None` if it is sent unchanged.
+    fn replaces(
+        &mut self,
+        to: PeerId,
+        channel: Channel,
+        message: &Bytes,
+        overheard: &Overheard,
+    ) -> Option<Vec<(Channel, Bytes)>> {
         if channel == Channel::Control
             && let Some(identity) = &self.identity
         {
@@ -387,18 +384,15 @@ impl Shared {
         match self.deviation {
             Deviation::LeadUninvited if channel == Channel::Datagram || log => {
                 self.byzantine_leader.lead(to, now(), overheard);
-                Said::AsItIs
+                None
             }
-            Deviation::ForkLog if log => match self.byzantine_leader.fork(to, message) {
-                Some(other) => Said::Instead(vec![(channel, other)]),
-                None => Said::AsItIs,
-            },
+            Deviation::ForkLog if log => Some(vec![(channel, self.byzantine_leader.fork(to, message)?)]),
             deviation
                 if log
                     && plot(deviation).is_some()
                     && self.byzantine_leader.keeps(Way::Out, to, message, now()) =>
             {
-                Said::Instead(Vec::new())
+                Some(Vec::new())
             }
             Deviation::ForgeParticipants
             | Deviation::InventCommittee
@@ -406,15 +400,10 @@ impl Shared {
             | Deviation::SignTwoRecords
                 if channel == Channel::Protocol =>
             {
-                let Ok(decoded) = wire::decode(message) else { return Said::AsItIs };
-                let messages = self.change(decoded, overheard);
-                if messages.is_empty() {
-                    return Said::AsItIs;
-                }
-                let encoded = |message| (channel, Bytes::from_owner(wire::encode(&message)));
-                Said::Instead(messages.into_iter().map(encoded).collect())
+                let messages = self.change(wire::decode(message).ok()?, overheard);
+                (!messages.is_empty()).then(|| messages.iter().map(protocol).collect())
             }
-            _ => Said::AsItIs,
+            _ => None,
         }
     }
 

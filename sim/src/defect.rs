@@ -8,7 +8,7 @@
 use core::fmt;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use zipnet_core::checks::{Check, Checks, Mixed};
 use zipnet_core::id::{Digest, PeerId};
@@ -16,6 +16,7 @@ use zipnet_core::key::{PublicKey, Signature};
 use zipnet_reports::properties::Seen;
 use zipnet_reports::remembered::Remembering;
 
+use crate::util::lock;
 use crate::world::chain::{NodeIndex, Tamper};
 use crate::world::network::Tap;
 
@@ -213,7 +214,7 @@ impl Announced {
     }
 
     fn keys<T>(&self, act: impl FnOnce(&mut Keys) -> T) -> T {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut lock(&self.0))
     }
 }
 

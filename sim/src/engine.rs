@@ -20,10 +20,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
+use zipnet_facts::ExitCode;
 use zipnet_reports::{Class, Counts, Failure, Related, RunResult, Seconds, Step, Verdict};
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::node::Role;
-use zipnet_scenarios::scenario::{Expectation, Resolved, StepId};
+use zipnet_scenarios::scenario::{self, Expectation, Resolved, StepId};
 use zipnet_scenarios::verbs::{Check as Examined, Sometimes};
 use zipnet_scenarios::words::{Aspect, Concern, Metric, Property, Word as _};
 
@@ -74,6 +75,29 @@ struct Found {
     place: Option<(u64, Time)>,
     class: Class,
     events: Vec<Related>,
+}
+
+impl Found {
+    /// A finding that is noticed now, at no particular node or line.
+    fn new(verdict: Verdict, property: &str, sentence: &str, detail: String) -> Self {
+        Self {
+            verdict,
+            property: property.to_owned(),
+            sentence: sentence.to_owned(),
+            line: 1,
+            node: None,
+            detail,
+            place: None,
+            class: Class::default(),
+            events: Vec::new(),
+        }
+    }
+}
+
+impl From<Found> for End {
+    fn from(found: Found) -> Self {
+        Self::Found(Box::new(found))
+    }
 }
 
 /// Why a run does not go on.
@@ -265,7 +289,7 @@ impl<'a, S: Site> Run<'a, S> {
             self.begin_eventually(expect, None).await?;
         }
         while !self.pending.is_empty() {
-            self.pass(self.now().after(S::LOOK)).await?;
+            self.pass_for(S::LOOK).await?;
         }
         if self.lingers {
             self.counted = Some(self.count());
@@ -273,7 +297,7 @@ impl<'a, S: Site> Run<'a, S> {
         }
         let end = self.now().after(HEARING);
         while self.site.is_awaited() && self.now() < end {
-            self.pass(self.now().after(S::LOOK)).await?;
+            self.pass_for(S::LOOK).await?;
         }
         self.site.conclude().map_err(|stop| self.stopped(stop))
     }
@@ -338,6 +362,11 @@ impl<'a, S: Site> Run<'a, S> {
         }
     }
 
+    /// [`Self::pass`] for a length of time.
+    async fn pass_for(&mut self, time: Duration) -> Going {
+        self.pass(self.now().after(time)).await
+    }
+
     /// One look at everything that does not wait.
     fn look(&mut self) -> Going {
         self.take_in()?;
@@ -351,17 +380,8 @@ impl<'a, S: Site> Run<'a, S> {
             None
         };
         if let Some((limit, detail)) = limit {
-            return Err(End::Found(Box::new(Found {
-                verdict: Verdict::Inconclusive,
-                property: limit.to_owned(),
-                sentence: "The scenario ends within its limits.".to_owned(),
-                line: 1,
-                node: None,
-                detail,
-                place: None,
-                class: Class::default(),
-                events: Vec::new(),
-            })));
+            let sentence = "The scenario ends within its limits.";
+            return Err(Found::new(Verdict::Inconclusive, limit, sentence, detail).into());
         }
         self.replace_damaged_disks()?;
         self.drive_faults()?;
@@ -393,10 +413,9 @@ impl<'a, S: Site> Run<'a, S> {
     fn judge_end(&self, node: NodeId, asked: bool) -> Going {
         let Some(ended) = self.site.exit(node) else { return Ok(()) };
         let mut allowed = self.allowed_exits.iter();
-        let is_retired = self.witness.of(node).may_be_retired()
-            && ended.is(zipnet_facts::ExitCode::Refused.number().into());
-        let refusals =
-            [zipnet_facts::ExitCode::Data, zipnet_facts::ExitCode::Refused, zipnet_facts::ExitCode::Config];
+        let is_retired =
+            self.witness.of(node).may_be_retired() && ended.is(ExitCode::Refused.number().into());
+        let refusals = [ExitCode::Data, ExitCode::Refused, ExitCode::Config];
         let refuses_to_run =
             self.on_trial.contains(&node) && refusals.iter().any(|code| ended.is(code.number().into()));
         if asked && ended.is(0)
@@ -415,17 +434,11 @@ impl<'a, S: Site> Run<'a, S> {
             let lines: Vec<_> = self.witness.of(node).newest_lines(LINES_SHOWN).collect();
             format!("\nits last lines:\n  {}", lines.join("\n  "))
         };
-        Err(End::Found(Box::new(Found {
-            verdict: Verdict::Violated,
-            property: "unexpected-exit".to_owned(),
-            sentence: "A process exits only if a step stops it or expects its exit code.".to_owned(),
-            line: self.step.and_then(|step| self.scenario.steps.get(step)).map_or(1, |step| step.place.line),
-            detail: format!("{name} ended with {}{}{lines}", ended.how, self.story()),
-            node: Some(name),
-            place: None,
-            class: Class::of(&ended.code.map_or_else(|| "signal".to_owned(), |code| format!("exit-{code}"))),
-            events: Vec::new(),
-        })))
+        let sentence = "A process exits only if a step stops it or expects its exit code.";
+        let detail = format!("{name} ended with {}{}{lines}", ended.how, self.story());
+        let class = Class::of(&ended.code.map_or_else(|| "signal".to_owned(), |code| format!("exit-{code}")));
+        let found = Found::new(Verdict::Violated, "unexpected-exit", sentence, detail);
+        Err(Found { line: self.line(), node: Some(name), class, ..found }.into())
     }
 
     /// Why the site stops, for the result.
@@ -476,22 +489,17 @@ impl<'a, S: Site> Run<'a, S> {
         }
         let first = self.not_judged.first()?;
         let all: Vec<_> = self.not_judged.iter().map(|one| format!("not judged: {}", one.why)).collect();
-        Some(Found {
-            verdict: Verdict::Inconclusive,
-            property: first.property.clone(),
-            sentence: first.sentence.clone(),
-            line: first.line,
-            node: None,
-            detail: all.join("\n"),
-            place: None,
-            class: Class::of("not-judged"),
-            events: Vec::new(),
-        })
+        let found = Found::new(Verdict::Inconclusive, &first.property, &first.sentence, all.join("\n"));
+        Some(Found { line: first.line, class: Class::of("not-judged"), ..found })
+    }
+
+    /// The step that is carried out.
+    fn current_step(&self) -> Option<&'a scenario::Step> {
+        self.scenario.steps.get(self.step?)
     }
 
     fn step_id(&self) -> Option<&'a str> {
-        let scenario: &'a Scenario = self.scenario;
-        self.step.and_then(|step| scenario.steps.get(step)).map(|step| step.id.as_str())
+        self.current_step().map(|step| step.id.as_str())
     }
 
     /// The occasions of the step that is carried out, or of the time after the last one.
@@ -501,7 +509,7 @@ impl<'a, S: Site> Run<'a, S> {
 
     /// The line of the step that is carried out.
     fn line(&self) -> u32 {
-        self.step.and_then(|step| self.scenario.steps.get(step)).map_or(1, |step| step.place.line)
+        self.current_step().map_or(1, |step| step.place.line)
     }
 
     /// The servers of a deployment that are up.

@@ -11,7 +11,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 
 use zipnet_reports::baseline::{self, Baseline, RUNS_MIN};
 use zipnet_reports::{Exit, Plan, input};
@@ -20,6 +20,7 @@ use self::one::Extra;
 use crate::stopwatch::Stopwatch;
 use crate::ui::say::{Format, fail, warn};
 use crate::ui::{output, terminal};
+use crate::util::lock;
 
 pub(crate) mod choice;
 pub(crate) mod determinism;
@@ -196,7 +197,7 @@ fn carry_out(tasks: &mut [Task], options: &Options, fence: &Fence, reporter: &mu
             let (jobs, to_here) = (&jobs, to_here.clone());
             scope.spawn(move || {
                 loop {
-                    let job = jobs.lock().unwrap_or_else(PoisonError::into_inner).recv();
+                    let job = lock(jobs).recv();
                     let Ok(job) = job else { return };
                     let outcome = process::run(&job, fence);
                     if to_here.send((job, outcome)).is_err() {

@@ -23,6 +23,7 @@ use zipnet_node::frame;
 use zipnet_node::world::Channel;
 
 use super::overheard::{Heard, Opened, Overheard};
+use super::parts::protocol;
 
 /// The minimum interval between an unelected leader's requests to the same peer.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -237,9 +238,8 @@ impl ByzantineLeader {
             signature: Signature::default(),
         };
         word.signature = identity.sign(&word.signed_digest());
-        let message = wire::encode(&Message::Disclaimed { disclaimers: [word].into() });
-        let words = self.words.entry(header.aggregator).or_default();
-        words.push_back((Channel::Protocol, Bytes::from_owner(message)));
+        let message = protocol(&Message::Disclaimed { disclaimers: [word].into() });
+        self.words.entry(header.aggregator).or_default().push_back(message);
     }
 
     fn say(&mut self, to: RaftId, request: Request) {

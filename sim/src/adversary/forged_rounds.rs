@@ -10,8 +10,8 @@ use zipnet_core::bitmap::Bitmap;
 use zipnet_core::id::{Counter, Digest, Epoch, LogId, PeerId, Round};
 use zipnet_core::key::Signature;
 use zipnet_core::message::{
-    Announcement, Bundle, Disclaimer, Header, HeaderSignature, LiveHeader, Message, Previous, Record,
-    RecordSignature, RosterServer, Standing,
+    Announcement, Bundle, Header, HeaderSignature, LiveHeader, Message, Previous, Record, RecordSignature,
+    RosterServer, Standing,
 };
 use zipnet_core::refused::Refused;
 use zipnet_core::registry::ClientRegistry;
@@ -21,6 +21,7 @@ use zipnet_node::world::Channel;
 
 use super::forger::spoil;
 use super::mutation::Mutator;
+use super::parts::{protocol, remember, some_of, unsigned_aborts};
 use super::ring::Ring;
 use crate::world::random::Random;
 
@@ -78,7 +79,7 @@ impl ForgedRounds {
         if let Ok(Message::Bundle(bundle)) = wire::decode(message)
             && play.bundles.first() != Some(&bundle)
         {
-            remember(&mut play.bundles, bundle);
+            remember(&mut play.bundles, bundle, LATELY);
         }
         false
     }
@@ -87,14 +88,13 @@ impl ForgedRounds {
     pub(super) fn says(&mut self, to: PeerId, message: &[u8]) -> Option<Vec<(Channel, Bytes)>> {
         if !self.plays.contains_key(&to) {
             let Ok(Message::LiveFor { live, place }) = wire::decode(message) else { return None };
-            self.plays.insert(
-                to,
-                Play::new(self.random.fork(&to.to_string()), live.header, place.map(|place| place.bundle)),
-            );
+            let play =
+                Play::new(self.random.fork(&to.to_string()), live.header, place.map(|place| place.bundle));
+            self.plays.insert(to, play);
         }
         let play = self.plays.get_mut(&to)?;
         let said = (0..play.random.below(5)).filter_map(|_| play.next(&self.ring));
-        Some(said.map(|message| (Channel::Protocol, Bytes::from_owner(wire::encode(&message)))).collect())
+        Some(said.map(|message| protocol(&message)).collect())
     }
 }
 
@@ -127,13 +127,7 @@ impl Play {
             Scene::Signatures => {
                 Message::RecordSigned { signatures: recent(&self.signatures, &mut self.random)? }
             }
-            Scene::Disclaimers => {
-                let shown = recent(&self.headers, &mut self.random)?;
-                let (log, round, header) = (shown.log, shown.round, shown.digest());
-                let disclaimer =
-                    |listed: &RosterServer| Disclaimer { log, round, header, server: listed.peer, signature };
-                Message::Disclaimed { disclaimers: shown.servers.iter().map(disclaimer).collect() }
-            }
+            Scene::Disclaimers => unsigned_aborts(&recent(&self.headers, &mut self.random)?),
             Scene::Farewell => {
                 let server = *self.random.pick(&ring.peers())?;
                 let standing = if self.random.permille(200) { Standing::Leaving } else { Standing::Departed };
@@ -161,7 +155,7 @@ impl Play {
         if self.random.permille(100) {
             spoil(&mut message, &mut self.random);
         }
-        remember(&mut self.said, message.clone());
+        remember(&mut self.said, message.clone(), LATELY);
         Some(message)
     }
 
@@ -217,7 +211,7 @@ impl Play {
             HeaderSignature { log, round, header: digest, server: listed.peer, refused, signature }
         });
         let signatures = signatures.collect();
-        remember(&mut self.headers, header.clone());
+        remember(&mut self.headers, header.clone(), LATELY);
         Some(Message::LiveFor { live: Box::new(LiveHeader { header, signatures }), place })
     }
 
@@ -250,7 +244,7 @@ impl Play {
             signature: Signature::default(),
         };
         let mut signatures: Vec<_> = record.servers.iter().map(sign).collect();
-        remember(&mut self.signatures, signatures.clone());
+        remember(&mut self.signatures, signatures.clone(), LATELY);
         signatures.retain(|_| self.random.permille(850));
         if let Some((_, previous)) = self.logs.get_mut(log).filter(|(_, previous)| previous.round < *round) {
             (previous.round, previous.record) = (*round, digest);
@@ -259,14 +253,8 @@ impl Play {
     }
 
     fn some_of(&mut self, clients: u32, permille: u32) -> Bitmap {
-        Bitmap::from_ones(clients, (0..clients).filter(|_| self.random.permille(permille)))
-            .expect("they are among them")
+        some_of(clients, permille, &mut self.random).expect("they are among them")
     }
-}
-
-fn remember<T>(lately: &mut Vec<T>, new: T) {
-    lately.insert(0, new);
-    lately.truncate(LATELY);
 }
 
 /// Picks an item, biased towards the newest.

@@ -9,8 +9,7 @@ use zipnet_core::bitmap::Bitmap;
 use zipnet_core::id::{Counter, Epoch, PeerId};
 use zipnet_core::key::{Identity, Signature};
 use zipnet_core::message::{
-    Announcement, Command, Disclaimer, LiveHeader, Message, Record, RecordSignature, RosterServer, Standing,
-    Testimony,
+    Announcement, Command, LiveHeader, Message, Record, RecordSignature, RosterServer, Standing, Testimony,
 };
 use zipnet_core::signed::Signed as _;
 use zipnet_core::wire;
@@ -18,6 +17,7 @@ use zipnet_node::consensus::codec::{Frame, Request};
 use zipnet_node::consensus::types::{LogId, Membership, SnapshotMeta, StoredMembership};
 use zipnet_node::world::Channel;
 
+use super::parts::unsigned_aborts;
 use crate::world::random::Random;
 
 /// Permille of messages that are forged.
@@ -198,24 +198,15 @@ impl Forger {
     fn made_up(&mut self, for_the_log: bool) -> Option<Message> {
         let (RosterServer { peer: server, epoch, .. }, witness) = (self.other()?, self.other()?.peer);
         let header = &self.live.as_ref()?.header;
-        let (log, round, signature) = (header.log, header.round, Signature::default());
+        let (log, signature) = (header.log, Signature::default());
         let farewell = self.farewell(server, epoch)?;
-        let disclaimer = |server: &RosterServer| Disclaimer {
-            log,
-            round,
-            header: header.digest(),
-            server: server.peer,
-            signature,
-        };
         Some(match (for_the_log, self.random.permille(500)) {
             (true, true) => Message::Propose(Command::RetireServer(farewell)),
             (true, false) => {
                 Message::Propose(Command::TestifyDead(Testimony { log, server, epoch, witness, signature }))
             }
             (false, true) => Message::Retired { announcements: vec![farewell] },
-            (false, false) => {
-                Message::Disclaimed { disclaimers: header.servers.iter().map(disclaimer).collect() }
-            }
+            (false, false) => unsigned_aborts(header),
         })
     }
 

@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::parts::remember;
 use crate::world::random::Random;
 
 /// How many values of each field are remembered.
@@ -30,8 +31,7 @@ impl Mutator {
         let known = self.0.entry(name.to_owned()).or_default();
         let other =
             random.pick(known).filter(|_| random.permille(if value.is_object() { 50 } else { 300 })).cloned();
-        known.insert(0, value.clone());
-        known.truncate(VALUES_MAX);
+        remember(known, value.clone(), VALUES_MAX);
         match (value, other) {
             (value, Some(other)) => *value = other,
             (Value::Object(fields), None) => {

@@ -5,7 +5,7 @@
 
 use core::fmt;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use zipnet_core::bitmap::Bitmap;
@@ -17,6 +17,8 @@ use zipnet_core::message::{Aggregate, Command, Header, Partial, RecordSignature}
 use zipnet_core::wire;
 use zipnet_node::consensus::codec::{Frame, Request, decode_frame};
 use zipnet_node::consensus::types::{Entry, LogId, Payload, StoredMembership, Vote};
+
+use crate::util::lock;
 
 /// The checks of the adversary's state machine: all rules apply, but its own unsigned forgeries pass verification.
 #[derive(Clone, Copy, Debug)]
@@ -95,7 +97,7 @@ impl Overheard {
     /// Runs `ask` on the observed state. `None` if the observer is inactive.
     pub(super) fn with<T>(&self, ask: impl FnOnce(&mut Heard) -> T) -> Option<T> {
         let heard = self.0.as_ref()?;
-        Some(ask(&mut heard.lock().unwrap_or_else(PoisonError::into_inner)))
+        Some(ask(&mut lock(heard)))
     }
 }
 

@@ -2,11 +2,13 @@
 
 use core::fmt;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use zipnet_core::id::PeerId;
 use zipnet_node::frame::Frame;
+
+use crate::util::lock;
 
 /// The latest attestation evidence that each node presented. Clones share state.
 #[derive(Clone, Default)]
@@ -23,7 +25,7 @@ impl Shown {
 
     /// Records the evidence in an outgoing hello or, if `borrows` names a node, returns the hello with that node's evidence.
     pub(super) fn pass(&self, from: PeerId, borrows: Option<PeerId>, message: &[u8]) -> Option<Bytes> {
-        let mut shown = self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shown = lock(self.0.as_ref()?);
         let Ok(Frame::Hello(mut hello)) = Frame::decode(message) else { return None };
         if let Some(other) = borrows {
             hello.attestation = Some(shown.get(&other)?.clone());

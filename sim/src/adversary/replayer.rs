@@ -10,6 +10,7 @@ use zipnet_node::consensus::codec::{Frame, Request, decode_frame};
 use zipnet_node::consensus::types::Payload;
 use zipnet_node::world::Channel;
 
+use super::parts::{remember, seeded_by};
 use crate::world::random::Random;
 
 /// The size of the reservoir sample of each message kind. Sampling per kind keeps frequent messages from evicting rare
@@ -51,8 +52,7 @@ impl Replayer {
 
     /// Seeds the generator from the node's secret, and thus from the seed of the run.
     pub(super) fn is_called(&mut self, secret: &[u8; 32]) {
-        let [a, b, c, d, e, f, g, h, ..] = *secret;
-        self.random = Random::new(u64::from_le_bytes([a, b, c, d, e, f, g, h])).fork("parrot");
+        self.random = seeded_by(secret).fork("parrot");
     }
 
     /// Records an inbound or outbound message. Commands in log entries are recorded as proposals.
@@ -86,8 +86,7 @@ impl Replayer {
             return None;
         }
         let lately = self.lately.entry(to).or_default();
-        lately.insert(0, message.clone());
-        lately.truncate(LATELY);
+        remember(lately, message.clone(), LATELY);
         let echo = self.random.pick(lately).filter(|_| self.random.permille(ECHOED_PERMILLE))?;
         Some((channel, echo.clone()))
     }

@@ -1,12 +1,14 @@
 //! The signing keys that Byzantine nodes share.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use zipnet_core::id::PeerId;
 use zipnet_core::key::{Identity, NodeSecret, Signature};
 use zipnet_core::message::{Command, Message, RecordSignature};
 use zipnet_core::signed::{Attributed, Signed};
+
+use crate::util::lock;
 
 /// The keys of all nodes that joined the ring, and of two unregistered peers. Clones share state.
 #[derive(Clone, Default)]
@@ -88,6 +90,6 @@ impl Ring {
     }
 
     fn keys(&self) -> MutexGuard<'_, BTreeMap<PeerId, Identity>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

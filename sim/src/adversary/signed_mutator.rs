@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::id::{Counter, Epoch, PeerId, Role};
 use zipnet_core::key::Signature;
 use zipnet_core::message::{
@@ -16,6 +15,7 @@ use zipnet_core::wire;
 use zipnet_node::world::Channel;
 
 use super::mutation::Mutator;
+use super::parts::{protocol, some_of};
 use super::replayer::commands;
 use super::ring::Ring;
 use crate::world::random::Random;
@@ -88,7 +88,7 @@ impl SignedMutator {
             }
             _ => return None,
         };
-        Some((Channel::Protocol, Bytes::from_owner(wire::encode(&lie))))
+        Some(protocol(&lie))
     }
 
     /// A valid or almost valid command.
@@ -106,10 +106,7 @@ impl SignedMutator {
         let said = |standing, epoch| Announcement { log, server, epoch, counter, standing, signature };
         let known = (*random.pick(&Vec::from_iter(self.bundles.values()))?).clone();
         let made_up = |peer, role, epoch| Bundle { peer, role, epoch, ..known.clone() };
-        let some = Bitmap::from_ones(
-            header.clients.count,
-            (0..header.clients.count).filter(|_| random.permille(400)),
-        )?;
+        let some = some_of(header.clients.count, 400, random)?;
         Some(match random.below(100) {
             0..20 => {
                 Command::OpenRound(Header { round: round.next(), nonce: random.bytes(), ..header.clone() })

@@ -4,7 +4,7 @@
 //! replace it or inject others. Refusals that would make the node exit are dropped before they reach it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use zipnet_core::bitmap::Bitmap;
@@ -23,6 +23,8 @@ use zipnet_node::gossip::book::{ENTRIES_LEN_MAX, PeerEntry};
 use zipnet_node::world::{Address, Channel};
 use zipnet_scenarios::words::Deviation;
 
+use super::parts::{protocol, seeded_by};
+use crate::util::lock;
 use crate::world::random::Random;
 
 /// How many rounds ahead a forged round is.
@@ -67,7 +69,7 @@ struct Public {
 
 impl Hearsay {
     fn with<T>(&self, act: impl FnOnce(&mut Public) -> T) -> T {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut lock(&self.0))
     }
 }
 
@@ -103,9 +105,8 @@ impl Stranger {
 
     /// Sets the signing identity, and seeds the generator from the node's secret and thus from the seed of the run.
     pub(super) fn is_called(&mut self, identity: Identity, secret: &[u8; 32]) {
-        let [a, b, c, d, e, f, g, h, ..] = *secret;
         self.identity = Some(identity);
-        self.random = Random::new(u64::from_le_bytes([a, b, c, d, e, f, g, h])).fork("stranger");
+        self.random = seeded_by(secret).fork("stranger");
         self.invented.clear();
     }
 
@@ -389,10 +390,6 @@ fn ahead(mut record: Record, number: u64, identity: &Identity) -> Message {
 
 fn control(frame: &Frame) -> (Channel, Bytes) {
     (Channel::Control, frame.encode().into())
-}
-
-fn protocol(message: &Message) -> (Channel, Bytes) {
-    (Channel::Protocol, Bytes::from_owner(wire::encode(message)))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! The property `anonymity` before real keyrings, with and without the rules that anonymity rests on.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use zipnet_core::checks::Check;
 use zipnet_core::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
@@ -17,6 +17,7 @@ use zipnet_reports::properties::anonymity::Anonymity;
 use zipnet_reports::properties::{Property as _, Seen, Subject};
 
 use super::{Announced, Defects, Onlooker};
+use crate::util::lock;
 
 const GROUP: GroupId = GroupId([2; 32]);
 
@@ -47,7 +48,7 @@ fn subject(name: &str, peer: PeerId, liar: bool) -> Subject {
 }
 
 fn see(watched: &Watched, subject: &Subject, seen: Seen<'_>) {
-    let (property, found) = &mut *watched.lock().unwrap_or_else(PoisonError::into_inner);
+    let (property, found) = &mut *lock(watched);
     let verdict = property.see(Time::default(), subject, seen);
     if found.is_ok() {
         *found = verdict;
@@ -171,7 +172,7 @@ impl Play {
         let server = &self.servers[0];
         let subject = subject(server.name, server.keyring.peer(), false);
         see(&self.watched, &subject, Seen::Fact(&abandoned));
-        self.watched.lock().unwrap_or_else(PoisonError::into_inner).1.clone()
+        lock(&self.watched).1.clone()
     }
 }
 

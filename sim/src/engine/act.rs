@@ -57,7 +57,7 @@ impl<S: Site> Run<'_, S> {
             Do::Restart { node, signal, down, within } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
                 self.stop(&nodes, *signal, *within, line).await?;
-                self.pass(self.now().after(down.get().duration())).await?;
+                self.pass_for(down.get().duration()).await?;
                 for node in nodes {
                     self.start_again(node)?;
                 }
@@ -66,13 +66,13 @@ impl<S: Site> Run<'_, S> {
             Do::TryStart { node, env, r#for, signal, within } => {
                 let nodes = self.choose(node, Purpose::Start).await?;
                 self.try_start(&nodes, env)?;
-                self.pass(self.now().after(r#for.get().duration())).await?;
+                self.pass_for(r#for.get().duration()).await?;
                 self.stop(&nodes, *signal, *within, line).await?;
                 self.on_trial.clear();
                 nodes.iter().for_each(|node| self.site.cast_mut().end_trial(*node));
                 Ok(())
             }
-            Do::Wait { r#for } => self.pass(self.now().after(r#for.get().duration())).await,
+            Do::Wait { r#for } => self.pass_for(r#for.get().duration()).await,
             Do::Pause { node, r#for } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
                 for node in &nodes {
@@ -80,7 +80,7 @@ impl<S: Site> Run<'_, S> {
                     self.cover("pause", *node);
                     self.site.pause(*node);
                 }
-                self.pass(self.now().after(r#for.get().duration())).await?;
+                self.pass_for(r#for.get().duration()).await?;
                 nodes.into_iter().for_each(|node| self.site.resume(node));
                 Ok(())
             }
@@ -108,7 +108,7 @@ impl<S: Site> Run<'_, S> {
                 match self.wait_for(answer).await? {
                     Retired::Agreed => Ok(()),
                     Retired::Refused { text, .. } | Retired::NotAsked(text) => {
-                        Err(self.failed(Verdict::NotConverged, Some(line), text))
+                        Err(self.failed(Verdict::NotConverged, line, text))
                     }
                 }
             }
@@ -349,7 +349,7 @@ impl<S: Site> Run<'_, S> {
         }
         let end = self.now().after(POWER_WAIT);
         while armed && self.now() < end && !nodes.iter().any(|node| self.site.is_frozen(*node)) {
-            self.pass(self.now().after(Duration::from_millis(1))).await?;
+            self.pass_for(Duration::from_millis(1)).await?;
         }
         Ok(())
     }
@@ -447,7 +447,7 @@ impl<S: Site> Run<'_, S> {
                 return Err(self.failed_on(Verdict::NotConverged, line, Some(server), detail));
             }
             // It has just been started.
-            self.pass(self.now().after(S::LOOK)).await?;
+            self.pass_for(S::LOOK).await?;
         }
     }
 
@@ -467,7 +467,7 @@ impl<S: Site> Run<'_, S> {
                 // It has just been started.
                 Err(_) => {}
             }
-            self.pass(self.now().after(S::LOOK)).await?;
+            self.pass_for(S::LOOK).await?;
         }
     }
 
@@ -488,7 +488,7 @@ impl<S: Site> Run<'_, S> {
                 (Retired::Agreed, None) => break,
                 (Retired::Agreed, Some(expected)) => {
                     let detail = format!("the tool accepts, expected a refusal for {expected}");
-                    return Err(self.failed(Verdict::Violated, Some(line), detail));
+                    return Err(self.failed(Verdict::Violated, line, detail));
                 }
                 (Retired::Refused { reason, .. }, Some(expected))
                     if reason.as_deref() == Some(expected.name()) =>
@@ -502,9 +502,9 @@ impl<S: Site> Run<'_, S> {
             };
             // Somebody may be away at the moment, and the operator tries again.
             if self.has_waited(since) {
-                return Err(self.failed(verdict, Some(line), detail));
+                return Err(self.failed(verdict, line, detail));
             }
-            self.pass(self.now().after(S::LOOK)).await?;
+            self.pass_for(S::LOOK).await?;
         }
         // The word of one server counts only after a while. Who has no vote refuses, and so does who knows it already, or cannot
         // tell because it is cut off: its operator tries again.
@@ -513,7 +513,7 @@ impl<S: Site> Run<'_, S> {
         while !self.witness.left_since(peer, &mark) {
             if self.has_waited(since) {
                 let detail = format!("the retirement of {} was not committed to the log", self.name(target));
-                return Err(self.failed(Verdict::NotConverged, Some(line), detail));
+                return Err(self.failed(Verdict::NotConverged, line, detail));
             }
             if self.now() >= again {
                 again = self.now().after(RETIRE_AGAIN);
@@ -524,7 +524,7 @@ impl<S: Site> Run<'_, S> {
                 // From the second time on, all of them: a server that was restarted has forgotten it.
                 others = self.servers_up(home).into_iter().filter(|node| dead && *node != target).collect();
             }
-            self.pass(self.now().after(S::LOOK)).await?;
+            self.pass_for(S::LOOK).await?;
         }
         Ok(())
     }
@@ -544,13 +544,13 @@ impl<S: Site> Run<'_, S> {
             if let Some(value) = soon() {
                 return Ok(value);
             }
-            self.pass(self.now().after(S::LOOK)).await?;
+            self.pass_for(S::LOOK).await?;
         }
     }
 
     /// The run cannot go on, because what is needed next is not done here.
     pub(super) fn impossible(&self, verb: &str, line: u32, refusal: Refusal) -> End {
         let detail = format!("{verb}: {}, so the run ends here", refusal.0);
-        self.failed(Verdict::Inconclusive, Some(line), detail)
+        self.failed(Verdict::Inconclusive, line, detail)
     }
 }

@@ -14,6 +14,7 @@ use super::select::Purpose;
 use super::{Going, Run};
 use crate::site::cast::NodeId;
 use crate::site::{Judged, Site};
+use crate::util::count;
 
 /// Whether something is as it must be, or else how it is.
 type Verdict = Result<(), String>;
@@ -336,8 +337,4 @@ pub(super) fn shown(at: Time) -> String {
 
 fn expected(what: &str, found: u64, wanted: u64) -> Verdict {
     if found == wanted { Ok(()) } else { Err(format!("{what}: {found}, expected {wanted}")) }
-}
-
-fn count(len: usize) -> u64 {
-    u64::try_from(len).unwrap_or(u64::MAX)
 }

@@ -305,12 +305,7 @@ impl<S: Site> Run<'_, S> {
     pub(super) fn let_go(&mut self, node: NodeId) -> Going {
         let mut taken = Vec::new();
         for active in &mut self.faults.active {
-            taken.extend(
-                active
-                    .holds
-                    .extract_if(.., |hold| hold.node == node && hold.trouble.stops())
-                    .collect::<Vec<_>>(),
-            );
+            taken.extend(active.holds.extract_if(.., |hold| hold.node == node && hold.trouble.stops()));
         }
         for hold in taken {
             match hold.trouble {

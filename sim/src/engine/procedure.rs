@@ -133,15 +133,16 @@ impl<S: Site> Run<'_, S> {
                     break;
                 }
                 if self.now() >= end {
-                    let explained = self.timed_out(&wait, until.within).await;
-                    let mut end =
-                        self.failed_on(Verdict::NotConverged, until.place.line, wait.about(), String::new());
-                    if let End::Found(found) = &mut end {
-                        (found.detail, found.class) = explained;
-                    }
-                    return Err(end);
+                    let (detail, class) = self.timed_out(&wait, until.within).await;
+                    let found = self.step_failure(
+                        Verdict::NotConverged,
+                        until.place.line,
+                        wait.about(),
+                        String::new(),
+                    );
+                    return Err(Found { detail, class, ..found }.into());
                 }
-                self.pass(self.now().after(S::LOOK)).await?;
+                self.pass_for(S::LOOK).await?;
             }
         }
         for check in &step.checks {
@@ -196,29 +197,20 @@ impl<S: Site> Run<'_, S> {
         exits
     }
 
-    /// A failure of the step that is carried out, on the node whose turn it is.
-    pub(super) fn failed(&self, verdict: Verdict, line: Option<u32>, detail: String) -> End {
-        let step = self.step.and_then(|step| self.scenario.steps.get(step));
-        End::Found(Box::new(Found {
-            verdict,
-            property: step.map_or_else(|| "procedure".to_owned(), |step| step.id.clone()),
-            sentence: step.map(|step| step.say.clone()).unwrap_or_default(),
-            line: line.or_else(|| step.map(|step| step.place.line)).unwrap_or(1),
-            node: self.each.map(|node| self.name(node).to_owned()),
-            detail: detail + &self.story(),
-            place: None,
-            class: Class::of(self.verb),
-            events: Vec::new(),
-        }))
+    /// Ends the run with a failure of the current step, on the node whose turn it is.
+    pub(super) fn failed(&self, verdict: Verdict, line: u32, detail: String) -> End {
+        self.failed_on(verdict, line, None, detail)
     }
 
-    /// A failure of the step that is carried out, on this node if there is one.
+    /// Ends the run with a failure of the current step, on this node if there is one.
     pub(super) fn failed_on(&self, verdict: Verdict, line: u32, node: Option<NodeId>, detail: String) -> End {
-        let mut end = self.failed(verdict, Some(line), detail);
-        if let (End::Found(found), Some(node)) = (&mut end, node) {
-            found.node = Some(self.name(node).to_owned());
-        }
-        end
+        self.step_failure(verdict, line, node, detail + &self.story()).into()
+    }
+
+    fn step_failure(&self, verdict: Verdict, line: u32, node: Option<NodeId>, detail: String) -> Found {
+        let (id, say) = self.current_step().map_or(("procedure", ""), |step| (&step.id, &step.say));
+        let node = node.or(self.each).map(|node| self.name(node).to_owned());
+        Found { line, node, class: Class::of(self.verb), ..Found::new(verdict, id, say, detail) }
     }
 
     /// The time of an `eventually` begins if it begins here: at the end of this step, or of the last one.
@@ -247,17 +239,9 @@ impl<S: Site> Run<'_, S> {
             if self.now() >= pending.until {
                 let Expectation::Eventually { within, .. } = &expected.what else { continue };
                 let (detail, class) = self.timed_out(&pending.wait, *within).await;
-                return Err(End::Found(Box::new(Found {
-                    verdict: Verdict::NotConverged,
-                    property: expected.id.clone(),
-                    sentence: expected.say.clone(),
-                    line: expected.place.line,
-                    node: pending.wait.about().map(|node| self.name(node).to_owned()),
-                    detail,
-                    place: None,
-                    class,
-                    events: Vec::new(),
-                })));
+                let node = pending.wait.about().map(|node| self.name(node).to_owned());
+                let found = Found::new(Verdict::NotConverged, &expected.id, &expected.say, detail);
+                return Err(Found { line: expected.place.line, node, class, ..found }.into());
             }
             open.push(pending);
         }

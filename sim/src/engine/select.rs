@@ -128,6 +128,6 @@ impl<S: Site> Run<'_, S> {
     }
 
     fn nobody(&self, reference: &NodeRef) -> End {
-        self.failed(Verdict::NotConverged, None, format!("no node matches {reference} at this point"))
+        self.failed(Verdict::NotConverged, self.line(), format!("no node matches {reference} at this point"))
     }
 }

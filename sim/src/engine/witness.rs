@@ -13,6 +13,7 @@ use zipnet_scenarios::node::Role;
 
 use crate::site::cast::{Cast, NodeId};
 use crate::site::{Started, Told};
+use crate::util::count;
 
 /// Lines of each node's log that are kept for whoever looks for a cause.
 const LINES_KEPT: usize = 64;
@@ -85,13 +86,21 @@ pub(super) struct Opened {
     roster: Vec<PeerId>,
 }
 
-/// Something that happened to a peer.
+/// A peer was refused.
 #[derive(Clone, Debug)]
-struct About {
+struct Rejection {
     seq: u64,
     peer: PeerId,
-    /// Why, if it was refused.
     reason: Cow<'static, str>,
+}
+
+/// What the log says about a server that leaves for good.
+#[derive(Clone, Copy, Debug, Default)]
+struct Retirement {
+    /// When it was last reported.
+    seq: u64,
+    /// The server announced it itself.
+    announced: bool,
 }
 
 /// What is counted over all nodes of a run.
@@ -108,7 +117,7 @@ pub(super) struct Totals {
 }
 
 /// Knows everything that was told.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Witness {
     nodes: Vec<Known>,
     /// Rises with everything that happens.
@@ -130,16 +139,15 @@ pub(super) struct Witness {
     /// By deployment: who became leader last.
     leaders: BTreeMap<usize, PeerId>,
     leader_changed: u64,
-    refused: Vec<About>,
+    refused: Vec<Rejection>,
     /// Why a node has last refused a peer, or was refused by it, unless the two have linked since.
     unlinked: BTreeMap<(NodeId, PeerId), Refusal>,
     /// Why a peer's attestation evidence was last rejected.
     pub(super) rejected_evidence: BTreeMap<PeerId, String>,
-    goodbyes: Vec<About>,
-    /// Servers that have announced that they leave for good.
-    farewells: BTreeSet<PeerId>,
-    /// These, and those that were retired.
-    left: Vec<About>,
+    /// When each peer was last heard to depart, as a value of `seq`.
+    goodbyes: BTreeMap<PeerId, u64>,
+    /// The servers that have announced their retirement or were retired.
+    left: BTreeMap<PeerId, Retirement>,
 }
 
 impl Witness {
@@ -166,28 +174,7 @@ impl Witness {
             open: BTreeMap::new(),
             longest_round: None,
         };
-        Self {
-            nodes: cast.all().map(known).collect(),
-            seq: 0,
-            opened: Vec::new(),
-            headers: BTreeMap::new(),
-            live: BTreeSet::new(),
-            rosters: BTreeMap::new(),
-            finalized: BTreeSet::new(),
-            finalized_at: BTreeMap::new(),
-            last_round: None,
-            unlinked: BTreeMap::new(),
-            rejected_evidence: BTreeMap::new(),
-            abandoned: BTreeSet::new(),
-            abandoned_last: 0,
-            elections: BTreeSet::new(),
-            leaders: BTreeMap::new(),
-            leader_changed: 0,
-            refused: Vec::new(),
-            goodbyes: Vec::new(),
-            farewells: BTreeSet::new(),
-            left: Vec::new(),
-        }
+        Self { nodes: cast.all().map(known).collect(), ..Self::default() }
     }
 
     /// A process of a node begins.
@@ -200,7 +187,7 @@ impl Witness {
         known.peer = peer;
         known.group = start.group;
         known.liar = start.liar;
-        known.had_left = self.farewells.contains(&peer);
+        known.had_left = self.left.get(&peer).is_some_and(|left| left.announced);
         known.up = true;
         known.process += 1;
         known.leader = None;
@@ -221,7 +208,7 @@ impl Witness {
 
     /// Whether a server has announced its retirement.
     pub(super) fn has_left(&self, node: NodeId) -> bool {
-        self.farewells.contains(&self.of(node).peer)
+        self.left.get(&self.of(node).peer).is_some_and(|left| left.announced)
     }
 
     /// A disk was emptied.
@@ -259,17 +246,18 @@ impl Witness {
 
     /// Whether somebody refused this peer for a reason, or it refused itself, since a moment.
     pub(super) fn refused_since(&self, peer: PeerId, mark: &Mark, is_reason: impl Fn(&str) -> bool) -> bool {
-        newer(&self.refused, mark).any(|one| one.peer == peer && is_reason(&one.reason))
+        let mut newer = self.refused.iter().rev().take_while(|one| one.seq > mark.seq);
+        newer.any(|one| one.peer == peer && is_reason(&one.reason))
     }
 
     /// Whether a node has heard this peer say goodbye since a moment.
     pub(super) fn said_goodbye_since(&self, peer: PeerId, mark: &Mark) -> bool {
-        newer(&self.goodbyes, mark).any(|one| one.peer == peer)
+        self.goodbyes.get(&peer).is_some_and(|seq| *seq > mark.seq)
     }
 
     /// Whether the log says since a moment that this server leaves for good.
     pub(super) fn left_since(&self, peer: PeerId, mark: &Mark) -> bool {
-        newer(&self.left, mark).any(|one| one.peer == peer)
+        self.left.get(&peer).is_some_and(|left| left.seq > mark.seq)
     }
 
     /// The roster of the last live header of a deployment.
@@ -314,7 +302,6 @@ impl Witness {
 
     /// Counts over all nodes.
     pub(super) fn totals(&self) -> Totals {
-        let count = |len: usize| u64::try_from(len).unwrap_or(u64::MAX);
         let outcomes = || self.nodes.iter().flat_map(|known| known.published.values());
         let landed = outcomes().filter(|outcome| **outcome == Outcome::Landed).count();
         Totals {
@@ -355,7 +342,7 @@ impl Witness {
         let seq = self.seq;
         let Some(known) = self.nodes.get_mut(node) else { return };
         let (home, own, group, process) = (known.home, known.peer, known.group, known.process);
-        let about = |peer: PeerId, reason: &'static str| About { seq, peer, reason: reason.into() };
+        let about = |peer: PeerId, reason: &'static str| Rejection { seq, peer, reason: reason.into() };
         match fact {
             // Somebody has told most of it before, and reading takes no time worth measuring.
             Fact::ReadAgain { again } => {
@@ -434,7 +421,7 @@ impl Witness {
             }
             Fact::EvidenceRejected { peer, reason, .. } => {
                 self.rejected_evidence.insert(*peer, reason.to_string());
-                self.refused.push(About { seq, peer: *peer, reason: reason.clone() });
+                self.refused.push(Rejection { seq, peer: *peer, reason: reason.clone() });
             }
             Fact::RefusedByPeer { peer, reason } => {
                 self.unlinked.insert((node, *peer), *reason);
@@ -454,16 +441,15 @@ impl Witness {
             }
             Fact::Refused { reason, from: Some(from), .. } => self.refused.push(about(*from, reason.name())),
             Fact::ClientBarred { from } => self.refused.push(about(*from, Refused::Barred.name())),
-            Fact::Unlinked { peer, reason: Some(Farewell::Departing), .. } => {
-                self.goodbyes.push(about(*peer, ""));
+            Fact::Unlinked { peer, reason: Some(Farewell::Departing), .. }
+            | Fact::ServerDeparted { server: peer } => {
+                self.goodbyes.insert(*peer, seq);
             }
-            Fact::ServerDeparted { server } => self.goodbyes.push(about(*server, "")),
             Fact::ServerLeaving { server } => {
-                self.farewells.insert(*server);
-                self.goodbyes.push(about(*server, ""));
-                self.left.push(about(*server, ""));
+                self.goodbyes.insert(*server, seq);
+                self.left.insert(*server, Retirement { seq, announced: true });
             }
-            Fact::ServerRetired { server, .. } => self.left.push(about(*server, "")),
+            Fact::ServerRetired { server, .. } => self.left.entry(*server).or_default().seq = seq,
             _ => {}
         }
     }
@@ -528,11 +514,6 @@ impl Known {
     pub(super) fn outcome(&self, process: u64, request: RequestId) -> Option<Outcome> {
         self.published.get(&(process, request)).copied()
     }
-}
-
-fn newer<'a>(all: &'a [About], mark: &Mark) -> impl Iterator<Item = &'a About> {
-    let seq = mark.seq;
-    all.iter().rev().take_while(move |one| one.seq > seq)
 }
 
 #[cfg(test)]

@@ -412,7 +412,7 @@ impl<'a> Machines<'a> {
     }
 
     /// Collects the disk contents of a node that has exited, if a check will scan them.
-    fn rob(&mut self, node: NodeId) -> Result<(), Stop> {
+    fn collect_disk(&mut self, node: NodeId) -> Result<(), Stop> {
         let peer = self.cast.peer(node);
         let machine = self.get_mut(node);
         let taken = machine.key_scan.as_mut().map(|key_scan| key_scan.take(&machine.state, peer));
@@ -467,7 +467,7 @@ impl Site for Machines<'_> {
         self.read_broadcasts()?;
         for (node, how) in over {
             self.show(node, how.code().map_or(Seen::Killed, |code| Seen::Exited { code }))?;
-            self.rob(node)?;
+            self.collect_disk(node)?;
             self.heard.push(Heard::Ended { node, asked: self.get(node).told_to_stop });
         }
         Ok(core::mem::take(&mut self.heard))
@@ -590,7 +590,7 @@ impl Site for Machines<'_> {
         // The kill may have lost log lines that were not written yet.
         self.show(node, Seen::Fact(&Fact::LinesLost { count: 0 }))?;
         self.show(node, Seen::Killed)?;
-        self.rob(node)
+        self.collect_disk(node)
     }
 
     fn arm(&mut self, _: NodeId, _: u64) -> bool {

@@ -7,7 +7,7 @@
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use zipnet_core::attestation::Gate;
 use zipnet_core::time::Time;
@@ -28,6 +28,7 @@ use zipnet_tdx_mock::vendor::{Level, Vendor};
 
 use crate::site::cast::{Cast, NodeId};
 use crate::site::{PlatformChange, Refusal};
+use crate::util::lock;
 use crate::world::random::Random;
 
 /// The vendor's age when a run begins. It publishes daily, most recently half a day earlier, so that a slightly slow clock
@@ -392,9 +393,4 @@ fn measurement(image: &str) -> Measurement {
     let mut bytes = [0; 48];
     blake3::Hasher::new().update(image.as_bytes()).finalize_xof().fill(&mut bytes);
     Measurement(bytes)
-}
-
-/// Locks a mutex; the guard should be held only briefly.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::BufWriter;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use futures_channel::oneshot;
 use futures_util::future::{Either, join_all, select};
@@ -61,6 +61,7 @@ use crate::site::{
     Ailment, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired, Site,
     Started, Stop, Told, Upgrade, named,
 };
+use crate::util::lock;
 use crate::world::chain::{Log, NodeIndex, Recorder, View};
 use crate::world::chance::Chance;
 use crate::world::disk::{Crash, Platter, Trouble};
@@ -438,7 +439,7 @@ impl Machines {
         Onlooker::new(move |seen| {
             judges.show(seen);
             if let Some(impostor) = &impostor {
-                impostor.lock().unwrap_or_else(PoisonError::into_inner).follow(seen);
+                lock(impostor).follow(seen);
             }
             if let Some(leaking) = &leaking {
                 leaking.follow(seen);

@@ -9,6 +9,7 @@ use zipnet_scenarios::words::{Stat, Word as _};
 use super::choice::HUNT_SEEDS_MIN;
 use super::selection::{Demand, Selected, bound};
 use super::task::{Before, Hunt, Task};
+use crate::util::count;
 
 /// The property of a finding that compares with an earlier sweep.
 pub(crate) const BASELINE: &str = "baseline";
@@ -236,11 +237,6 @@ fn changed(before: &Before, scenario: &str, results: &[&RunResult]) -> Option<Fi
         line: 1,
         detail,
     })
-}
-
-/// A number of things, as results have it.
-pub(crate) fn count(count: usize) -> u64 {
-    u64::try_from(count).unwrap_or(u64::MAX)
 }
 
 /// A statistic of sorted samples by nearest rank: always a value that was measured.

@@ -18,7 +18,7 @@ use zipnet_reports::{
     Verdict,
 };
 
-use super::judge::{Judgement, count, judge};
+use super::judge::{Judgement, judge};
 use super::process::{self, Fence, Job, Outcome, Part};
 use super::task::{Task, trace_path};
 use super::{INTERRUPTED, Options};
@@ -27,6 +27,7 @@ use crate::stopwatch::Stopwatch;
 use crate::sweep::one;
 use crate::ui::say::{Format, note, say_coloured, warn, warn_coloured};
 use crate::ui::{output, terminal};
+use crate::util::count;
 
 mod counters;
 mod failure;

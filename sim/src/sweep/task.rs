@@ -15,6 +15,7 @@ use super::process::{Broken, Job, Outcome, Part};
 use super::selection::{Planted, Selected};
 use crate::sweep::determinism;
 use crate::sweep::one::Extra;
+use crate::util::count;
 
 /// A scenario and its runs.
 #[derive(Debug)]
@@ -182,7 +183,7 @@ impl Task {
     /// How many runs there will be in the end. With a search among them, it is an estimate.
     pub(crate) fn planned(&self) -> u64 {
         let hunted = self.hunt.as_ref().map_or(0, |hunt| {
-            let begun = u64::try_from(hunt.done.len() + hunt.running.len()).unwrap_or(u64::MAX);
+            let begun = count(hunt.done.len() + hunt.running.len());
             let runs = if hunt.is_over { begun } else { begun.max(hunt.median_seeds.unwrap_or(1)) };
             if hunt.then_without { runs.saturating_mul(2) } else { runs }
         });
@@ -330,7 +331,7 @@ impl Sweep {
     }
 
     fn begun(&self) -> u64 {
-        u64::try_from(self.done.len().saturating_add(self.running.len())).unwrap_or(u64::MAX)
+        count(self.done.len().saturating_add(self.running.len()))
     }
 
     /// The results of the runs that have one, by seed.
@@ -418,7 +419,7 @@ impl Schedule {
 
     fn len(&self) -> u64 {
         let span = self.seeds.as_ref().map(|seeds| seeds.end().saturating_sub(*seeds.start()));
-        let pinned = u64::try_from(self.pinned.len()).unwrap_or(u64::MAX);
+        let pinned = count(self.pinned.len());
         span.map_or(0, |span| (span / self.stride.max(1)).saturating_add(1)).saturating_add(pinned)
     }
 

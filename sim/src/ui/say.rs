@@ -2,11 +2,13 @@
 
 use core::fmt::Display;
 use std::io::{self, Write as _};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use clap::ValueEnum;
 use zipnet_reports::Exit;
 use zipnet_reports::words::printable;
+
+use crate::util::lock;
 
 /// How results are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -24,14 +26,14 @@ static FAILURE: Mutex<Option<io::Error>> = Mutex::new(None);
 /// Records a failure to print results, for [`finish`] to report.
 pub(crate) fn note(printed: io::Result<()>) {
     if let Err(reason) = printed {
-        FAILURE.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(reason);
+        lock(&FAILURE).get_or_insert(reason);
     }
 }
 
 /// The exit code of a command that would have ended with `exit`. A broken pipe is no error, since output may be piped into
 /// `head`. Any other failure to print results is reported, and the command does not succeed.
 pub(crate) fn finish(exit: Exit) -> Exit {
-    match &*FAILURE.lock().unwrap_or_else(PoisonError::into_inner) {
+    match &*lock(&FAILURE) {
         Some(reason) if reason.kind() != io::ErrorKind::BrokenPipe => {
             warn(&format!("error: failed to print: {reason}"));
             if exit == Exit::Held { Exit::Violated } else { exit }

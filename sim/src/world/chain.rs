@@ -14,12 +14,13 @@ use core::ops::Range;
 use core::task::{Poll, Waker};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Write;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 use zipnet_core::time::Time;
 use zipnet_reports::words::with_names;
 
+use crate::util::lock;
 use crate::world::random::{self, Branch};
 
 /// Events per checkpoint.
@@ -321,7 +322,7 @@ impl Recorder {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner)
     }
 }
 

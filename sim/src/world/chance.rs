@@ -8,12 +8,13 @@
 //! (MacIver and Donaldson, "Test-Case Reduction via Test-Case Generation", 2020).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use zipnet_scenarios::choice::Choice;
 use zipnet_scenarios::value::{Scalar, Spread};
 use zipnet_scenarios::words::{Aspect, Concern};
 
+use crate::util::lock;
 use crate::world::random::{self, Random};
 
 /// The default of `takes`: the median, in permille.
@@ -123,7 +124,7 @@ impl Chance {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

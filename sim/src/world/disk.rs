@@ -7,11 +7,12 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use zipnet_node::world::Disk;
 use zipnet_scenarios::words::{Aspect, Concern, Damage};
 
+use crate::util::lock;
 use crate::world::chain::{Kind, NodeIndex, Recorder, Tamper};
 use crate::world::chance::{Chance, Occasion, Stream};
 use crate::world::random::Random;
@@ -250,7 +251,7 @@ impl Platter {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -18,7 +18,7 @@ use core::future::poll_fn;
 use core::pin::Pin;
 use core::task::Poll;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use bytes::Bytes;
 use openraft_rt::AsyncRuntime;
@@ -26,6 +26,7 @@ use zipnet_core::id::PeerId;
 use zipnet_core::time::Time;
 use zipnet_node::world::{Address, Channel};
 
+use crate::util::lock;
 use crate::world::chain::{NodeIndex, Recorder};
 use crate::world::chance::Chance;
 use crate::world::runtime::{SimRuntime, Sleep, is_running, now};
@@ -84,7 +85,7 @@ impl Network {
 
     /// Lets a function see every delivered message. It must not call the network.
     pub fn observe(&self, observer: Observer) {
-        *self.0.observer.lock().unwrap_or_else(PoisonError::into_inner) = Some(observer);
+        *lock(&self.0.observer) = Some(observer);
     }
 
     /// Makes a machine listen at an address for as long as `incarnation` of it lives. Takes the address over from
@@ -257,7 +258,7 @@ impl Network {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.state)
     }
 }
 
@@ -269,7 +270,7 @@ impl fmt::Debug for Network {
 
 impl Shared {
     fn carry_out(&self, effects: Effects) {
-        let observer = self.observer.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let observer = lock(&self.observer).clone();
         if let Some(observer) = observer {
             effects.deliveries.iter().for_each(|delivery| observer(delivery));
         }
@@ -286,7 +287,7 @@ async fn deliver(network: Weak<Shared>) {
         loop {
             let Some(shared) = network.upgrade() else { return Poll::Ready(()) };
             let mut effects = Effects::default();
-            let mut state = shared.state.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut state = lock(&shared.state);
             let time = now();
             state.run(time, &mut effects);
             state.waker = Some(context.waker().clone());

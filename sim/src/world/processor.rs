@@ -3,11 +3,13 @@
 use core::future::{Future, poll_fn};
 use core::task::ready;
 use core::time::Duration;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures_util::FutureExt as _;
 use madsim::time::{Sleep, TimeHandle};
 use zipnet_core::time::Time;
+
+use crate::util::lock;
 
 /// The rate of an accurate clock, in milliseconds per second.
 pub const RIGHT: u64 = 1_000;
@@ -85,6 +87,6 @@ impl Processor {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

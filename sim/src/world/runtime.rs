@@ -263,16 +263,9 @@ impl<F: Future> Future for Timeout<F> {
 }
 
 /// The deadline of a [`Timeout`] passed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("wait: the deadline passed")]
 pub struct Elapsed;
-
-impl fmt::Display for Elapsed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("wait: the deadline passed")
-    }
-}
-
-impl core::error::Error for Elapsed {}
 
 /// A moment by the clock of a node.
 ///

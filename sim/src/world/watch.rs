@@ -11,6 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Rw
 use openraft_rt::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use openraft_rt::{OptionalSend, OptionalSync};
 
+use crate::util::lock;
+
 /// The watch channel of [`crate::world::runtime::SimRuntime`].
 #[derive(Clone, Copy, Debug)]
 pub struct SimWatch;
@@ -176,7 +178,7 @@ impl<T> Channel<T> {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     fn read(&self) -> RwLockReadGuard<'_, T> {

@@ -155,13 +155,12 @@ mod tests {
 
     #[test]
     fn a_node_that_does_not_answer_is_given_up() {
-        let folder = std::env::temp_dir().join(format!("zipnet-admin-{}", std::process::id()));
-        std::fs::create_dir_all(&folder).unwrap();
+        let scratch = tempfile::tempdir().unwrap();
+        let folder = scratch.path();
         let patience = Duration::from_millis(50);
-        assert_eq!(ask(&folder, "/status", None, patience).unwrap_err().kind(), io::ErrorKind::NotFound);
+        assert_eq!(ask(folder, "/status", None, patience).unwrap_err().kind(), io::ErrorKind::NotFound);
         let listener = UnixListener::bind(folder.join("admin.sock")).unwrap();
-        assert_eq!(ask(&folder, "/status", None, patience).unwrap_err().kind(), io::ErrorKind::TimedOut);
+        assert_eq!(ask(folder, "/status", None, patience).unwrap_err().kind(), io::ErrorKind::TimedOut);
         drop(listener);
-        std::fs::remove_dir_all(&folder).unwrap();
     }
 }

@@ -135,15 +135,15 @@ mod tests {
 
     #[test]
     fn a_folder_is_taken_with_all_that_is_below_it() {
-        let folder = std::env::temp_dir().join(format!("zipnet-loot-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let folder = scratch.path();
         fs::create_dir_all(folder.join("deep")).unwrap();
         fs::write(folder.join("a"), b"one").unwrap();
         fs::write(folder.join("deep/b"), b"two").unwrap();
         let mut key_scan = KeyScan::default();
-        key_scan.take(&folder, PeerId([1; 32])).unwrap();
+        key_scan.take(folder, PeerId([1; 32])).unwrap();
         key_scan.take(&folder.join("nowhere"), PeerId([1; 32])).unwrap();
         assert_eq!(key_scan.files, [b"one".to_vec(), b"two".to_vec()].into());
         assert!(!key_scan.has_keys());
-        fs::remove_dir_all(&folder).unwrap();
     }
 }

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::os::fd::AsFd as _;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 
 use nix::errno::Errno;
@@ -27,6 +27,7 @@ use zipnet_core::time::Time;
 use crate::site::cast::NodeId;
 use crate::site::wires::Paths;
 use crate::stopwatch::Stopwatch;
+use crate::util::lock;
 use crate::world::network::Model;
 use crate::world::random::Random;
 
@@ -159,7 +160,7 @@ impl Drop for Relay {
 
 impl Shared {
     fn paths(&self) -> MutexGuard<'_, Paths> {
-        self.paths.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.paths)
     }
 }
 

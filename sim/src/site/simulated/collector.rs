@@ -7,7 +7,7 @@ use core::future::poll_fn;
 use core::task::{Poll, Waker};
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use zipnet_core::committee::Transition;
 use zipnet_core::id::{GroupId, PeerId};
@@ -22,10 +22,13 @@ use zipnet_node::status;
 use zipnet_reports::effect::{Effect, Unlogged};
 use zipnet_reports::properties::history::History;
 use zipnet_reports::properties::{self, Named, Seen, Subject, Watch};
+use zipnet_scenarios::words::{Property, Word as _};
 
 use super::remains::Remains;
 use crate::site::Breach;
 use crate::site::cast::NodeId;
+use crate::util::count;
+use crate::util::lock;
 use crate::world::chain::{Kind, NodeIndex, Recorder, View};
 use crate::world::runtime::{current_node, now};
 
@@ -50,6 +53,8 @@ struct State {
     recorder: Recorder,
     watch: Watch,
     history: History,
+    /// Whether durable state is read from the disks. Only the `model` property needs it.
+    reads_disks: bool,
     nodes: Vec<Known>,
     told: Vec<(NodeId, Time, Fact)>,
     /// The round keys that were generated, by owner.
@@ -76,6 +81,7 @@ impl Collector {
             recorder,
             watch: Watch::new(named),
             history: History::default(),
+            reads_disks: true,
             nodes: Vec::new(),
             told: Vec::new(),
             announced: BTreeMap::new(),
@@ -161,7 +167,9 @@ impl Collector {
 
     /// Stops checking this property.
     pub(super) fn waive(&self, property: &str) {
-        self.state().watch.waive(property);
+        let mut state = self.state();
+        state.watch.waive(property);
+        state.reads_disks &= property != Property::Model.name();
     }
 
     /// Marks the node as Byzantine, or as honest again.
@@ -193,7 +201,6 @@ impl Collector {
 
     /// Compares a server's gauges with the state that it reports.
     pub(super) fn holds(&self, node: NodeId, now: Time, view: &status::View) {
-        let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         let serves = |state: &&ServerState| matches!(state, ServerState::Registered | ServerState::Leaving);
         let held = [
             ("zipnet_client_registry_size", view.clients.into()),
@@ -264,7 +271,7 @@ impl Collector {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 
@@ -303,7 +310,7 @@ impl State {
             return;
         }
         let Some(known) = self.nodes.get_mut(node) else { return };
-        let stored = known.remains.after(seen);
+        let stored = if self.reads_disks { known.remains.after(seen) } else { None };
         // The event itself was recorded before it was shown.
         let event = self.recorder.events().saturating_sub(1);
         self.history.add(event, now, &known.subject, seen);

@@ -1,7 +1,7 @@
 //! Observes what a server acknowledges to other servers as durable.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use zipnet_core::id::PeerId;
@@ -13,6 +13,7 @@ use zipnet_reports::properties::Seen;
 
 use super::collector::Collector;
 use crate::site::cast::NodeId;
+use crate::util::lock;
 use crate::world::network::Tap;
 use crate::world::runtime::now;
 
@@ -43,8 +44,7 @@ impl Tap for Inspector {
             }
             Channel::Consensus | Channel::Bulk if message.len() < SHORT => {
                 if let Ok(Frame::Reply(number, reply)) = decode_frame(&message)
-                    && let Some(claim) =
-                        self.asked.lock().unwrap_or_else(PoisonError::into_inner).remove(&(to, number))
+                    && let Some(claim) = lock(&self.asked).remove(&(to, number))
                     && matches!(reply, Reply::Appended | Reply::Voted { granted: true, .. })
                 {
                     self.collector.look(self.node, now(), claim);
@@ -67,7 +67,7 @@ impl Tap for Inspector {
                 Request::Vote(ballot) => Some((ballot.vote.leader_id.term, None)),
                 _ => None,
             };
-            let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut asked = lock(&self.asked);
             // A Byzantine node may reuse a request number, which makes the response ambiguous.
             if asked.remove(&(from, number)).is_none() {
                 asked.extend(claim.map(|(term, index)| ((from, number), Seen::Acknowledges { term, index })));

@@ -14,8 +14,9 @@ use zipnet_tdx::measurement::ReportData;
 
 use super::{Machines, VIEW_WAIT};
 use crate::site::cast::NodeId;
-use crate::site::platforms::{Begun, lock};
+use crate::site::platforms::Begun;
 use crate::site::{PlatformChange, Refusal};
+use crate::util::lock;
 use crate::world::runtime::{SimRuntime, now};
 
 /// How long a quote takes: a few milliseconds over vsock, up to a second through the kernel.

@@ -7,8 +7,8 @@ use zipnet_reports::{
     Counts, Exit, Line, Plan, RunResult, ScenarioResult, StepOutcome, SweepResult, Verdict, input,
 };
 
-use crate::sweep::judge::count;
 use crate::sweep::selection::Selected;
+use crate::util::count;
 
 /// What one sweep has printed.
 pub(super) struct Shard {

@@ -6,10 +6,10 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::lines::{self, Label};
 use crate::stopwatch::Stopwatch;
-use crate::sweep::judge::count;
 use crate::sweep::task::Task;
 use crate::ui::say::warn;
 use crate::ui::terminal;
+use crate::util::count;
 
 /// Without a terminal: when the first line is printed, and how long it is until each further one.
 const FIRST_LINE: Duration = Duration::from_secs(10);

@@ -4,8 +4,9 @@ use zipnet_reports::words::counted;
 use zipnet_reports::{Exit, RunResult, Seconds, Verdict};
 
 use super::lines::short_time;
-use crate::sweep::judge::{Judgement, count};
+use crate::sweep::judge::Judgement;
 use crate::sweep::task::Task;
+use crate::util::count;
 
 /// Sums over scenarios. A run that searches for a planted defect counts as passed unless it crashes: the search is judged as a
 /// whole, by a check.

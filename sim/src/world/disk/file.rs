@@ -6,11 +6,12 @@
 use core::fmt;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use zipnet_scenarios::words::Damage;
 
 use super::Crash;
+use crate::util::lock;
 use crate::world::random::Random;
 
 const PAGE: usize = 4_096;
@@ -330,7 +331,7 @@ pub(super) fn empty_database() -> io::Result<File> {
     let scratch = Scratch::default();
     let database = redb::Builder::new().create_with_backend(scratch.clone()).map_err(io::Error::other)?;
     drop(database);
-    let mut file = core::mem::take(&mut *scratch.0.lock().unwrap_or_else(PoisonError::into_inner));
+    let mut file = core::mem::take(&mut *lock(&scratch.0));
     file.sync();
     file.opened = false;
     Ok(file)
@@ -342,7 +343,7 @@ struct Scratch(Arc<Mutex<File>>);
 
 impl Scratch {
     fn act<T>(&self, act: impl FnOnce(&mut File) -> T) -> T {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut lock(&self.0))
     }
 }
 
