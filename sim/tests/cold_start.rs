@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::path::Path;
 
 use zipnet_sim::random::Random;
+
+use crate::support::{Said, in_parallel, scratch, simulator};
 
 const SEEDS: u64 = 100;
 
@@ -161,20 +161,12 @@ do = [
     Case { scenario: text, first_gone, unannounced, rotated, all_down: committee.is_subset(&down), killed }
 }
 
-fn folder() -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("cold-start");
-    std::fs::create_dir_all(&folder).unwrap();
-    folder
-}
-
 /// What became of a case, if it did not hold.
 fn failure(folder: &Path, seed: u64) -> Option<String> {
     let path = folder.join(format!("seed-{seed}.toml"));
     std::fs::write(&path, case(seed).scenario).unwrap();
-    let path = path.display().to_string();
-    let run = ["run", &path, "--seed", &seed.to_string()].map(str::to_owned);
-    let output = Command::new(env!("CARGO_BIN_EXE_zipnet-sim")).args(run).output().unwrap();
-    (!output.status.success()).then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+    let said = Said::of(simulator().arg("run").arg(path).args(["--seed", &seed.to_string()]));
+    (said.code != 0).then_some(said.out)
 }
 
 #[test]
@@ -193,23 +185,8 @@ fn a_deployment_comes_up_whatever_was_stopped_and_in_whatever_order_it_is_starte
     ] {
         assert!(drawn >= 5, "too few of some kind are drawn: {drawn}");
     }
-    let (folder, next) = (folder(), AtomicU64::new(0));
-    let mut failures = Vec::new();
-    std::thread::scope(|scope| {
-        let jobs = std::thread::available_parallelism().map_or(1, usize::from);
-        let jobs: Vec<_> = (0..jobs)
-            .map(|_| {
-                scope.spawn(|| {
-                    let seeds = std::iter::from_fn(|| {
-                        Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| *seed < SEEDS)
-                    });
-                    seeds.filter_map(|seed| failure(&folder, seed)).collect::<Vec<_>>()
-                })
-            })
-            .collect();
-        for job in jobs {
-            failures.extend(job.join().unwrap());
-        }
-    });
+    let folder = scratch("cold-start");
+    let failures: Vec<_> =
+        in_parallel(0..SEEDS, |seed| failure(&folder, seed)).into_iter().flatten().collect();
     assert!(failures.is_empty(), "{} of {SEEDS}:\n{}", failures.len(), failures.join("\n"));
 }

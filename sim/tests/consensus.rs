@@ -15,17 +15,13 @@ use zipnet_node::consensus::{
     Command, CorruptSnapshot, LogStore, Machine, MachineStore, Members, NodeId, OnEvent, Source, Types,
 };
 use zipnet_node::world::Address;
-use zipnet_sim::chain::{Log, Recorder};
 use zipnet_sim::disk::Crash;
-use zipnet_sim::network::NetworkConfig;
 use zipnet_sim::runtime::SimRuntime;
-use zipnet_sim::world::{Host, SimWorld, Simulation, simulate};
+use zipnet_sim::world::{Host, SimWorld, Simulation};
+
+use crate::world::run;
 
 type C = Types<SimRuntime>;
-
-fn run<T, F: Future<Output = T>>(seed: u64, body: impl FnOnce(Simulation) -> F) -> T {
-    simulate(seed, NetworkConfig::default(), Recorder::new(Log::Off), Arc::new(|_, _, _| {}), body)
-}
 
 fn host(simulation: &Simulation) -> Host {
     simulation.host("server-1", Address("server-1:7000".into()), PeerId([1; 32]))

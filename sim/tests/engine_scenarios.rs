@@ -1,10 +1,9 @@
 //! Scenarios through the binary: what is held, what is found, what is the same at every repeat.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
-
 use serde_json::Value;
+
+use crate::support::{Said, json_runs, read_scenario, scratch, shipped, shipped_text, simulator};
 
 const SMALL: &str = r#"
 schema = 1
@@ -29,32 +28,23 @@ say = "Rounds are finalized."
 until.rounds-finalized = { count = 3, within = "60s" }
 "#;
 
-/// A folder for one test.
-fn folder(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    std::fs::create_dir_all(&folder).unwrap();
-    folder
-}
-
 /// Writes a scenario and returns its path.
 fn scenario(test: &str, more: &str) -> String {
-    let path = folder(test).join("small.toml");
+    let path = scratch(test).join("small.toml");
     std::fs::write(&path, format!("{SMALL}{more}")).unwrap();
     path.display().to_string()
 }
 
-fn zipnet_sim(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_zipnet-sim")).args(arguments).output().unwrap()
+/// The exit code and the result lines of a sweep.
+fn run(arguments: &[&str]) -> (i32, Vec<Value>) {
+    let said = Said::of(simulator().args(["run", "--format", "json"]).args(arguments));
+    (said.code, json_runs(&said.out))
 }
 
-/// The result lines of a sweep.
-fn run(arguments: &[&str]) -> (Option<i32>, Vec<Value>) {
-    let mut all = vec!["run", "--format", "json"];
-    all.extend(arguments);
-    let output = zipnet_sim(&all);
-    let text = String::from_utf8(output.stdout).unwrap();
-    let lines = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    (output.status.code(), lines.filter(|line| line.get("chain").is_some()).collect())
+/// The exit code of a command, and what it prints.
+fn said(arguments: &[&str]) -> (i32, String) {
+    let said = Said::of(simulator().args(arguments));
+    (said.code, said.all())
 }
 
 fn verdict(line: &Value) -> &str {
@@ -70,8 +60,7 @@ fn a_branch_has_the_past_of_its_run_and_another_future() {
     let path = scenario("branch", "");
     let events = |branch: &[&str]| {
         let one = ["one", "--scenario", &path, "--seed", "1", "--window", "0..3000"];
-        let output = zipnet_sim(&[&one[..], branch].concat());
-        let result: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let result: Value = serde_json::from_str(&Said::of(simulator().args(one).args(branch)).out).unwrap();
         result["window"].as_array().unwrap().clone()
     };
     let run = events(&[]);
@@ -87,7 +76,7 @@ fn a_branch_has_the_past_of_its_run_and_another_future() {
 #[test]
 fn rounds_are_finalized_and_counted() {
     let (code, lines) = run(&[&scenario("finalized", ""), "--seeds", "2"]);
-    assert_eq!(code, Some(0));
+    assert_eq!(code, 0);
     assert_eq!(lines.len(), 2);
     for line in &lines {
         assert_eq!(verdict(line), "held");
@@ -104,7 +93,7 @@ fn rounds_are_finalized_and_counted() {
 fn a_run_is_a_function_of_scenario_and_seed() {
     let path = scenario("repeat", "");
     let (code, alone) = run(&[&path, "--seed", "1", "--check-determinism", "1"]);
-    assert_eq!(code, Some(0));
+    assert_eq!(code, 0);
     let (_, sweep) = run(&[&path, "--seeds", "2", "--jobs", "2"]);
     let again = sweep.iter().find(|line| line["seed"] == 1).unwrap();
     assert_eq!(alone[0]["chain"], again["chain"]);
@@ -116,7 +105,7 @@ fn what_depends_on_more_than_the_seed_is_noticed() {
     let path = scenario("disturbed", "");
     for defect in ["wall-clock-read", "map-iteration"] {
         let (code, _) = run(&[&path, "--seed", "0", "--defect", defect, "--check-determinism", "1"]);
-        assert_eq!(code, Some(5), "{defect}");
+        assert_eq!(code, 5, "{defect}");
     }
 }
 
@@ -141,7 +130,7 @@ times = 2
 do.pause = { target = "client-2", mean_gap = "100ms", lasts = "100ms" }
 "#;
     let (code, lines) = run(&[&scenario("times", more), "--seed", "0"]);
-    assert_eq!((code, verdict(&lines[0])), (Some(0), "held"));
+    assert_eq!((code, verdict(&lines[0])), (0, "held"));
     let faults = &lines[0]["faults"];
     assert_eq!(faults["twice"], 6);
     assert!(faults["restless"].as_u64().unwrap() > 30, "{faults}");
@@ -154,7 +143,7 @@ fn a_wait_that_does_not_end_is_not_converged() {
         "[[step]]\nid = \"never\"\nsay = \"Nobody ends.\"\nuntil.exited = { node = \"server-1\", code = 0, within = \"3s\" }\n",
     );
     let (code, lines) = run(&[&path, "--seed", "0"]);
-    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (Some(6), "not-converged", "never"));
+    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (6, "not-converged", "never"));
     assert_eq!(lines[0]["failure"]["line"], 25);
 }
 
@@ -167,19 +156,19 @@ fn a_wait_for_what_is_so_already_is_inconclusive() {
     let wait = "do.wait = { for = \"1s\" }\n";
     let table = [
         // The act changes nothing.
-        (step(wait, voters), Some(3)),
+        (step(wait, voters), 3),
         // A step that only waits says how things are.
-        (step("", voters), Some(0)),
+        (step("", voters), 0),
         // The act undoes what it is waited for.
-        (step("do.restart = { node = \"server:all\" }\n", "leader = { within = \"60s\" }"), Some(0)),
+        (step("do.restart = { node = \"server:all\" }\n", "leader = { within = \"60s\" }"), 0),
         // Nothing of the kind was so before.
-        (step(wait, "rounds-finalized = { count = 1, within = \"60s\" }"), Some(0)),
+        (step(wait, "rounds-finalized = { count = 1, within = \"60s\" }"), 0),
     ];
     for (place, (more, expected)) in table.into_iter().enumerate() {
         let path = scenario(&format!("vain-{place}"), &more);
         let (code, lines) = run(&[&path, "--seed", "0"]);
         assert_eq!(code, expected, "{more}");
-        if expected == Some(3) {
+        if expected == 3 {
             assert_eq!((verdict(&lines[0]), property(&lines[0])), ("inconclusive", "vain"));
             let detail = lines[0]["failure"]["detail"].as_str().unwrap();
             assert!(detail.starts_with("not judged: voters was already true before the `do`"), "{detail}");
@@ -193,7 +182,7 @@ fn a_vote_of_a_lost_disk_is_no_voter() {
                 do = [{ crash = { node = \"server-3\", disk = \"lose-all\" } }, { wipe = { node = \"server-3\" } }]\n\
                 check.voters = { exactly = 3 }\n";
     let (code, lines) = run(&[&scenario("lost-disk", lost), "--seed", "0"]);
-    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (Some(1), "violated", "lost"));
+    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (1, "violated", "lost"));
     let detail = lines[0]["failure"]["detail"].as_str().unwrap();
     assert!(detail.contains("the vote of server-3 belongs to a lost disk"), "{detail}");
 }
@@ -203,7 +192,7 @@ fn a_check_that_does_not_hold_is_a_violation() {
     let path =
         scenario("checks", "[[step]]\nid = \"two\"\nsay = \"Two lead.\"\ncheck.leaders = { exactly = 2 }\n");
     let (code, lines) = run(&[&path, "--seed", "0"]);
-    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (Some(1), "violated", "two"));
+    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (1, "violated", "two"));
     assert_eq!(lines[0]["failure"]["sentence"], "Two lead.");
 }
 
@@ -216,7 +205,7 @@ fn a_process_that_ends_unasked_is_a_violation() {
          { wait = { for = \"20s\" } }]\n",
     );
     let (code, lines) = run(&[&path, "--seed", "0"]);
-    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (Some(1), "violated", "unexpected-exit"));
+    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (1, "violated", "unexpected-exit"));
     assert_eq!(lines[0]["failure"]["node"], "server-3");
 }
 
@@ -227,16 +216,16 @@ fn a_limit_makes_a_run_inconclusive() {
     std::fs::write(&path, text.replace("[topology]\n", "[limits]\nmax_events = 500\n\n[topology]\n"))
         .unwrap();
     let (code, lines) = run(&[&path, "--seed", "0"]);
-    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (Some(3), "inconclusive", "max_events"));
+    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (3, "inconclusive", "max_events"));
 }
 
 #[test]
 fn a_defect_is_found_under_the_name_of_its_property() {
     let path = scenario("defect", "");
     let (code, lines) = run(&[&path, "--seed", "0", "--defect", "chain-records"]);
-    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (Some(1), "violated", "chain"));
+    assert_eq!((code, verdict(&lines[0]), property(&lines[0])), (1, "violated", "chain"));
     let (code, _) = run(&[&path, "--seed", "0", "--defect", "no-such-thing"]);
-    assert_eq!(code, Some(78));
+    assert_eq!(code, 78);
 }
 
 #[test]
@@ -258,7 +247,7 @@ fn what_a_server_refuses_lasts_as_long_as_its_disk() {
     {
         let path = scenario(&format!("state-{name}"), &format!("{refuse}{steps}"));
         let (code, lines) = run(&[&path, "--seed", "0"]);
-        assert_eq!(code, Some(0), "{name}: {}", lines[0]["failure"]);
+        assert_eq!(code, 0, "{name}: {}", lines[0]["failure"]);
     }
 }
 
@@ -302,9 +291,9 @@ do.wait = { for = "60s" }
     let two = std::fs::read_to_string(&path).unwrap();
     let two = two.replace("aggregators = 1", "aggregators = 2\ndown = [\"aggregator-2\"]");
     std::fs::write(&path, two).unwrap();
-    let out = folder("anew").join("out");
+    let out = scratch("anew").join("out");
     let (code, lines) = run(&[&path, "--seed", "1", "--out", out.to_str().unwrap()]);
-    assert_eq!(code, Some(0), "{lines:?}");
+    assert_eq!(code, 0, "{lines:?}");
     let events = std::fs::read_to_string(out.join("anew/small/1/events.log")).unwrap();
     let (_, back) = events.split_once("note step back").unwrap();
     let (linked, unlinked) = (r#"{"event":"linked""#, r#"{"event":"unlinked""#);
@@ -315,15 +304,14 @@ do.wait = { for = "60s" }
 
 #[test]
 fn what_a_leader_without_a_vote_does_to_the_log_costs_nobody_his_anonymity() {
-    let shipped = |name: &str| {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(name);
-        let text = std::fs::read_to_string(path).unwrap();
+    let judged_by_anonymity = |name: &str| {
+        let text = shipped_text(name);
         let (head, _) = text.split_once("[[expect]]").unwrap();
         head.replacen("prose =", "judged_by = [\"anonymity\"]\nprose =", 1)
     };
     let alone = |name: &str, defect: &str, seeds: &str| {
-        let path = folder("alone").join(name.rsplit('/').next().unwrap());
-        std::fs::write(&path, shipped(name)).unwrap();
+        let path = scratch("alone").join(name.rsplit('/').next().unwrap());
+        std::fs::write(&path, judged_by_anonymity(name)).unwrap();
         run(&[&path.display().to_string(), "--seeds", seeds, "--defect", defect]).1
     };
     // By itself it ends at `one-leader`, as its canary shows.
@@ -345,7 +333,7 @@ fn what_a_leader_without_a_vote_does_to_the_log_costs_nobody_his_anonymity() {
 #[test]
 fn nobody_sees_from_outside_whether_a_client_writes() {
     let (code, lines) = run(&[&scenario("unlinkable", ""), "--seeds", "3", "--unlink"]);
-    assert_eq!(code, Some(0), "{lines:?}");
+    assert_eq!(code, 0, "{lines:?}");
     assert!(lines.iter().all(|line| line["unlinked"] == true), "{lines:?}");
     let silent = ["--seeds", "3", "--unlink", "--defect", "cover-sent"];
     let (_, lines) = run(&[&[&*scenario("no-cover", "")], &silent[..]].concat());
@@ -377,11 +365,11 @@ fn every_kind_of_leak_tells_two_runs_apart() {
 
 #[test]
 fn a_run_of_a_swarm_is_repeated_by_its_command_its_trace_and_its_resolved_scenario() {
-    let (file, out) = (scenario("swarm", ""), folder("swarm").display().to_string());
+    let (file, out) = (scenario("swarm", ""), scratch("swarm").display().to_string());
     let planted = ["--seed", "2", "--defect", "chain-records"];
     let (_, first) = run(&[&[&file, "--swarm", "--traces", &out, "--out", &out], &planted[..]].concat());
     assert!(first[0]["failure"]["reproduce"].as_str().unwrap().contains(" --swarm "), "{first:?}");
-    assert_eq!(said(&["replay", &format!("{out}/swarm-small-seed-2.trace")]).0, Some(0));
+    assert_eq!(said(&["replay", &format!("{out}/swarm-small-seed-2.trace")]).0, 0);
     let (_, again) = run(&[&[&*format!("{out}/swarm/small/2/scenario.toml")], &planted[..]].concat());
     assert_eq!(again[0]["chain"], first[0]["chain"]);
 }
@@ -392,18 +380,10 @@ fn pads_that_follow_from_the_identity_are_guessed() {
     assert!(lines[0]["failure"]["detail"].as_str().unwrap().contains("without its round key"), "{lines:?}");
 }
 
-/// What a command prints, and its exit code.
-fn said(arguments: &[&str]) -> (Option<i32>, String) {
-    let output = zipnet_sim(arguments);
-    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
-}
-
 #[test]
 fn a_scenario_that_lists_the_choices_of_a_run_has_the_same_run() {
-    let folder = folder("choices");
-    let soak = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/faults/soak.toml"))
-        .unwrap();
-    let soak = soak.replacen("time_limit = \"20m\"", "time_limit = \"90s\"", 1);
+    let folder = scratch("choices");
+    let soak = shipped_text("faults/soak.toml").replacen("time_limit = \"20m\"", "time_limit = \"90s\"", 1);
     let (file, traces) = (folder.join("soak.toml").display().to_string(), folder.display().to_string());
     let made = |choices: Option<&[&str]>, more: &[&str]| {
         let listed = choices.map(|choices| format!("choices = {choices:?}\n")).unwrap_or_default();
@@ -427,20 +407,20 @@ fn a_scenario_that_lists_the_choices_of_a_run_has_the_same_run() {
 
 #[test]
 fn a_run_that_goes_on_after_its_procedure_ends_within_its_limit() {
-    let file = folder("lingers").join("short.toml").display().to_string();
+    let file = scratch("lingers").join("short.toml").display().to_string();
     std::fs::write(
         &file,
         format!("choices = [\"run end #0 lingers=1\"]{SMALL}[limits]\ntime_limit = \"40s\""),
     )
     .unwrap();
     let (code, lines) = run(&[&file, "--seed", "0"]);
-    assert!(code == Some(0) && lines[0]["lingered_s"].as_f64() > Some(1.0), "{lines:?}");
+    assert!(code == 0 && lines[0]["lingered_s"].as_f64() > Some(1.0), "{lines:?}");
 }
 
 #[test]
 fn what_is_read_is_not_written_over() {
     let file = scenario("kept", "");
-    let traces = folder("kept").display().to_string();
+    let traces = scratch("kept").display().to_string();
     run(&[&file, "--seed", "0", "--defect", "chain-records", "--traces", &traces]);
     let (trace, beside) =
         (format!("{traces}/kept-small-seed-0.trace"), format!("{traces}/kept-small-seed-0.toml"));
@@ -451,24 +431,24 @@ fn what_is_read_is_not_written_over() {
         ("crash", &file, &file),
     ] {
         let (code, text) = said(&[command, input, "--out", out]);
-        assert!(code == Some(78) && text.contains("would be overwritten"), "{command}: {text}");
+        assert!(code == 78 && text.contains("would be overwritten"), "{command}: {text}");
     }
 }
 
 #[test]
 fn a_write_that_is_not_synced_shows_at_a_crash_point() {
     let more = "[[step]]\nid = \"more\"\nsay = \"One more.\"\nuntil.rounds-finalized = { count = 1, within = \"60s\" }\n";
-    let (file, out) = (scenario("crash", more), folder("crash").join("crashed.toml").display().to_string());
+    let (file, out) = (scenario("crash", more), scratch("crash").join("crashed.toml").display().to_string());
     let (code, text) = said(&["crash", &file, "--step", "more", "--defect", "append-synced", "--out", &out]);
-    assert!(code == Some(1) && text.contains("The scenario fails if server-"), "{text}");
+    assert!(code == 1 && text.contains("The scenario fails if server-"), "{text}");
     let (_, again) = run(&[&out, "--seed", "0", "--defect", "append-synced"]);
     assert_eq!(again[0]["failure"]["property"], "durability");
     let (_, sound) = run(&[&out, "--seed", "0"]);
     assert_eq!(verdict(&sound[0]), "held");
 
     let (code, text) = said(&["crash", &file, "--step", "more"]);
-    assert!(code == Some(0) && text.contains("were visited (100 %)"), "{text}");
-    assert_eq!(said(&["crash", &file, "--step", "none"]).0, Some(78));
+    assert!(code == 0 && text.contains("were visited (100 %)"), "{text}");
+    assert_eq!(said(&["crash", &file, "--step", "none"]).0, 78);
 }
 
 #[test]
@@ -477,22 +457,22 @@ fn the_trace_of_a_long_run_has_its_end_and_a_replay_brings_back_the_rest() {
         "long",
         "[[step]]\nid = \"wait\"\nsay = \"Too long.\"\ndo.wait = { for = \"9m\" }\n[limits]\nmax_events = 70000\n",
     );
-    let traces = folder("long").display().to_string();
+    let traces = scratch("long").display().to_string();
     run(&[&file, "--seed", "0", "--traces", &traces]);
     let (short, whole) = (format!("{traces}/long-small-seed-0.trace"), format!("{traces}/whole.trace"));
     let (_, shown) = said(&["show", &short]);
     assert!(shown.contains("lacks most events before") && shown.contains(" server-1 "), "{shown}");
-    assert_eq!(said(&["replay", &short, "--until", "1s"]).0, Some(4));
-    assert_eq!(said(&["query", &short, "--event", "LogStarted"]).0, Some(3));
-    assert_eq!(said(&["replay", &short, "--out", &whole]).0, Some(0));
+    assert_eq!(said(&["replay", &short, "--until", "1s"]).0, 4);
+    assert_eq!(said(&["query", &short, "--event", "LogStarted"]).0, 3);
+    assert_eq!(said(&["replay", &short, "--out", &whole]).0, 0);
     let events = |trace| said(&["show", trace, "--events"]).1.lines().count();
     assert!(events(&short) < 66_000 && events(&whole) > 70_000);
-    assert_eq!(said(&["diff", &short, &whole]).0, Some(0));
+    assert_eq!(said(&["diff", &short, &whole]).0, 0);
 }
 
 #[test]
 fn runs_branch_where_something_rare_has_happened() {
-    assert_eq!(said(&["branch", &scenario("no-branch", "")]).0, Some(4));
+    assert_eq!(said(&["branch", &scenario("no-branch", "")]).0, 4);
     let file = scenario(
         "branches",
         r#"
@@ -520,12 +500,12 @@ sometimes.fault-fired = { fault = "reset" }
 "#,
     );
     let (code, text) = said(&["branch", &file, "--branches", "4"]);
-    assert!(code == Some(0) && text.contains("4 of 4 runs held from there, 4 of them distinct"), "{text}");
+    assert!(code == 0 && text.contains("4 of 4 runs held from there, 4 of them distinct"), "{text}");
 
     // The run itself holds, and one of its branches does not.
     let (code, text) = said(&["branch", &file, "--defect", "append-synced"]);
     let again: Vec<_> = text.lines().last().unwrap().split_whitespace().skip(1).collect();
-    assert!(code == Some(1) && again.contains(&"--branches"), "{text}");
+    assert!(code == 1 && again.contains(&"--branches"), "{text}");
     assert_eq!(said(&again), (code, text.clone()));
 }
 
@@ -544,13 +524,10 @@ fn the_models_object_to_a_broken_rule() {
         ("faults/staged-rounds", "roster-signed", "seals, although part of the roster has not signed"),
         ("faults/staged-rounds", "client-floor", "seals, although"),
     ] {
-        let text =
-            std::fs::read_to_string(format!("{}/../scenarios/{file}.toml", env!("CARGO_MANIFEST_DIR")))
-                .unwrap();
-        let mut scenario = zipnet_scenarios::read(file, &text).unwrap();
+        let mut scenario = read_scenario(&shipped(&format!("{file}.toml")));
         (scenario.canary, scenario.expects) = (None, Vec::new());
         scenario.judged_by = Some([zipnet_scenarios::words::Property::Model].into());
-        let path = folder("model").join("judged.toml");
+        let path = scratch("model").join("judged.toml");
         std::fs::write(&path, scenario.to_toml()).unwrap();
         let (_, text) = said(&["run", path.to_str().unwrap(), "--seeds", "2", "--defect", defect]);
         let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");

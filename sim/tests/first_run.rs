@@ -4,45 +4,41 @@
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
-use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use regex_lite::Regex;
-use serde_json::Value;
 
-const SIM: &str = env!("CARGO_BIN_EXE_zipnet-sim");
+use crate::folder::Folder;
+use crate::support::{SIM, Said, has, json_lines, json_runs, shipped};
 
 #[test]
 fn builtin_scenarios_are_selected_by_suite_or_name() {
-    let here = Folder::new("select");
-    let count = |suite: &str| {
-        zipnet_scenarios::list(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(suite))
-            .unwrap()
-            .len()
-    };
+    let here = Folder::temporary();
+    let count = |suite: &str| zipnet_scenarios::list(&shipped(suite)).unwrap().len();
     for (arguments, expected) in [
         ("list --builtin", count("runbooks")),
         ("check --builtin misuse --builtin canaries", count("misuse") + count("canaries")),
         ("check --builtin cold-start --builtin 01-cold-start --builtin runbooks/01-cold-start", 1),
     ] {
-        assert_eq!(here.sim(arguments, 0).out.lines().count(), expected, "{arguments}");
+        assert_eq!(here.exits(arguments, 0).out.lines().count(), expected, "{arguments}");
     }
-    assert!(here.sim("list --builtin", 0).out.starts_with("runbooks/01-cold-start "));
-    has(&here.sim("run --builtin cold-strat", 78).err, "did you mean:\n    runbooks/01-cold-start\n");
-    has(&here.sim("run --builtin crossed", 78).err, "matches several built-in scenarios");
-    has(&here.sim("run --builtin --tag none", 4).err, "in --builtin runbooks has the tag none");
-    has(&here.sim("crash --builtin misuse", 78).err, "expected one scenario, found a suite");
-    has(&here.sim("run scenarios/runbooks", 78).err, "use `--builtin runbooks`");
-    has(&here.sim("run", 78).err, "--builtin");
-    has(&here.sim("check missing.toml", 78).err, "zipnet-sim list --builtin");
+    assert!(here.exits("list --builtin", 0).out.starts_with("runbooks/01-cold-start "));
+    has(&here.exits("run --builtin cold-strat", 78).err, "did you mean:\n    runbooks/01-cold-start\n");
+    has(&here.exits("run --builtin crossed", 78).err, "matches several built-in scenarios");
+    has(&here.exits("run --builtin --tag none", 4).err, "in --builtin runbooks has the tag none");
+    has(&here.exits("crash --builtin misuse", 78).err, "expected one scenario, found a suite");
+    has(&here.exits("run scenarios/runbooks", 78).err, "use `--builtin runbooks`");
+    has(&here.exits("run", 78).err, "--builtin");
+    has(&here.exits("check missing.toml", 78).err, "zipnet-sim list --builtin");
 }
 
 #[test]
 fn a_builtin_run_is_the_run_of_its_file() {
-    let here = Folder::new("same");
-    fs::write(here.0.join("copy.toml"), include_str!("../../scenarios/runbooks/01-cold-start.toml")).unwrap();
-    let said = here.sim("run copy.toml --builtin cold-start --seed 3 --check-determinism 0 --format json", 0);
-    let runs: Vec<_> = json(&said.out).into_iter().filter(|line| line["kind"] == "run").collect();
+    let here = Folder::temporary();
+    here.write("copy.toml", include_str!("../../scenarios/runbooks/01-cold-start.toml"));
+    let said =
+        here.exits("run copy.toml --builtin cold-start --seed 3 --check-determinism 0 --format json", 0);
+    let runs = json_runs(&said.out);
     assert_eq!(runs.len(), 2);
     assert_eq!((&runs[0]["chain"], &runs[0]["text"]), (&runs[1]["chain"], &runs[1]["text"]));
     assert!(runs.iter().any(|run| run["scenario"] == "builtin:runbooks/01-cold-start.toml"));
@@ -50,8 +46,8 @@ fn a_builtin_run_is_the_run_of_its_file() {
 
 #[test]
 fn a_builtin_failure_is_repeated_by_its_printed_commands() {
-    let here = Folder::new("failure");
-    let said = here.sim("run --builtin cold-start --seeds 4 --defect chain-records --traces t/new", 1);
+    let here = Folder::temporary();
+    let said = here.exits("run --builtin cold-start --seeds 4 --defect chain-records --traces t/new", 1);
     matches(&said.out, r"(?m)^   FAIL \[.{6}\] runbooks/01-cold-start  4 of 4 failed$");
     has(&said.out, "failed seeds: 0, 1, 2, 3\n");
     said.fits();
@@ -59,55 +55,56 @@ fn a_builtin_failure_is_repeated_by_its_printed_commands() {
         let mut commands = said.out.lines().filter_map(|line| line.trim().strip_prefix("zipnet-sim "));
         commands.find(|command| command.starts_with(start)).unwrap()
     };
-    has(&here.sim(printed("run --builtin runbooks/01-cold-start --seed "), 1).out, "chain at event");
-    here.sim(printed("show "), 0);
+    has(&here.exits(printed("run --builtin runbooks/01-cold-start --seed "), 1).out, "chain at event");
+    here.exits(printed("show "), 0);
     let trace = "t/new/runbooks-01-cold-start-seed-0.trace";
-    let replayed = here.sim(&format!("replay {trace} --out r/new/again.trace"), 0);
+    let replayed = here.exits(&format!("replay {trace} --out r/new/again.trace"), 0);
     has(&replayed.out, "the same run");
     replayed.fits();
-    here.sim(
+    here.exits(
         "shrink --builtin cold-start --seed 0 --defect chain-records --wall-budget 1ms --out s/new/a.toml",
         0,
     );
-    here.sim(&format!("export {trace} --to html --out e/new/a.html"), 0);
-    here.holds(&["r/new/again.trace", "s/new/a.toml", "s/new/a.trace", "e/new/a.html"]);
+    here.exits(&format!("export {trace} --to html --out e/new/a.html"), 0);
+    assert_written(&here, &["r/new/again.trace", "s/new/a.toml", "s/new/a.trace", "e/new/a.html"]);
 
     // Times in a trace.
-    here.sim(&format!("replay {trace} --until 500ms"), 0);
-    has(&here.sim(&format!("replay {trace} --until 1m30s"), 4).err, "before 90.000 s");
-    here.sim(&format!("query {trace} --event RoundFinalized --before violated --within 2.5s"), 0);
+    here.exits(&format!("replay {trace} --until 500ms"), 0);
+    has(&here.exits(&format!("replay {trace} --until 1m30s"), 4).err, "before 90.000 s");
+    here.exits(&format!("query {trace} --event RoundFinalized --before violated --within 2.5s"), 0);
     let nanos = |flags: &str| -> Vec<u64> {
-        let events = json(&here.sim(&format!("export {trace} --to ndjson{flags}"), 0).out);
+        let events = json_lines(&here.exits(&format!("export {trace} --to ndjson{flags}"), 0).out);
         events.iter().map(|event| event["nanos"].as_u64().unwrap()).collect()
     };
     let mut between = nanos("");
     between.retain(|nanos| (500..=2_500).contains(&(nanos / 1_000_000)));
     assert!(!between.is_empty());
     assert_eq!(nanos(" --from 500ms --until 2.5s"), between);
-    has(&here.sim(&format!("export {trace} --to ndjson --until 1m30s"), 78).err, "before 90.000 s");
-    has(&here.sim(&format!("export {trace} --to html --out {trace}"), 78).err, "would be overwritten");
+    has(&here.exits(&format!("export {trace} --to ndjson --until 1m30s"), 78).err, "before 90.000 s");
+    has(&here.exits(&format!("export {trace} --to html --out {trace}"), 78).err, "would be overwritten");
 }
 
 #[test]
 fn builtin_shards_are_merged_into_new_folders() {
-    let here = Folder::new("shards");
+    let here = Folder::temporary();
     for shard in [1, 2] {
         let said =
-            here.sim(&format!("run --builtin all-return --seeds 2 --shard {shard}/2 --format json"), 0);
-        fs::write(here.0.join(format!("{shard}.jsonl")), said.out).unwrap();
+            here.exits(&format!("run --builtin all-return --seeds 2 --shard {shard}/2 --format json"), 0);
+        here.write(&format!("{shard}.jsonl"), said.out);
     }
-    let said = here.sim("merge 1.jsonl 2.jsonl --junit a/b/j.xml --report c/r.html --statement d/s.json", 0);
+    let said =
+        here.exits("merge 1.jsonl 2.jsonl --junit a/b/j.xml --report c/r.html --statement d/s.json", 0);
     matches(&said.out, r"(?m)^   PASS \[.{6}\] regressions/all-return  2 passed$");
     said.fits();
-    here.holds(&["a/b/j.xml", "c/r.html", "d/s.json"]);
+    assert_written(&here, &["a/b/j.xml", "c/r.html", "d/s.json"]);
 
-    let early = here.sim("merge 1.jsonl 2.jsonl --report 1.jsonl/r.html", 78);
+    let early = here.exits("merge 1.jsonl 2.jsonl --report 1.jsonl/r.html", 78);
     has(&early.err, "failed to write 1.jsonl/r.html: 1.jsonl is a file, not a folder");
     assert_eq!(early.out, "");
 
     // A disk that fills up later.
     let mut late = here.command("merge 1.jsonl 2.jsonl --junit /dev/full --report r.html --format json");
-    let late = Said::of(late.env("GITHUB_STEP_SUMMARY", "g/summary.md"), 1);
+    let late = Said::of(late.env("GITHUB_STEP_SUMMARY", "g/summary.md")).exits(1);
     has(&late.err, "error: failed to write /dev/full");
     for text in [&late.out, &late.err, &here.read("g/summary.md"), &here.read("r.html")] {
         has(text, "results could not be written");
@@ -118,26 +115,26 @@ fn builtin_shards_are_merged_into_new_folders() {
 
 #[test]
 fn every_output_is_checked_before_anything_runs() {
-    let here = Folder::new("outputs");
-    fs::write(here.0.join("file"), "").unwrap();
+    let here = Folder::temporary();
+    here.write("file", "");
     let sweep = ["--junit", "--report", "--statement", "--out", "--traces", "--save-baseline"];
     let sweep = sweep.map(|flag| format!("run --builtin {flag}"));
     let others = ["crash", "branch", "shrink --seed 0", "explain --seed 0"];
     let others = others.map(|command| format!("{command} --builtin server-offline --out"));
     for command in sweep.iter().chain(&others) {
-        let said = here.sim(&format!("{command} file/below"), 78);
+        let said = here.exits(&format!("{command} file/below"), 78);
         has(&said.err, "error: failed to write file/below");
         assert_eq!(said.out, "", "{command}");
     }
-    here.sim("doctor --out new/folder", 0).fits();
+    here.exits("doctor --out new/folder", 0).fits();
     assert_eq!(fs::read_dir(here.0.join("new/folder")).unwrap().count(), 0);
 }
 
 #[test]
 fn a_green_sweep_has_a_line_for_each_scenario_and_counters_on_request() {
-    let here = Folder::new("green");
+    let here = Folder::temporary();
     let saved = here
-        .sim("run --builtin all-return --seeds 5 --jobs 2 --save-baseline b/base.jsonl --junit j/j.xml", 0);
+        .exits("run --builtin all-return --seeds 5 --jobs 2 --save-baseline b/base.jsonl --junit j/j.xml", 0);
     matches(
         &saved.out,
         r"^Running 1 scenario, 2 runs at a time
@@ -151,15 +148,15 @@ Summary \[.{6}\] 1 scenario: 1 passed
 5 passed, 0 failed
 $",
     );
-    here.holds(&["b/base.jsonl", "j/j.xml"]);
+    assert_written(&here, &["b/base.jsonl", "j/j.xml"]);
     let verbose =
-        here.sim("run --builtin all-return --seeds 5 --baseline b/base.jsonl --verbose --color always", 0);
+        here.exits("run --builtin all-return --seeds 5 --baseline b/base.jsonl --verbose --color always", 0);
     has(&verbose.out, "rounds finalized ");
     has(&verbose.out, "\x1b[32m\x1b[1m   PASS\x1b[0m");
     verbose.fits();
 
     let hunts = "run --builtin floor-of-one --builtin canaries/chain-records --control --seed 0 --check-determinism 0";
-    let hunted = here.sim(hunts, 0);
+    let hunted = here.exits(hunts, 0);
     matches(
         &hunted.out,
         r"misuse/11-floor-of-one  2 passed\n   PASS \[.{6}\] canaries/chain-records  2 passed\n",
@@ -170,14 +167,14 @@ $",
 
 #[test]
 fn a_terminal_gets_a_bar_that_fits_and_colour_unless_that_is_turned_off() {
-    let here = Folder::new("terminal");
+    let here = Folder::temporary();
     let on_terminal = |no_color: &str, arguments: &str| {
         let spawn = "import pty, signal, sys; signal.alarm(120); pty.spawn(sys.argv[1:])";
         let script = format!("stty rows 24 cols 50; exec \"$0\" {arguments}");
         let mut python = Command::new("python3");
         python.args(["-c", spawn, "sh", "-c", &script, SIM]).current_dir(&here.0);
         python.env("TERM", "xterm").env("NO_COLOR", no_color).env_remove("GITHUB_STEP_SUMMARY");
-        Said::of(&mut python, 0).out
+        Said::of(&mut python).exits(0).out
     };
     let screen = on_terminal("", "run --builtin all-return --seeds 2 --jobs 1");
     matches(&screen, r"\[[=> ]+\] 1/2 runs, ETA \d");
@@ -194,7 +191,7 @@ fn a_terminal_gets_a_bar_that_fits_and_colour_unless_that_is_turned_off() {
 
 #[test]
 fn progress_is_printed_now_and_then_without_a_terminal() {
-    let here = Folder::new("progress");
+    let here = Folder::temporary();
     let mut sweep = here.command("run --builtin all-return --seeds 100000 --jobs 1 --wall-budget 1m");
     let mut sweep = sweep.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let mut line = String::new();
@@ -206,45 +203,46 @@ fn progress_is_printed_now_and_then_without_a_terminal() {
 
 #[test]
 fn init_writes_a_scenario_that_passes_and_never_overwrites() {
-    let here = Folder::new("init");
-    let said = here.sim("init new/project", 0);
+    let here = Folder::temporary();
+    let said = here.exits("init new/project", 0);
     said.fits();
-    let project = Folder(here.0.join("new/project"));
+    let project = Folder::at(here.0.join("new/project"));
     let next: Vec<_> = said.out.lines().filter_map(|line| line.strip_prefix("    zipnet-sim ")).collect();
     assert_eq!(next, ["check scenarios", "run scenarios --seeds 5"]);
-    next.iter().for_each(|command| project.sim(command, 0).fits());
+    next.iter().for_each(|command| project.exits(command, 0).fits());
 
     let (scenario, workflow) = ("scenarios/restart-a-server.toml", ".github/workflows/zipnet-scenarios.yml");
     let spellings = format!("list scenarios ./{scenario} ../project/{scenario}");
-    assert_eq!(project.sim(&spellings, 0).out.lines().count(), 1);
+    assert_eq!(project.exits(&spellings, 0).out.lines().count(), 1);
 
     // The failure that a comment suggests.
     let failing = project.read(scenario).replace("\"1m30s\"", "\"1s\"");
-    fs::write(project.0.join(scenario), &failing).unwrap();
-    project.sim("run scenarios --seed 0", 6).fits();
+    project.write(scenario, &failing);
+    project.exits("run scenarios --seed 0", 6).fits();
 
     let text = project.read(workflow);
     has(&text, r#"RUSTFLAGS="--cfg madsim" cargo install --locked --git "$ZIPNET_GIT_URL" zipnet-sim"#);
     has(&text, &format!("RUSTUP_TOOLCHAIN: \"{}\"", env!("CARGO_PKG_RUST_VERSION")));
     let first_step = text.split("run: |\n").nth(1).unwrap().split("\n\n").next().unwrap();
-    let unset = Said::of(Command::new("bash").args(["-ec", first_step]).env("ZIPNET_GIT_URL", ""), 1);
+    let unset = Said::of(Command::new("bash").args(["-ec", first_step]).env("ZIPNET_GIT_URL", "")).exits(1);
     has(&unset.out, "::error::Set the repository variable ZIPNET_GIT_URL");
 
     fs::remove_file(project.0.join(workflow)).unwrap();
-    has(&project.sim("init .", 78).err, "already exists; nothing was written");
+    has(&project.exits("init .", 78).err, "already exists; nothing was written");
     assert_eq!(project.read(scenario), failing);
     assert!(!project.0.join(workflow).exists());
 }
 
 #[test]
 fn durations_in_variables_reach_nodes_however_they_are_written() {
-    let here = Folder::new("variables");
-    here.sim("init .", 0);
+    let here = Folder::temporary();
+    here.exits("init .", 0);
     let starter = here.read("scenarios/restart-a-server.toml");
     let chain = |period: &str, deadline: &str| {
         let text = starter.replace("PERIOD = \"2s", period).replace("DEADLINE = \"10s", deadline);
-        fs::write(here.0.join("a.toml"), text).unwrap();
-        json(&here.sim("run a.toml --seed 0 --check-determinism 0 --format json", 0).out)[0]["chain"].clone()
+        here.write("a.toml", text);
+        json_lines(&here.exits("run a.toml --seed 0 --check-determinism 0 --format json", 0).out)[0]["chain"]
+            .clone()
     };
     assert_eq!(
         chain("PERIOD = \"2.5s", "DEADLINE = \"0m10s"),
@@ -254,24 +252,24 @@ fn durations_in_variables_reach_nodes_however_they_are_written() {
 
 #[test]
 fn help_is_grouped_and_wrapped() {
-    let here = Folder::new("help");
-    let help = here.sim("--help", 0);
+    let here = Folder::temporary();
+    let help = here.exits("--help", 0);
     has(&help.out, "Run scenarios:\n  run  ");
     assert!(help.out.lines().all(|line| line.len() <= 80) && !help.out.contains('\x1b'), "{}", help.out);
     let commands = Regex::new(r"(?m)^  ([a-z]+)  ").unwrap();
     let commands: Vec<_> = commands.captures_iter(&help.out).map(|found| found[1].to_owned()).collect();
     assert!(commands.len() > 15, "{commands:?}");
     for command in commands {
-        Said::of(here.command(&format!("help {command}")).env("COLUMNS", "300"), 0).fits();
+        Said::of(here.command(&format!("help {command}")).env("COLUMNS", "300")).exits(0).fits();
     }
-    here.sim("run -h", 0).fits();
-    has(&here.sim("--color always --help", 0).out, "\x1b[");
-    has(&here.sim("run --color=always --help", 0).out, "\x1b[");
+    here.exits("run -h", 0).fits();
+    has(&here.exits("--color always --help", 0).out, "\x1b[");
+    has(&here.exits("run --color=always --help", 0).out, "\x1b[");
 }
 
 #[test]
 fn a_negative_number_is_a_wrong_value_and_not_a_flag() {
-    let here = Folder::new("negative");
+    let here = Folder::temporary();
     for (arguments, expected) in [
         ("run x --seed -1", "expected a whole number from 0 to"),
         ("shrink x --seed -1", "expected a whole number from 0 to"),
@@ -279,79 +277,26 @@ fn a_negative_number_is_a_wrong_value_and_not_a_flag() {
         ("run x --wall-budget -5s", "expected a duration such as"),
         ("run x --jobs -1", "is not in 1.."),
     ] {
-        let said = here.sim(arguments, 78);
+        let said = here.exits(arguments, 78);
         has(&said.err, expected);
         assert!(!said.err.contains("'-- -"), "{}", said.err);
     }
 }
 
-/// A temporary folder to run commands in.
-struct Folder(PathBuf);
-
-/// What a command printed.
-struct Said {
-    out: String,
-    err: String,
-}
-
-impl Folder {
-    fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("zipnet-first-run-{}-{name}", std::process::id()));
-        fs::create_dir(&path).unwrap();
-        Self(path)
-    }
-
-    fn command(&self, arguments: &str) -> Command {
-        let mut command = Command::new(SIM);
-        command.current_dir(&self.0).env_clear().args(arguments.split(' '));
-        command
-    }
-
-    /// Runs the simulator, which must end with this exit code.
-    fn sim(&self, arguments: &str, code: i32) -> Said {
-        Said::of(&mut self.command(arguments), code)
-    }
-
-    fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.0.join(file)).unwrap()
-    }
-
-    fn holds(&self, files: &[&str]) {
-        for file in files {
-            assert!(self.0.join(file).metadata().is_ok_and(|file| file.len() > 0), "{file} was not written");
-        }
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.0));
+#[track_caller]
+fn assert_written(folder: &Folder, files: &[&str]) {
+    for file in files {
+        assert!(folder.0.join(file).metadata().is_ok_and(|file| file.len() > 0), "{file} was not written");
     }
 }
 
 impl Said {
-    fn of(command: &mut Command, code: i32) -> Self {
-        let output = command.output().unwrap();
-        let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-        assert_eq!(output.status.code(), Some(code), "{command:?}\n{out}{err}");
-        Self { out, err }
-    }
-
     /// No line is longer than 100 characters, except for the commands to copy in a cluster of failures.
     fn fits(&self) {
         for line in self.out.lines().chain(self.err.lines()).filter(|line| !line.contains("smallest: ")) {
             assert!(console::measure_text_width(line) <= 100, "{line}");
         }
     }
-}
-
-fn json(text: &str) -> Vec<Value> {
-    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
-}
-
-#[track_caller]
-fn has(text: &str, part: &str) {
-    assert!(text.contains(part), "{part:?} is missing in:\n{text}");
 }
 
 #[track_caller]

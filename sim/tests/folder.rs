@@ -1,9 +1,15 @@
-//! A scratch folder with a small scenario, in which tests run the simulator.
+//! Folders in which tests run the simulator.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::fs::{self, File};
+use std::io;
+use std::path::PathBuf;
 use std::process::Command;
+
+use flate2::read::GzDecoder;
+use tempfile::TempDir;
+
+use crate::support::{Said, root, scratch, simulator};
 
 /// A scenario of one step, to which tests append others.
 ///
@@ -26,21 +32,40 @@ say = "Rounds are finalized."
 until.rounds-finalized = { count = 2, within = "40s" }
 "#;
 
-/// A scratch folder in which commands run.
-pub(crate) struct Folder(pub(crate) PathBuf);
-
-pub(crate) struct Said {
-    pub(crate) out: String,
-    pub(crate) err: String,
-}
+/// A folder in which commands run, and the guard that deletes it if it is temporary.
+pub(crate) struct Folder(
+    pub(crate) PathBuf,
+    #[expect(dead_code, reason = "kept for its drop")] Option<TempDir>,
+);
 
 impl Folder {
-    /// It holds the scenario `a.toml`; see [`Self::steps`].
+    /// An existing folder.
+    pub(crate) fn at(path: impl Into<PathBuf>) -> Self {
+        Self(path.into(), None)
+    }
+
+    /// An empty scratch folder, which is kept after the test.
+    pub(crate) fn empty(name: &str) -> Self {
+        drop(fs::remove_dir_all(scratch(name)));
+        Self::at(scratch(name))
+    }
+
+    /// An empty folder outside the repository, which is deleted after the test.
+    pub(crate) fn temporary() -> Self {
+        let guard = tempfile::tempdir().unwrap();
+        Self(guard.path().to_owned(), Some(guard))
+    }
+
+    /// A scratch folder with a link to the repository's `scenarios`.
+    pub(crate) fn with_scenarios(name: &str) -> Self {
+        let folder = Self::empty(name);
+        std::os::unix::fs::symlink(root().join("scenarios"), folder.0.join("scenarios")).unwrap();
+        folder
+    }
+
+    /// A scratch folder with the scenario `a.toml`; see [`Self::steps`].
     pub(crate) fn new(name: &str, steps: &[&str]) -> Self {
-        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("folder-{name}"));
-        drop(fs::remove_dir_all(&path));
-        fs::create_dir_all(&path).unwrap();
-        let folder = Self(path);
+        let folder = Self::empty(&format!("folder-{name}"));
         folder.steps(steps);
         folder
     }
@@ -64,6 +89,28 @@ impl Folder {
         fs::read_to_string(self.0.join(name)).unwrap()
     }
 
+    /// Unpacks these databases of a real server, and the records that a reader saved as `records.jsonl`.
+    pub(crate) fn unpack_server(&self, databases: &[&str]) {
+        let fixtures = root().join("prod/tests/fixtures/8f9bb1c");
+        for name in databases {
+            let packed = File::open(fixtures.join(format!("state/server-1/{name}.gz"))).unwrap();
+            io::copy(&mut GzDecoder::new(packed), &mut File::create(self.0.join(name)).unwrap()).unwrap();
+        }
+        self.write("records.jsonl", fs::read(fixtures.join("records.jsonl")).unwrap());
+    }
+
+    /// The simulator in this folder. Arguments are separated by spaces.
+    pub(crate) fn command(&self, arguments: &str) -> Command {
+        let mut command = simulator();
+        command.current_dir(&self.0).args(arguments.split(' ').filter(|word| !word.is_empty()));
+        command
+    }
+
+    /// Runs the simulator.
+    pub(crate) fn run(&self, arguments: &str) -> Said {
+        Said::of(&mut self.command(arguments))
+    }
+
     /// Runs the simulator, and expects this exit code.
     #[track_caller]
     pub(crate) fn exits(&self, arguments: &str, code: i32) -> Said {
@@ -73,13 +120,9 @@ impl Folder {
     /// Runs the simulator, and expects one of these exit codes. `case` describes the input if it does not.
     #[track_caller]
     pub(crate) fn exits_in(&self, arguments: &str, codes: &[i32], case: &str) -> Said {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_zipnet-sim"));
-        command.current_dir(&self.0).env_remove("GITHUB_ACTIONS").env_remove("GITHUB_STEP_SUMMARY");
-        let output = command.args(arguments.split(' ')).output().unwrap();
-        let (out, err) =
-            (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
-        let code = output.status.code().unwrap();
-        assert!(codes.contains(&code), "`{arguments}` exits {code}, not {codes:?}: {case}\n{out}{err}");
-        Said { out, err }
+        let said = self.run(arguments);
+        let code = said.code;
+        assert!(codes.contains(&code), "`{arguments}` exits {code}, not {codes:?}: {case}\n{}", said.all());
+        said
     }
 }

@@ -13,6 +13,7 @@ mod live;
 mod markers;
 mod stored_formats;
 mod struck_steps;
+mod support;
 mod tampering;
 mod workspace;
 mod world;

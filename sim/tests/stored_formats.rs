@@ -2,37 +2,19 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fs;
-use std::io::{self, Read as _, Write as _};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::io::{self, Write as _};
+use std::path::Path;
 
 use flate2::read::GzDecoder;
 use serde_json::Value;
 use zipnet_reports::trace::{Trace, Writer};
 
-fn fixtures(release: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(release)
-}
+use crate::folder::Folder;
+use crate::support::{Said, json_lines, json_runs, root};
 
-fn scratch(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("stored-formats-{name}"));
-    drop(fs::remove_dir_all(&folder));
-    fs::create_dir_all(&folder).unwrap();
-    folder
-}
-
-/// Runs the simulator in the fixtures of a release, expects exit code 0, and returns its standard output.
-fn zipnet_sim(release: &str, arguments: &[&str]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_zipnet-sim"));
-    let output = command.args(arguments).current_dir(fixtures(release)).env_remove("GITHUB_ACTIONS").output();
-    let output = output.unwrap();
-    let stdout = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.success(), "{arguments:?}: {stdout}{}", String::from_utf8_lossy(&output.stderr));
-    stdout
-}
-
-fn json_lines(text: &str) -> Vec<Value> {
-    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+/// The files that a release wrote.
+fn fixtures(release: &str) -> Folder {
+    Folder::at(root().join("sim/tests/fixtures").join(release))
 }
 
 /// Everything in `expected` is in `actual`, whose objects may have more fields.
@@ -56,10 +38,10 @@ fn assert_contains(actual: &Value, expected: &Value, path: &str) {
 #[test]
 fn scenarios_of_every_release_run_and_mean_the_same() {
     for release in ["d345382", "8f9bb1c"] {
-        let out = scratch(release);
-        let arguments = ["run", "scenarios", "--seed", "0", "--check-determinism", "0", "--format", "json"];
-        let lines = zipnet_sim(release, &[&arguments[..], &["--out", out.to_str().unwrap()]].concat());
-        let runs: Vec<_> = json_lines(&lines).into_iter().filter(|line| line["kind"] == "run").collect();
+        let out = Folder::empty(&format!("stored-formats-{release}")).0;
+        let mut run =
+            fixtures(release).command("run scenarios --seed 0 --check-determinism 0 --format json --out");
+        let runs = json_runs(&Said::of(run.arg(&out)).exits(0).out);
         assert_eq!(runs.len(), 3);
         for run in runs {
             assert_eq!(run["verdict"], "held");
@@ -67,7 +49,7 @@ fn scenarios_of_every_release_run_and_mean_the_same() {
             // The resolved scenario spells out every default. Its tuning is drawn, not read from the file.
             let actual =
                 fs::read_to_string(out.join(file.with_extension("")).join("0/scenario.toml")).unwrap();
-            let expected = fixtures(release).join("expected").join(file.file_name().unwrap());
+            let expected = fixtures(release).0.join("expected").join(file.file_name().unwrap());
             let expected = fs::read_to_string(expected).unwrap();
             let tables = expected.split("\n\n").filter(|table| !table.starts_with("[tuning]"));
             let mut actual = actual.lines();
@@ -80,19 +62,19 @@ fn scenarios_of_every_release_run_and_mean_the_same() {
 
 #[test]
 fn a_trace_has_all_its_events_and_its_result() {
-    let shown = zipnet_sim("8f9bb1c", &["show", "cold-start.trace"]);
+    let shown = fixtures("8f9bb1c").exits("show cold-start.trace", 0).out;
     assert!(shown.contains("scenarios/01-cold-start.toml seed 0"), "{shown}");
     assert!(shown.contains("held after 45.100 s and 15220 events"), "{shown}");
 
-    let expected = fs::File::open(fixtures("8f9bb1c").join("expected/cold-start.ndjson.gz")).unwrap();
+    let expected = fs::File::open(fixtures("8f9bb1c").0.join("expected/cold-start.ndjson.gz")).unwrap();
     let expected = json_lines(&io::read_to_string(GzDecoder::new(expected)).unwrap());
-    let exported = json_lines(&zipnet_sim("8f9bb1c", &["export", "cold-start.trace", "--to", "ndjson"]));
+    let exported = json_lines(&fixtures("8f9bb1c").exits("export cold-start.trace --to ndjson", 0).out);
     assert_contains(&exported.into(), &expected.into(), "events");
 
-    let trace = Trace::read(fs::File::open(fixtures("8f9bb1c").join("cold-start.trace")).unwrap()).unwrap();
-    let scenario = fs::read_to_string(fixtures("8f9bb1c").join("scenarios/01-cold-start.toml")).unwrap();
+    let trace = Trace::read(fs::File::open(fixtures("8f9bb1c").0.join("cold-start.trace")).unwrap()).unwrap();
+    let scenario = fixtures("8f9bb1c").read("scenarios/01-cold-start.toml");
     assert_eq!((&trace.header.text, &trace.damage), (&scenario, &None));
-    let shard = fs::read_to_string(fixtures("8f9bb1c").join("shard-1.jsonl")).unwrap();
+    let shard = fixtures("8f9bb1c").read("shard-1.jsonl");
     let result: Value = serde_json::from_str(&trace.result.as_ref().unwrap().to_line()).unwrap();
     for field in ["chain", "counts", "steps", "verdict"] {
         assert_contains(&result[field], &json_lines(&shard)[0][field], field);
@@ -107,9 +89,9 @@ fn a_trace_has_all_its_events_and_its_result() {
 
 #[test]
 fn a_trace_with_typed_events_has_all_of_them_and_its_result() {
-    let shown = zipnet_sim(".", &["show", "trace-2.trace"]);
+    let shown = fixtures(".").exits("show trace-2.trace", 0).out;
     assert!(shown.contains("held after 45.200 s and 15343 events"), "{shown}");
-    let exported = json_lines(&zipnet_sim(".", &["export", "trace-2.trace", "--to", "ndjson"]));
+    let exported = json_lines(&fixtures(".").exits("export trace-2.trace --to ndjson", 0).out);
     let finalized: Vec<_> = exported.iter().filter(|line| line["name"] == "round-finalized").collect();
     assert_eq!((finalized.len(), &finalized[0]["event"]), (42, &2845.into()));
     assert_eq!(finalized[0]["fields"]["index"], 25);
@@ -117,8 +99,8 @@ fn a_trace_with_typed_events_has_all_of_them_and_its_result() {
 
 #[test]
 fn result_lines_are_merged_to_the_same_totals() {
-    let read = |name: &str| fs::read_to_string(fixtures("8f9bb1c").join(name)).unwrap();
-    let merged = zipnet_sim("8f9bb1c", &["merge", "shard-1.jsonl", "shard-2.jsonl", "--format", "json"]);
+    let read = |name: &str| fixtures("8f9bb1c").read(name);
+    let merged = fixtures("8f9bb1c").exits("merge shard-1.jsonl shard-2.jsonl --format json", 0).out;
     let mut expected = json_lines(&read("expected/merged.jsonl"));
     for line in &mut expected {
         // These describe the process that merges.
@@ -134,29 +116,22 @@ fn result_lines_are_merged_to_the_same_totals() {
 
 #[test]
 fn a_baseline_keeps_every_rate_when_another_scenario_is_added() {
-    let saved = scratch("baseline").join("baseline.jsonl");
-    let before = fs::read_to_string(fixtures("8f9bb1c").join("baseline.jsonl")).unwrap();
-    fs::write(&saved, &before).unwrap();
-    let arguments = ["run", "scenarios/01-two-firsts.toml", "--seeds", "5", "--check-determinism", "0"];
-    zipnet_sim("8f9bb1c", &[&arguments[..], &["--save-baseline", saved.to_str().unwrap()]].concat());
-    let after = json_lines(&fs::read_to_string(&saved).unwrap());
+    let (saved, before) =
+        (Folder::empty("stored-formats-baseline"), fixtures("8f9bb1c").read("baseline.jsonl"));
+    saved.write("baseline.jsonl", &before);
+    let mut run =
+        fixtures("8f9bb1c").command("run scenarios/01-two-firsts.toml --seeds 5 --check-determinism 0");
+    Said::of(run.arg("--save-baseline").arg(saved.0.join("baseline.jsonl"))).exits(0);
+    let after = json_lines(&saved.read("baseline.jsonl"));
     assert_eq!(after.len(), 2);
     assert_eq!(after[0], json_lines(&before)[0]);
 }
 
 #[test]
 fn the_log_of_a_stored_server_gives_the_records_that_a_reader_saved() {
-    let nodes = Path::new(env!("CARGO_MANIFEST_DIR")).join("../prod/tests/fixtures/8f9bb1c");
-    let folder = scratch("conform");
-    for name in ["log.redb", "machine.redb", "node.redb"] {
-        let packed = fs::File::open(nodes.join(format!("state/server-1/{name}.gz"))).unwrap();
-        let mut bytes = Vec::new();
-        GzDecoder::new(packed).read_to_end(&mut bytes).unwrap();
-        fs::write(folder.join(name), bytes).unwrap();
-    }
-    let records = nodes.join("records.jsonl");
-    let arguments = ["conform", folder.to_str().unwrap(), "--records", records.to_str().unwrap()];
-    let printed = zipnet_sim("8f9bb1c", &arguments);
+    let folder = Folder::empty("stored-formats-conform");
+    folder.unpack_server(&["log.redb", "machine.redb", "node.redb"]);
+    let printed = folder.exits("conform . --records records.jsonl", 0).out;
     assert!(printed.starts_with("65 commands of "), "{printed}");
     assert!(printed.contains("make 3 records; a reader saw 3 of them, 0 differ"), "{printed}");
 }

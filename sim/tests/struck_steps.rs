@@ -7,12 +7,12 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::path::Path;
 
-use zipnet_scenarios::{Scenario, read};
 use zipnet_sim::strike::{self, Case, Trouble};
+
+use crate::folder::Folder;
+use crate::support::{Said, in_parallel, json_runs, read_scenario, root, scratch, shipped, simulator};
 
 /// The procedures.
 const PROCEDURES: [&str; 15] = [
@@ -41,35 +41,20 @@ struct Struck {
     case: Case,
 }
 
-fn scenarios() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios")
-}
-
-fn procedure(name: &str) -> Scenario {
-    let text = std::fs::read_to_string(scenarios().join(name)).unwrap();
-    read(name, &text).unwrap_or_else(|wrong| panic!("{name}: {}", wrong[0]))
-}
-
 /// Every step of every procedure with everybody who can be struck in it.
 fn cases() -> Vec<Struck> {
     let of = |name: &'static str| {
-        let scenario = procedure(name);
+        let scenario = read_scenario(&shipped(name));
         let cases = strike::cases(&scenario).into_iter();
         cases.map(move |case| Struck { procedure: name, step: scenario.steps[case.step].id.clone(), case })
     };
     PROCEDURES.into_iter().flat_map(of).collect()
 }
 
-fn folder(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    std::fs::create_dir_all(&folder).unwrap();
-    folder
-}
-
 /// What became of a run: how often the trouble came, or all that is needed to repeat it.
 fn outcome(folder: &Path, struck: &Struck, seed: u64) -> (Trouble, Result<u64, String>) {
     let Struck { procedure: of, step, case } = struck;
-    let (trouble, scenario) = strike::struck(&procedure(of), case, seed);
+    let (trouble, scenario) = strike::struck(&read_scenario(&shipped(of)), case, seed);
     let text = scenario.to_toml();
     let name = Path::new(of).file_stem().unwrap().display();
     let victim = case.victim.to_string().replace(':', "-");
@@ -78,13 +63,11 @@ fn outcome(folder: &Path, struck: &Struck, seed: u64) -> (Trouble, Result<u64, S
     let file = path.display().to_string();
     let arguments =
         ["run", &file, "--seed", &seed.to_string(), "--format", "json", "--check-determinism", "0"];
-    let output = Command::new(env!("CARGO_BIN_EXE_zipnet-sim")).args(arguments).output().unwrap();
-    let lines = String::from_utf8_lossy(&output.stdout);
-    let run = lines.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
-    let Some(run) = run.into_iter().find(|run| run.get("chain").is_some()) else {
+    let Said { code, out: lines, .. } = Said::of(simulator().args(arguments));
+    let Some(run) = json_runs(&lines).pop() else {
         return (trouble, Err(format!("{struck:?} {trouble:?} seed {seed}: no result\n{lines}")));
     };
-    if output.status.success() {
+    if code == 0 {
         std::fs::remove_file(&path).unwrap();
         return (trouble, Ok(run["faults"][strike::ID].as_u64().unwrap()));
     }
@@ -98,16 +81,8 @@ fn outcome(folder: &Path, struck: &Struck, seed: u64) -> (Trouble, Result<u64, S
 
 /// Makes these runs on every core, and says how many of them each kind of trouble came in.
 fn sweep(name: &str, runs: &[(Struck, u64)]) -> BTreeMap<Trouble, usize> {
-    let (folder, next) = (folder(name), AtomicUsize::new(0));
-    let jobs = std::thread::available_parallelism().map_or(1, usize::from);
-    let outcomes: Vec<_> = std::thread::scope(|scope| {
-        let work = || {
-            let all = std::iter::from_fn(|| runs.get(next.fetch_add(1, Ordering::Relaxed)));
-            all.map(|(case, seed)| outcome(&folder, case, *seed)).collect::<Vec<_>>()
-        };
-        let jobs: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
-        jobs.into_iter().flat_map(|job| job.join().unwrap()).collect()
-    });
+    let folder = scratch(name);
+    let outcomes = in_parallel(runs.iter(), |(case, seed)| outcome(&folder, case, *seed));
     let (mut came, mut failures) = (BTreeMap::new(), Vec::new());
     for (trouble, outcome) in outcomes {
         match outcome {
@@ -153,8 +128,6 @@ fn procedures_end_whoever_is_struck_in_whichever_step() {
 
 #[test]
 fn nothing_is_lost_when_every_disk_is_replaced_in_turn() {
-    let file = scenarios().join("runbooks/17-replace-a-disk.toml").display().to_string();
-    let arguments = ["run", &file, "--seeds", "100", "--check-determinism", "0"];
-    let output = Command::new(env!("CARGO_BIN_EXE_zipnet-sim")).args(arguments).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    Folder::at(root())
+        .exits("run scenarios/runbooks/17-replace-a-disk.toml --seeds 100 --check-determinism 0", 0);
 }

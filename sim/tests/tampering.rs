@@ -5,11 +5,9 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::path::Path;
+use std::io::Write as _;
 
 use flate2::Compression;
-use flate2::read::GzDecoder;
 use flate2::write::ZlibEncoder;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -18,6 +16,7 @@ use zipnet_reports::trace::{Header, Trace, Writer};
 use zipnet_sim::random::Random;
 
 use crate::folder::{Folder, HEALTHY};
+use crate::support::json_lines;
 
 /// The JSON pointers of all numbers, strings and booleans below `at`.
 fn leaves(value: &Value, at: &str) -> Vec<String> {
@@ -51,10 +50,6 @@ fn edit(value: &mut Value, pointer: &str) {
         },
         Value::Null | Value::Array(_) | Value::Object(_) => panic!("{pointer} is not a leaf"),
     };
-}
-
-fn parse_lines(text: &str) -> Vec<Value> {
-    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 fn print_lines(lines: &[Value]) -> String {
@@ -279,7 +274,7 @@ fn two_shards(folder: &Folder, arguments: &str, code: i32) -> [Vec<Value>; 2] {
     [1, 2].map(|index| {
         let command =
             format!("run {arguments} --shard {index}/2 --jobs 1 --check-determinism 0 --format json");
-        let lines = parse_lines(&folder.exits_in(&command, &[code], "a shard").out);
+        let lines = json_lines(&folder.exits_in(&command, &[code], "a shard").out);
         let kinds: Vec<_> = lines.iter().map(|line| line["kind"].as_str().unwrap()).collect();
         assert_eq!(kinds, ["run", "run", "scenario", "sweep"]);
         lines
@@ -407,12 +402,8 @@ fn merge_does_not_pass_failed_runs_that_were_marked_as_held() {
 /// Unpacks the state of a real server into the folder, and returns the three records that a reader saved. The first two have
 /// a message.
 fn stored_server(folder: &Folder) -> Vec<Value> {
-    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../prod/tests/fixtures/8f9bb1c");
-    for name in ["log.redb", "machine.redb"] {
-        let packed = File::open(fixtures.join(format!("state/server-1/{name}.gz"))).unwrap();
-        io::copy(&mut GzDecoder::new(packed), &mut File::create(folder.0.join(name)).unwrap()).unwrap();
-    }
-    let records = parse_lines(&fs::read_to_string(fixtures.join("records.jsonl")).unwrap());
+    folder.unpack_server(&["log.redb", "machine.redb"]);
+    let records = json_lines(&folder.read("records.jsonl"));
     let said = assert_conform(folder, &records, &[0], "unchanged");
     assert!(said.contains("compared 3 of 3 records with their messages, rounds r1 to r127"), "{said}");
     records

@@ -25,7 +25,7 @@ use zipnet_sim::runtime::SimRuntime;
 use zipnet_sim::world::{Host, Simulation, simulate};
 
 /// A run whose events nobody keeps.
-fn run<T, F: Future<Output = T>>(seed: u64, body: impl FnOnce(Simulation) -> F) -> T {
+pub(crate) fn run<T, F: Future<Output = T>>(seed: u64, body: impl FnOnce(Simulation) -> F) -> T {
     simulate(seed, NetworkConfig::default(), Recorder::new(Log::Off), Arc::new(|_, _, _| {}), body)
 }
 

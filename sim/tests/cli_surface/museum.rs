@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::words::{Guard, Word as _};
 
-use super::scenarios;
+use crate::support::{read_scenario, root, shipped};
 
 #[test]
 fn every_property_finds_a_defect_and_every_defect_is_found() {
@@ -35,13 +35,11 @@ fn every_property_finds_a_defect_and_every_defect_is_found() {
     }
     rows.push(format!("| any failure of a misuse, with `--control` | {} | |", others.join(", ")));
 
-    let page = std::fs::read_to_string(scenarios().join("../docs/internals/mutation-matrix.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("docs/internals/mutation-matrix.md")).unwrap();
     let table = format!("|---|---|---|\n{}\n", rows.join("\n"));
     assert!(page.contains(&table), "the matrix in docs/internals/mutation-matrix.md should be:\n{table}");
 }
 
 fn folder(name: &str) -> impl Iterator<Item = Scenario> {
-    zipnet_scenarios::list(&scenarios().join(name)).unwrap().into_iter().map(|path| {
-        zipnet_scenarios::read(&path.display().to_string(), &std::fs::read_to_string(&path).unwrap()).unwrap()
-    })
+    zipnet_scenarios::list(&shipped(name)).unwrap().into_iter().map(|path| read_scenario(&path))
 }

@@ -5,7 +5,9 @@ use std::process::Command;
 
 use regex_lite::Regex;
 
-use super::{folder, without_progress};
+use super::without_progress;
+use crate::folder::Folder;
+use crate::support::{SIM, Said, root};
 
 #[test]
 fn the_page_on_ci_works() {
@@ -36,12 +38,10 @@ fn the_readme_works() {
 
 /// Runs the examples of a page in one folder, and returns their standard error.
 fn follow(page: &str) -> String {
-    let (root, folder) = (Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), folder(&page.replace('/', "-")));
-    for name in ["scenarios", "reports"] {
-        std::os::unix::fs::symlink(root.join(name), folder.join(name)).unwrap();
-    }
-    let binaries = Path::new(env!("CARGO_BIN_EXE_zipnet-sim")).parent().unwrap();
-    let text = std::fs::read_to_string(root.join(page)).unwrap();
+    let folder = Folder::with_scenarios(&page.replace('/', "-"));
+    std::os::unix::fs::symlink(root().join("reports"), folder.0.join("reports")).unwrap();
+    let binaries = Path::new(SIM).parent().unwrap();
+    let text = std::fs::read_to_string(root().join(page)).unwrap();
     let blocks = text.split("```console").skip(1).map(|block| block.split_once("```").unwrap().0);
     let examples: Vec<_> = blocks.flat_map(|block| block.split("\n$ ").skip(1)).collect();
     assert!(examples.len() >= 3);
@@ -53,11 +53,10 @@ fn follow(page: &str) -> String {
         // Cargo has built the binary already.
         let command = command.replace("cargo run --bin zipnet-sim --", "zipnet-sim");
         let mut shell = Command::new("sh");
-        shell.current_dir(&folder).env_remove("GITHUB_ACTIONS").env_remove("GITHUB_STEP_SUMMARY");
-        let output =
-            shell.arg("-c").arg(format!("PATH=\"$0:$PATH\"; {command}")).arg(binaries).output().unwrap();
-        errors.push_str(&without_progress(&output.stderr));
-        let said = String::from_utf8(output.stdout).unwrap();
+        shell.current_dir(&folder.0).env_remove("GITHUB_ACTIONS").env_remove("GITHUB_STEP_SUMMARY");
+        shell.arg("-c").arg(format!("PATH=\"$0:$PATH\"; {command}")).arg(binaries);
+        let Said { out: said, err, .. } = Said::of(&mut shell);
+        errors.push_str(&without_progress(&err));
         let mut lines = said.lines();
         for line in shown.lines().skip(1) {
             let pattern = pattern(line);

@@ -1,0 +1,116 @@
+//! Paths, processes and assertions that the tests share.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use std::sync::Mutex;
+
+use serde_json::Value;
+use zipnet_scenarios::Scenario;
+
+/// The simulator's binary.
+pub(crate) const SIM: &str = env!("CARGO_BIN_EXE_zipnet-sim");
+
+/// The root of the repository.
+pub(crate) fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
+/// A file or folder below `scenarios/`.
+pub(crate) fn shipped(name: &str) -> PathBuf {
+    root().join("scenarios").join(name)
+}
+
+/// The text of a file below `scenarios/`.
+pub(crate) fn shipped_text(name: &str) -> String {
+    fs::read_to_string(shipped(name)).unwrap()
+}
+
+pub(crate) fn read_scenario(path: &Path) -> Scenario {
+    let text = fs::read_to_string(path).unwrap();
+    zipnet_scenarios::read(&path.display().to_string(), &text).unwrap_or_else(|wrong| panic!("{}", wrong[0]))
+}
+
+/// Creates a folder below cargo's temporary one. Existing files are kept.
+pub(crate) fn scratch(name: &str) -> PathBuf {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    fs::create_dir_all(&path).unwrap();
+    path
+}
+
+/// The simulator with an empty environment, so that it behaves the same in CI.
+pub(crate) fn simulator() -> Command {
+    let mut command = Command::new(SIM);
+    command.env_clear();
+    command
+}
+
+/// The exit code and output of a command.
+pub(crate) struct Said {
+    pub(crate) code: i32,
+    pub(crate) out: String,
+    pub(crate) err: String,
+}
+
+impl From<Output> for Said {
+    fn from(output: Output) -> Self {
+        let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        let code = output.status.code().unwrap_or_else(|| panic!("{}\n{out}{err}", output.status));
+        Self { code, out, err }
+    }
+}
+
+impl Said {
+    /// Runs a command.
+    pub(crate) fn of(command: &mut Command) -> Self {
+        command.output().unwrap().into()
+    }
+
+    /// Asserts the exit code.
+    #[track_caller]
+    pub(crate) fn exits(self, code: i32) -> Self {
+        assert_eq!(self.code, code, "{}", self.all());
+        self
+    }
+
+    /// Standard output followed by standard error.
+    pub(crate) fn all(&self) -> String {
+        format!("{}{}", self.out, self.err)
+    }
+}
+
+pub(crate) fn json_lines(text: &str) -> Vec<Value> {
+    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// The lines of runs among result lines.
+pub(crate) fn json_runs(text: &str) -> Vec<Value> {
+    json_lines(text).into_iter().filter(|line| line["kind"] == "run").collect()
+}
+
+#[track_caller]
+pub(crate) fn has(text: &str, part: &str) {
+    has_all(text, &[part]);
+}
+
+#[track_caller]
+pub(crate) fn has_all(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is missing in:\n{text}");
+    }
+}
+
+/// Maps the items on every core. The results are in no particular order.
+pub(crate) fn in_parallel<T, R: Send>(
+    items: impl Iterator<Item = T> + Send,
+    work: impl Fn(T) -> R + Sync,
+) -> Vec<R> {
+    let items = Mutex::new(items);
+    let worker = || std::iter::from_fn(|| items.lock().unwrap().next()).map(&work).collect::<Vec<_>>();
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..cores).map(|_| scope.spawn(worker)).collect();
+        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+    })
+}
