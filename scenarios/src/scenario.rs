@@ -481,17 +481,11 @@ impl Scenario {
             }
         }
         for expect in &mut resolved.expects {
-            expect.what = match &expect.what {
-                Expectation::Always(property) => Expectation::Always(property.resolve(draw)),
-                Expectation::Eventually { condition, within, after } => Expectation::Eventually {
-                    condition: condition.resolve(draw),
-                    within: *within,
-                    after: after.clone(),
-                },
-                Expectation::Sometimes { situation, during } => {
-                    Expectation::Sometimes { situation: situation.resolve(draw), during: during.clone() }
-                }
-            };
+            match &mut expect.what {
+                Expectation::Always(property) => *property = property.resolve(draw),
+                Expectation::Eventually { condition, .. } => *condition = condition.resolve(draw),
+                Expectation::Sometimes { situation, .. } => *situation = situation.resolve(draw),
+            }
         }
         Resolved(resolved)
     }

@@ -8,6 +8,7 @@ use crate::argument::IMAGE_LEN_MAX;
 use crate::body::{Argument as _, Shape};
 use crate::duration::TERM_PATTERN;
 use crate::env::is_set_by_engine;
+use crate::node::Nodes;
 use crate::runbook::RUNBOOKS;
 use crate::scenario::{ACTIONS_MAX, BANDWIDTH_KIB_MAX};
 use crate::tuning::TUNING;
@@ -65,7 +66,7 @@ fn schema() -> Json {
             "seeds": { "type": "array", "items": integer(0, u64::MAX), "minItems": 1 },
             "choices": { "type": "array", "items": { "type": "string", "pattern": "^[a-z]+ .+ #[0-9]+( [a-z_]+=[0-9]+)*$" } },
             "limits": object(&[
-                ("time_limit", duration(), false),
+                ("time_limit", Shape::Duration.schema(), false),
                 ("max_events", integer(1, 1_000_000_000), false),
             ]),
             "topology": deployment(&[]),
@@ -84,47 +85,37 @@ fn schema() -> Json {
                 ("mistakes", bool::shape().schema(), false),
                 ("features", bool::shape().schema(), false),
             ]),
-            "workload": list(object(&[
-                ("id", id(), true),
-                ("say", sentence(), true),
-                ("during", list(id()), false),
+            "workload": entries(&[
+                ("during", list(reference("id")), false),
                 ("do", reference("workload.do"), true),
-            ])),
-            "fault": list(object(&[
-                ("id", id(), true),
-                ("say", sentence(), true),
-                ("during", list(id()), false),
+            ]),
+            "fault": entries(&[
+                ("during", list(reference("id")), false),
                 ("at_once", integer(1, 64), false),
                 ("times", integer(1, 64), false),
                 ("do", reference("fault.do"), true),
-            ])),
-            "step": list(object(&[
-                ("id", id(), true),
-                ("say", sentence(), true),
+            ]),
+            "step": entries(&[
                 ("for_each", json!({ "anyOf": [
                     { "enum": ["server", "aggregator", "client"] },
                     { "type": "array", "items": { "$ref": "#/$defs/node" }, "minItems": 1 },
                 ] }), false),
-                ("with", id(), false),
+                ("with", reference("id"), false),
                 ("do", one_or_several("step.do"), false),
                 ("until", one_or_several("step.until"), false),
                 ("check", one_or_several("step.check"), false),
-            ])),
-            "expect": list(object(&[
-                ("id", id(), true),
-                ("say", sentence(), true),
+            ]),
+            "expect": entries(&[
                 ("always", reference("expect.always"), false),
                 ("eventually", reference("expect.eventually"), false),
                 ("sometimes", reference("expect.sometimes"), false),
-            ])),
-            "threshold": list(object(&[
-                ("id", id(), true),
-                ("say", sentence(), true),
+            ]),
+            "threshold": entries(&[
                 ("metric", names::<Metric>(), true),
                 ("stat", names::<Stat>(), true),
                 ("min", amount(), false),
                 ("max", amount(), false),
-            ])),
+            ]),
             "canary": object(&[
                 ("defect", names::<Guard>(), true),
                 ("nodes", nodes(), false),
@@ -144,16 +135,13 @@ fn object(fields: &[(&str, Json, bool)]) -> Json {
     json!({ "type": "object", "properties": properties, "required": required, "additionalProperties": false })
 }
 
+/// A list of tables that have `id`, `say` and these fields.
+fn entries(fields: &[(&str, Json, bool)]) -> Json {
+    list(object(&[&[("id", reference("id"), true), ("say", sentence(), true)], fields].concat()))
+}
+
 fn sentence() -> Json {
     json!({ "type": "string", "minLength": 1 })
-}
-
-fn duration() -> Json {
-    json!({ "$ref": "#/$defs/duration" })
-}
-
-fn id() -> Json {
-    json!({ "$ref": "#/$defs/id" })
 }
 
 fn integer(min: u64, max: u64) -> Json {
@@ -161,7 +149,7 @@ fn integer(min: u64, max: u64) -> Json {
 }
 
 fn nodes() -> Json {
-    Shape::Either(Box::new(Shape::Node), Box::new(Shape::List(Box::new(Shape::Node)))).schema()
+    Nodes::shape().schema()
 }
 
 fn amount() -> Json {
@@ -209,7 +197,7 @@ fn argument(row: &Row) -> Json {
 }
 
 fn deployment(more: &[(&str, Json, bool)]) -> Json {
-    let env = || json!({ "$ref": "#/$defs/env" });
+    let env = || Shape::Env.schema();
     let mut fields = vec![
         ("servers", integer(1, 10_000), true),
         ("aggregators", integer(1, 10_000), true),

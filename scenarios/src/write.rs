@@ -1,14 +1,17 @@
 //! A scenario as a file that can be read again.
 
-use core::fmt::{self, Write as _};
+use core::fmt;
 
 use crate::argument::{StepId, quoted};
 use crate::body::Argument;
 use crate::env::{Env, write_setting};
 use crate::node::Nodes;
 use crate::scenario::{Amount, Deployment, Expectation, ForEach, Resolved, Scenario, Step};
-use crate::verbs::{Do, Verbs as _};
+use crate::verbs::{Do, Verbs};
 use crate::words::Word as _;
+
+/// A verb and its arguments, as TOML.
+type Call = (&'static str, Vec<(String, String)>);
 
 /// Lines of `key = value`, and tables.
 struct Page(String);
@@ -24,6 +27,13 @@ impl Page {
         self.line(head);
     }
 
+    /// Begins a table of a list whose entries have `id` and `say`.
+    fn entry(&mut self, head: &str, id: &str, say: &str) {
+        self.table(head);
+        self.key("id", Some(quoted(id)));
+        self.key("say", Some(quoted(say)));
+    }
+
     fn key(&mut self, key: &str, value: Option<String>) {
         if let Some(value) = value {
             self.line(&format!("{key} = {value}"));
@@ -31,7 +41,7 @@ impl Page {
     }
 
     /// `do.verb = { … }` for one, `do = [{ verb = { … } }, …]` for several.
-    fn calls(&mut self, key: &str, calls: &[(&'static str, Vec<(String, String)>)]) {
+    fn calls(&mut self, key: &str, calls: &[Call]) {
         match calls {
             [] => {}
             [(verb, arguments)] => self.line(&format!("{key}.{verb} = {}", inline(arguments))),
@@ -50,24 +60,16 @@ fn inline(arguments: &[(String, String)]) -> String {
     if arguments.is_empty() {
         return "{}".to_owned();
     }
-    let mut out = String::from("{ ");
-    for (index, (name, value)) in arguments.iter().enumerate() {
-        let comma = if index == 0 { "" } else { ", " };
-        write!(out, "{comma}{name} = {value}").expect("writing to a text does not fail");
-    }
-    out.push_str(" }");
-    out
+    let pairs: Vec<_> = arguments.iter().map(|(name, value)| format!("{name} = {value}")).collect();
+    format!("{{ {} }}", pairs.join(", "))
 }
 
 /// On one line and without its defaults, like `start server-3 env={ ZIPNET_INSTANCE = "acme" }`.
 impl fmt::Display for Do {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (verb, arguments) = self.write();
-        let rows = Self::table()
-            .into_iter()
-            .find(|known| known.name == verb)
-            .map(|it| it.arguments)
-            .unwrap_or_default();
+        let known = Self::table().into_iter().find(|known| known.name == verb);
+        let rows = known.map(|known| known.arguments).unwrap_or_default();
         f.write_str(verb)?;
         for (name, value) in arguments {
             let default = rows.iter().find(|row| row.name == name).and_then(|row| row.default);
@@ -146,14 +148,12 @@ fn written(scenario: &Scenario) -> String {
     }
 
     for workload in &scenario.workloads {
-        page.table("[[workload]]");
-        head(&mut page, &workload.id, &workload.say);
+        page.entry("[[workload]]", &workload.id, &workload.say);
         during(&mut page, &workload.during);
         page.calls("do", &[workload.act.write()]);
     }
     for fault in &scenario.faults {
-        page.table("[[fault]]");
-        head(&mut page, &fault.id, &fault.say);
+        page.entry("[[fault]]", &fault.id, &fault.say);
         during(&mut page, &fault.during);
         page.key("at_once", Some(fault.at_once.to_string()));
         page.key("times", fault.times.map(|times| times.to_string()));
@@ -163,26 +163,20 @@ fn written(scenario: &Scenario) -> String {
         write_step(&mut page, step);
     }
     for expect in &scenario.expects {
-        page.table("[[expect]]");
-        head(&mut page, &expect.id, &expect.say);
+        page.entry("[[expect]]", &expect.id, &expect.say);
         match &expect.what {
             Expectation::Always(property) => page.calls("always", &[property.write()]),
             Expectation::Eventually { condition, within, after } => {
-                let (verb, mut arguments) = condition.write();
-                arguments.extend(argument("within", within));
-                arguments.extend(argument("after", after));
-                page.calls("eventually", &[(verb, arguments)]);
+                let common = [("within", within.write()), ("after", after.write())];
+                page.calls("eventually", &[call(condition, &common)]);
             }
             Expectation::Sometimes { situation, during } => {
-                let (verb, mut arguments) = situation.write();
-                arguments.extend(argument("during", during));
-                page.calls("sometimes", &[(verb, arguments)]);
+                page.calls("sometimes", &[call(situation, &[("during", during.write())])]);
             }
         }
     }
     for threshold in &scenario.thresholds {
-        page.table("[[threshold]]");
-        head(&mut page, &threshold.id, &threshold.say);
+        page.entry("[[threshold]]", &threshold.id, &threshold.say);
         page.key("metric", threshold.metric.write());
         page.key("stat", threshold.stat.write());
         page.key("min", threshold.min.and_then(amount));
@@ -203,19 +197,17 @@ fn written(scenario: &Scenario) -> String {
     page.0
 }
 
-fn head(page: &mut Page, id: &str, say: &str) {
-    page.line(&format!("id = {}", quoted(id)));
-    page.line(&format!("say = {}", quoted(say)));
-}
-
 fn during(page: &mut Page, steps: &[StepId]) {
     if !steps.is_empty() {
         page.key("during", steps.to_vec().write());
     }
 }
 
-fn argument(name: &str, value: &impl Argument) -> Option<(String, String)> {
-    Some((name.to_owned(), value.write()?))
+/// A verb with its arguments, followed by those that every verb of its place has.
+fn call(verb: &impl Verbs, common: &[(&str, Option<String>)]) -> Call {
+    let (name, mut arguments) = verb.write();
+    arguments.extend(common.iter().filter_map(|(key, value)| Some(((*key).to_owned(), value.clone()?))));
+    (name, arguments)
 }
 
 fn amount(amount: Amount) -> Option<String> {
@@ -264,8 +256,7 @@ fn write_env(page: &mut Page, key: &str, env: &Env) {
 }
 
 fn write_step(page: &mut Page, step: &Step) {
-    page.table("[[step]]");
-    head(page, &step.id, &step.say);
+    page.entry("[[step]]", &step.id, &step.say);
     match &step.for_each {
         None => {}
         Some(ForEach::Role(role)) => page.line(&format!("for_each = \"{role}\"")),
@@ -274,16 +265,8 @@ fn write_step(page: &mut Page, step: &Step) {
     page.key("with", step.with.write());
     let acts: Vec<_> = step.acts.iter().map(|act| act.verb.write()).collect();
     page.calls("do", &acts);
-    let untils: Vec<_> = step
-        .untils
-        .iter()
-        .map(|until| {
-            let (verb, mut arguments) = until.condition.write();
-            arguments.extend(argument("within", &until.within));
-            (verb, arguments)
-        })
-        .collect();
-    page.calls("until", &untils);
+    let untils = step.untils.iter().map(|until| call(&until.condition, &[("within", until.within.write())]));
+    page.calls("until", &Vec::from_iter(untils));
     let checks: Vec<_> = step.checks.iter().map(|check| check.verb.write()).collect();
     page.calls("check", &checks);
 }

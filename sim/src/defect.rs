@@ -118,18 +118,19 @@ pub(crate) enum Defect {
 }
 
 impl Defect {
+    /// Every defect, with its marker.
+    fn all() -> impl Iterator<Item = (Self, &'static str)> {
+        let rules = RULES.iter().map(|(check, marker)| (Self::Without(*check), *marker));
+        let historic = Historic::ALL.iter().map(|(rule, marker)| (Self::Historic(*rule), *marker));
+        let leaks = LEAKS.iter().map(|(leak, marker)| (Self::Leaks(*leak), *marker));
+        let others = [(Self::WallClock, WALL_CLOCK), (Self::MapOrder, MAP_ORDER)];
+        let tampers = TAMPERS.iter().map(|(tamper, marker)| (Self::Tampered(*tamper), *marker));
+        rules.chain(historic).chain(leaks).chain(others).chain(tampers)
+    }
+
     /// The defect of this name, with its marker.
     pub(crate) fn named(name: &str) -> Option<(Self, &'static str)> {
-        let others = [(Self::WallClock, WALL_CLOCK), (Self::MapOrder, MAP_ORDER)];
-        let rules = RULES.iter().map(|(check, marker)| (Self::Without(*check), *marker));
-        let rules = rules.chain(Historic::ALL.iter().map(|(rule, marker)| (Self::Historic(*rule), *marker)));
-        let tampers = TAMPERS.iter().map(|(tamper, marker)| (Self::Tampered(*tamper), *marker));
-        let leaks = LEAKS.iter().map(|(leak, marker)| (Self::Leaks(*leak), *marker));
-        rules
-            .chain(leaks)
-            .chain(others)
-            .chain(tampers)
-            .find(|(_, marker)| marker.strip_prefix(MARKER) == Some(name))
+        Self::all().find(|(_, marker)| marker.strip_prefix(MARKER) == Some(name))
     }
 
     /// The name behind a marker.
@@ -145,10 +146,7 @@ impl Defect {
 
 /// Every marker: what stands in a binary that can be defective on purpose.
 pub fn markers() -> impl Iterator<Item = &'static str> {
-    let tampers = TAMPERS.iter().map(|(_, marker)| *marker);
-    let others =
-        Historic::ALL.iter().map(|(_, marker)| *marker).chain(LEAKS.iter().map(|(_, marker)| *marker));
-    RULES.iter().map(|(_, marker)| *marker).chain(others).chain([WALL_CLOCK, MAP_ORDER]).chain(tampers)
+    Defect::all().map(|(_, marker)| marker)
 }
 
 /// The rules that one node leaves out, which round key it announces, and who watches its keyring.

@@ -203,9 +203,8 @@ pub(crate) trait Site {
     /// The server's error response.
     fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String>;
 
-    /// Asks for the retirement of a server, with the tool's own checks before it. `asked` is another server of its committee
-    /// that is up, the leader if there is one.
-    async fn retire(&mut self, server: NodeId, asked: Option<NodeId>, dead: bool) -> Later<Retired>;
+    /// Asks the server `asked` to retire itself, or to declare another one dead, with the tool's own checks before it.
+    async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired>;
 
     /// The status of a node. None if it does not respond.
     async fn status(&self, node: NodeId) -> Option<Status>;

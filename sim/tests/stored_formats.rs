@@ -1,5 +1,4 @@
 //! Files that earlier releases wrote open in this build, with all their content. See `fixtures/README.md`.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fs;
 use std::io::{self, Write as _};

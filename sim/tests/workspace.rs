@@ -1,5 +1,4 @@
 //! How the workspace builds: a missing compiler flag, test files, and the features of dependencies.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,15 +17,10 @@ fn cargo(arguments: &[&str]) -> String {
 #[test]
 fn without_the_compiler_flag_the_build_fails_at_once_with_the_install_command() {
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("without-flag");
-    let output = Command::new(env!("CARGO"))
-        .args(["build", "--locked", "--color=never", "--package=zipnet-sim", "--target-dir"])
-        .arg(target)
-        .env("CARGO_ENCODED_RUSTFLAGS", "")
-        .current_dir(root())
-        .output()
-        .unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(!output.status.success(), "{said}");
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["build", "--locked", "--color=never", "--package=zipnet-sim", "--target-dir"]).arg(target);
+    let Said { code, err: said, .. } = Said::of(cargo.env("CARGO_ENCODED_RUSTFLAGS", "").current_dir(root()));
+    assert_ne!(code, 0, "{said}");
     let mut compiled = said.lines().filter_map(|line| line.trim().strip_prefix("Compiling "));
     assert!(compiled.all(|name| name.starts_with("zipnet-")), "a dependency was compiled first: {said}");
 

@@ -164,6 +164,13 @@ impl Play {
         matches!(self.servers[0].keyring.perform(&job, || [7; 32]), Done::Disclaimed(_))
     }
 
+    /// Round 1, up to the first server's partial for all three clients.
+    fn first_round(&mut self) {
+        self.promise(1);
+        self.seal(1);
+        assert!(self.unblind(1, &[0, 1, 2]));
+    }
+
     /// The round is over. What was found so far.
     fn end(&self, round: u64) -> Result<(), String> {
         let (header, reason) = (self.header(round).digest(), Abandonment::MissingPartial);
@@ -179,9 +186,7 @@ impl Play {
 #[test]
 fn a_whole_round_of_real_keys_holds() {
     let mut play = Play::new(None, [false, false]);
-    play.promise(1);
-    play.seal(1);
-    assert!(play.unblind(1, &[0, 1, 2]));
+    play.first_round();
     play.end(1).expect("a sum of three");
 }
 
@@ -190,9 +195,7 @@ fn a_copied_server_key_is_found_where_pads_belong_to_keys() {
     for (without, found) in [(None, false), (Some(Check::PadEnds), true)] {
         let mut play = Play::new(without, [true, false]);
         assert_eq!(play.servers[0].bundle.round_key, play.servers[1].bundle.round_key);
-        play.promise(1);
-        play.seal(1);
-        assert!(play.unblind(1, &[0, 1, 2]));
+        play.first_round();
         assert_eq!(play.end(1).is_err(), found, "without {without:?}");
     }
 }
@@ -202,9 +205,7 @@ fn a_copied_client_key_is_found_where_pads_belong_to_keys() {
     for (without, found) in [(None, false), (Some(Check::PadEnds), true)] {
         let mut play = Play::new(without, [false, true]);
         assert_eq!(play.clients[0].bundle.round_key, play.clients[2].bundle.round_key);
-        play.promise(1);
-        play.seal(1);
-        assert!(play.unblind(1, &[0, 1, 2]));
+        play.first_round();
         assert_eq!(play.end(1).is_err(), found, "without {without:?}");
     }
 }
@@ -213,9 +214,7 @@ fn a_copied_client_key_is_found_where_pads_belong_to_keys() {
 fn a_second_partial_is_found_where_promises_are_forgotten() {
     for (without, found) in [(None, false), (Some(Check::PromiseKept), true)] {
         let mut play = Play::new(without, [false, false]);
-        play.promise(1);
-        play.seal(1);
-        assert!(play.unblind(1, &[0, 1, 2]));
+        play.first_round();
         assert_eq!(play.unblind(1, &[0, 1]), found);
         assert_eq!(play.end(1).is_err(), found, "without {without:?}");
     }
@@ -225,9 +224,7 @@ fn a_second_partial_is_found_where_promises_are_forgotten() {
 fn a_false_disclaimer_is_found_where_promises_are_forgotten() {
     for (without, found) in [(None, false), (Some(Check::PromiseKept), true)] {
         let mut play = Play::new(without, [false, false]);
-        play.promise(1);
-        play.seal(1);
-        assert!(play.unblind(1, &[0, 1, 2]));
+        play.first_round();
         play.end(1).expect("a sum of three");
         // The client believes it, and seals its message again.
         if play.disclaim(1) {

@@ -104,8 +104,7 @@ impl<S: Site> Run<'_, S> {
             Do::Suspect { node, by } => {
                 let (node, by) =
                     (self.choose_one(node, Purpose::Look).await?, self.choose_one(by, Purpose::Act).await?);
-                let answer = self.site.retire(node, Some(by), true).await;
-                match self.wait_for(answer).await? {
+                match self.request_retirement(node, Some(by), true).await? {
                     Retired::Agreed => Ok(()),
                     Retired::Refused { text, .. } | Retired::NotAsked(text) => {
                         Err(self.failed(Verdict::NotConverged, line, text))
@@ -483,8 +482,7 @@ impl<S: Site> Run<'_, S> {
         let mut asked = leader.into_iter().chain(others).collect::<Vec<_>>().into_iter();
         let (first, since) = (asked.next(), self.now());
         loop {
-            let answer = self.site.retire(target, first, dead).await;
-            let (verdict, detail) = match (self.wait_for(answer).await?, refused) {
+            let (verdict, detail) = match (self.request_retirement(target, first, dead).await?, refused) {
                 (Retired::Agreed, None) => break,
                 (Retired::Agreed, Some(expected)) => {
                     let detail = format!("the tool accepts, expected a refusal for {expected}");
@@ -518,8 +516,7 @@ impl<S: Site> Run<'_, S> {
             if self.now() >= again {
                 again = self.now().after(RETIRE_AGAIN);
                 for other in &others {
-                    let answer = self.site.retire(target, Some(*other), dead).await;
-                    self.wait_for(answer).await?;
+                    self.request_retirement(target, Some(*other), dead).await?;
                 }
                 // From the second time on, all of them: a server that was restarted has forgotten it.
                 others = self.servers_up(home).into_iter().filter(|node| dead && *node != target).collect();
@@ -527,6 +524,20 @@ impl<S: Site> Run<'_, S> {
             self.pass_for(S::LOOK).await?;
         }
         Ok(())
+    }
+
+    /// Sends one request: to the server itself or, if it is dead, to `other`.
+    async fn request_retirement(
+        &mut self,
+        server: NodeId,
+        other: Option<NodeId>,
+        dead: bool,
+    ) -> Going<Retired> {
+        let Some(asked) = (if dead { other } else { Some(server) }) else {
+            return Ok(Retired::NotAsked("no other server is up to take the request".to_owned()));
+        };
+        let answer = self.site.retire(asked, dead.then(|| self.site.cast().peer(server))).await;
+        self.wait_for(answer).await
     }
 
     /// Whether a retirement takes too long. A fault that will pass is waited out.

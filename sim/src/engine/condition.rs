@@ -6,7 +6,8 @@ use zipnet_core::time::Time;
 use zipnet_node::status::{Matter, Status};
 use zipnet_reports::Verdict;
 use zipnet_reports::words::counted;
-use zipnet_scenarios::node::{Nodes, Role, Which};
+use zipnet_scenarios::node::{NodeRef, Nodes, Role, Which};
+use zipnet_scenarios::value::Int;
 use zipnet_scenarios::verbs::Condition;
 use zipnet_scenarios::words::{Cause, Outcome, Reason, Since, Word as _};
 
@@ -96,9 +97,7 @@ impl<S: Site> Run<'_, S> {
             | Condition::Outcome { node, .. } => wait.nodes = self.choose(node, Purpose::Look).await?,
             Condition::Status { node, names, .. } => {
                 wait.nodes = self.choose(node, Purpose::Look).await?;
-                if let Some(names) = names {
-                    wait.names = Some(self.choose_one(names, Purpose::Look).await?);
-                }
+                wait.names = self.choose_optional(names.as_ref()).await?;
             }
             Condition::Voters { includes, excludes, .. } => {
                 wait.includes = self.choose_some(includes.as_ref()).await?;
@@ -115,6 +114,12 @@ impl<S: Site> Run<'_, S> {
             Some(nodes) => self.choose(nodes, Purpose::Look).await,
             None => Ok(Vec::new()),
         }
+    }
+
+    /// The node, if one is named.
+    pub(super) async fn choose_optional(&mut self, node: Option<&NodeRef>) -> Going<Option<NodeId>> {
+        let Some(node) = node else { return Ok(None) };
+        self.choose_one(node, Purpose::Look).await.map(Some)
     }
 
     /// Whether the condition holds at this moment.
@@ -140,9 +145,7 @@ impl<S: Site> Run<'_, S> {
             Condition::Voters { count, .. } => {
                 self.voters(&wait.includes, &wait.excludes).is_ok_and(|voters| voters == count.get())
             }
-            Condition::Registered { servers, clients } => self
-                .registries(servers.map(|servers| servers.get()), clients.map(|clients| clients.get()))
-                .is_ok(),
+            Condition::Registered { servers, clients } => self.registries(*servers, *clients).is_ok(),
             Condition::Exited { code, .. } => {
                 for node in nodes {
                     match self.site.exit(*node) {
@@ -221,10 +224,9 @@ impl<S: Site> Run<'_, S> {
                 Ok(count) => format!("{count} vote"),
                 Err(told) => told,
             },
-            Condition::Registered { servers, clients } => self
-                .registries(servers.map(|servers| servers.get()), clients.map(|clients| clients.get()))
-                .err()
-                .unwrap_or_default(),
+            Condition::Registered { servers, clients } => {
+                self.registries(*servers, *clients).err().unwrap_or_default()
+            }
             Condition::Exited { .. } => each(&|node| {
                 if self.site.is_up(node) { "runs".to_owned() } else { "did not exit on its own".to_owned() }
             }),
@@ -327,7 +329,12 @@ impl<S: Site> Run<'_, S> {
     }
 
     /// Whether the registries of every server of the main deployment that is up hold as many nodes.
-    pub(super) fn registries(&self, servers: Option<u64>, clients: Option<u64>) -> Result<(), String> {
+    pub(super) fn registries(
+        &self,
+        servers: Option<Int<0, 64>>,
+        clients: Option<Int<0, 10_000>>,
+    ) -> Result<(), String> {
+        let (servers, clients) = (servers.map(Int::get), clients.map(Int::get));
         let up = self.servers_up(0);
         if up.is_empty() {
             return Err("no server is up".to_owned());

@@ -65,13 +65,9 @@ impl<S: Site> Run<'_, S> {
             },
             Check::LogEvent { node, event, at_least, since } => {
                 let nodes = self.choose(node, Purpose::Look).await?;
-                self.each_of(&nodes, |node| {
-                    let lines = self.lines(node, event.name(), *since, &self.mark);
-                    if lines >= at_least.get() {
-                        Ok(())
-                    } else {
-                        Err(format!("printed {event} {lines} times"))
-                    }
+                self.each_of(&nodes, |node| match self.lines(node, event.name(), *since, &self.mark) {
+                    lines if lines >= at_least.get() => Ok(()),
+                    lines => Err(format!("printed {event} {lines} times")),
                 })
             }
             Check::NoLogEvent { node, event, since } => {
@@ -98,10 +94,7 @@ impl<S: Site> Run<'_, S> {
             }
             Check::Status { node, cause, names } => {
                 let nodes = self.choose(node, Purpose::Look).await?;
-                let names = match names {
-                    Some(names) => Some(self.choose_one(names, Purpose::Look).await?),
-                    None => None,
-                };
+                let names = self.choose_optional(names.as_ref()).await?;
                 let mut verdict = Ok(());
                 for node in nodes {
                     verdict = verdict.and(self.has_cause(node, *cause, names).await);
@@ -173,9 +166,7 @@ impl<S: Site> Run<'_, S> {
                     }
                 })
             }
-            Check::Registry { servers, clients } => self
-                .registries(servers.map(|servers| servers.get()), clients.map(|clients| clients.get()))
-                .into(),
+            Check::Registry { servers, clients } => self.registries(*servers, *clients).into(),
             Check::Roster { count: wanted, includes, excludes } => {
                 let includes = self.peers(includes.as_ref()).await?;
                 let excludes = self.peers(excludes.as_ref()).await?;

@@ -303,9 +303,7 @@ impl Committee {
             self.crash(*away);
         }
         let (name, voters) = (name(node), servers.len() + 1);
-        let start = self.starts(node, ", identity = \"fresh\", state = \"empty\"");
-        self.up.insert(node, true);
-        self.spare.remove(&node);
+        let start = self.commission(node);
         let say = format!("Add {name}.");
         if self.random.permille(500) {
             // Whatever comes next, comes while it joins.
@@ -401,10 +399,8 @@ impl Committee {
             return false;
         };
         self.settle();
-        let start = self.starts(node, ", identity = \"fresh\", state = \"empty\"");
+        let start = self.commission(node);
         self.up.remove(&old);
-        self.up.insert(node, true);
-        self.spare.remove(&node);
         self.spare.insert(old);
         let (old, new, servers) = (name(old), name(node), names(&self.servers()));
         self.step(
@@ -513,9 +509,7 @@ impl Committee {
 
     fn join(&mut self, node: (Role, u32)) -> bool {
         self.settle();
-        let start = self.starts(node, ", identity = \"fresh\", state = \"empty\"");
-        self.up.insert(node, true);
-        self.spare.remove(&node);
+        let start = self.commission(node);
         self.pausing("join", &format!("{} is new.", name(node)), &format!("{{ {start} }}"));
         true
     }
@@ -582,6 +576,13 @@ impl Committee {
     fn starts(&self, node: (Role, u32), more: &str) -> String {
         let others: Vec<_> = self.servers().into_iter().filter(|other| *other != node).collect();
         format!("start = {{ node = \"{}\"{more}, bootstrap = {} }}", name(node), names(&others))
+    }
+
+    /// Makes a spare node a member, and returns the verb that starts it with a new identity.
+    fn commission(&mut self, node: (Role, u32)) -> String {
+        self.up.insert(node, true);
+        self.spare.remove(&node);
+        self.starts(node, ", identity = \"fresh\", state = \"empty\"")
     }
 
     fn leave(&mut self, node: (Role, u32)) {

@@ -29,12 +29,10 @@ pub(super) enum Purpose {
 impl<S: Site> Run<'_, S> {
     /// Every node that a reference can ever mean.
     pub(super) fn everyone(&self, reference: &NodeRef) -> Vec<NodeId> {
-        match reference.which {
-            Which::Number(_) => self.site.cast().find(reference).into_iter().collect(),
-            Which::Each => self.each.into_iter().collect(),
-            Which::All | Which::Any | Which::Rest | Which::Leader | Which::Follower | Which::Target => {
-                self.site.cast().of_role(self.site.cast().home(reference), reference.role).collect()
-            }
+        if reference.which == Which::Each {
+            self.each.into_iter().collect()
+        } else {
+            self.site.cast().matching(reference)
         }
     }
 
@@ -123,7 +121,7 @@ impl<S: Site> Run<'_, S> {
             if leader.is_some() || self.now() >= until {
                 return Ok(leader);
             }
-            self.pass(self.now().after(S::LOOK)).await?;
+            self.pass_for(S::LOOK).await?;
         }
     }
 

@@ -7,6 +7,7 @@ use zipnet_core::id::{PeerId, UniqueId};
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::Holds;
+use zipnet_reports::properties::Subject;
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::env::SECRET_PREFIX;
 use zipnet_scenarios::node::{NodeRef, Role, Which};
@@ -122,6 +123,12 @@ impl Cast {
         &self.get(node).name
     }
 
+    /// A node as the property checkers know it before its first start.
+    pub(crate) fn subject(&self, node: NodeId) -> Subject {
+        let member = self.get(node);
+        Subject { node, name: member.name.clone(), peer: member.peer, role: member.role, liar: false }
+    }
+
     /// The identity of its current or next process.
     pub(crate) fn peer(&self, node: NodeId) -> PeerId {
         self.get(node).peer
@@ -147,6 +154,14 @@ impl Cast {
         let Which::Number(number) = reference.which else { return None };
         let wanted = (self.home(reference), reference.role, number);
         self.members.iter().position(|member| (member.home, member.role, member.number) == wanted)
+    }
+
+    /// The node that a name means, or for a selector all nodes of its role and deployment.
+    pub(crate) fn matching(&self, reference: &NodeRef) -> Vec<NodeId> {
+        match reference.which {
+            Which::Number(_) => self.find(reference).into_iter().collect(),
+            _ => self.of_role(self.home(reference), reference.role).collect(),
+        }
     }
 
     /// The deployment that a reference means.
@@ -322,17 +337,7 @@ impl Cast {
             self.deployments.iter().skip(1).map(|deployment| deployment.name.as_str()).collect();
         let names = text.split(',').map(str::trim);
         let references = names.filter_map(|name| NodeRef::parse(name, instances.iter().copied()));
-        let meant = |reference: NodeRef| match reference.which {
-            Which::Number(_) => self.find(&reference).into_iter().collect(),
-            Which::All
-            | Which::Any
-            | Which::Each
-            | Which::Rest
-            | Which::Leader
-            | Which::Follower
-            | Which::Target => self.of_role(self.home(&reference), reference.role).collect::<Vec<_>>(),
-        };
-        references.flat_map(meant).collect()
+        references.flat_map(|reference| self.matching(&reference)).collect()
     }
 
     /// The `peer=` values that nodes print at their starts, or would print.

@@ -27,7 +27,7 @@ use zipnet_core::time::Time;
 use zipnet_facts::{Fact, VARIABLES};
 use zipnet_node::config::Config;
 use zipnet_node::status::Status;
-use zipnet_reports::properties::{Seen, Start, Subject, Watch};
+use zipnet_reports::properties::{Seen, Start, Subject, Violation, Watch};
 use zipnet_reports::{Counts, RunResult, Verdict};
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::node::Role;
@@ -221,13 +221,7 @@ impl<'a> Machines<'a> {
             number: 0,
             exit: None,
             told_to_stop: false,
-            subject: Subject {
-                node,
-                name: member.name.clone(),
-                peer: member.peer,
-                role: member.role,
-                liar: false,
-            },
+            subject: cast.subject(node),
             key_scan: None,
         };
         let is_uncontrolled = |act: &FaultDo| {
@@ -272,10 +266,6 @@ impl<'a> Machines<'a> {
 
     fn get_mut(&mut self, node: NodeId) -> &mut Machine {
         self.machines.get_mut(node).expect("machines are never taken away")
-    }
-
-    fn elapsed(&self) -> Time {
-        Time::default().after(self.watch.elapsed())
     }
 
     /// Records that a simulation-only action was skipped.
@@ -328,7 +318,7 @@ impl<'a> Machines<'a> {
 
     /// Processes a node's new log lines. Set `all` if it will print nothing more.
     fn read(&mut self, node: NodeId, all: bool) -> Result<(), Stop> {
-        let now = self.elapsed();
+        let now = self.now();
         let home = self.cast.get(node).home;
         let machine = self.machines.get_mut(node).expect("machines are never taken away");
         let lines = machine.log.lines(all).map_err(|reason| broken("read a node's log", &reason))?;
@@ -369,9 +359,7 @@ impl<'a> Machines<'a> {
                     _ => {}
                 }
                 let seen = self.properties.see(now, &machine.subject, Seen::Fact(fact));
-                seen.map_err(|violation| {
-                    Stop::Breach(Box::new(Breach::of(violation, &machine.subject.name)))
-                })?;
+                seen.map_err(|violation| breach(violation, &machine.subject))?;
                 if let Fact::JudgingBy { manifest, .. } = fact
                     && let Some((images, clients)) =
                         self.guests.as_ref().and_then(|guests| guests.admitted(node, *manifest))
@@ -387,16 +375,14 @@ impl<'a> Machines<'a> {
 
     /// Passes an event at a node to the property checkers.
     fn show(&mut self, node: NodeId, seen: Seen<'_>) -> Result<(), Stop> {
-        let (now, machine) = (self.elapsed(), self.machines.get(node));
+        let (now, machine) = (self.now(), self.machines.get(node));
         let subject = &machine.expect("machines are never taken away").subject;
-        self.properties
-            .see(now, subject, seen)
-            .map_err(|violation| Stop::Breach(Box::new(Breach::of(violation, &subject.name))))
+        self.properties.see(now, subject, seen).map_err(|violation| breach(violation, subject))
     }
 
     /// Takes in what the readers have printed.
     fn read_broadcasts(&mut self) -> Result<(), Stop> {
-        let now = self.elapsed();
+        let now = self.now();
         for home in 0..self.readers.len() {
             let serving = [Role::Server, Role::Aggregator].into_iter();
             let mut nodes: Vec<_> = serving.flat_map(|role| self.cast.of_role(home, role)).collect();
@@ -440,7 +426,7 @@ impl Site for Machines<'_> {
     }
 
     fn now(&self) -> Time {
-        self.elapsed()
+        Time::default().after(self.watch.elapsed())
     }
 
     async fn sleep(&mut self, wait: Duration) {
@@ -683,7 +669,7 @@ impl Site for Machines<'_> {
         if matches!(change, PlatformChange::SkipDays(_)) {
             return Err(self.uncontrolled("the clock".to_owned()));
         }
-        let now = self.elapsed();
+        let now = self.now();
         self.guests.as_mut().map_or(Ok(()), |guests| guests.change(nodes, change, now))
     }
 
@@ -728,13 +714,8 @@ impl Site for Machines<'_> {
         }
     }
 
-    /// As an operator does: at the server itself, or for a dead one at another.
-    async fn retire(&mut self, server: NodeId, asked: Option<NodeId>, dead: bool) -> Later<Retired> {
-        let asked = if dead { asked } else { Some(server) };
-        let Some(asked) = asked else {
-            return Later::Now(Retired::NotAsked("no other server is up to take the request".to_owned()));
-        };
-        let path = if dead { format!("/retire/{}", self.cast.peer(server)) } else { "/retire".to_owned() };
+    async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired> {
+        let path = dead.map_or_else(|| "/retire".to_owned(), |dead| format!("/retire/{dead}"));
         let (name, state) = (self.cast.name(asked).to_owned(), self.get(asked).state.clone());
         beside(
             move || admin::ask(&state, &path, Some(&[]), RETIRE_PATIENCE),
@@ -892,6 +873,11 @@ fn beside<T: Send + 'static, U>(
         let (acting, read) = acting.take_if(|(acting, _)| acting.is_finished())?;
         Some(read(acting.join().ok()))
     }))
+}
+
+/// Stops the run because a property is violated at a node.
+fn breach(violation: Violation, subject: &Subject) -> Stop {
+    Stop::Breach(Box::new(Breach::of(violation, &subject.name)))
 }
 
 /// Stops the run because of an I/O error on the host.

@@ -41,10 +41,9 @@ use zipnet_node::status::{self, Status};
 use zipnet_node::tuning::{ROUND_DEADLINE, Tuning};
 use zipnet_node::world::Address;
 use zipnet_reports::properties::Seen;
-use zipnet_reports::properties::Subject;
 use zipnet_reports::{Checkpoint, Counts, RunResult};
 use zipnet_scenarios::Scenario;
-use zipnet_scenarios::node::{Role, Which};
+use zipnet_scenarios::node::Role;
 use zipnet_scenarios::scenario::{Deployment, Resolved};
 use zipnet_scenarios::value::Span;
 use zipnet_scenarios::verbs::{Always, Do, FaultDo};
@@ -316,14 +315,7 @@ impl Machines {
             let heard = overheard.get(member.home).cloned().unwrap_or_default();
             let follower = collector.clone();
             host.set_follower(Arc::new(move |step| follower.look(node, now(), Seen::Step(step))));
-            let subject = Subject {
-                node,
-                name: member.name.clone(),
-                peer: member.peer,
-                role: member.role,
-                liar: false,
-            };
-            collector.enrol(subject, Remains::new(host.platter().clone()));
+            collector.enrol(cast.subject(node), Remains::new(host.platter().clone()));
             if slow {
                 collector.hindered(node, simulation.now(), "a slow network", false);
             }
@@ -369,13 +361,8 @@ impl Machines {
         self.simulation.note(marker);
         // The model check catches most defects at once, but they are injected to see which property detects the harm.
         let model = words::Property::Model;
-        if !scenario
-            .canary
-            .iter()
-            .map(|canary| &canary.property)
-            .chain(scenario.judged_by.iter().flatten())
-            .any(|named| *named == model)
-        {
+        let expects_model = scenario.canary.as_ref().is_some_and(|canary| canary.property == model);
+        if !expects_model && !scenario.judged_by.iter().flatten().any(|named| *named == model) {
             self.collector.waive(model.name());
         }
         let name = Defect::name(marker);
@@ -383,10 +370,7 @@ impl Machines {
         let control = scenario.control.as_ref().map(|control| (control.guard, &control.nodes));
         let here = [canary, control].into_iter().flatten().find(|(guard, _)| guard.name() == name);
         let nodes = here.and_then(|(_, nodes)| nodes.as_ref()).map(|nodes| {
-            let meant = nodes.0.iter().flat_map(|reference| match reference.which {
-                Which::Number(_) => self.cast.find(reference).into_iter().collect::<Vec<_>>(),
-                _ => self.cast.of_role(self.cast.home(reference), reference.role).collect(),
-            });
+            let meant = nodes.0.iter().flat_map(|reference| self.cast.matching(reference));
             meant.map(|node| self.index(node)).collect()
         });
         self.planted = Planted { defect: Some(defect), nodes };
@@ -698,15 +682,13 @@ impl Site for Machines {
 
     fn crash(&mut self, node: NodeId, disk: DiskFate) -> Result<(), Stop> {
         self.crashes += 1;
-        self.cut_off(
-            node,
-            match disk {
-                DiskFate::Torn => Crash::Torn,
-                DiskFate::Prefix => Crash::Prefix,
-                DiskFate::LoseAll => Crash::LoseAll,
-                DiskFate::KeepAll => Crash::KeepAll,
-            },
-        );
+        let crash = match disk {
+            DiskFate::Torn => Crash::Torn,
+            DiskFate::Prefix => Crash::Prefix,
+            DiskFate::LoseAll => Crash::LoseAll,
+            DiskFate::KeepAll => Crash::KeepAll,
+        };
+        self.cut_off(node, crash);
         Ok(())
     }
 
@@ -863,15 +845,10 @@ impl Site for Machines {
         Ok(())
     }
 
-    /// As an operator does: at the server itself, or for a dead one at another.
-    async fn retire(&mut self, server: NodeId, asked: Option<NodeId>, dead: bool) -> Later<Retired> {
-        let asked = if dead { asked } else { Some(server) };
-        let Some(asked) = asked else {
-            return Later::Now(Retired::NotAsked("no other server is up to take the request".to_owned()));
-        };
+    async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired> {
         let silent = Retired::NotAsked(format!("{} does not answer", self.cast.name(asked)));
         let Some(handle) = self.get(asked).handle.clone() else { return Later::Now(silent) };
-        let (dead, checks) = (dead.then(|| self.cast.peer(server)), self.checks(asked));
+        let checks = self.checks(asked);
         let (tell, mut told) = oneshot::channel();
         madsim::task::spawn(async move {
             let answer = handle.retire(dead, SimRuntime::sleep(DEAD_AFTER), &checks);
@@ -999,19 +976,16 @@ impl Site for Machines {
         let recorder = self.simulation.recorder();
         recorder.seal();
         let hex = |chain: [u8; 32]| blake3::Hash::from_bytes(chain).to_hex().to_string();
+        let checkpoints = recorder.checkpoints().into_iter().map(|checkpoint| Checkpoint {
+            events: checkpoint.events,
+            at_ns: checkpoint.time.0,
+            chain: hex(checkpoint.chain),
+        });
         Outcome {
             live: false,
             chain: hex(recorder.chain()),
             events: recorder.events(),
-            checkpoints: recorder
-                .checkpoints()
-                .into_iter()
-                .map(|checkpoint| Checkpoint {
-                    events: checkpoint.events,
-                    at_ns: checkpoint.time.0,
-                    chain: hex(checkpoint.chain),
-                })
-                .collect(),
+            checkpoints: checkpoints.collect(),
             crowds: self.collector.crowds().into_iter().collect(),
             checked: self.collector.cases(),
             held_back: self.held_back,

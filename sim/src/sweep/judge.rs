@@ -36,14 +36,9 @@ pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
     let mut findings = Vec::new();
     let unfinished = !task.is_finished();
     if unfinished {
-        let made = task.runs();
-        findings.push(Finding {
-            verdict: Verdict::Inconclusive,
-            property: "completeness".to_owned(),
-            sentence: "Every requested run is executed.".to_owned(),
-            line: 1,
-            detail: format!("only {made} were made: {}", cut.unwrap_or("the sweep ended early")),
-        });
+        let detail = format!("only {} were made: {}", task.runs(), cut.unwrap_or("the sweep ended early"));
+        let sentence = "Every requested run is executed.";
+        findings.push(finding(Verdict::Inconclusive, "completeness", sentence, detail));
     }
     // A demand that some seed meets needs all seeds; so does a statistic. What already happened stays happened.
     // Without any result there is nothing to judge, and the broken runs say enough.
@@ -82,6 +77,11 @@ pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
     Judgement { exit, findings, sometimes, faults, thresholds, hunt }
 }
 
+/// A finding about the scenario as a whole, which has no line of its own.
+fn finding(verdict: Verdict, property: &str, sentence: &str, detail: String) -> Finding {
+    Finding { verdict, property: property.to_owned(), sentence: sentence.to_owned(), line: 1, detail }
+}
+
 /// In how many runs something happened, and how often.
 fn seen(demand: &Demand, results: &[&RunResult], times: impl Fn(&RunResult, &str) -> u64) -> Seen {
     let times = results.iter().map(|result| times(result, &demand.id));
@@ -105,14 +105,10 @@ fn never(demands: &[Seen], detail: &str) -> impl Iterator<Item = Finding> {
 fn unsaturated(results: &[&RunResult]) -> Option<Finding> {
     let coverage = Coverage::of(results.iter().copied());
     let what = if coverage.seen == 0 { "no fault was injected" } else { "coverage is not saturated" };
-    (!coverage.saturated && results.iter().all(|result| result.verdict == Verdict::Held)).then(|| Finding {
-        verdict: Verdict::Inconclusive,
-        property: "saturation".to_owned(),
-        sentence: "Faults are injected, and more seeds would rarely inject one in a new situation."
-            .to_owned(),
-        line: 1,
-        detail: format!("{what} in {} seeds", results.len()),
-    })
+    let sentence = "Faults are injected, and more seeds would rarely inject one in a new situation.";
+    let detail = format!("{what} in {} seeds", results.len());
+    (!coverage.saturated && results.iter().all(|result| result.verdict == Verdict::Held))
+        .then(|| finding(Verdict::Inconclusive, "saturation", sentence, detail))
 }
 
 /// Says what came of a planted defect.
@@ -121,13 +117,8 @@ fn hunted(task: &Task, hunt: &Hunt, unfinished: bool, findings: &mut Vec<Finding
     let expected = hunt.planted.property.as_deref().unwrap_or("a failure of any kind");
     let seeds = hunt.done.len();
     let mut wrong = |detail: String| {
-        findings.push(Finding {
-            verdict: Verdict::Violated,
-            property: "defect-is-found".to_owned(),
-            sentence: format!("Without the guard {defect} this scenario fails, reported as {expected}."),
-            line: 1,
-            detail: detail.clone(),
-        });
+        let sentence = format!("Without the guard {defect} this scenario fails, reported as {expected}.");
+        findings.push(finding(Verdict::Violated, "defect-is-found", &sentence, detail.clone()));
         detail
     };
     let Some(seed) = hunt.end() else {
@@ -165,15 +156,10 @@ fn hunted(task: &Task, hunt: &Hunt, unfinished: bool, findings: &mut Vec<Finding
 fn found_late(hunt: &Hunt) -> Option<Finding> {
     let (defect, median, seeds) = (&hunt.planted.defect, hunt.median_seeds?, count(hunt.done.len()));
     let allowed = (2 * median).max(HUNT_SEEDS_MIN);
-    (seeds > allowed).then(|| Finding {
-        verdict: Verdict::Violated,
-        property: "defect-is-found-soon".to_owned(),
-        sentence: "A planted defect is not much harder to find than its canary records.".to_owned(),
-        line: 1,
-        detail: format!(
-            "{defect} took {seeds} seeds to find, expected at most {allowed} for a median of {median}"
-        ),
-    })
+    let sentence = "A planted defect is not much harder to find than its canary records.";
+    let detail =
+        format!("{defect} took {seeds} seeds to find, expected at most {allowed} for a median of {median}");
+    (seeds > allowed).then(|| finding(Verdict::Violated, "defect-is-found-soon", sentence, detail))
 }
 
 fn measured(threshold: &Threshold, results: &[&RunResult]) -> Measured {
@@ -207,13 +193,7 @@ fn exceeded(measured: &Measured) -> Option<Finding> {
             (Verdict::Violated, format!("{found}, expected {side} {bound}{unit}"))
         }
     };
-    Some(Finding {
-        verdict,
-        property: measured.id.clone(),
-        sentence: measured.say.clone(),
-        line: measured.line,
-        detail,
-    })
+    Some(Finding { line: measured.line, ..finding(verdict, &measured.id, &measured.say, detail) })
 }
 
 /// Whether as much happens as in an earlier sweep.
@@ -230,13 +210,8 @@ fn changed(before: &Before, scenario: &str, results: &[&RunResult]) -> Option<Fi
             (Verdict::Violated, changes.join("; "))
         }
     };
-    (!detail.is_empty()).then(|| Finding {
-        verdict,
-        property: BASELINE.to_owned(),
-        sentence: "The per-minute rates of nodes match the baseline.".to_owned(),
-        line: 1,
-        detail,
-    })
+    let sentence = "The per-minute rates of nodes match the baseline.";
+    (!detail.is_empty()).then(|| finding(verdict, BASELINE, sentence, detail))
 }
 
 /// A statistic of sorted samples by nearest rank: always a value that was measured.
@@ -263,14 +238,11 @@ mod tests {
     use crate::sweep::choice::Choice;
     use crate::sweep::process::{Broken, Job, Outcome};
     use crate::sweep::selection::Planted;
-    use crate::sweep::tests::{canary, failed, options, plain, result};
+    use crate::sweep::tests::{canary, failed, options, plain, result, run_all, run_next};
 
-    fn drive(scenario: Selected, options: &Options, mut run: impl FnMut(&Job) -> RunResult) -> Judgement {
+    fn drive(scenario: Selected, options: &Options, run: impl FnMut(&Job) -> RunResult) -> Judgement {
         let mut task = Task::new(scenario, options);
-        while let Some(job) = task.next(0) {
-            let result = run(&job);
-            task.take(&job, Outcome::Finished(Box::new(result)));
-        }
+        run_all(&mut task, run);
         judge(&task, None)
     }
 
@@ -323,8 +295,7 @@ mod tests {
             (result(0, Verdict::Held), Exit::Internal),
         ] {
             let mut task = Task::new(plain(), &options());
-            let job = task.next(0).unwrap();
-            task.take(&job, Outcome::Finished(Box::new(other)));
+            run_next(&mut task, other);
             let job = task.next(0).unwrap();
             let broken = Broken { what: "killed".into(), said: String::new(), reproduce: String::new() };
             task.take(&job, Outcome::Broken(broken));
@@ -365,13 +336,11 @@ mod tests {
     #[test]
     fn a_sweep_that_was_cut_is_inconclusive_and_keeps_what_it_found() {
         let mut task = Task::new(plain(), &options());
-        let job = task.next(0).unwrap();
-        task.take(&job, Outcome::Finished(Box::new(result(0, Verdict::Held))));
+        run_next(&mut task, result(0, Verdict::Held));
         let cut = judge(&task, Some("the wall budget was used up"));
         assert_eq!(cut.exit, Exit::Inconclusive);
         assert!(cut.findings[0].detail.contains("only 1 were made: the wall budget was used up"));
-        let job = task.next(0).unwrap();
-        task.take(&job, Outcome::Finished(Box::new(failed(1, "agreement"))));
+        run_next(&mut task, failed(1, "agreement"));
         assert_eq!(judge(&task, None).exit, Exit::Violated);
     }
 

@@ -443,7 +443,7 @@ impl Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sweep::tests::{canary, failed, options, plain, result};
+    use crate::sweep::tests::{canary, failed, options, plain, result, run_all};
 
     fn all(mut schedule: Schedule) -> Vec<u64> {
         let len = schedule.len();
@@ -457,7 +457,7 @@ mod tests {
         let seeds = |seeds, index| {
             let options = Options { seeds, shard: Shard { index, count: 2 }, ..options() };
             let mut task = Task::new(Selected { seeds: vec![1, 77], ..plain() }, &options);
-            let made = drive(&mut task, |job| result(job.seed, Verdict::Held));
+            let made = run_all(&mut task, |job| result(job.seed, Verdict::Held));
             made.into_iter().map(|(_, seed)| seed).collect::<Vec<_>>()
         };
         assert_eq!(seeds(Choice::Sweep(Seeds::count(4)), 0), [77, 0, 2]);
@@ -466,7 +466,7 @@ mod tests {
         let options = Options { seeds: Choice::Sweep(Seeds::count(1)), ..options() };
         let mut hunt = Task::new(Selected { seeds: vec![77], ..canary() }, &options);
         assert_eq!(
-            drive(&mut hunt, |job| result(job.seed, Verdict::Held))[..2],
+            run_all(&mut hunt, |job| result(job.seed, Verdict::Held))[..2],
             [(Part::Hunt, 0), (Part::Hunt, 77)]
         );
     }
@@ -480,24 +480,12 @@ mod tests {
             let situations = |seed| situation(seed).iter().map(u64::to_string).collect();
             let run =
                 |job: &Job| RunResult { situations: situations(job.seed), ..result(job.seed, Verdict::Held) };
-            (drive(&mut task, run).len(), crate::sweep::judge::judge(&task, None).exit.code())
+            (run_all(&mut task, run).len(), crate::sweep::judge::judge(&task, None).exit.code())
         };
         assert_eq!(search(|seed| Some(seed % 3)), (50, 0));
         assert_eq!(search(|seed| Some(seed.min(3))), (150, 0));
         assert_eq!(search(Some), (400, 3), "every seed shows something new");
         assert_eq!(search(|_| None), (50, 3), "nothing is struck");
-    }
-
-    /// Runs a task one job after the other; returns which seeds were run for what.
-    fn drive(task: &mut Task, mut run: impl FnMut(&Job) -> RunResult) -> Vec<(Part, u64)> {
-        let mut made = Vec::new();
-        while let Some(job) = task.next(0) {
-            made.push((job.part, job.seed));
-            let result = run(&job);
-            task.take(&job, Outcome::Finished(Box::new(result)));
-        }
-        assert!(task.is_finished());
-        made
     }
 
     #[test]
@@ -519,14 +507,14 @@ mod tests {
     #[test]
     fn a_scenario_is_run_with_twenty_seeds_unless_told_otherwise() {
         let mut task = Task::new(plain(), &options());
-        assert_eq!(drive(&mut task, |job| result(job.seed, Verdict::Held)).len(), 20);
+        assert_eq!(run_all(&mut task, |job| result(job.seed, Verdict::Held)).len(), 20);
         assert!(task.judged_over_seeds);
     }
 
     #[test]
     fn a_single_seed_is_not_judged_as_a_sweep() {
         let mut task = Task::new(plain(), &Options { seeds: Choice::One(7), ..options() });
-        assert_eq!(drive(&mut task, |job| result(job.seed, Verdict::Held)), [(Part::Sweep, 7)]);
+        assert_eq!(run_all(&mut task, |job| result(job.seed, Verdict::Held)), [(Part::Sweep, 7)]);
         assert!(!task.judged_over_seeds);
     }
 
@@ -536,7 +524,7 @@ mod tests {
         let mut task =
             Task::new(canary(), &Options { live, seeds: Choice::Sweep(Seeds::count(2)), ..options() });
         assert_eq!(
-            drive(&mut task, |job| result(job.seed, Verdict::Held)),
+            run_all(&mut task, |job| result(job.seed, Verdict::Held)),
             [(Part::Sweep, 0), (Part::Sweep, 1)]
         );
         assert!(!task.judged_over_seeds);
@@ -551,7 +539,7 @@ mod tests {
     #[test]
     fn a_found_canary_is_run_again_without_its_defect() {
         let mut task = Task::new(canary(), &options());
-        let made = drive(&mut task, |job| match (&job.defect, job.seed) {
+        let made = run_all(&mut task, |job| match (&job.defect, job.seed) {
             (Some(_), 2) => failed(2, "agreement"),
             (Some(_) | None, seed) => result(seed, Verdict::Held),
         });
@@ -564,7 +552,7 @@ mod tests {
     #[test]
     fn a_canary_that_is_not_found_is_looked_for_in_fifty_seeds() {
         let mut task = Task::new(canary(), &options());
-        let made = drive(&mut task, |job| result(job.seed, Verdict::Held));
+        let made = run_all(&mut task, |job| result(job.seed, Verdict::Held));
         assert_eq!(made.iter().filter(|(part, _)| *part == Part::Hunt).count(), 50);
         assert_eq!(task.hunt.unwrap().end(), None);
     }
@@ -588,7 +576,7 @@ mod tests {
     #[test]
     fn a_canary_that_is_no_other_failure_is_not_found_by_it() {
         let mut task = Task::new(canary(), &options());
-        let hunt_before = drive(&mut task, |job| match (&job.defect, job.seed) {
+        let hunt_before = run_all(&mut task, |job| match (&job.defect, job.seed) {
             // A run that does not get anywhere is passed over, a violation of another property is not.
             (Some(_), 0) => RunResult { verdict: Verdict::NotConverged, ..failed(0, "rounds") },
             (Some(_), 1) => failed(1, "durability"),
@@ -606,7 +594,7 @@ mod tests {
         let misuse = || Selected { control: Some(planted.clone()), ..plain() };
         assert!(Task::new(misuse(), &options()).hunt.is_none());
         let mut task = Task::new(misuse(), &Options { control: true, ..options() });
-        let made = drive(&mut task, |job| match &job.defect {
+        let made = run_all(&mut task, |job| match &job.defect {
             Some(_) => RunResult { verdict: Verdict::NotConverged, ..failed(job.seed, "rounds") },
             None => result(job.seed, Verdict::Held),
         });

@@ -5,10 +5,29 @@ use std::collections::BTreeMap;
 use zipnet_reports::{Counts, Failure, RunResult, Seconds, Verdict};
 
 use super::Options;
+use super::process::{Job, Outcome, Part};
 use super::selection::{Planted, Selected};
+use super::task::Task;
 
 pub(crate) fn options() -> Options {
     Options { jobs: 1, ..Options::default() }
+}
+
+/// Runs a task one job after the other; returns which seeds were run for what.
+pub(crate) fn run_all(task: &mut Task, mut run: impl FnMut(&Job) -> RunResult) -> Vec<(Part, u64)> {
+    let mut made = Vec::new();
+    while let Some(job) = task.next(0) {
+        made.push((job.part, job.seed));
+        task.take(&job, Outcome::Finished(Box::new(run(&job))));
+    }
+    assert!(task.is_finished());
+    made
+}
+
+/// Finishes the next job of a task with this result.
+pub(crate) fn run_next(task: &mut Task, result: RunResult) {
+    let job = task.next(0).expect("a job is waiting");
+    task.take(&job, Outcome::Finished(Box::new(result)));
 }
 
 pub(crate) fn plain() -> Selected {

@@ -14,6 +14,7 @@ use zipnet_sim::runtime::SimRuntime;
 use zipnet_sim::world::{SimWorld, simulate};
 
 use super::{address, host, sleep};
+use crate::support::Said;
 
 /// Dials its neighbour, talks on every kind of channel, commits what it hears, and answers who dials it.
 async fn node(world: SimWorld, n: u8) {
@@ -98,13 +99,15 @@ fn program(seed: u64, recorder: &Recorder) {
 
 /// The chain of a program in a process of its own, of which the tests below named `child_*` are the programs.
 fn chain_of(child: &str) -> String {
-    let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", &format!("world::chain::{child}"), "--nocapture", "--test-threads=1"])
-        .output()
-        .unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
-    let found = text.lines().find_map(|line| line.split_once("chain=")).map(|(_, chain)| chain.to_owned());
-    found.unwrap_or_else(|| panic!("{child}: {text} {}", String::from_utf8_lossy(&output.stderr)))
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    let said = Said::of(command.args([
+        "--exact",
+        &format!("world::chain::{child}"),
+        "--nocapture",
+        "--test-threads=1",
+    ]));
+    let found = said.out.lines().find_map(|line| line.split_once("chain="));
+    found.unwrap_or_else(|| panic!("{child}: {}", said.all())).1.to_owned()
 }
 
 fn print(recorder: &Recorder) {

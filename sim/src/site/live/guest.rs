@@ -1,6 +1,5 @@
 //! Nodes in TDX guests: the mock machines, and the files that describe them to processes.
 
-use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
@@ -20,6 +19,7 @@ use crate::world::random::Random;
 pub(super) const BINARY: &str = "zipnet-sim-guest";
 
 /// All guests of a run.
+#[derive(Debug)]
 pub(super) struct Guests {
     platforms: Platforms,
     /// Has a folder for each guest, and the newest quote.
@@ -125,11 +125,5 @@ impl Guests {
         }
         fs::write(&new, text)?;
         fs::rename(&new, &path)
-    }
-}
-
-impl fmt::Debug for Guests {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Guests").field("platforms", &self.platforms).finish_non_exhaustive()
     }
 }

@@ -21,13 +21,8 @@ pub(super) fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Su
             None => CaseOutcome::Skipped { message: "judged over all seeds".to_owned() },
         };
         let properties = judgement.hunt.iter().map(|clause| ("hunt".to_owned(), clause.clone())).collect();
-        cases.push(Case {
-            name: format!("without {}", hunt.planted.defect),
-            outcome,
-            wall,
-            properties,
-            attachment: None,
-        });
+        let name = format!("without {}", hunt.planted.defect);
+        cases.push(Case { name, outcome, wall, properties, attachment: None });
     }
     let verdict =
         judgement.findings.iter().fold(Verdict::Held, |verdict, finding| verdict.and(finding.verdict));
@@ -39,13 +34,8 @@ pub(super) fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Su
             text: judgement.findings.iter().map(Finding::to_string).collect::<Vec<_>>().join("\n"),
         },
     };
-    cases.push(Case {
-        name: "over all seeds".to_owned(),
-        outcome,
-        wall: Seconds::ZERO,
-        properties: Vec::new(),
-        attachment: None,
-    });
+    let name = "over all seeds".to_owned();
+    cases.push(Case { name, outcome, wall: Seconds::ZERO, properties: Vec::new(), attachment: None });
     Suite { name: task.scenario.path.clone(), cases }
 }
 
@@ -94,16 +84,14 @@ fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Opt
 mod tests {
     use super::*;
     use crate::sweep::judge::judge;
-    use crate::sweep::process::Outcome;
-    use crate::sweep::tests::{failed, options, plain, result};
+    use crate::sweep::tests::{failed, options, plain, result, run_all};
 
     #[test]
     fn a_suite_has_a_case_for_each_seed_and_one_for_all() {
         let mut task = Task::new(plain(), &options());
-        while let Some(job) = task.next(0) {
-            let done = if job.seed == 3 { failed(3, "agreement") } else { result(job.seed, Verdict::Held) };
-            task.take(&job, Outcome::Finished(Box::new(done)));
-        }
+        run_all(&mut task, |job| {
+            if job.seed == 3 { failed(3, "agreement") } else { result(job.seed, Verdict::Held) }
+        });
         let suite = suite(&task, &judge(&task, None), &options());
         assert_eq!(suite.cases.len(), 21);
         let failures = suite.cases.iter().filter(|case| case.outcome != CaseOutcome::Passed);
