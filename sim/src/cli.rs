@@ -172,7 +172,7 @@ fn execute(command: Command) -> Result<Exit, Exit> {
     match command {
         Command::Run(flags) => run::run(flags),
         Command::Init(flags) => Ok(init::run(&flags)),
-        Command::Branch(flags) => branch::run(&flags),
+        Command::Branch(flags) => flags.run(),
         Command::Crash(flags) => crash::run(&flags),
         Command::Show(flags) => trace::show(&flags),
         Command::Replay(flags) => trace::replay(&flags),

@@ -325,7 +325,7 @@ impl Heard {
             (Plot::Partial, Command::SubmitPartial(partial)) if partial.header == round.digest => {
                 self.thinned_out(round)?
             }
-            (Plot::Record, Command::SignRecord(signed)) if signed.round == round.number() => {
+            (Plot::Record, Command::SignRecord(signed)) if signed.round == round.header.round => {
                 round.blinded.clone()?
             }
             _ => return None,

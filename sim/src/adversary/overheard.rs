@@ -11,7 +11,7 @@ use bytes::Bytes;
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee::{self, Committee};
-use zipnet_core::id::{Digest, LogId as Log, PeerId, Round};
+use zipnet_core::id::{Digest, LogId as Log, PeerId};
 use zipnet_core::key::Signature;
 use zipnet_core::message::{Aggregate, Command, Header, Partial, RecordSignature};
 use zipnet_core::wire;
@@ -249,12 +249,5 @@ impl Heard {
             }
             _ => {}
         }
-    }
-}
-
-impl Opened {
-    /// The round number.
-    pub(super) fn number(&self) -> Round {
-        self.header.round
     }
 }

@@ -117,9 +117,7 @@ impl<S: Site> Run<'_, S> {
         for place in 0..self.faults.active.len() {
             // Power that has failed since the last look does not come back by itself.
             self.cut_power(place)?;
-            let Some(active) = self.faults.active.get_mut(place) else { continue };
-            let over = active.turn(now, step);
-            for hold in over {
+            for hold in self.faults.active[place].turn(now, step) {
                 self.release(hold)?;
             }
         }
@@ -133,7 +131,7 @@ impl<S: Site> Run<'_, S> {
         let mut changed = false;
         for place in 0..self.faults.active.len() {
             changed |= self.cut_power(place)?;
-            let Some(active) = self.faults.active.get_mut(place) else { continue };
+            let active = &mut self.faults.active[place];
             if active.fault.times.is_some() && !active.holds.is_empty() {
                 self.faults.passing_until = now;
             }
@@ -158,9 +156,7 @@ impl<S: Site> Run<'_, S> {
     }
 
     fn fire(&mut self, place: usize, strike: &mut Occasion) -> Going {
-        let Some(fault) = self.faults.active.get(place).map(|active| active.fault.clone()) else {
-            return Ok(());
-        };
+        let fault = self.faults.active[place].fault.clone();
         let (target, _) = fault.act.aim();
         let held = self.faults.held_against(place);
         let mut candidates = self.candidates(target);
@@ -176,11 +172,8 @@ impl<S: Site> Run<'_, S> {
                     // It has not struck until the disk gets there.
                     let never = Span::MAX.duration();
                     let trouble = Trouble::Dying { disk: *disk, by: now.after(never) };
-                    self.faults.active[place].holds.push(Hold {
-                        node,
-                        ends: lasting(down).after(never),
-                        trouble,
-                    });
+                    let ends = lasting(down).after(never);
+                    self.faults.active[place].holds.push(Hold { node, ends, trouble });
                 }
                 return Ok(());
             }
@@ -240,15 +233,13 @@ impl<S: Site> Run<'_, S> {
             return Ok(());
         }
         self.fired(place, node);
-        if let Some(active) = self.faults.active.get_mut(place) {
-            active.holds.push(Hold { node, ends, trouble });
-        }
+        self.faults.active[place].holds.push(Hold { node, ends, trouble });
         self.cut_power(place)?;
         Ok(())
     }
 
     fn fired(&mut self, place: usize, node: NodeId) {
-        let Some(active) = self.faults.active.get_mut(place) else { return };
+        let active = &mut self.faults.active[place];
         active.count();
         let Fault { id, act, .. } = active.fault.clone();
         // A crash comes a little later.
@@ -262,10 +253,9 @@ impl<S: Site> Run<'_, S> {
     fn cut_power(&mut self, place: usize) -> Going<bool> {
         let now = self.now();
         let mut cut = false;
-        let holds = self.faults.active.get(place).map_or(0, |active| active.holds.len());
-        for held in 0..holds {
-            let hold = self.faults.active.get(place).and_then(|active| active.holds.get(held)).copied();
-            let Some(Hold { node, ends, trouble: Trouble::Dying { disk, by } }) = hold else { continue };
+        for held in 0..self.faults.active[place].holds.len() {
+            let hold = self.faults.active[place].holds[held];
+            let Hold { node, ends, trouble: Trouble::Dying { disk, by } } = hold else { continue };
             if by > now && !self.site.is_frozen(node) {
                 continue;
             }
@@ -275,10 +265,7 @@ impl<S: Site> Run<'_, S> {
             }
             self.crash(node, disk)?;
             let ends = Time(ends.0.saturating_sub(early));
-            let holds = self.faults.active.get_mut(place).map(|active| &mut active.holds);
-            if let Some(hold) = holds.and_then(|holds| holds.get_mut(held)) {
-                *hold = Hold { node, ends, trouble: Trouble::Down };
-            }
+            self.faults.active[place].holds[held] = Hold { node, ends, trouble: Trouble::Down };
             cut = true;
         }
         Ok(cut)

@@ -395,9 +395,7 @@ impl Committee {
 
     fn replace_aggregator(&mut self) -> bool {
         let Some(node) = self.a_spare(Role::Aggregator) else { return false };
-        let Some(old) = self.up.keys().copied().find(|(role, _)| *role == Role::Aggregator) else {
-            return false;
-        };
+        let Some(old) = self.aggregator() else { return false };
         self.settle();
         let start = self.commission(node);
         self.up.remove(&old);
@@ -458,10 +456,8 @@ impl Committee {
 
     fn sever(&mut self) -> bool {
         let servers = self.servers();
-        let aggregator = self.up.keys().copied().find(|(role, _)| *role == Role::Aggregator);
-        let (Some(server), Some(aggregator)) = (self.random.pick(&servers).copied(), aggregator) else {
-            return false;
-        };
+        let Some(server) = self.random.pick(&servers).copied() else { return false };
+        let Some(aggregator) = self.aggregator() else { return false };
         self.settle();
         let (server, aggregator) = (name(server), name(aggregator));
         self.step(
@@ -595,6 +591,10 @@ impl Committee {
     fn clients(&self) -> Vec<(Role, u32)> {
         let is_refused = |node: &(Role, u32)| self.refused.is_some_and(|(client, _)| client == *node);
         self.up.keys().copied().filter(|node| node.0 == Role::Client && !is_refused(node)).collect()
+    }
+
+    fn aggregator(&self) -> Option<(Role, u32)> {
+        self.up.keys().copied().find(|(role, _)| *role == Role::Aggregator)
     }
 
     /// The committee.

@@ -49,7 +49,7 @@ impl<S: Site> Run<'_, S> {
     }
 
     async fn carry_out_step(&mut self, place: usize) -> Going {
-        let Some(step) = self.scenario.steps.get(place) else { return Ok(()) };
+        let step = &self.scenario.steps[place];
         let turn = self.each.map(|node| format!("[{}]", self.name(node))).unwrap_or_default();
         self.site.note(&format!("step {}{turn}", step.id));
         let now = self.now();
@@ -103,7 +103,7 @@ impl<S: Site> Run<'_, S> {
     }
 
     async fn do_and_see(&mut self, place: usize) -> Going {
-        let Some(step) = self.scenario.steps.get(place) else { return Ok(()) };
+        let step = &self.scenario.steps[place];
         let already = if step.acts.is_empty() { Vec::new() } else { self.already(&step.untils).await };
         for act in &step.acts {
             self.verb = act.verb.verb();
@@ -178,7 +178,7 @@ impl<S: Site> Run<'_, S> {
 
     /// How processes may end by themselves in a step, as far as it says so.
     fn exits_of(&self, place: usize) -> Vec<(NodeId, u64)> {
-        let Some(step) = self.scenario.steps.get(place) else { return Vec::new() };
+        let step = &self.scenario.steps[place];
         let refused = u64::from(ExitCode::Refused.number());
         let waited = step.untils.iter().filter_map(|until| match &until.condition {
             Condition::Exited { node, code } => Some((node, code.get())),

@@ -180,7 +180,7 @@ impl Witness {
     /// A process of a node begins.
     pub(super) fn started(&mut self, node: NodeId, peer: PeerId, start: Started) {
         self.seq += 1;
-        let Some(known) = self.nodes.get_mut(node) else { return };
+        let known = &mut self.nodes[node];
         if known.peer != peer || known.group != start.group {
             known.members = None;
         }
@@ -200,10 +200,9 @@ impl Witness {
     /// A process is over.
     pub(super) fn ended(&mut self, node: NodeId) {
         self.seq += 1;
-        if let Some(known) = self.nodes.get_mut(node) {
-            known.up = false;
-            known.leader = None;
-        }
+        let known = &mut self.nodes[node];
+        known.up = false;
+        known.leader = None;
     }
 
     /// Whether a server has announced its retirement.
@@ -214,17 +213,14 @@ impl Witness {
     /// A disk was emptied.
     pub(super) fn disk_lost(&mut self, node: NodeId) {
         self.seq += 1;
-        if let Some(known) = self.nodes.get_mut(node) {
-            known.store = None;
-            known.members = None;
-        }
+        let known = &mut self.nodes[node];
+        known.store = None;
+        known.members = None;
     }
 
     /// From this moment on the node deviates on purpose, or does no longer.
     pub(super) fn lies(&mut self, node: NodeId, liar: bool) {
-        if let Some(known) = self.nodes.get_mut(node) {
-            known.liar = liar;
-        }
+        self.nodes[node].liar = liar;
     }
 
     /// This moment.
@@ -318,7 +314,7 @@ impl Witness {
     pub(super) fn told(&mut self, node: NodeId, now: Time, told: Told) {
         self.seq += 1;
         let seq = self.seq;
-        let Some(known) = self.nodes.get_mut(node) else { return };
+        let known = &mut self.nodes[node];
         if let Some(name) = told.name() {
             *known.lines.entry(name.clone()).or_default() += 1;
             known.first.entry(name).or_insert(seq);
@@ -331,7 +327,7 @@ impl Witness {
             known.last = fact.name();
             self.fold(node, now, fact);
         }
-        let Some(known) = self.nodes.get_mut(node) else { return };
+        let known = &mut self.nodes[node];
         if known.kept.len() == LINES_KEPT {
             known.kept.pop_front();
         }
@@ -340,7 +336,7 @@ impl Witness {
 
     fn fold(&mut self, node: NodeId, now: Time, fact: &Fact) {
         let seq = self.seq;
-        let Some(known) = self.nodes.get_mut(node) else { return };
+        let known = &mut self.nodes[node];
         let (home, own, group, process) = (known.home, known.peer, known.group, known.process);
         let about = |peer: PeerId, reason: &'static str| Rejection { seq, peer, reason: reason.into() };
         match fact {
@@ -356,9 +352,7 @@ impl Witness {
                 ) {
                     self.fold(node, now, again);
                 }
-                if let Some(known) = self.nodes.get_mut(node) {
-                    known.open.clear();
-                }
+                self.nodes[node].open.clear();
             }
             Fact::Opened { store, .. } => known.store = Some(*store),
             Fact::LogYielded { .. } => known.members = None,

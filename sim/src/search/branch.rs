@@ -46,13 +46,9 @@ pub(crate) struct Flags {
     jobs: Jobs,
 }
 
-/// Branches where each `sometimes` first happens, until a run does not hold.
-pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
-    flags.search()
-}
-
 impl Flags {
-    fn search(&self) -> Result<Exit, Exit> {
+    /// Branches where each `sometimes` first happens, until a run does not hold.
+    pub(crate) fn run(&self) -> Result<Exit, Exit> {
         let (scenario, text) = selection::load(self.input.path()).map_err(failing::refuse)?;
         let sometimes =
             scenario.expects.iter().filter(|expect| matches!(expect.what, Expectation::Sometimes { .. }));

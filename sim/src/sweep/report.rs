@@ -463,12 +463,8 @@ fn command() -> String {
 fn repeat_hunt(task: &Task, finding: &Finding) -> Option<String> {
     let hunt = task.hunt.as_ref().filter(|_| finding.property.starts_with("defect-is-found"))?;
     let seed = hunt.end().or_else(|| hunt.done.keys().next().copied())?;
-    Some(one::reproduce(
-        Path::new(&task.scenario.path),
-        seed,
-        one::Extra::default(),
-        Some(&hunt.planted.defect),
-    ))
+    let path = Path::new(&task.scenario.path);
+    Some(one::reproduce(path, seed, one::Extra::default(), Some(&hunt.planted.defect)))
 }
 
 /// The events of a run up to its failure. Runs do not keep theirs, so it is made again.

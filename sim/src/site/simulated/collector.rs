@@ -125,14 +125,10 @@ impl Collector {
         let known = usize::try_from(node.0).ok().and_then(|node| state.nodes.get(node));
         let name = known.expect("every node is enrolled").subject.name.clone();
         let (place, detail) = ((state.recorder.events(), now()), format!("{name} panicked at {said}"));
-        state.recorder.note(
-            now(),
-            node,
-            Kind::Effect,
-            &Effect::Unlogged(Unlogged::Panicked { text: detail.clone() }).to_json(),
-        );
+        let effect = Effect::Unlogged(Unlogged::Panicked { text: detail.clone() });
+        state.recorder.note(now(), node, Kind::Effect, &effect.to_json());
         let sentence = "No node panics, whatever it is sent and whatever happens to it.";
-        state.breach.get_or_insert(Breach {
+        state.report(Breach {
             property: "panic",
             sentence,
             node: name,
@@ -142,9 +138,6 @@ impl Collector {
             rule: said.split_whitespace().next().unwrap_or_default().to_owned(),
             events: Vec::new(),
         });
-        if let Some(waker) = state.waker.take() {
-            waker.wake();
-        }
     }
 
     /// A disk was emptied.
@@ -290,11 +283,12 @@ impl State {
             if is_read && self.recorder.view() == View::Outside {
                 let page = metrics.render(now);
                 let values: Vec<_> = page.lines().filter(|line| !line.starts_with('#')).collect();
+                let effect = Effect::Unlogged(Unlogged::Metrics { text: values.join(" ") });
                 self.recorder.note(
                     now,
                     current_node().unwrap_or(NodeIndex::NOBODY),
                     Kind::Effect,
-                    &Effect::Unlogged(Unlogged::Metrics { text: values.join(" ") }).to_json(),
+                    &effect.to_json(),
                 );
             }
         }
@@ -319,10 +313,15 @@ impl State {
             let events =
                 self.history.behind(|| self.watch.fresh(violation.property), node, &violation.detail);
             let breach = Breach::of(violation, &known.subject.name);
-            self.breach = Some(Breach { place: Some((event, now)), events, ..breach });
-            if let Some(waker) = self.waker.take() {
-                waker.wake();
-            }
+            self.report(Breach { place: Some((event, now)), events, ..breach });
+        }
+    }
+
+    /// Keeps the first breach, and wakes the engine.
+    fn report(&mut self, breach: Breach) {
+        self.breach.get_or_insert(breach);
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
         }
     }
 }
