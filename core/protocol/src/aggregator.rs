@@ -26,7 +26,7 @@ use crate::checks::{Check, Checks};
 use crate::committee::{self, FAREWELLS_KEPT};
 use crate::fold::Fold;
 use crate::id::{Counter, Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
-use crate::machine::{Deadline, Done, Effect, Input, Job, OWN_BUNDLE, Outbox, Report};
+use crate::machine::{Deadline, Done, Effect, Handled, Input, Job, OWN_BUNDLE, Outbox, Report};
 use crate::message::{
     Announcement, Bundle, ClientBatch, Command, Disclaimer, Header, LiveHeader, Message, Record, Standing,
     Turnout,
@@ -515,7 +515,7 @@ impl<C: Checks> Aggregator<C> {
                 client.served = None;
                 self.present(&peer);
                 if !self.farewells.is_empty() {
-                    send(out, peer, &self.retired());
+                    out.send(peer, &self.retired());
                 }
                 self.send_disclaimed(peer, Round(0), out);
             }
@@ -542,12 +542,12 @@ impl<C: Checks> Aggregator<C> {
         {
             let envelope = envelope.map_err(|_| ("message", Refused::Malformed));
             if let Err((kind, reason)) = envelope.and_then(|envelope| self.envelope(from, &envelope)) {
-                refuse(out, kind, reason, from);
+                out.refuse(kind, reason, from);
             }
             return;
         }
         let Ok(message) = wire::decode(bytes) else {
-            return refuse(out, "message", Refused::Malformed, from);
+            return out.refuse("message", Refused::Malformed, from);
         };
         let says_server = self.servers.contains_key(&from);
         let is_server = says_server && self.believes(&from);
@@ -607,7 +607,7 @@ impl<C: Checks> Aggregator<C> {
             | Message::Turnout(_) => Err(("message", misplaced)),
         };
         if let Err((kind, reason)) = result {
-            refuse(out, kind, reason, from);
+            out.refuse(kind, reason, from);
         }
     }
 
@@ -668,7 +668,7 @@ impl<C: Checks> Aggregator<C> {
         reason: Refused,
         last: Option<Bundle>,
         out: &mut Outbox,
-    ) -> Verdict {
+    ) -> Handled {
         if reason != Refused::StaleEpoch {
             if let Some(server) = self.servers.get_mut(&from) {
                 server.refused = Some(reason);
@@ -797,7 +797,7 @@ impl<C: Checks> Aggregator<C> {
     }
 
     /// Servers say that they leave for good. Clients are told once of each, and when they link.
-    fn farewell(&mut self, announcements: &[Announcement], out: &mut Outbox) -> Verdict {
+    fn farewell(&mut self, announcements: &[Announcement], out: &mut Outbox) -> Handled {
         // All or none: one that was kept and not passed on would be no news when an honest server tells it.
         let mut news = Vec::new();
         for announcement in announcements {
@@ -826,10 +826,7 @@ impl<C: Checks> Aggregator<C> {
             fresh = true;
         }
         if fresh {
-            let bytes = wire::encode(&self.retired());
-            for peer in self.clients.keys() {
-                out.push(Effect::Send { to: *peer, bytes: Arc::clone(&bytes) });
-            }
+            out.send_all(self.clients.keys(), &self.retired());
         }
         Ok(())
     }
@@ -913,9 +910,6 @@ impl<C: Checks> Aggregator<C> {
     }
 }
 
-/// `Ok`, or what was refused and why.
-type Verdict = Result<(), (&'static str, Refused)>;
-
 impl Known {
     /// The disclaimers of the header, if its whole roster gave one.
     fn disclaimed(&self) -> Option<Message> {
@@ -942,14 +936,6 @@ pub(crate) const fn reason(invalid: &Invalid) -> Refused {
         Invalid::TooManyRefused { .. } => Refused::TooMany,
         Invalid::Signature { .. } => Refused::BadSignature,
     }
-}
-
-fn send(out: &mut Outbox, to: PeerId, message: &Message) {
-    out.push(Effect::Send { to, bytes: wire::encode(message) });
-}
-
-fn refuse(out: &mut Outbox, kind: &'static str, reason: Refused, from: PeerId) {
-    out.report(Report::Refused { kind, reason, from: Some(from) });
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use crate::aggregator::succeeding;
 use crate::checks::Checks;
 use crate::committee::FAREWELLS_KEPT;
 use crate::id::{Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
-use crate::machine::{self, Deadline, Done, Effect, Job, OWN_BUNDLE, Outbox, Report, RequestId};
+use crate::machine::{self, Deadline, Done, Effect, Handled, Job, OWN_BUNDLE, Outbox, Report, RequestId};
 use crate::message::{Announcement, Bundle, Header, LiveHeader, Message, Proof, RosterServer, Standing};
 use crate::pad::End;
 use crate::params::RoundParams;
@@ -517,7 +517,7 @@ impl<C: Checks> Client<C> {
         match self.bundle.clone() {
             Some(bundle) if self.enrolled => {
                 if self.addressees().contains(&peer) {
-                    send(out, peer, &Message::Bundle(bundle));
+                    out.send(peer, &Message::Bundle(bundle));
                 }
             }
             Some(_) | None => self.bundle_due = self.now,
@@ -529,13 +529,13 @@ impl<C: Checks> Client<C> {
             out.push(Effect::Send { to: peer, bytes: Arc::clone(envelope) });
         }
         if let Some(from) = self.awaited_rounds().next() {
-            send(out, peer, &Message::RecordsWanted { from });
+            out.send(peer, &Message::RecordsWanted { from });
         }
     }
 
     fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {
         let Ok(message) = wire::decode(bytes) else {
-            return refuse(out, "message", Refused::Malformed, Some(from));
+            return out.refuse("message", Refused::Malformed, from);
         };
         let known = self.aggregators.contains(&from);
         let result = match message {
@@ -566,7 +566,7 @@ impl<C: Checks> Client<C> {
             | Message::Turnout(_) => Err(("message", Refused::WrongRole)),
         };
         if let Err((kind, reason)) = result {
-            refuse(out, kind, reason, Some(from));
+            out.refuse(kind, reason, from);
         }
     }
 
@@ -614,7 +614,7 @@ impl<C: Checks> Client<C> {
 
     /// The aggregator does not take this bundle. If it knows a later one that is really this node's, the next epoch is
     /// free.
-    fn bundle_refused(&mut self, reason: Refused, last: Option<Bundle>, out: &mut Outbox) -> Verdict {
+    fn bundle_refused(&mut self, reason: Refused, last: Option<Bundle>, out: &mut Outbox) -> Handled {
         if reason == Refused::Barred {
             // It is said again with every attempt to register.
             return if core::mem::replace(&mut self.barred, true) { Ok(()) } else { Err(("bundle", reason)) };
@@ -676,7 +676,7 @@ impl<C: Checks> Client<C> {
     }
 
     /// Servers say that they leave for good: the roster may lack them.
-    fn farewell(&mut self, announcements: &[Announcement], out: &mut Outbox) -> Verdict {
+    fn farewell(&mut self, announcements: &[Announcement], out: &mut Outbox) -> Handled {
         for announcement in announcements {
             let farewell = (announcement.log, announcement.server);
             if self.farewells.contains(&farewell) {
@@ -720,7 +720,7 @@ impl<C: Checks> Client<C> {
             && let (Some(bundle), None) = (self.bundle.clone(), self.making)
         {
             self.elsewhere_due = self.now.after(self.config.resend);
-            send(out, aggregator, &Message::Bundle(bundle));
+            out.send(aggregator, &Message::Bundle(bundle));
         }
     }
 
@@ -758,10 +758,7 @@ impl<C: Checks> Client<C> {
             && let Some(bundle) = self.bundle.clone()
         {
             self.bundle_due = self.now.after(self.config.resend);
-            let bytes = wire::encode(&Message::Bundle(bundle));
-            for to in self.addressees() {
-                out.push(Effect::Send { to, bytes: Arc::clone(&bytes) });
-            }
+            out.send_all(&self.addressees(), &Message::Bundle(bundle));
         }
         let wanted = self.wanted_records();
         if wanted.is_none() {
@@ -776,9 +773,7 @@ impl<C: Checks> Client<C> {
                 known.asked = known.asked.saturating_add(1);
             }
             self.records_due = self.now.after(pause);
-            for peer in &self.aggregators {
-                send(out, *peer, &Message::RecordsWanted { from });
-            }
+            out.send_all(&self.aggregators, &Message::RecordsWanted { from });
         }
     }
 
@@ -830,9 +825,6 @@ impl<C> fmt::Debug for Client<C> {
     }
 }
 
-/// `Ok`, or what was refused and why.
-type Verdict = Result<(), (&'static str, Refused)>;
-
 /// Why a message was not taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishError {
@@ -879,14 +871,6 @@ impl fmt::Display for PublishError {
 }
 
 impl core::error::Error for PublishError {}
-
-fn send(out: &mut Outbox, to: PeerId, message: &Message) {
-    out.push(Effect::Send { to, bytes: wire::encode(message) });
-}
-
-fn refuse(out: &mut Outbox, kind: &'static str, reason: Refused, from: Option<PeerId>) {
-    out.report(Report::Refused { kind, reason, from });
-}
 
 #[cfg(test)]
 mod tests;

@@ -26,13 +26,14 @@ use crate::evidence::Contradiction;
 use crate::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round};
 use crate::message::{
     Aggregate, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Command, Disclaimer, Envelope,
-    Header, HeaderSignature, Partial, Record, RecordSignature, Standing, Testimony, Turnout,
+    Header, HeaderSignature, Message, Partial, Record, RecordSignature, Standing, Testimony, Turnout,
 };
 use crate::pad::End;
 use crate::refused::Refused;
 use crate::slot::Payload;
 use crate::time::Time;
 use crate::tree::Tree;
+use crate::wire;
 
 /// What happens to a machine of any role. Servers and clients have further inputs of their own. What is not an input cannot
 /// influence a machine: a log of (time, input) is a whole run.
@@ -133,6 +134,22 @@ impl Outbox {
         self.push(if is_news { Effect::Report(report) } else { Effect::Past(report) });
     }
 
+    /// Sends a message to one peer.
+    pub(crate) fn send(&mut self, to: PeerId, message: &Message) {
+        self.push(Effect::Send { to, bytes: wire::encode(message) });
+    }
+
+    /// Sends a message to several peers, and encodes it once.
+    pub(crate) fn send_all<'a>(&mut self, peers: impl IntoIterator<Item = &'a PeerId>, message: &Message) {
+        let bytes = wire::encode(message);
+        self.0.extend(peers.into_iter().map(|to| Effect::Send { to: *to, bytes: Arc::clone(&bytes) }));
+    }
+
+    /// Reports that a peer's message was refused.
+    pub(crate) fn refuse(&mut self, kind: &'static str, reason: Refused, from: PeerId) {
+        self.report(Report::Refused { kind, reason, from: Some(from) });
+    }
+
     /// Takes the oldest effect.
     pub fn pop(&mut self) -> Option<Effect> {
         self.0.pop_front()
@@ -149,6 +166,9 @@ impl Outbox {
         self.0.is_empty()
     }
 }
+
+/// The result of handling a message: `Ok`, or the arguments for [`Outbox::refuse`].
+pub(crate) type Handled = Result<(), (&'static str, Refused)>;
 
 /// The next moment at which a machine wants a tick, and what for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

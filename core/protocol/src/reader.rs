@@ -24,7 +24,7 @@ use crate::checks::Checks;
 use crate::committee::RECORDS_KEPT;
 use crate::evidence::Contradiction;
 use crate::id::{Digest, LogId, PeerId, Role, Round};
-use crate::machine::{Deadline, Effect, Input, Outbox, Report};
+use crate::machine::{Deadline, Effect, Handled, Input, Outbox, Report};
 use crate::message::{Message, Record, RecordSignature};
 use crate::params::RoundParams;
 use crate::refused::Refused;
@@ -287,7 +287,7 @@ impl<C: Checks> Reader<C> {
         }
         self.peers.insert(peer, role);
         let from = self.wanted();
-        send(out, peer, &Message::RecordsWanted { from });
+        out.send(peer, &Message::RecordsWanted { from });
         if self.peers.len() == 1 {
             self.ask_due = self.now.after(self.config.resend);
         }
@@ -295,7 +295,7 @@ impl<C: Checks> Reader<C> {
 
     fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {
         let Ok(message) = wire::decode(bytes) else {
-            return refuse(out, "message", Refused::Malformed, from);
+            return out.refuse("message", Refused::Malformed, from);
         };
         let known = self.peers.contains_key(&from);
         let result = match message {
@@ -324,7 +324,7 @@ impl<C: Checks> Reader<C> {
             | Message::Turnout(_) => Err(("message", Refused::WrongRole)),
         };
         if let Err((kind, reason)) = result {
-            refuse(out, kind, reason, from);
+            out.refuse(kind, reason, from);
         }
     }
 
@@ -335,7 +335,7 @@ impl<C: Checks> Reader<C> {
         record: Record,
         signatures: &[RecordSignature],
         out: &mut Outbox,
-    ) -> Verdict {
+    ) -> Handled {
         let refused = |reason| Err(("record", reason));
         let mut signed = SignedRecord::new(Arc::new(record));
         let (record, digest) = (Arc::clone(&signed.record), signed.digest);
@@ -438,7 +438,7 @@ impl<C: Checks> Reader<C> {
     }
 
     /// Further signatures came, perhaps of several records.
-    fn record_signed(&mut self, signatures: &[RecordSignature], out: &mut Outbox) -> Verdict {
+    fn record_signed(&mut self, signatures: &[RecordSignature], out: &mut Outbox) -> Handled {
         for signature in signatures {
             let (log, round, record) = (signature.log, signature.round, signature.record);
             // Of a record that is not here: it is asked for as a whole.
@@ -466,7 +466,7 @@ impl<C: Checks> Reader<C> {
         round: Round,
         signatures: &[RecordSignature],
         out: &mut Outbox,
-    ) -> Verdict {
+    ) -> Handled {
         let kept = self.chains.get_mut(&log).and_then(|chain| chain.kept.get_mut(&round));
         let Some(Kept { signed, .. }) = kept else { return Ok(()) };
         signed.add(signatures, &self.checks).map_err(|reason| ("record-signature", reason))?;
@@ -493,7 +493,7 @@ impl<C: Checks> Reader<C> {
         other: Digest,
         signatures: Vec<Verified<RecordSignature>>,
         out: &mut Outbox,
-    ) -> Verdict {
+    ) -> Handled {
         // Without a signature it is just bytes.
         let chain = self.chains.get_mut(&log).filter(|_| !signatures.is_empty());
         let Some(chain) = chain else { return Err(("record", Refused::BadSignature)) };
@@ -562,7 +562,7 @@ impl<C: Checks> Reader<C> {
         let aggregators =
             self.peers.iter().filter(|(_, role)| **role == Role::Aggregator).map(|(peer, _)| *peer);
         for peer in aggregators.chain(turn) {
-            send(out, peer, &Message::RecordsWanted { from });
+            out.send(peer, &Message::RecordsWanted { from });
         }
     }
 
@@ -681,7 +681,7 @@ impl Chain {
                     if first || next || fork {
                         self.kept.remove(&round);
                         self.seen.remove(&round);
-                        refuse(out, "record", Refused::WrongPrevious, from);
+                        out.refuse("record", Refused::WrongPrevious, from);
                         continue;
                     }
                     let waited = since.after(gap) <= now;
@@ -739,17 +739,6 @@ impl Chain {
             self.kept.remove(round);
         }
     }
-}
-
-/// `Ok`, or what was refused and why.
-type Verdict = Result<(), (&'static str, Refused)>;
-
-fn send(out: &mut Outbox, to: PeerId, message: &Message) {
-    out.push(Effect::Send { to, bytes: wire::encode(message) });
-}
-
-fn refuse(out: &mut Outbox, kind: &'static str, reason: Refused, from: PeerId) {
-    out.report(Report::Refused { kind, reason, from: Some(from) });
 }
 
 #[cfg(test)]

@@ -27,7 +27,6 @@ use crate::registry::ClientRegistry;
 use crate::retry::Retry;
 use crate::signed::{SignedRecord, Verified};
 use crate::time::Time;
-use crate::wire;
 
 mod history;
 mod membership;
@@ -90,7 +89,7 @@ pub enum Input {
     Committed {
         /// Its position.
         index: u64,
-        /// Encoded by [`wire::encode_command`].
+        /// Encoded by [`crate::wire::encode_command`].
         command: Vec<u8>,
     },
     /// The voters of the group changed.
@@ -756,7 +755,7 @@ impl<C: Checks> Server<C> {
             self.send_live(out);
             if !self.disclaimers.is_empty() {
                 let disclaimers = self.disclaimers.iter().copied().collect();
-                send(out, peer, &Message::Disclaimed { disclaimers });
+                out.send(peer, &Message::Disclaimed { disclaimers });
             }
         }
     }
@@ -1053,14 +1052,6 @@ impl<C: Checks> Server<C> {
         let stopped = self.stopping.is_some_and(|stopping| stopping.finished);
         assert!(!stopped || self.tried.is_empty(), "a stopped server wants nothing");
     }
-}
-
-fn send(out: &mut Outbox, to: PeerId, message: &Message) {
-    out.push(Effect::Send { to, bytes: wire::encode(message) });
-}
-
-fn refuse(out: &mut Outbox, kind: &'static str, reason: Refused, from: PeerId) {
-    out.report(Report::Refused { kind, reason, from: Some(from) });
 }
 
 /// The stable name of a command, for metrics.

@@ -4,12 +4,12 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{Aggregator, Current, HEADERS_KEPT, Known, Participants, Stage, TURNOUT_PACE, Verdict, reason};
+use super::{Aggregator, Current, HEADERS_KEPT, Known, Participants, Stage, TURNOUT_PACE, reason};
 use crate::bitmap::index;
 use crate::checks::{Check, Checks};
 use crate::fold::Fold;
 use crate::id::{Digest, PeerId, Round};
-use crate::machine::{Effect, Job, Outbox, Report};
+use crate::machine::{Effect, Handled, Job, Outbox, Report};
 use crate::message::{Envelope, Header, LiveHeader, Message, Turnout};
 use crate::refused::Refused;
 use crate::retry::Retry;
@@ -21,7 +21,7 @@ const EARLIER_ATTEMPTS: u32 = 3;
 
 impl<C: Checks> Aggregator<C> {
     /// A server says that a round is live.
-    pub(super) fn live(&mut self, from: PeerId, live: LiveHeader, out: &mut Outbox) -> Verdict {
+    pub(super) fn live(&mut self, from: PeerId, live: LiveHeader, out: &mut Outbox) -> Handled {
         let refused = |reason| Err(("live", reason));
         let (log, round) = (live.header.log, live.header.round);
         let digest = live.header.digest();
@@ -127,7 +127,7 @@ impl<C: Checks> Aggregator<C> {
     }
 
     /// Folds an envelope. Its signature is not checked: the link says who sent it.
-    pub(super) fn envelope(&mut self, from: PeerId, envelope: &Envelope<&[u8]>) -> Verdict {
+    pub(super) fn envelope(&mut self, from: PeerId, envelope: &Envelope<&[u8]>) -> Handled {
         let refused = |reason| Err(("envelope", reason));
         let Some(current) = &mut self.current else { return refused(Refused::NoRound) };
         let header = &current.live.header;
@@ -235,10 +235,7 @@ impl<C: Checks> Aggregator<C> {
             current.told = Some(turnout.clone());
             out.report(Report::TurnoutLow { floor, turnout: turnout.clone() });
         }
-        let bytes = wire::encode(&Message::Turnout(turnout));
-        for (server, _) in self.believed_servers() {
-            out.push(Effect::Send { to: *server, bytes: Arc::clone(&bytes) });
-        }
+        out.send_all(self.believed_servers().map(|(server, _)| server), &Message::Turnout(turnout));
     }
 
     /// Whether enough envelopes are in for an aggregate. Asked after every envelope, so it counts no bits.

@@ -5,15 +5,14 @@ use alloc::sync::Arc;
 
 use super::{
     Aggregator, DISCLAIMED_PER_ANSWER, Kept, Known, RECORD_BYTES_KEPT, RECORD_PATIENCE, RECORDS_KEPT,
-    RECORDS_PER_ANSWER, Stage, Verdict, send,
+    RECORDS_PER_ANSWER, Stage,
 };
 use crate::checks::{Check, Checks};
 use crate::id::{PeerId, Round};
-use crate::machine::{Effect, Outbox};
+use crate::machine::{Handled, Outbox};
 use crate::message::{Disclaimer, Message, Record, RecordSignature};
 use crate::refused::Refused;
 use crate::signed::{Attributed, SignedRecord};
-use crate::wire;
 
 impl<C: Checks> Aggregator<C> {
     /// A server sent a finalized round.
@@ -22,7 +21,7 @@ impl<C: Checks> Aggregator<C> {
         record: Record,
         signatures: &[RecordSignature],
         out: &mut Outbox,
-    ) -> Verdict {
+    ) -> Handled {
         let refused = |reason| Err(("record", reason));
         if Some(record.log) != self.log {
             return refused(Refused::WrongLog);
@@ -68,7 +67,7 @@ impl<C: Checks> Aggregator<C> {
     }
 
     /// Further signatures of a record came.
-    pub(super) fn record_signed(&mut self, signatures: &[RecordSignature], out: &mut Outbox) -> Verdict {
+    pub(super) fn record_signed(&mut self, signatures: &[RecordSignature], out: &mut Outbox) -> Handled {
         let Some(first) = signatures.first() else { return Ok(()) };
         let kept = self.records.get_mut(&first.round).filter(|kept| kept.signed.digest == first.record);
         // One that is not here is asked for as a whole.
@@ -91,10 +90,7 @@ impl<C: Checks> Aggregator<C> {
             };
             kept.forwarded = true;
             kept.confirmed = kept.signed.confirmed();
-            let bytes = wire::encode(&message);
-            for peer in self.clients.keys() {
-                out.push(Effect::Send { to: *peer, bytes: Arc::clone(&bytes) });
-            }
+            out.send_all(self.clients.keys(), &message);
         }
         if let Some((round, _)) = &self.missing
             && self.records.get(round).is_some_and(|kept| kept.confirmed)
@@ -122,14 +118,14 @@ impl<C: Checks> Aggregator<C> {
         }
         client.served = Some(self.now);
         for kept in self.records.range(round..).map(|(_, kept)| kept).take(RECORDS_PER_ANSWER) {
-            send(out, from, &kept.signed.message());
+            out.send(from, &kept.signed.message());
         }
         self.send_disclaimed(from, round, out);
     }
 
     /// Servers say that they gave no partial under abandoned headers. Clients are told of each header once, as soon as
     /// its whole roster has said so: before that, it means nothing to them.
-    pub(super) fn disclaimed(&mut self, disclaimers: &[Disclaimer], out: &mut Outbox) -> Verdict {
+    pub(super) fn disclaimed(&mut self, disclaimers: &[Disclaimer], out: &mut Outbox) -> Handled {
         for disclaimer in disclaimers {
             let known = self.headers.iter_mut().find(|known| known.digest == disclaimer.header);
             // A header that no client was shown, or that is too old, is of no interest.
@@ -146,10 +142,7 @@ impl<C: Checks> Aggregator<C> {
             let verified = disclaimer.verified(&self.checks).map_err(|reason| ("disclaimed", reason))?;
             known.disclaimers.insert(disclaimer.server, verified.cloned());
             if let Some(message) = known.disclaimed() {
-                let bytes = wire::encode(&message);
-                for peer in self.clients.keys() {
-                    out.push(Effect::Send { to: *peer, bytes: Arc::clone(&bytes) });
-                }
+                out.send_all(self.clients.keys(), &message);
             }
         }
         Ok(())
@@ -159,7 +152,7 @@ impl<C: Checks> Aggregator<C> {
     pub(super) fn send_disclaimed(&self, to: PeerId, from: Round, out: &mut Outbox) {
         let newest = self.headers.iter().rev().take_while(|known| known.round >= from);
         for message in newest.filter_map(Known::disclaimed).take(DISCLAIMED_PER_ANSWER) {
-            send(out, to, &message);
+            out.send(to, &message);
         }
     }
 
@@ -172,7 +165,7 @@ impl<C: Checks> Aggregator<C> {
             return;
         }
         if let Some(server) = self.server(retry.attempts) {
-            send(out, server, &Message::RecordsWanted { from: round });
+            out.send(server, &Message::RecordsWanted { from: round });
         }
         retry.again(self.now, self.config.resend);
         self.missing = Some((round, retry));

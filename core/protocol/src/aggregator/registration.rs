@@ -3,12 +3,10 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use super::{
-    Aggregator, BATCH_PATIENCE, Batch, CHANGE_PAUSE, CLIENT_PENALTY, REPLICAS_KEPT, Replica, Verdict, send,
-};
+use super::{Aggregator, BATCH_PATIENCE, Batch, CHANGE_PAUSE, CLIENT_PENALTY, REPLICAS_KEPT, Replica};
 use crate::checks::Checks;
 use crate::id::{Counter, Epoch, LogId, PeerId, RegistryVersion, Role};
-use crate::machine::{Effect, Job, Outbox, Report};
+use crate::machine::{Effect, Handled, Job, Outbox, Report};
 use crate::message::{Bundle, ClientBatch, ClientSet, Message};
 use crate::refused::Refused;
 use crate::registry::ClientRegistry;
@@ -18,7 +16,7 @@ use crate::time::Time;
 
 impl<C: Checks> Aggregator<C> {
     /// A client introduces itself.
-    pub(super) fn client_bundle(&mut self, from: PeerId, bundle: Bundle, out: &mut Outbox) -> Verdict {
+    pub(super) fn client_bundle(&mut self, from: PeerId, bundle: Bundle, out: &mut Outbox) -> Handled {
         let refused = |reason| Err(("bundle", reason));
         let registered = self.replicas.back().and_then(|replica| replica.registry.get(&from));
         let client = self.clients.get_mut(&from).expect("the caller has looked");
@@ -27,7 +25,7 @@ impl<C: Checks> Aggregator<C> {
             // It came before the registry was known, and is not the newest one.
             if let Some(last) = registered.filter(|last| bundle.epoch <= last.epoch && **last != bundle) {
                 let last = Some(last.clone());
-                send(out, from, &Message::BundleRefused { reason: Refused::StaleEpoch, last });
+                out.send(from, &Message::BundleRefused { reason: Refused::StaleEpoch, last });
                 return refused(Refused::StaleEpoch);
             }
             // It repeats itself because it has not seen its place in a header.
@@ -52,7 +50,7 @@ impl<C: Checks> Aggregator<C> {
         }
         if let Some(last) = known.filter(|known| bundle.epoch <= known.epoch && **known != bundle) {
             let last = Some(last.clone());
-            send(out, from, &Message::BundleRefused { reason: Refused::StaleEpoch, last });
+            out.send(from, &Message::BundleRefused { reason: Refused::StaleEpoch, last });
             return refused(Refused::StaleEpoch);
         }
         let verified = bundle.verified(&self.checks).map_err(|reason| ("bundle", reason))?;
@@ -105,7 +103,7 @@ impl<C: Checks> Aggregator<C> {
         version: RegistryVersion,
         counter: Counter,
         clients: Vec<Bundle>,
-    ) -> Verdict {
+    ) -> Handled {
         if version.0 == u64::MAX || counter.0 == u64::MAX {
             return Err(("registry", Refused::Malformed));
         }
@@ -269,7 +267,7 @@ impl<C: Checks> Aggregator<C> {
         let Some(mut wanted) = self.wanted.filter(|wanted| wanted.due <= self.now) else { return };
         match self.server(wanted.attempts) {
             Some(server) => {
-                send(out, server, &Message::RegistryWanted);
+                out.send(server, &Message::RegistryWanted);
                 wanted.again(self.now, self.config.resend);
             }
             None => wanted.due = self.now.after(self.config.resend),
@@ -332,7 +330,7 @@ impl<C: Checks> Aggregator<C> {
         for peer in self.end_batch() {
             self.enqueue(peer);
         }
-        send(out, *client, &Message::BundleRefused { reason: Refused::Barred, last: None });
+        out.send(*client, &Message::BundleRefused { reason: Refused::Barred, last: None });
     }
 
     /// Has the next change of the registry signed, if there is something to change.

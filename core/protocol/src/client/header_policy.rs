@@ -3,12 +3,12 @@
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 
-use super::{Client, Current, LOGS_MAX, Untrusted, Verdict, send};
+use super::{Client, Current, LOGS_MAX, Untrusted};
 use crate::aggregator::reason;
 use crate::bitmap::{Bitmap, index};
 use crate::checks::{Check, Checks};
 use crate::id::{Digest, LogId, PeerId};
-use crate::machine::{Effect, Job, Outbox, Report};
+use crate::machine::{Effect, Handled, Job, Outbox, Report};
 use crate::message::{Header, LiveHeader, Message, Proof, RosterServer};
 use crate::pad::End;
 use crate::refused::Refused;
@@ -29,7 +29,7 @@ impl<C: Checks> Client<C> {
         live: LiveHeader,
         place: Option<Proof>,
         out: &mut Outbox,
-    ) -> Verdict {
+    ) -> Handled {
         let digest = live.header.digest();
         if let Some(current) = &self.current
             && current.digest == digest
@@ -54,7 +54,7 @@ impl<C: Checks> Client<C> {
                 self.untrusted = untrusted;
                 out.report(Report::HeaderUntrusted { round, reason });
             }
-            send(out, from, &Message::Declined { round, header: digest, reason });
+            out.send(from, &Message::Declined { round, header: digest, reason });
         } else {
             self.untrusted = None;
         }
@@ -147,7 +147,7 @@ impl<C: Checks> Client<C> {
             && self.aggregators.contains(&header.aggregator)
             && let Some(bundle) = self.bundle.clone()
         {
-            send(out, header.aggregator, &Message::Bundle(bundle));
+            out.send(header.aggregator, &Message::Bundle(bundle));
         }
         self.learn_header(header, digest, out);
     }

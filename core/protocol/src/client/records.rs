@@ -3,10 +3,10 @@
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 
-use super::{Client, Kept, RECORD_PATIENCE, ROUNDS_KEPT, Verdict};
+use super::{Client, Kept, RECORD_PATIENCE, ROUNDS_KEPT};
 use crate::checks::{Check, Checks};
 use crate::id::{PeerId, Round};
-use crate::machine::{Outbox, Report};
+use crate::machine::{Handled, Outbox, Report};
 use crate::message::{Record, RecordSignature};
 use crate::refused::Refused;
 use crate::signed::SignedRecord;
@@ -18,7 +18,7 @@ impl<C: Checks> Client<C> {
         record: Record,
         signatures: &[RecordSignature],
         out: &mut Outbox,
-    ) -> Verdict {
+    ) -> Handled {
         let refused = |reason| Err(("record", reason));
         if Some(record.log) != self.log {
             return refused(Refused::WrongLog);
@@ -92,7 +92,7 @@ impl<C: Checks> Client<C> {
     }
 
     /// Further signatures of a record came.
-    pub(super) fn record_signed(&mut self, signatures: &[RecordSignature], out: &mut Outbox) -> Verdict {
+    pub(super) fn record_signed(&mut self, signatures: &[RecordSignature], out: &mut Outbox) -> Handled {
         let Some(first) = signatures.first() else { return Ok(()) };
         let kept = self.records.get_mut(&first.round).filter(|kept| kept.digest == first.record);
         // One that is not here is asked for as a whole; one that is confirmed needs no more of them.

@@ -4,10 +4,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hint::black_box;
 
-use super::{Awaited, Client, DISCLAIM_PATIENCE, ROUNDS_KEPT, Verdict, refuse};
+use super::{Awaited, Client, DISCLAIM_PATIENCE, ROUNDS_KEPT};
 use crate::checks::{Check, Checks};
 use crate::id::{Digest, PeerId, Round};
-use crate::machine::{Effect, Outbox, Outcome, Report, RequestId};
+use crate::machine::{Effect, Handled, Outbox, Outcome, Report, RequestId};
 use crate::message::{Disclaimer, Envelope, Message, Record};
 use crate::refused::Refused;
 use crate::signed::Attributed;
@@ -22,7 +22,7 @@ impl<C: Checks> Client<C> {
             .and_then(|()| Payload::new(payload, &self.config.params).map_err(|_| Refused::WrongLength));
         match padded {
             Ok(payload) => self.queue.push(request, payload),
-            Err(reason) => refuse(out, "publish", reason, None),
+            Err(reason) => out.report(Report::Refused { kind: "publish", reason, from: None }),
         }
     }
 
@@ -70,7 +70,7 @@ impl<C: Checks> Client<C> {
 
     /// The whole roster of a header says that nothing sealed under it was or will be read. What this client sealed under
     /// it may go into a later round.
-    pub(super) fn disclaimed(&mut self, disclaimers: &[Disclaimer], out: &mut Outbox) -> Verdict {
+    pub(super) fn disclaimed(&mut self, disclaimers: &[Disclaimer], out: &mut Outbox) -> Handled {
         let refused = |reason| Err(("disclaimed", reason));
         let Some(Disclaimer { log, round, header, .. }) = disclaimers.first().copied() else {
             return refused(Refused::Malformed);

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Abandoned, LATE, Promise, SILENCE_MAX, Server, Want, kind, send};
+use super::{Abandoned, LATE, Promise, SILENCE_MAX, Server, Want, kind};
 use crate::checks::{Check, Checks};
 use crate::committee::Transition;
 use crate::machine::{Abandonment, Outbox, Report};
@@ -145,7 +145,7 @@ impl<C: Checks> Server<C> {
                 self.pending = None;
                 if let Some(aggregator) = self.linked_aggregator() {
                     let (round, header) = (*round, *header);
-                    send(out, aggregator, &Message::AggregateApplied { round, header });
+                    out.send(aggregator, &Message::AggregateApplied { round, header });
                 }
             }
             Transition::RoundFinalized { record, rostered, .. } => {
@@ -247,7 +247,7 @@ impl<C: Checks> Server<C> {
                 if let Some(aggregator) = self.linked_aggregator() {
                     if let Command::ChangeClients(batch) = command {
                         let (version, batch) = (*version, batch.clone());
-                        send(out, aggregator, &Message::RegistryChanged { version, batch });
+                        out.send(aggregator, &Message::RegistryChanged { version, batch });
                     } else {
                         self.send_registry(aggregator, out);
                     }

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::{PROBES_MIN, REPORTED_DEAD_MIN, Server, Want, send};
+use super::{PROBES_MIN, REPORTED_DEAD_MIN, Server, Want};
 use crate::checks::{Check, Checks};
 use crate::committee::{self, Committee, OpenRound};
 use crate::id::{Epoch, LogId, PeerId, Role};
@@ -42,7 +42,7 @@ impl<C: Checks> Server<C> {
         if self.leader.is_none_or(is_away) || is_late {
             let others = self.links.iter().filter(|(peer, _)| self.leader != Some(**peer));
             for (peer, _) in others.filter(|(_, role)| **role == Role::Server) {
-                send(out, *peer, &Message::Propose(command.clone()));
+                out.send(*peer, &Message::Propose(command.clone()));
             }
         }
         out.push(Effect::Propose(command));
@@ -52,7 +52,7 @@ impl<C: Checks> Server<C> {
     pub(super) fn report_dead(&self, server: PeerId, out: &mut Outbox) {
         for (peer, role) in &self.links {
             if *role == Role::Server {
-                send(out, *peer, &Message::TestifyWanted { server });
+                out.send(*peer, &Message::TestifyWanted { server });
             }
         }
     }

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::{PendingAggregate, RequestKind, SIGNATURES, Server, refuse, send};
+use super::{PendingAggregate, RequestKind, SIGNATURES, Server};
 use crate::checks::{Check, Checks};
 use crate::committee::OpenRound;
 use crate::id::{PeerId, Role, Round};
@@ -21,10 +21,10 @@ impl<C: Checks> Server<C> {
             batch.register.iter().filter(|bundle| self.committee.is_barred(&bundle.peer)).collect();
         for bundle in &barred {
             let (reason, last) = (Refused::Barred, Some(Bundle::clone(bundle)));
-            send(out, aggregator, &Message::BundleRefused { reason, last });
+            out.send(aggregator, &Message::BundleRefused { reason, last });
         }
         if !barred.is_empty() {
-            refuse(out, "propose", Refused::Barred, aggregator);
+            out.refuse("propose", Refused::Barred, aggregator);
         }
         !barred.is_empty()
     }
@@ -62,8 +62,8 @@ impl<C: Checks> Server<C> {
         match verdict {
             Err(reason) => {
                 let last = last.cloned();
-                refuse(out, "bundle", reason, from);
-                send(out, from, &Message::BundleRefused { reason, last });
+                out.refuse("bundle", reason, from);
+                out.send(from, &Message::BundleRefused { reason, last });
             }
             Ok(bundle) => self.offer = Some(bundle.cloned()),
         }
@@ -78,7 +78,7 @@ impl<C: Checks> Server<C> {
             Some(open) if open.digest != aggregate.header => Some(Refused::WrongHeader),
             Some(open) if open.aggregate.is_some() => {
                 let (round, header) = (aggregate.round, aggregate.header);
-                return send(out, from, &Message::AggregateApplied { round, header });
+                return out.send(from, &Message::AggregateApplied { round, header });
             }
             // What the log would refuse does not have to be proposed first.
             Some(open) => match &open.refused {
@@ -99,7 +99,7 @@ impl<C: Checks> Server<C> {
             },
         };
         match reason {
-            Some(reason) => refuse(out, "aggregate", reason, from),
+            Some(reason) => out.refuse("aggregate", reason, from),
             None => {
                 let first = self.pending.as_ref().map(|first| (first.received_at, first.leader));
                 let (received_at, leader) = first.unwrap_or((self.now, self.leader));
@@ -113,7 +113,7 @@ impl<C: Checks> Server<C> {
     pub(super) fn turned_out(&mut self, from: PeerId, turnout: Turnout, out: &mut Outbox) {
         let Some(open) = self.committee.open() else { return };
         if open.header.aggregator != from {
-            return refuse(out, "turnout", Refused::NotAggregator, from);
+            return out.refuse("turnout", Refused::NotAggregator, from);
         }
         // What crosses with the end of a round or with an aggregate is no fault.
         if open.digest != turnout.header || open.header.round != turnout.round || open.aggregate.is_some() {
@@ -134,7 +134,7 @@ impl<C: Checks> Server<C> {
     pub(super) fn send_live(&self, out: &mut Outbox) {
         let live = self.committee.open().filter(|open| open.aggregate.is_none()).and_then(OpenRound::live);
         if let (Some(aggregator), Some(live)) = (self.linked_aggregator(), live) {
-            send(out, aggregator, &Message::Live(live));
+            out.send(aggregator, &Message::Live(live));
         }
     }
 
@@ -143,7 +143,7 @@ impl<C: Checks> Server<C> {
         if let Some(aggregator) = self.linked_aggregator()
             && !announcements.is_empty()
         {
-            send(out, aggregator, &Message::Retired { announcements });
+            out.send(aggregator, &Message::Retired { announcements });
         }
     }
 
@@ -152,7 +152,7 @@ impl<C: Checks> Server<C> {
         let registry = self.committee.clients();
         let clients = registry.iter().map(|(_, bundle)| bundle.clone()).collect();
         let (version, counter) = (registry.version(), registry.counter());
-        send(out, to, &Message::Registry { log, version, counter, clients });
+        out.send(to, &Message::Registry { log, version, counter, clients });
         self.send_live(out);
         self.send_farewells(out);
     }
@@ -160,7 +160,7 @@ impl<C: Checks> Server<C> {
     pub(super) fn send_records(&self, to: PeerId, from: Round, out: &mut Outbox) {
         for kept in self.committee.records() {
             if kept.record.round >= from && kept.provisional() {
-                send(out, to, &kept.message());
+                out.send(to, &kept.message());
             }
         }
     }
@@ -181,7 +181,7 @@ impl<C: Checks> Server<C> {
         }
         let state = (kept.digest, kept.confirmed());
         if self.has_published(kept) {
-            send(out, aggregator, &Message::RecordSigned { signatures: kept.signatures() });
+            out.send(aggregator, &Message::RecordSigned { signatures: kept.signatures() });
         } else {
             self.send_records(aggregator, kept.record.round, out);
         }

@@ -1,6 +1,6 @@
 //! What peers send a server: which of it is answered, and which proposals are passed on to the log.
 
-use super::{RequestKind, Server, refuse};
+use super::{RequestKind, Server};
 use crate::checks::{Check, Checks};
 use crate::id::{PeerId, Role};
 use crate::machine::{Effect, Outbox};
@@ -11,7 +11,7 @@ use crate::wire;
 impl<C: Checks> Server<C> {
     pub(super) fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {
         let Ok(message) = wire::decode(bytes) else {
-            return refuse(out, "message", Refused::Malformed, from);
+            return out.refuse("message", Refused::Malformed, from);
         };
         let role = self.links.get(&from).copied();
         match message {
@@ -21,7 +21,7 @@ impl<C: Checks> Server<C> {
             Message::Turnout(turnout) => self.turned_out(from, turnout, out),
             Message::RegistryWanted => {
                 if self.committee.aggregator().is_none_or(|aggregator| aggregator.peer != from) {
-                    refuse(out, "registry-wanted", Refused::NotAggregator, from);
+                    out.refuse("registry-wanted", Refused::NotAggregator, from);
                 } else if self.may_answer(from, RequestKind::Registry) {
                     self.send_registry(from, out);
                 }
@@ -33,11 +33,11 @@ impl<C: Checks> Server<C> {
             }
             Message::TestifyWanted { server } => {
                 if role != Some(Role::Server) {
-                    refuse(out, "testify-wanted", Refused::WrongRole, from);
+                    out.refuse("testify-wanted", Refused::WrongRole, from);
                 } else if !self.committee.voters().contains(&from) {
-                    refuse(out, "testify-wanted", Refused::NotVoter, from);
+                    out.refuse("testify-wanted", Refused::NotVoter, from);
                 } else if !self.committee.servers().contains_key(&server) {
-                    refuse(out, "testify-wanted", Refused::NotRegistered, from);
+                    out.refuse("testify-wanted", Refused::NotRegistered, from);
                 } else if !self.links.contains_key(&server) {
                     self.reported_dead.entry(server).or_insert(self.now);
                 }
@@ -53,7 +53,7 @@ impl<C: Checks> Server<C> {
             | Message::RecordSigned { .. }
             | Message::Retired { .. }
             | Message::Disclaimed { .. }
-            | Message::Declined { .. } => refuse(out, "message", Refused::WrongRole, from),
+            | Message::Declined { .. } => out.refuse("message", Refused::WrongRole, from),
         }
     }
 
@@ -68,13 +68,13 @@ impl<C: Checks> Server<C> {
     fn proposed(&mut self, from: PeerId, role: Option<Role>, command: Command, out: &mut Outbox) {
         match role {
             // Its links last until it is stopped.
-            Some(Role::Server) if self.is_retired(&from) => refuse(out, "propose", Refused::Retired, from),
+            Some(Role::Server) if self.is_retired(&from) => out.refuse("propose", Refused::Retired, from),
             Some(Role::Server) => {
                 self.entrust(from, &command);
                 if self.leads() {
                     match self.judge_proposal(&command) {
                         Err(reason) if self.checks.enforce(Check::ProposalsJudged) => {
-                            refuse(out, "propose", reason, from)
+                            out.refuse("propose", reason, from)
                         }
                         Ok(()) | Err(_) => out.push(Effect::Propose(command)),
                     }
@@ -86,10 +86,10 @@ impl<C: Checks> Server<C> {
                         out.push(Effect::Propose(command));
                     }
                 } else {
-                    refuse(out, "propose", Refused::NotAggregator, from);
+                    out.refuse("propose", Refused::NotAggregator, from);
                 }
             }
-            Some(Role::Aggregator | Role::Client) | None => refuse(out, "propose", Refused::WrongRole, from),
+            Some(Role::Aggregator | Role::Client) | None => out.refuse("propose", Refused::WrongRole, from),
         }
     }
 

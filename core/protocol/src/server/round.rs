@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{DISCLAIMERS_KEPT, PendingAggregate, Promise, RECORDS_SIGNED, Server, Want, send};
+use super::{DISCLAIMERS_KEPT, PendingAggregate, Promise, RECORDS_SIGNED, Server, Want};
 use crate::bitmap::Bitmap;
 use crate::checks::{Check, Checks};
 use crate::committee::{self, OpenRound};
@@ -55,7 +55,7 @@ impl<C: Checks> Server<C> {
         self.disclaimers.push_back(disclaimer);
         out.report(Report::Disclaimed { round: disclaimer.round, header: disclaimer.header });
         if let Some(aggregator) = self.linked_aggregator() {
-            send(out, aggregator, &Message::Disclaimed { disclaimers: [disclaimer].into() });
+            out.send(aggregator, &Message::Disclaimed { disclaimers: [disclaimer].into() });
         }
     }
 

@@ -20,6 +20,7 @@ use crate::machine::Abandonment;
 use crate::message::{self, Header, Previous};
 use crate::pad::End;
 use crate::signed::Attributed;
+use crate::wire;
 
 const PERIOD: Duration = Duration::from_secs(10);
 const DEADLINE: Duration = Duration::from_secs(30);
