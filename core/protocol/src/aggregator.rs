@@ -536,6 +536,7 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "every other kind of message is refused")]
     fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {
         if self.clients.contains_key(&from)
             && let Some(envelope) = wire::decode_envelope(bytes)
@@ -586,31 +587,14 @@ impl<C: Checks> Aggregator<C> {
             Message::RecordSigned { signatures } if is_server => self.record_signed(&signatures, out),
             Message::Retired { announcements } if is_server => self.farewell(&announcements, out),
             Message::Disclaimed { disclaimers } if is_server => self.disclaimed(&disclaimers, out),
-            Message::Propose(_)
-            | Message::Bundle(_)
-            | Message::BundleRefused { .. }
-            | Message::Live(_)
-            | Message::LiveFor { .. }
-            | Message::Envelope(_)
-            | Message::Aggregate(_)
-            | Message::AggregateApplied { .. }
-            | Message::Registry { .. }
-            | Message::RegistryChanged { .. }
-            | Message::RegistryWanted
-            | Message::Record { .. }
-            | Message::RecordSigned { .. }
-            | Message::RecordsWanted { .. }
-            | Message::TestifyWanted { .. }
-            | Message::Retired { .. }
-            | Message::Disclaimed { .. }
-            | Message::Declined { .. }
-            | Message::Turnout(_) => Err(("message", misplaced)),
+            _ => Err(("message", misplaced)),
         };
         if let Err((kind, reason)) = result {
             out.refuse(kind, reason, from);
         }
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other results need no action in this role")]
     fn done(&mut self, done: Done, out: &mut Outbox) {
         match done {
             Done::BundleMade(bundle) => {
@@ -646,18 +630,7 @@ impl<C: Checks> Aggregator<C> {
                     out.report(Report::AggregateForwarded { round, participants });
                 }
             }
-            Done::HeaderSigned(_)
-            | Done::PartialMade(_)
-            | Done::RecordSigned(_)
-            | Done::Disclaimed(_)
-            | Done::Announced(_)
-            | Done::Testified(_)
-            | Done::Approved(_)
-            | Done::RefusalSigned(_)
-            | Done::Sealed { .. }
-            | Done::KeyForgotten
-            | Done::Agreed
-            | Done::Withheld { .. } => {}
+            _ => {}
         }
     }
 

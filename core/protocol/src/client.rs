@@ -533,6 +533,7 @@ impl<C: Checks> Client<C> {
         }
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "every other kind of message is refused")]
     fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {
         let Ok(message) = wire::decode(bytes) else {
             return out.refuse("message", Refused::Malformed, from);
@@ -545,31 +546,14 @@ impl<C: Checks> Client<C> {
             Message::RecordSigned { signatures } if known => self.record_signed(&signatures, out),
             Message::Retired { announcements } if known => self.farewell(&announcements, out),
             Message::Disclaimed { disclaimers } if known => self.disclaimed(&disclaimers, out),
-            Message::Propose(_)
-            | Message::Bundle(_)
-            | Message::BundleRefused { .. }
-            | Message::Live(_)
-            | Message::LiveFor { .. }
-            | Message::Envelope(_)
-            | Message::Aggregate(_)
-            | Message::AggregateApplied { .. }
-            | Message::Registry { .. }
-            | Message::RegistryChanged { .. }
-            | Message::RegistryWanted
-            | Message::Record { .. }
-            | Message::RecordSigned { .. }
-            | Message::RecordsWanted { .. }
-            | Message::TestifyWanted { .. }
-            | Message::Retired { .. }
-            | Message::Disclaimed { .. }
-            | Message::Declined { .. }
-            | Message::Turnout(_) => Err(("message", Refused::WrongRole)),
+            _ => Err(("message", Refused::WrongRole)),
         };
         if let Err((kind, reason)) = result {
             out.refuse(kind, reason, from);
         }
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other results need no action in this role")]
     fn done(&mut self, done: Done, out: &mut Outbox) {
         match done {
             Done::BundleMade(bundle) => {
@@ -597,18 +581,7 @@ impl<C: Checks> Client<C> {
                     }
                 }
             }
-            Done::KeyForgotten
-            | Done::Agreed
-            | Done::HeaderSigned(_)
-            | Done::PartialMade(_)
-            | Done::RecordSigned(_)
-            | Done::Disclaimed(_)
-            | Done::Announced(_)
-            | Done::Testified(_)
-            | Done::Approved(_)
-            | Done::RefusalSigned(_)
-            | Done::AggregateSigned(_)
-            | Done::BatchSigned(_) => {}
+            _ => {}
         }
     }
 

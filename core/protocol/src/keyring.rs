@@ -194,6 +194,7 @@ impl<C: Checks> Keyring<C> {
     /// most: they hold what they need and are worked on anywhere, one beside the other, without this keyring. All of them
     /// are brought back to [`Keyring::finish`], in their order.
     #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "`quick` matches every job")]
     pub fn begin(&mut self, job: &Job, threads: usize, entropy: impl FnOnce() -> [u8; 32]) -> Begun<C> {
         match job {
             Job::Agree { key_epoch, clients } => {
@@ -210,18 +211,7 @@ impl<C: Checks> Keyring<C> {
                 let withheld = Done::Withheld { round: header.round, header: digest };
                 shares.flatten().map_or(Begun::Done(withheld), Begun::Shared)
             }
-            Job::MakeBundle { .. }
-            | Job::ForgetKey
-            | Job::SignHeader { .. }
-            | Job::SignRecord { .. }
-            | Job::Disclaim { .. }
-            | Job::Announce { .. }
-            | Job::Testify { .. }
-            | Job::Approve { .. }
-            | Job::Refuse { .. }
-            | Job::SignAggregate { .. }
-            | Job::SignBatch { .. }
-            | Job::Seal { .. } => Begun::Done(self.quick(job, entropy)),
+            _ => Begun::Done(self.quick(job, entropy)),
         }
     }
 
@@ -230,6 +220,7 @@ impl<C: Checks> Keyring<C> {
     /// # Panics
     /// If the job is not one of which [`Keyring::begin`] makes shares.
     #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "`begin` makes shares of no other job")]
     pub fn finish(&mut self, job: &Job, worked: Vec<Worked>) -> Done {
         match job {
             Job::Agree { .. } => {
@@ -264,18 +255,7 @@ impl<C: Checks> Keyring<C> {
                 partial.signature = self.identity.sign(&partial.digest());
                 Done::PartialMade(Box::new(partial))
             }
-            Job::MakeBundle { .. }
-            | Job::ForgetKey
-            | Job::SignHeader { .. }
-            | Job::SignRecord { .. }
-            | Job::Disclaim { .. }
-            | Job::Announce { .. }
-            | Job::Testify { .. }
-            | Job::Approve { .. }
-            | Job::Refuse { .. }
-            | Job::SignAggregate { .. }
-            | Job::SignBatch { .. }
-            | Job::Seal { .. } => unreachable!("only heavy jobs have shares"),
+            _ => unreachable!("only heavy jobs have shares"),
         }
     }
 

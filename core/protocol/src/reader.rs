@@ -293,6 +293,7 @@ impl<C: Checks> Reader<C> {
         }
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "every other kind of message is refused")]
     fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {
         let Ok(message) = wire::decode(bytes) else {
             return out.refuse("message", Refused::Malformed, from);
@@ -303,25 +304,7 @@ impl<C: Checks> Reader<C> {
             Message::RecordSigned { signatures } if known => self.record_signed(&signatures, out),
             // What an aggregator tells those who take part.
             Message::LiveFor { .. } | Message::Retired { .. } | Message::Disclaimed { .. } if known => Ok(()),
-            Message::Propose(_)
-            | Message::Bundle(_)
-            | Message::BundleRefused { .. }
-            | Message::Live(_)
-            | Message::LiveFor { .. }
-            | Message::Envelope(_)
-            | Message::Aggregate(_)
-            | Message::AggregateApplied { .. }
-            | Message::Registry { .. }
-            | Message::RegistryChanged { .. }
-            | Message::RegistryWanted
-            | Message::Record { .. }
-            | Message::RecordSigned { .. }
-            | Message::RecordsWanted { .. }
-            | Message::TestifyWanted { .. }
-            | Message::Retired { .. }
-            | Message::Disclaimed { .. }
-            | Message::Declined { .. }
-            | Message::Turnout(_) => Err(("message", Refused::WrongRole)),
+            _ => Err(("message", Refused::WrongRole)),
         };
         if let Err((kind, reason)) = result {
             out.refuse(kind, reason, from);
