@@ -33,7 +33,7 @@ use crate::params::RoundParams;
 use crate::refused::Refused;
 use crate::registry::ClientRegistry;
 use crate::signed::{Attributed, Signed, SignedRecord, is_majority};
-use crate::slot::message_tree;
+use crate::slot::SlotLayout;
 
 mod snapshot;
 mod transition;
@@ -637,7 +637,7 @@ impl<C: Checks> Committee<C> {
             header: open.digest,
             participants: applied.participants,
             servers,
-            messages: message_tree(&open.header.params, &open.digest, &applied.body),
+            messages: SlotLayout::new(&open.header.params, &open.digest).message_tree(&applied.body),
             broadcast: applied.body,
             previous,
             aggregate: applied.digest,

@@ -29,7 +29,7 @@ use crate::message::{Message, Record, RecordSignature};
 use crate::params::RoundParams;
 use crate::refused::Refused;
 use crate::signed::{SignedRecord, Verified, is_majority};
-use crate::slot::message_tree;
+use crate::slot::SlotLayout;
 use crate::time::Time;
 use crate::wire;
 
@@ -339,7 +339,9 @@ impl<C: Checks> Reader<C> {
             return refused(Refused::BadSignature);
         }
         // Its receipts would prove other messages than those that it shows.
-        if record.messages != message_tree(&self.config.params, &record.header, &record.broadcast) {
+        if record.messages
+            != SlotLayout::new(&self.config.params, &record.header).message_tree(&record.broadcast)
+        {
             return refused(Refused::Malformed);
         }
         self.answered = true;

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::id::Digest;
 use crate::pad::{Pads, PairKey};
 use crate::params::RoundParams;
-use crate::slot::write_slot;
+use crate::slot::SlotLayout;
 
 /// Makes the body of an envelope. `pairs` are the pair keys with every server of the header's roster, each once. Cover
 /// traffic takes the same steps with a payload that is masked to nothing, so that neither the bytes nor the time that
@@ -25,7 +25,7 @@ pub fn seal<'a>(
 ) -> Vec<u8> {
     let mut body = vec![0; params.vector_bytes()];
     let mask = u8::from(cover).wrapping_sub(1);
-    write_slot(params, header, slot, payload, mask, &mut body);
+    SlotLayout::new(params, header).write(slot, payload, mask, &mut body);
     seen(&body);
     let mut pads = Pads::new();
     for pair in pairs {

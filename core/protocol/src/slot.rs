@@ -64,6 +64,75 @@ pub fn tag(header: &Digest, slot: u32, payload: &[u8]) -> [u8; 32] {
     tag
 }
 
+/// Where payloads stand in the vector of one round: in slots of equal size, each a payload followed by its [`tag`].
+/// Sealing and reading both go through this type.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SlotLayout {
+    params: RoundParams,
+    header: Digest,
+}
+
+impl SlotLayout {
+    pub(crate) const fn new(params: &RoundParams, header: &Digest) -> Self {
+        Self { params: *params, header: *header }
+    }
+
+    /// See [`write_slot`].
+    pub(crate) fn write(&self, slot: u32, payload: &[u8], mask: u8, vector: &mut [u8]) {
+        let Self { params, header } = self;
+        assert_eq!(payload.len(), params.payload_bytes(), "a payload fills its slot up to the tag");
+        assert_eq!(vector.len(), params.vector_bytes(), "a vector has all slots");
+        assert!(slot < params.num_slots(), "slot {slot} is outside {}", params.num_slots());
+        let tag = tag(header, slot, payload);
+        let place = vector
+            .chunks_exact_mut(params.slot_bytes())
+            .nth(index(slot))
+            .expect("the vector has all slots and this is one of them");
+        let content = payload.iter().chain(&tag[..params.tag_len()]);
+        for (byte, written) in place.iter_mut().zip(content) {
+            *byte ^= written & mask;
+        }
+    }
+
+    /// See [`read_slots`].
+    pub(crate) fn read(self, broadcast: &[u8]) -> impl Iterator<Item = SlotContent<'_>> {
+        let Self { params, header } = self;
+        (0..params.num_slots()).zip(broadcast.chunks_exact(params.slot_bytes())).map(
+            move |(slot, content)| {
+                // Without a branch for each byte, many are looked at in one step.
+                if content.iter().fold(0, |bits, byte| bits | byte) == 0 {
+                    return SlotContent::Empty;
+                }
+                let (payload, found) = content.split_at(params.payload_bytes());
+                if tag(&header, slot, payload)[..params.tag_len()] == *found {
+                    SlotContent::Message(payload)
+                } else {
+                    SlotContent::Garbled
+                }
+            },
+        )
+    }
+
+    /// See [`message_tree`].
+    pub(crate) fn message_tree(&self, broadcast: &[u8]) -> Tree {
+        Tree::of(self.read(broadcast).filter_map(|content| match content {
+            SlotContent::Message(payload) => Some(trimmed(payload)),
+            SlotContent::Empty | SlotContent::Garbled => None,
+        }))
+    }
+
+    /// See [`holds`].
+    pub(crate) fn holds(&self, slot: u32, payload: &[u8], broadcast: &[u8]) -> bool {
+        let Self { params, header } = self;
+        let Some(content) = broadcast.chunks_exact(params.slot_bytes()).nth(index(slot)) else {
+            return false;
+        };
+        let (found, found_tag) = content.split_at(params.payload_bytes());
+        let tag = tag(header, slot, payload);
+        (payload.ct_eq(found) & tag[..params.tag_len()].ct_eq(found_tag)).into()
+    }
+}
+
 /// XORs a payload with its tag into a slot of the vector; every byte of both is masked by `mask`, so that with a mask of
 /// zero the same is done and nothing is written.
 ///
@@ -77,18 +146,7 @@ pub fn write_slot(
     mask: u8,
     vector: &mut [u8],
 ) {
-    assert_eq!(payload.len(), params.payload_bytes(), "a payload fills its slot up to the tag");
-    assert_eq!(vector.len(), params.vector_bytes(), "a vector has all slots");
-    assert!(slot < params.num_slots(), "slot {slot} is outside {}", params.num_slots());
-    let tag = tag(header, slot, payload);
-    let place = vector
-        .chunks_exact_mut(params.slot_bytes())
-        .nth(index(slot))
-        .expect("the vector has all slots and this is one of them");
-    let content = payload.iter().chain(&tag[..params.tag_len()]);
-    for (byte, written) in place.iter_mut().zip(content) {
-        *byte ^= written & mask;
-    }
+    SlotLayout::new(params, header).write(slot, payload, mask, vector);
 }
 
 /// The slots of a broadcast, in order. A broadcast of another length than the parameters say gives only the slots that
@@ -98,28 +156,13 @@ pub fn read_slots<'a>(
     header: &Digest,
     broadcast: &'a [u8],
 ) -> impl Iterator<Item = SlotContent<'a>> + use<'a> {
-    let (header, payload_bytes, tag_len) = (*header, params.payload_bytes(), params.tag_len());
-    (0..params.num_slots()).zip(broadcast.chunks_exact(params.slot_bytes())).map(move |(slot, content)| {
-        // Without a branch for each byte, many are looked at in one step.
-        if content.iter().fold(0, |bits, byte| bits | byte) == 0 {
-            return SlotContent::Empty;
-        }
-        let (payload, found) = content.split_at(payload_bytes);
-        if tag(&header, slot, payload)[..tag_len] == *found {
-            SlotContent::Message(payload)
-        } else {
-            SlotContent::Garbled
-        }
-    })
+    SlotLayout::new(params, header).read(broadcast)
 }
 
 /// The tree of the messages in a broadcast: each [`trimmed`], in the order of the slots.
 #[must_use]
 pub fn message_tree(params: &RoundParams, header: &Digest, broadcast: &[u8]) -> Tree {
-    Tree::of(read_slots(params, header, broadcast).filter_map(|content| match content {
-        SlotContent::Message(payload) => Some(trimmed(payload)),
-        SlotContent::Empty | SlotContent::Garbled => None,
-    }))
+    SlotLayout::new(params, header).message_tree(broadcast)
 }
 
 /// A payload that was broadcast, without the zeros at its end.
@@ -135,10 +178,7 @@ pub fn trimmed(mut payload: &[u8]) -> &[u8] {
 /// it. `false` if the broadcast has no such slot.
 #[must_use]
 pub fn holds(params: &RoundParams, header: &Digest, slot: u32, payload: &[u8], broadcast: &[u8]) -> bool {
-    let Some(content) = broadcast.chunks_exact(params.slot_bytes()).nth(index(slot)) else { return false };
-    let (found, found_tag) = content.split_at(params.payload_bytes());
-    let tag = tag(header, slot, payload);
-    (payload.ct_eq(found) & tag[..params.tag_len()].ct_eq(found_tag)).into()
+    SlotLayout::new(params, header).holds(slot, payload, broadcast)
 }
 
 /// Fills a text with zeros up to the length of a payload, so that its length does not tell who wrote it.

@@ -11,7 +11,7 @@ use crate::machine::{Effect, Handled, Outbox, Outcome, Report, RequestId};
 use crate::message::{Disclaimer, Envelope, Message, Record};
 use crate::refused::Refused;
 use crate::signed::Attributed;
-use crate::slot::{self, Payload};
+use crate::slot::{Payload, SlotLayout};
 use crate::wire;
 
 impl<C: Checks> Client<C> {
@@ -155,9 +155,8 @@ impl<C: Checks> Client<C> {
     /// and could tell who writes by the time until the next envelope.
     pub(super) fn decide(&mut self, awaited: &Awaited, record: &Record, out: &mut Outbox) {
         let payload = awaited.written.and_then(|number| self.queue.payload(number)).unwrap_or(&self.blank);
-        let (params, header) = (&self.config.params, &record.header);
-        let is_there =
-            black_box(slot::holds(params, header, awaited.slot, payload.as_bytes(), &record.broadcast));
+        let layout = SlotLayout::new(&self.config.params, &record.header);
+        let is_there = black_box(layout.holds(awaited.slot, payload.as_bytes(), &record.broadcast));
         let Some(number) = awaited.written else { return };
         if !record.participants.get(awaited.index) {
             return self.queue.retry(number, record.round, out);
