@@ -18,32 +18,37 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use self::participants::Participants;
+use self::absences::Absences;
+use self::live_round::LiveRound;
+use self::record_store::RecordStore;
+use self::replicas::Replicas;
 use crate::belief::Belief;
 pub use crate::belief::Believed;
-use crate::bitmap::Bitmap;
 use crate::checks::{Check, Checks};
 use crate::committee::{self, FAREWELLS_KEPT};
-use crate::fold::Fold;
-use crate::id::{Counter, Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
-use crate::machine::{Deadline, Done, Effect, Handled, Input, Job, OWN_BUNDLE, Outbox, Report};
+use crate::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
+use crate::machine::{Deadline, Done, Effect, Handled, Input, Outbox, Report};
 use crate::message::{
     Announcement, Bundle, ClientBatch, Command, Disclaimer, Header, LiveHeader, Message, Record, Standing,
-    Turnout,
 };
+use crate::own_bundle::OwnBundle;
 use crate::params::RoundParams;
 use crate::refused::Refused;
 use crate::registry::ClientRegistry;
 use crate::retry::Retry;
-use crate::signed::{Attributed, SignedRecord, Verified};
+use crate::signed::{Attributed, Verified};
 use crate::signing::Invalid;
 use crate::time::Time;
-use crate::wire::{self, ShownHeader};
+use crate::wire;
 
+mod absences;
 mod folding;
+mod live_round;
 mod participants;
+mod record_store;
 mod records;
 mod registration;
+mod replicas;
 
 /// What an aggregator is told at its start.
 #[derive(Clone, Debug)]
@@ -127,10 +132,7 @@ pub struct Aggregator<C> {
     checks: C,
     /// The latest moment that this machine was told about.
     now: Time,
-    /// This process's bundle, once made.
-    bundle: Option<Bundle>,
-    /// The epoch of the bundle that is being made.
-    making: Option<Epoch>,
+    bundle: OwnBundle,
     /// Which servers are believed.
     belief: Belief,
     /// Linked servers, also those that are not believed.
@@ -142,43 +144,21 @@ pub struct Aggregator<C> {
     later: BTreeSet<(Time, PeerId)>,
     /// The log that most believed linked servers speak of.
     log: Option<LogId>,
-    /// The newest version, and some before it, oldest first; all of `log`.
-    replicas: VecDeque<Replica>,
-    /// When the newest of them came.
-    changed_at: Time,
-    /// Servers that may have made up a registry which headers contradict: what they say of it counts for nothing, as long as
-    /// others speak.
-    doubted: BTreeSet<PeerId>,
+    replicas: Replicas,
     /// The registry must be asked for.
     wanted: Option<Retry>,
-    /// Registered clients that are not linked, with the moment since when.
-    absent: BTreeMap<PeerId, Time>,
-    /// The same, by moment.
-    absent_since: BTreeSet<(Time, PeerId)>,
+    absent: Absences,
     batch: Option<Batch>,
     /// The most entries of the next batch.
     batch_len: usize,
-    current: Option<Current>,
+    current: Option<LiveRound>,
     /// Rosters of the newest live headers, oldest first; all of `log`.
     headers: VecDeque<Known>,
     /// The newest live round of logs that this aggregator worked for before: there is no way back behind it.
     rounds: VecDeque<(LogId, Round)>,
-    /// All of `log`.
-    records: BTreeMap<Round, Kept>,
-    /// A record that clients may wait for and that has not come.
-    missing: Option<(Round, Retry)>,
+    records: RecordStore,
     farewells: BTreeMap<PeerId, Verified<Announcement>>,
     stopped: bool,
-}
-
-/// A version of the registry, as servers told it.
-#[derive(Clone, Debug)]
-struct Replica {
-    registry: ClientRegistry,
-    /// Who told it, and the changes that led to it since a version that a header has pinned.
-    from: BTreeSet<PeerId>,
-    /// It was known before the newest live header came, so that the next one pins it or a later one.
-    settled: bool,
 }
 
 /// What a live round waits for at its aggregator.
@@ -240,39 +220,6 @@ struct Batch {
     retry: Retry,
 }
 
-/// The newest live round.
-#[derive(Clone, Debug)]
-struct Current {
-    live: LiveHeader,
-    /// The same as clients are shown it.
-    shown: ShownHeader,
-    digest: Digest,
-    refused: Bitmap,
-    /// How many clients may take part.
-    everyone: usize,
-    /// When this aggregator saw it first.
-    since: Time,
-    /// The registry as the header pins it, once known.
-    clients: Option<ClientRegistry>,
-    participants: Participants,
-    /// What the servers were told of the turnout last.
-    told: Option<Turnout>,
-    /// The turnout of the round before if that was never folded, then that of this one before it was enough.
-    lacked: Option<Turnout>,
-    /// When they are told again.
-    tell: Retry,
-    stage: Stage,
-}
-
-/// Where the newest live round stands.
-#[derive(Clone, Debug)]
-enum Stage {
-    Folding(Fold),
-    Signing,
-    Forwarding { since: Time, message: Arc<[u8]>, retry: Retry, applied: BTreeSet<PeerId> },
-    Over,
-}
-
 /// A live header as records need it.
 #[derive(Clone, Debug)]
 struct Known {
@@ -282,14 +229,6 @@ struct Known {
     previous: Digest,
     /// By servers of the roster.
     disclaimers: BTreeMap<PeerId, Verified<Disclaimer>>,
-}
-
-/// A record with what was done about it.
-#[derive(Clone, Debug)]
-struct Kept {
-    signed: SignedRecord,
-    forwarded: bool,
-    confirmed: bool,
 }
 
 impl<C: Checks> Aggregator<C> {
@@ -304,26 +243,21 @@ impl<C: Checks> Aggregator<C> {
             config,
             checks,
             now: Time::default(),
-            bundle: None,
-            making: None,
+            bundle: OwnBundle::default(),
             servers: BTreeMap::new(),
             clients: BTreeMap::new(),
             queue: VecDeque::new(),
             later: BTreeSet::new(),
             log: None,
-            replicas: VecDeque::new(),
-            changed_at: Time::default(),
-            doubted: BTreeSet::new(),
+            replicas: Replicas::default(),
             wanted: None,
-            absent: BTreeMap::new(),
-            absent_since: BTreeSet::new(),
+            absent: Absences::default(),
             batch: None,
             batch_len: ClientBatch::LEN_MAX,
             current: None,
             headers: VecDeque::new(),
             rounds: VecDeque::new(),
-            records: BTreeMap::new(),
-            missing: None,
+            records: RecordStore::default(),
             farewells: BTreeMap::new(),
             stopped: false,
         }
@@ -364,10 +298,10 @@ impl<C: Checks> Aggregator<C> {
         if self.stopped {
             return deadline;
         }
-        if self.bundle.is_some() {
+        if self.bundle.get().is_some() {
             for server in self.servers.values().filter(|server| server.log.is_none()) {
                 let why = "a server that takes this aggregator";
-                deadline = deadline.or_from(now, server.bundle.due, why, || self.making.map(|_| OWN_BUNDLE));
+                deadline = deadline.or_from(now, server.bundle.due, why, || self.bundle.awaited());
             }
         }
         if let Some(wanted) = &self.wanted {
@@ -378,12 +312,12 @@ impl<C: Checks> Aggregator<C> {
             deadline = deadline.or_from(now, batch.retry.due, "a change of the client registry", signing);
         } else {
             let registry = self.registry();
-            let pause = self.pause_ends().filter(|end| *end > now);
+            let pause = self.replicas.pause_ends(self.config.resend).filter(|end| *end > now);
             if let Some(end) = pause {
                 deadline = deadline.or(end, PAUSE);
             }
             if registry.is_some()
-                && let Some((since, _)) = self.absent_since.first()
+                && let Some((since, _)) = self.absent.oldest_first().next()
             {
                 let at = since.after(self.config.expire_after);
                 deadline = deadline.or_from(now, at, "the expiry of a client", || pause.map(|_| PAUSE));
@@ -397,30 +331,15 @@ impl<C: Checks> Aggregator<C> {
             }
         }
         if let Some(current) = &self.current {
-            match &current.stage {
-                Stage::Folding(_) => {
-                    let late = current.since.after(self.config.fold_deadline);
-                    let missing = || (!self.has_enough(current)).then_some("more envelopes");
-                    deadline = deadline
-                        .or_from(now, late, "the fold deadline", missing)
-                        .or(current.tell.due, "the turnout of the round");
-                }
-                Stage::Forwarding { retry, .. } => {
-                    deadline = deadline.or(retry.due, "the aggregate in the log");
-                }
-                Stage::Signing | Stage::Over => {}
-            }
+            deadline = current.deadline(deadline, now, &self.checks);
         }
-        if let Some((_, retry)) = &self.missing {
-            deadline = deadline.or(retry.due, "a record");
-        }
-        deadline
+        deadline.or(self.records.request_due(), "a record")
     }
 
     /// This process's bundle, once made.
     #[must_use]
     pub fn bundle(&self) -> Option<&Bundle> {
-        self.bundle.as_ref()
+        self.bundle.get()
     }
 
     /// The log that this aggregator works for.
@@ -432,7 +351,7 @@ impl<C: Checks> Aggregator<C> {
     /// The newest known client registry.
     #[must_use]
     pub fn registry(&self) -> Option<&ClientRegistry> {
-        self.replicas.back().map(|replica| &replica.registry)
+        self.replicas.newest()
     }
 
     /// The newest live round, and how many envelopes of it are in.
@@ -440,35 +359,25 @@ impl<C: Checks> Aggregator<C> {
     pub fn round(&self) -> Option<(Round, u32)> {
         self.current
             .as_ref()
-            .map(|current| (current.live.header.round, current.participants.bitmap().count_ones()))
+            .map(|current| (current.header().round, current.participants().bitmap().count_ones()))
     }
 
     /// The newest record that it holds.
     #[must_use]
     pub fn newest(&self) -> Option<&Record> {
-        self.records.last_key_value().map(|(_, kept)| &*kept.signed.record)
+        self.records.iter().next_back().map(|(record, ..)| record)
     }
 
     /// What the newest live round waits for here; `None` once its aggregate is in the log.
     #[must_use]
     pub fn waiting(&self) -> Option<Waiting<'_>> {
-        let current = self.current.as_ref()?;
-        let header = &current.live.header;
-        let (since, missing) = match &current.stage {
-            Stage::Folding(_) | Stage::Signing => (current.since, None),
-            Stage::Forwarding { since, applied, .. } => {
-                let roster = header.servers.iter().map(|server| server.peer);
-                (*since, Some(roster.filter(|server| !applied.contains(server)).collect()))
-            }
-            Stage::Over => return None,
-        };
-        Some(Waiting { header, since, missing })
+        self.current.as_ref()?.waiting()
     }
 
     /// The newest finalized rounds that it holds, oldest first: each with its digest, and whether its whole roster has
     /// signed it.
     pub fn records(&self) -> impl Iterator<Item = (&Record, Digest, bool)> {
-        self.records.values().map(|kept| (&*kept.signed.record, kept.signed.digest, kept.confirmed))
+        self.records.iter()
     }
 
     /// Linked servers that do not approve this aggregator, and why.
@@ -502,8 +411,7 @@ impl<C: Checks> Aggregator<C> {
                 }
                 self.servers.insert(peer, Server::new(self.now));
                 if self.belief.believes(&peer)
-                    && let Some(Stage::Forwarding { message, .. }) =
-                        self.current.as_ref().map(|current| &current.stage)
+                    && let Some(message) = self.current.as_ref().and_then(LiveRound::unapplied_aggregate)
                 {
                     out.push(Effect::Send { to: peer, bytes: Arc::clone(message) });
                 }
@@ -513,7 +421,7 @@ impl<C: Checks> Aggregator<C> {
                 // What went over the link before may be lost.
                 client.shown = None;
                 client.served = None;
-                self.present(&peer);
+                self.absent.remove(&peer);
                 if !self.farewells.is_empty() {
                     out.send(peer, &self.retired());
                 }
@@ -532,7 +440,7 @@ impl<C: Checks> Aggregator<C> {
             self.later.remove(&(client.not_before, *peer));
         }
         if client.is_some() && self.registry().is_some_and(|registry| registry.get(peer).is_some()) {
-            self.missed(*peer);
+            self.absent.insert(*peer, self.now);
         }
     }
 
@@ -561,7 +469,9 @@ impl<C: Checks> Aggregator<C> {
                 Ok(())
             }
             Message::Declined { round: _, header, reason } if is_client => {
-                self.declined(from, header, reason);
+                if let Some(current) = self.round_under(header) {
+                    current.decline(&from, reason);
+                }
                 Ok(())
             }
             Message::BundleRefused { reason: Refused::Barred, last: Some(bundle) } if is_server => {
@@ -573,7 +483,9 @@ impl<C: Checks> Aggregator<C> {
             }
             Message::Live(live) if is_server => self.live(from, live, out),
             Message::AggregateApplied { round, header } if is_server => {
-                self.aggregate_applied(from, round, header);
+                if let Some(current) = self.round_under(header) {
+                    current.applied_by(from, round);
+                }
                 Ok(())
             }
             Message::Registry { log, version, counter, clients } if is_server => {
@@ -598,9 +510,7 @@ impl<C: Checks> Aggregator<C> {
     fn done(&mut self, done: Done, out: &mut Outbox) {
         match done {
             Done::BundleMade(bundle) => {
-                if self.making == Some(bundle.epoch) {
-                    self.making = None;
-                    self.bundle = Some(bundle);
+                if self.bundle.made(bundle) {
                     // All servers are told, also those that know an earlier bundle.
                     let server = Server::new(self.now);
                     self.servers.values_mut().for_each(|known| *known = server);
@@ -619,15 +529,9 @@ impl<C: Checks> Aggregator<C> {
                 }
             }
             Done::AggregateSigned(aggregate) => {
-                if let Some(current) = &mut self.current
-                    && current.digest == aggregate.header
-                    && matches!(current.stage, Stage::Signing)
-                {
-                    let (round, participants) = (aggregate.round, aggregate.participants.count_ones());
-                    let message = wire::encode(&Message::Aggregate(*aggregate));
-                    let (since, retry) = (self.now, Retry::at(self.now));
-                    current.stage = Stage::Forwarding { since, message, retry, applied: BTreeSet::new() };
-                    out.report(Report::AggregateForwarded { round, participants });
+                let now = self.now;
+                if let Some(current) = self.round_under(aggregate.header) {
+                    current.signed(*aggregate, now, out);
                 }
             }
             _ => {}
@@ -648,20 +552,7 @@ impl<C: Checks> Aggregator<C> {
             }
             return Err(("bundle", reason));
         }
-        let (Some(own), Some(last)) = (&self.bundle, last) else { return Ok(()) };
-        if last.epoch < own.epoch || last == *own || self.making.is_some() {
-            return Ok(());
-        }
-        let Some(epoch) = succeeding(&last, &self.config.me, Role::Aggregator, &self.checks) else {
-            return Err(("bundle", Refused::BadSignature));
-        };
-        self.make_bundle(epoch, false, out);
-        Ok(())
-    }
-
-    fn make_bundle(&mut self, epoch: Epoch, fresh_key: bool, out: &mut Outbox) {
-        self.making = Some(epoch);
-        out.push(Effect::Work(Job::MakeBundle { epoch, fresh_key }));
+        self.bundle.supersede(last, &self.checks, out)
     }
 
     /// Takes note of the log that a server speaks of. False: it is not the log that this aggregator works for.
@@ -721,17 +612,14 @@ impl<C: Checks> Aggregator<C> {
             }
         }
         self.log = log;
-        self.replicas.clear();
-        self.doubted.clear();
+        self.replicas = Replicas::default();
         self.wanted = Some(Retry::at(self.now));
-        self.absent.clear();
-        self.absent_since.clear();
+        self.absent = Absences::default();
         self.batch = None;
         self.batch_len = ClientBatch::LEN_MAX;
         self.current = None;
         self.headers.clear();
-        self.records.clear();
-        self.missing = None;
+        self.records = RecordStore::default();
         self.farewells.clear();
         self.queue.clear();
         self.later.clear();
@@ -744,7 +632,7 @@ impl<C: Checks> Aggregator<C> {
     /// Whether a majority of the believed has signed the header, or says that it is live.
     fn is_vouched(&self, live: &LiveHeader, digest: Digest) -> bool {
         let said = self.believed_servers().filter(|(_, server)| server.said == Some(digest));
-        let signed = live.header.servers.iter().map(|server| server.peer);
+        let signed = live.header.roster();
         let vouchers = said.map(|(server, _)| *server).chain(signed).collect();
         self.stand_for(&vouchers)
     }
@@ -759,20 +647,20 @@ impl<C: Checks> Aggregator<C> {
     /// The roster of a header that is vouched for is believed.
     fn believe(&mut self, header: &Header, out: &mut Outbox) {
         let was_blank = self.belief.is_blank();
-        if self.belief.learn(header.servers.iter().map(|server| server.peer)) {
+        if self.belief.learn(header.roster()) {
             out.report(Report::ServersBelieved { servers: self.belief.kept().servers });
         }
-        if was_blank && !self.replicas.iter().any(|replica| replica.registry.set() == header.clients) {
+        if was_blank && self.replicas.pinned(header.clients).is_none() {
             // Anybody may have sent it.
-            self.replicas.clear();
+            self.replicas.discard_from(RegistryVersion(0));
         }
-        self.judge_replicas(header.clients);
+        self.validate_replicas(header.clients);
     }
 
     /// Servers say that they leave for good. Clients are told once of each, and when they link.
     fn farewell(&mut self, announcements: &[Announcement], out: &mut Outbox) -> Handled {
         // All or none: one that was kept and not passed on would be no news when an honest server tells it.
-        let mut news = Vec::new();
+        let mut news: Vec<Verified<Announcement>> = Vec::new();
         for announcement in announcements {
             let known = self.farewells.get(&announcement.server);
             if Some(announcement.log) != self.log
@@ -783,7 +671,10 @@ impl<C: Checks> Aggregator<C> {
             if announcement.standing != Standing::Leaving {
                 return Err(("retired", Refused::Malformed));
             }
-            news.push(announcement.verified(&self.checks).map_err(|reason| ("retired", reason))?.cloned());
+            news.push(match news.iter().find(|earlier| ***earlier == *announcement) {
+                Some(verified) => *verified,
+                None => announcement.verified(&self.checks).map_err(|reason| ("retired", reason))?.cloned(),
+            });
         }
         let mut fresh = false;
         for farewell in news {
@@ -810,22 +701,22 @@ impl<C: Checks> Aggregator<C> {
 
     /// Does what is due.
     fn advance(&mut self, out: &mut Outbox) {
-        if self.bundle.is_none() && self.making.is_none() {
-            self.make_bundle(self.config.epoch, true, out);
-        }
+        self.bundle.start(self.config.epoch, out);
         self.repeat_bundle(out);
         self.repeat_batch(out);
         self.repeat_wanted(out);
         self.plan_batch(out);
         self.pin(out);
-        self.finish_fold(out);
-        self.tell_turnout(out);
-        self.repeat_aggregate(out);
-        self.repeat_missing(out);
+        self.advance_round(out);
+        if let Some((from, attempts)) = self.records.next_request(self.now, self.config.resend)
+            && let Some(server) = self.server(attempts)
+        {
+            out.send(server, &Message::RecordsWanted { from });
+        }
     }
 
     fn repeat_bundle(&mut self, out: &mut Outbox) {
-        let (Some(bundle), None) = (&self.bundle, self.making) else { return };
+        let Some(bundle) = self.bundle.settled() else { return };
         let pace = self.config.resend.saturating_mul(BUNDLE_PACE);
         let mut message = None;
         for (peer, server) in &mut self.servers {
@@ -853,18 +744,14 @@ impl<C: Checks> Aggregator<C> {
     /// What holds between any two inputs.
     fn check(&self) {
         self.belief.check();
-        let later = |epoch| self.bundle.as_ref().is_none_or(|bundle| bundle.epoch < epoch);
-        assert!(self.making.is_none_or(later), "each bundle has a later epoch than the one before");
+        self.bundle.check();
         assert!(self.rounds.len() <= LOGS_KEPT, "old logs are forgotten");
-        assert_eq!(self.absent.len(), self.absent_since.len(), "both lists of absent clients are one");
-        assert!(self.records.len() <= RECORDS_KEPT, "old records are forgotten");
+        self.absent.check();
+        self.records.check();
         assert!(self.headers.len() <= HEADERS_KEPT, "old headers are forgotten");
         assert!(self.farewells.len() <= FAREWELLS_KEPT, "old farewells are forgotten");
-        assert!(self.replicas.len() <= REPLICAS_KEPT, "old versions are forgotten");
-        let versions = self.replicas.iter().map(|replica| replica.registry.version());
-        let rising = versions.is_sorted_by(|one, next| one < next);
-        assert!(rising, "versions of the registry rise");
-        assert!(self.log.is_some() || self.replicas.is_empty(), "a registry is that of a log");
+        self.replicas.check();
+        assert!(self.log.is_some() || self.registry().is_none(), "a registry is that of a log");
         let record = self.newest().is_none_or(|record| Some(record.log) == self.log);
         assert!(record, "the records are those of the log");
         assert!((1..=ClientBatch::LEN_MAX).contains(&self.batch_len), "a batch has room for somebody");
@@ -875,10 +762,10 @@ impl<C: Checks> Aggregator<C> {
             assert!(open, "the outstanding batch is not in the registry");
         }
         if let Some(current) = &self.current {
-            assert!(self.log == Some(current.live.header.log), "the live round is one of the log");
+            assert!(self.log == Some(current.header().log), "the live round is one of the log");
             let newest = self.headers.back().map(|known| known.digest);
-            assert_eq!(newest, Some(current.digest), "the live round is the newest that was seen");
-            assert!(current.participants.count() <= current.everyone, "no more take part than may");
+            assert_eq!(newest, Some(current.digest()), "the live round is the newest that was seen");
+            current.check();
         }
     }
 }
@@ -890,12 +777,6 @@ impl Known {
             self.roster.iter().map(|server| Some(**self.disclaimers.get(server)?)).collect();
         Some(Message::Disclaimed { disclaimers: disclaimers? })
     }
-}
-
-/// The epoch after a bundle that another node holds for this one's last; `None` if it is not this node's.
-pub(crate) fn succeeding(last: &Bundle, me: &PeerId, role: Role, checks: &impl Checks) -> Option<Epoch> {
-    let own = last.peer == *me && last.role == role && last.verified(checks).is_ok();
-    own.then(|| last.epoch.0.checked_add(1)).flatten().map(Epoch)
 }
 
 /// The reason of a refusal, in the machine's terms.

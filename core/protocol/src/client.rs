@@ -17,21 +17,25 @@ use core::time::Duration;
 
 use zeroize::Zeroize;
 
+use self::attestation::Attestations;
+use self::baseline::Baseline;
 use self::send_queue::{Phase, SendQueue};
-use crate::aggregator::succeeding;
 use crate::checks::Checks;
 use crate::committee::FAREWELLS_KEPT;
 use crate::id::{Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
-use crate::machine::{self, Deadline, Done, Effect, Handled, Job, OWN_BUNDLE, Outbox, Report, RequestId};
-use crate::message::{Announcement, Bundle, Header, LiveHeader, Message, Proof, RosterServer, Standing};
+use crate::machine::{self, Deadline, Done, Effect, Handled, Outbox, Report, RequestId};
+use crate::message::{Announcement, Bundle, Header, LiveHeader, Message, Proof, RosterServer};
+use crate::own_bundle::OwnBundle;
 use crate::pad::End;
 use crate::params::RoundParams;
 use crate::refused::Refused;
-use crate::signed::{Attributed, SignedRecord};
+use crate::signed::SignedRecord;
 use crate::slot::Payload;
 use crate::time::Time;
 use crate::wire;
 
+mod attestation;
+mod baseline;
 mod header_policy;
 mod records;
 mod requests;
@@ -156,10 +160,7 @@ pub struct Client<C> {
     checks: C,
     /// The latest moment that this machine was told about.
     now: Time,
-    /// This process's bundle, once made.
-    bundle: Option<Bundle>,
-    /// The epoch of the bundle that is being made.
-    making: Option<Epoch>,
+    bundle: OwnBundle,
     rekey_at: Time,
     key_ends_at: Time,
     /// What cover traffic is made of.
@@ -179,23 +180,10 @@ pub struct Client<C> {
     log: Option<LogId>,
     /// The highest round sealed, by log. Never forgotten.
     sealed: BTreeMap<LogId, Round>,
-    /// The largest roster that was accepted, not counting servers that have said farewell.
-    basis: BTreeSet<PeerId>,
-    /// Who said that it leaves which log for good.
-    farewells: BTreeSet<(LogId, PeerId)>,
+    baseline: Baseline,
     /// A header whose roster could not be trusted yet; a farewell or a verdict that comes late may justify it.
     held: Option<(PeerId, LiveHeader, Option<Proof>)>,
-    /// Of the newest header whose roster was looked at, if servers have to show what they run.
-    roster: Vec<RosterServer>,
-    /// The header.
-    roster_of: Digest,
-    /// The servers under which this client sealed last, if they have to show what they run. Other rosters that it is shown in
-    /// between cost these no verdict.
-    fit: Vec<RosterServer>,
-    /// The header.
-    fit_of: Digest,
-    /// What came of the evidence of these servers.
-    judged: BTreeMap<End, bool>,
+    attestations: Attestations,
     queue: SendQueue,
     /// Envelopes of `log` whose rounds have no confirmed record yet, by round and header.
     awaited: BTreeMap<(Round, Digest), Awaited>,
@@ -284,8 +272,7 @@ impl<C: Checks> Client<C> {
             config,
             checks,
             now: Time::default(),
-            bundle: None,
-            making: None,
+            bundle: OwnBundle::default(),
             rekey_at: Time::NEVER,
             key_ends_at: Time::NEVER,
             blank,
@@ -297,14 +284,9 @@ impl<C: Checks> Client<C> {
             bundle_due: Time::default(),
             log: None,
             sealed: BTreeMap::new(),
-            basis: BTreeSet::new(),
-            farewells: BTreeSet::new(),
+            baseline: Baseline::default(),
             held: None,
-            roster: Vec::new(),
-            roster_of: Digest::default(),
-            fit: Vec::new(),
-            fit_of: Digest::default(),
-            judged: BTreeMap::new(),
+            attestations: Attestations::default(),
             queue: SendQueue::default(),
             awaited: BTreeMap::new(),
             current: None,
@@ -349,13 +331,9 @@ impl<C: Checks> Client<C> {
             }
             Input::ParticipantFloor(floor) => self.participant_floor = floor,
             Input::ServerJudged { server, admitted } => {
-                if self.to_be_judged().any(|listed| End::from(listed) == server) {
-                    self.judged.insert(server, admitted);
-                }
-                if let Some((from, live, place)) = self.held.take() {
-                    // Whoever showed the header has done nothing now.
-                    self.live(from, live, place, out).unwrap_or_default();
-                }
+                self.attestations.verified(server, admitted);
+                // The header's sender did not cause this input, so no refusal is reported against it.
+                self.retry_held(out).unwrap_or_default();
             }
             Input::Common(machine::Input::Stop) => {
                 self.stopped = true;
@@ -371,20 +349,19 @@ impl<C: Checks> Client<C> {
     /// The servers whose evidence is to be judged, if this client asks for it: those of the newest header that it was shown,
     /// and of the last one under which it sealed.
     pub fn to_be_judged(&self) -> impl Iterator<Item = &RosterServer> {
-        let listed = |server: &RosterServer| self.roster.iter().any(|newer| newer.peer == server.peer);
-        self.roster.iter().chain(self.fit.iter().filter(move |server| !listed(server)))
+        self.attestations.servers()
     }
 
     /// Those [to be judged](Client::to_be_judged) of whom this client has no verdict.
     #[must_use]
     pub fn unjudged(&self) -> Vec<End> {
-        self.to_be_judged().map(End::from).filter(|server| !self.judged.contains_key(server)).collect()
+        self.attestations.unverified()
     }
 
     /// The headers that name those [to be judged](Client::to_be_judged): as long as they are the same, so are the servers.
     #[must_use]
     pub const fn rosters(&self) -> [Digest; 2] {
-        [self.roster_of, self.fit_of]
+        self.attestations.headers()
     }
 
     /// When to call `handle` with `Tick` if nothing else happens first, and what for.
@@ -394,7 +371,7 @@ impl<C: Checks> Client<C> {
         if self.stopped {
             return deadline;
         }
-        let own_bundle = || self.making.map(|_| OWN_BUNDLE);
+        let own_bundle = || self.bundle.awaited();
         if self.introduces_itself() {
             deadline = deadline.or_from(now, self.bundle_due, "a place in the client registry", own_bundle);
         }
@@ -430,7 +407,7 @@ impl<C: Checks> Client<C> {
     /// This process's bundle, once made.
     #[must_use]
     pub fn bundle(&self) -> Option<&Bundle> {
-        self.bundle.as_ref()
+        self.bundle.get()
     }
 
     /// Whether the present bundle stood in the client set of the last header.
@@ -474,11 +451,9 @@ impl<C: Checks> Client<C> {
     /// roster that it has accepted and that have not said farewell.
     #[must_use]
     pub fn missed_in(&self, roster: &[PeerId]) -> Vec<PeerId> {
-        let log = self.log.unwrap_or_default();
-        let stays = |server: &&PeerId| !self.farewells.contains(&(log, **server));
         let missed = |server: &&PeerId| !roster.contains(server);
         if self.config.pins.is_empty() {
-            self.basis.iter().filter(stays).filter(missed).copied().collect()
+            self.baseline.servers(self.log.unwrap_or_default()).filter(missed).copied().collect()
         } else {
             self.config.pins.iter().filter(missed).copied().collect()
         }
@@ -514,7 +489,7 @@ impl<C: Checks> Client<C> {
             Role::Server | Role::Client => return,
         }
         self.aggregators.insert(peer);
-        match self.bundle.clone() {
+        match self.bundle.get().cloned() {
             Some(bundle) if self.enrolled => {
                 if self.addressees().contains(&peer) {
                     out.send(peer, &Message::Bundle(bundle));
@@ -557,16 +532,13 @@ impl<C: Checks> Client<C> {
     fn done(&mut self, done: Done, out: &mut Outbox) {
         match done {
             Done::BundleMade(bundle) => {
-                if self.making == Some(bundle.epoch) {
-                    self.making = None;
-                    // A key that is announced under another epoch is as old as it was.
-                    let same =
-                        self.bundle.as_ref().is_some_and(|before| before.round_key == bundle.round_key);
+                // A key that is announced under another epoch is as old as it was.
+                let same = self.bundle.get().is_some_and(|before| before.round_key == bundle.round_key);
+                if self.bundle.made(bundle) {
                     if !same || self.key_ends_at == Time::NEVER {
                         self.rekey_at = self.now.after(self.config.rekey_after);
                         self.key_ends_at = self.now.after(self.config.key_age_max);
                     }
-                    self.bundle = Some(bundle);
                     self.enrolled = false;
                     self.bundle_due = self.now;
                 }
@@ -576,8 +548,8 @@ impl<C: Checks> Client<C> {
                 // Nothing was made, so the message is still unread. A key of its own makes the next header fit.
                 if self.current.as_ref().is_some_and(|current| current.digest == header) {
                     self.withdraw();
-                    if let (Some(bundle), None) = (&self.bundle, self.making) {
-                        self.make_bundle(bundle.epoch.next(), true, out);
+                    if let Some(bundle) = self.bundle.settled() {
+                        self.bundle.request(bundle.epoch.next(), true, out);
                     }
                 }
             }
@@ -595,20 +567,7 @@ impl<C: Checks> Client<C> {
         if reason != Refused::StaleEpoch {
             return Err(("bundle", reason));
         }
-        let (Some(own), Some(last)) = (&self.bundle, last) else { return Ok(()) };
-        if last.epoch < own.epoch || last == *own || self.making.is_some() {
-            return Ok(());
-        }
-        let Some(epoch) = succeeding(&last, &self.config.me, Role::Client, &self.checks) else {
-            return Err(("bundle", Refused::BadSignature));
-        };
-        self.make_bundle(epoch, false, out);
-        Ok(())
-    }
-
-    fn make_bundle(&mut self, epoch: Epoch, fresh_key: bool, out: &mut Outbox) {
-        self.making = Some(epoch);
-        out.push(Effect::Work(Job::MakeBundle { epoch, fresh_key }));
+        self.bundle.supersede(last, &self.checks, out)
     }
 
     /// Another log: what was under way in the last one is lost from sight.
@@ -631,7 +590,7 @@ impl<C: Checks> Client<C> {
         }
         self.headers.entry(header.round).or_insert_with(|| Known {
             digest,
-            roster: header.servers.iter().map(|server| server.peer).collect(),
+            roster: header.roster().collect(),
             clients: header.clients.count,
             previous,
             asked: 0,
@@ -650,29 +609,15 @@ impl<C: Checks> Client<C> {
 
     /// Servers say that they leave for good: the roster may lack them.
     fn farewell(&mut self, announcements: &[Announcement], out: &mut Outbox) -> Handled {
-        for announcement in announcements {
-            let farewell = (announcement.log, announcement.server);
-            if self.farewells.contains(&farewell) {
-                continue;
-            }
-            if announcement.standing != Standing::Leaving {
-                return Err(("retired", Refused::Malformed));
-            }
-            announcement.verified(&self.checks).map_err(|reason| ("retired", reason))?;
-            if self.farewells.len() >= FAREWELLS_MAX {
-                // A server can say farewell to as many logs as it makes up.
-                let is_idle =
-                    |(log, server): &&(LogId, PeerId)| !self.basis.contains(server) || Some(*log) != self.log;
-                let stranger = self.farewells.iter().find(is_idle).copied();
-                let Some(stranger) = stranger else { return Err(("retired", Refused::TooMany)) };
-                self.farewells.remove(&stranger);
-            }
-            self.farewells.insert(farewell);
+        for notice in announcements {
+            self.baseline.retire(notice, self.log, &self.checks).map_err(|reason| ("retired", reason))?;
         }
-        match self.held.take() {
-            Some((from, live, place)) => self.live(from, live, place, out),
-            None => Ok(()),
-        }
+        self.retry_held(out)
+    }
+
+    /// Validates the held header again, after something that it lacked has arrived.
+    fn retry_held(&mut self, out: &mut Outbox) -> Handled {
+        self.held.take().map_or(Ok(()), |(from, live, place)| self.live(from, live, place, out))
     }
 
     /// Whom this client introduces itself to: the named aggregator; all, as long as none is named or that one is out of
@@ -690,7 +635,7 @@ impl<C: Checks> Client<C> {
         if self.named.is_some_and(|named| named != aggregator)
             && self.aggregators.contains(&aggregator)
             && self.elsewhere_due <= self.now
-            && let (Some(bundle), None) = (self.bundle.clone(), self.making)
+            && let Some(bundle) = self.bundle.settled().cloned()
         {
             self.elsewhere_due = self.now.after(self.config.resend);
             out.send(aggregator, &Message::Bundle(bundle));
@@ -698,12 +643,12 @@ impl<C: Checks> Client<C> {
     }
 
     fn introduces_itself(&self) -> bool {
-        self.bundle.is_some() && !self.enrolled && !self.aggregators.is_empty()
+        self.bundle.get().is_some() && !self.enrolled && !self.aggregators.is_empty()
     }
 
     /// Whether no envelope of this client is under way, so that its round key may change.
     fn between_rounds(&self) -> bool {
-        self.making.is_none() && self.current.as_ref().is_none_or(|current| current.over)
+        self.bundle.awaited().is_none() && self.current.as_ref().is_none_or(|current| current.over)
     }
 
     /// Does what is due.
@@ -711,28 +656,35 @@ impl<C: Checks> Client<C> {
         // The servers have had their time to disclaim.
         let now = self.now;
         self.lose(|_, awaited| awaited.disclaimed_until.is_some_and(|until| until <= now), out);
-        if self.bundle.is_none() && self.making.is_none() {
-            self.make_bundle(self.config.epoch, true, out);
+        self.bundle.start(self.config.epoch, out);
+        self.renew_key(out);
+        if self.introduces_itself()
+            && self.bundle_due <= self.now
+            && let Some(bundle) = self.bundle.settled().cloned()
+        {
+            self.bundle_due = self.now.after(self.config.resend);
+            out.send_all(&self.addressees(), &Message::Bundle(bundle));
         }
-        let overdue = self.key_ends_at <= self.now && self.making.is_none();
+        self.request_records(out);
+    }
+
+    /// Replaces the round key between rounds when it is due, and at any moment when it reaches its maximum age.
+    fn renew_key(&mut self, out: &mut Outbox) {
+        let overdue = self.key_ends_at <= self.now && self.bundle.awaited().is_none();
         if (overdue || (self.between_rounds() && self.rekey_at <= self.now))
-            && let Some(bundle) = &self.bundle
+            && let Some(bundle) = self.bundle.get()
             && let Some(epoch) = bundle.epoch.0.checked_add(1).map(Epoch)
         {
             (self.rekey_at, self.key_ends_at) = (Time::NEVER, Time::NEVER);
             if overdue && let Some(current) = &mut self.current {
                 current.over = true;
             }
-            self.make_bundle(epoch, true, out);
+            self.bundle.request(epoch, true, out);
         }
-        if self.introduces_itself()
-            && self.making.is_none()
-            && self.bundle_due <= self.now
-            && let Some(bundle) = self.bundle.clone()
-        {
-            self.bundle_due = self.now.after(self.config.resend);
-            out.send_all(&self.addressees(), &Message::Bundle(bundle));
-        }
+    }
+
+    /// Asks for the first missing record, with exponential backoff.
+    fn request_records(&mut self, out: &mut Outbox) {
         let wanted = self.wanted_records();
         if wanted.is_none() {
             self.records_due = Time::NEVER;
@@ -754,15 +706,14 @@ impl<C: Checks> Client<C> {
     fn check(&self) {
         assert!(self.headers.len() <= ROUNDS_KEPT, "old headers are forgotten");
         assert!(self.records.len() <= ROUNDS_KEPT, "old records are forgotten");
-        assert!(self.farewells.len() <= FAREWELLS_MAX, "farewells are counted");
+        self.baseline.check();
         assert!(self.sealed.len() <= LOGS_MAX, "logs are counted");
-        assert!(self.judged.len() <= self.to_be_judged().count(), "old verdicts are forgotten");
+        self.attestations.check();
         assert!(self.named.is_none() || self.log.is_some(), "a header of the log names the aggregator");
-        let later = |epoch| self.bundle.as_ref().is_none_or(|bundle| bundle.epoch < epoch);
-        assert!(self.making.is_none_or(later), "each bundle has a later epoch than the one before");
-        let settled = self.bundle.is_some() && self.making.is_none();
+        self.bundle.check();
+        let settled = self.bundle.settled().is_some();
         assert!(!settled || self.key_ends_at < Time::NEVER, "every round key has an end");
-        assert!(!self.enrolled || self.bundle.is_some(), "only a bundle can be enrolled");
+        assert!(!self.enrolled || self.bundle.get().is_some(), "only a bundle can be enrolled");
         assert!(self.log.is_some() || self.awaited.is_empty(), "envelopes are under way in a log");
         assert!(self.awaited.len() <= ROUNDS_KEPT, "old envelopes are forgotten");
         let written = self.awaited.values().filter(|awaited| awaited.written.is_some()).count();

@@ -127,7 +127,7 @@ impl OpenRound {
     /// What the round waits for, and from whom.
     #[must_use]
     pub fn awaited(&self) -> (Abandonment, Vec<PeerId>) {
-        let roster = || self.header.servers.iter().map(|server| server.peer);
+        let roster = || self.header.roster();
         if self.refused.is_none() {
             (Abandonment::Unsigned, roster().filter(|peer| !self.signatures.contains_key(peer)).collect())
         } else if self.aggregate.is_none() {
@@ -625,7 +625,7 @@ impl<C: Checks> Committee<C> {
         } else {
             Digest::default()
         };
-        let mut servers: Vec<_> = open.header.servers.iter().map(|server| server.peer).collect();
+        let mut servers: Vec<_> = open.header.roster().collect();
         // Both are in the order of the peers.
         let partials = open.partials.values().copied().collect();
         if !self.checks.enforce(Check::CanonicalRecord) {

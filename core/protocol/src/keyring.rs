@@ -562,7 +562,7 @@ impl<C: Checks> Keyring<C> {
         let written = payload.as_bytes();
         let body = seal(&header.params, &digest, &pairs, slot, written, cover, |body| heads.note::<C>(body));
         if C::OBSERVES {
-            let peers = header.servers.iter().map(|server| server.peer);
+            let peers = header.roster();
             let pads: Vec<_> = peers.zip(heads.pads()).collect();
             let what = Mixture::Envelope { payload: (!cover).then_some(written) };
             checks.mixed(&Mixed { peer: me, header, digest, what, pads: &pads, body: &body });

@@ -42,6 +42,7 @@ pub mod keyring;
 pub mod legacy;
 pub mod machine;
 pub mod message;
+mod own_bundle;
 pub mod pad;
 pub mod params;
 pub mod partial;

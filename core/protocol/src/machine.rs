@@ -179,9 +179,6 @@ pub struct Deadline {
     pub why: &'static str,
 }
 
-/// What a node waits for before it can say who it is, as [`Deadline`] says it.
-pub(crate) const OWN_BUNDLE: &str = "its own bundle";
-
 impl Deadline {
     /// Nothing is awaited.
     pub const NONE: Self = Self { at: Time::NEVER, why: "nothing" };

@@ -114,6 +114,11 @@ impl Signed for Bundle {
 }
 
 impl Header {
+    /// The identities of its servers, in roster order.
+    pub(crate) fn roster(&self) -> impl Iterator<Item = PeerId> {
+        self.servers.iter().map(|server| server.peer)
+    }
+
     /// The digest that names the header. Every pad of the round depends on it.
     #[must_use]
     pub fn digest(&self) -> Digest {

@@ -1,12 +1,8 @@
 //! Finished and abandoned rounds, as clients are told of them.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
-use super::{
-    Aggregator, DISCLAIMED_PER_ANSWER, Kept, Known, RECORD_BYTES_KEPT, RECORD_PATIENCE, RECORDS_KEPT,
-    RECORDS_PER_ANSWER, Stage,
-};
+use super::{Aggregator, DISCLAIMED_PER_ANSWER, Known};
 use crate::checks::{Check, Checks};
 use crate::id::{PeerId, Round};
 use crate::machine::{Handled, Outbox};
@@ -28,13 +24,14 @@ impl<C: Checks> Aggregator<C> {
         }
         let mut signed = SignedRecord::new(Arc::new(record));
         let record = Arc::clone(&signed.record);
-        if let Some(kept) = self.records.get(&record.round) {
-            if kept.signed.digest != signed.digest {
+        if let Some(digest) = self.records.digest_of(record.round) {
+            if digest != signed.digest {
                 return refused(Refused::Equivocation);
             }
             return self.record_signed(signatures, out);
         }
-        if let Some(known) = self.headers.iter().find(|known| known.round == record.round) {
+        let known = self.headers.iter().find(|known| known.round == record.round);
+        if let Some(known) = known {
             if known.digest != record.header {
                 return refused(Refused::WrongHeader);
             }
@@ -45,69 +42,30 @@ impl<C: Checks> Aggregator<C> {
                 return refused(Refused::WrongPrevious);
             }
         }
-        let is_known = self.headers.iter().any(|known| known.round == record.round);
         signed.add(signatures, &self.checks).map_err(|reason| ("record", reason))?;
         if !signed.provisional() {
             return refused(Refused::BadSignature);
         }
         // Without its header, the roster is the record's own word.
         let signers = signatures.iter().map(|signature| signature.server).collect();
-        if !is_known && (self.belief.is_blank() || !self.stand_for(&signers)) {
+        if known.is_none() && (self.belief.is_blank() || !self.stand_for(&signers)) {
             return refused(Refused::WrongRoster);
         }
-        if let Some(current) = &mut self.current
-            && current.digest == record.header
-        {
-            current.stage = Stage::Over;
+        if let Some(current) = self.round_under(record.header) {
+            current.end();
         }
-        self.records.insert(record.round, Kept { signed, forwarded: false, confirmed: false });
-        self.prune_records();
-        self.forward_records(out);
+        self.records.insert(signed);
+        self.records.forward(self.clients.keys(), out);
         Ok(())
     }
 
     /// Further signatures of a record came.
     pub(super) fn record_signed(&mut self, signatures: &[RecordSignature], out: &mut Outbox) -> Handled {
-        let Some(first) = signatures.first() else { return Ok(()) };
-        let kept = self.records.get_mut(&first.round).filter(|kept| kept.signed.digest == first.record);
-        // One that is not here is asked for as a whole.
-        let Some(kept) = kept else { return Ok(()) };
-        kept.signed.add(signatures, &self.checks).map_err(|reason| ("record-signature", reason))?;
-        self.forward_records(out);
+        self.records
+            .add_signatures(signatures, &self.checks)
+            .map_err(|reason| ("record-signature", reason))?;
+        self.records.forward(self.clients.keys(), out);
         Ok(())
-    }
-
-    /// Hands records to all clients, once when they have a majority and once when they have all signatures.
-    fn forward_records(&mut self, out: &mut Outbox) {
-        for kept in self.records.values_mut() {
-            let message = if kept.forwarded {
-                if kept.confirmed || !kept.signed.confirmed() {
-                    continue;
-                }
-                Message::RecordSigned { signatures: kept.signed.signatures() }
-            } else {
-                kept.signed.message()
-            };
-            kept.forwarded = true;
-            kept.confirmed = kept.signed.confirmed();
-            out.send_all(self.clients.keys(), &message);
-        }
-        if let Some((round, _)) = &self.missing
-            && self.records.get(round).is_some_and(|kept| kept.confirmed)
-        {
-            self.missing = None;
-        }
-    }
-
-    fn prune_records(&mut self) {
-        let bytes = |records: &BTreeMap<Round, Kept>| {
-            records.values().map(|kept| kept.signed.record.broadcast.len()).fold(0, usize::saturating_add)
-        };
-        while self.records.len() > 1
-            && (self.records.len() > RECORDS_KEPT || bytes(&self.records) > RECORD_BYTES_KEPT)
-        {
-            self.records.pop_first();
-        }
     }
 
     /// A client asks for records; answered at most once per [`Config::resend`].
@@ -117,9 +75,7 @@ impl<C: Checks> Aggregator<C> {
             return;
         }
         client.served = Some(self.now);
-        for kept in self.records.range(round..).map(|(_, kept)| kept).take(RECORDS_PER_ANSWER) {
-            out.send(from, &kept.signed.message());
-        }
+        self.records.answer(from, round, out);
         self.send_disclaimed(from, round, out);
     }
 
@@ -154,20 +110,5 @@ impl<C: Checks> Aggregator<C> {
         for message in newest.filter_map(Known::disclaimed).take(DISCLAIMED_PER_ANSWER) {
             out.send(to, &message);
         }
-    }
-
-    pub(super) fn repeat_missing(&mut self, out: &mut Outbox) {
-        let Some((round, mut retry)) = self.missing.filter(|(_, retry)| retry.due <= self.now) else {
-            return;
-        };
-        if retry.attempts >= RECORD_PATIENCE {
-            self.missing = None;
-            return;
-        }
-        if let Some(server) = self.server(retry.attempts) {
-            out.send(server, &Message::RecordsWanted { from: round });
-        }
-        retry.again(self.now, self.config.resend);
-        self.missing = Some((round, retry));
     }
 }

@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use super::{Aggregator, BATCH_PATIENCE, Batch, CHANGE_PAUSE, CLIENT_PENALTY, REPLICAS_KEPT, Replica};
+use super::{Aggregator, BATCH_PATIENCE, Batch, CLIENT_PENALTY};
 use crate::checks::Checks;
 use crate::id::{Counter, Epoch, LogId, PeerId, RegistryVersion, Role};
 use crate::machine::{Effect, Handled, Job, Outbox, Report};
@@ -18,7 +18,7 @@ impl<C: Checks> Aggregator<C> {
     /// A client introduces itself.
     pub(super) fn client_bundle(&mut self, from: PeerId, bundle: Bundle, out: &mut Outbox) -> Handled {
         let refused = |reason| Err(("bundle", reason));
-        let registered = self.replicas.back().and_then(|replica| replica.registry.get(&from));
+        let registered = self.replicas.newest().and_then(|registry| registry.get(&from));
         let client = self.clients.get_mut(&from).expect("the caller has looked");
         let mut known = client.bundle.as_deref();
         if known == Some(&bundle) {
@@ -32,7 +32,7 @@ impl<C: Checks> Aggregator<C> {
             let lately = client.shown.is_some_and(|at| self.now < at.after(self.config.resend));
             if registered == known && !lately {
                 client.shown = Some(self.now);
-                self.show_round(from, out);
+                self.current.iter().for_each(|current| current.show(from, out));
             }
             return Ok(());
         }
@@ -62,7 +62,7 @@ impl<C: Checks> Aggregator<C> {
         client.not_before = Time::default();
         if registered {
             client.shown = Some(self.now);
-            self.show_round(from, out);
+            self.current.iter().for_each(|current| current.show(from, out));
         } else {
             out.report(Report::ClientSeen { client: from });
             self.enqueue(from);
@@ -72,27 +72,12 @@ impl<C: Checks> Aggregator<C> {
 
     /// Has the client registered with one of the next batches, if it must be.
     fn enqueue(&mut self, peer: PeerId) {
-        let registered = self.replicas.back().and_then(|replica| replica.registry.get(&peer));
+        let registered = self.replicas.newest().and_then(|registry| registry.get(&peer));
         let Some(client) = self.clients.get_mut(&peer) else { return };
         let Some(bundle) = &client.bundle else { return };
         if !client.queued && registered.is_none_or(|registered| registered.epoch < bundle.epoch) {
             client.queued = true;
             self.queue.push_back(peer);
-        }
-    }
-
-    /// The client is linked: it does not expire.
-    pub(super) fn present(&mut self, peer: &PeerId) {
-        if let Some(since) = self.absent.remove(peer) {
-            self.absent_since.remove(&(since, *peer));
-        }
-    }
-
-    /// The client is registered and not linked: it expires some time from now.
-    pub(super) fn missed(&mut self, peer: PeerId) {
-        if let alloc::collections::btree_map::Entry::Vacant(entry) = self.absent.entry(peer) {
-            entry.insert(self.now);
-            self.absent_since.insert((self.now, peer));
         }
     }
 
@@ -127,7 +112,7 @@ impl<C: Checks> Aggregator<C> {
         };
         self.wanted = None;
         // What was wrong, or is from the time before a server lost entries, goes.
-        self.replicas.retain(|replica| replica.registry.version() < version);
+        self.replicas.discard_from(version);
         self.take_registry([from].into(), registry);
         self.review_clients();
         Ok(())
@@ -135,19 +120,10 @@ impl<C: Checks> Aggregator<C> {
 
     /// Compares with the newest registry who is linked and who is not.
     fn review_clients(&mut self) {
-        let peers: Vec<PeerId> = self
-            .registry()
-            .map(|registry| registry.iter().map(|(peer, _)| *peer).collect())
-            .unwrap_or_default();
-        let gone: Vec<PeerId> = self.absent.keys().copied().collect();
-        for peer in gone {
-            if self.registry().is_some_and(|registry| registry.get(&peer).is_none()) {
-                self.present(&peer);
-            }
-        }
-        for peer in peers {
-            if !self.clients.contains_key(&peer) {
-                self.missed(peer);
+        if let Some(registry) = self.replicas.newest() {
+            self.absent.retain(|peer| registry.get(peer).is_some());
+            for (peer, _) in registry.iter().filter(|(peer, _)| !self.clients.contains_key(*peer)) {
+                self.absent.insert(*peer, self.now);
             }
         }
         let linked: Vec<PeerId> = self.clients.keys().copied().collect();
@@ -156,29 +132,12 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// A header that is vouched for pins the registry as it was when the round was opened. So a version is false if the
-    /// header pins the same one with other clients in it, or an earlier one although this was known before the header
-    /// before: the round was opened later than that.
-    pub(super) fn judge_replicas(&mut self, pinned: ClientSet) {
-        let is_false = |replica: &Replica| {
-            let version = replica.registry.version();
-            (version == pinned.version && replica.registry.set() != pinned)
-                || (version > pinned.version && replica.settled)
-        };
-        if self.replicas.iter().any(is_false) {
-            for replica in self.replicas.iter().filter(|replica| is_false(replica)) {
-                self.doubted.extend(&replica.from);
-            }
-            self.replicas.retain(|replica| !is_false(replica));
+    /// Starts over from the servers' registry if a header contradicts a replica.
+    pub(super) fn validate_replicas(&mut self, pinned: ClientSet) {
+        if self.replicas.discard_contradicted(pinned) {
             self.end_batch();
             self.wanted = Some(Retry::at(self.now));
             self.review_clients();
-        }
-        for replica in &mut self.replicas {
-            replica.settled = true;
-            if replica.registry.set() == pinned {
-                replica.from.clear();
-            }
         }
     }
 
@@ -187,16 +146,9 @@ impl<C: Checks> Aggregator<C> {
     fn is_doubted(&self, server: &PeerId) -> bool {
         let mut others = self.believed_servers().filter(|(_, known)| known.log == self.log);
         let asked = self.wanted.map_or(0, |wanted| usize::try_from(wanted.attempts).unwrap_or(usize::MAX));
-        self.doubted.contains(server)
-            && others.any(|(other, _)| !self.doubted.contains(other))
+        self.replicas.is_doubted(server)
+            && others.any(|(other, _)| !self.replicas.is_doubted(other))
             && asked <= self.believed_servers().count()
-    }
-
-    /// Until when no change of the registry is proposed, if there were many since the newest header.
-    pub(super) fn pause_ends(&self) -> Option<Time> {
-        let fresh = self.replicas.iter().filter(|replica| !replica.settled).count();
-        let end = self.changed_at.after(self.config.resend.saturating_mul(CHANGE_PAUSE));
-        (fresh.saturating_add(1) >= REPLICAS_KEPT).then_some(end)
     }
 
     pub(super) fn registry_changed(&mut self, from: PeerId, version: RegistryVersion, batch: &ClientBatch) {
@@ -220,19 +172,19 @@ impl<C: Checks> Aggregator<C> {
         }
         let mut registry = registry.clone();
         registry.apply(&batch.register, &batch.expire, batch.counter);
-        let mut told = self.replicas.back().map(|replica| replica.from.clone()).unwrap_or_default();
+        let mut told = self.replicas.sources();
         told.insert(from);
         self.take_registry(told, registry);
         self.batch_len = self.batch_len.saturating_mul(2).min(ClientBatch::LEN_MAX);
         for (peer, _) in &batch.expire {
-            self.present(peer);
+            self.absent.remove(peer);
             self.enqueue(*peer);
         }
         for bundle in &batch.register {
             if self.clients.contains_key(&bundle.peer) {
                 self.enqueue(bundle.peer);
             } else {
-                self.missed(bundle.peer);
+                self.absent.insert(bundle.peer, self.now);
             }
         }
     }
@@ -240,11 +192,7 @@ impl<C: Checks> Aggregator<C> {
     /// The registry has a new version: an outstanding batch is in it, or void.
     fn take_registry(&mut self, from: BTreeSet<PeerId>, registry: ClientRegistry) {
         let over = self.batch.as_ref().is_some_and(|batch| batch.counter <= registry.counter());
-        if self.replicas.len() == REPLICAS_KEPT {
-            self.replicas.pop_front();
-        }
-        self.replicas.push_back(Replica { registry, from, settled: false });
-        self.changed_at = self.now;
+        self.replicas.push(registry, from, self.now);
         if over {
             for peer in self.end_batch() {
                 self.enqueue(peer);
@@ -335,11 +283,12 @@ impl<C: Checks> Aggregator<C> {
 
     /// Has the next change of the registry signed, if there is something to change.
     pub(super) fn plan_batch(&mut self, out: &mut Outbox) {
-        let (None, Some(log), Some(replica)) = (&self.batch, self.log, self.replicas.back()) else { return };
-        if self.pause_ends().is_some_and(|end| end > self.now) {
+        let (None, Some(log), Some(registry)) = (&self.batch, self.log, self.replicas.newest()) else {
+            return;
+        };
+        if self.replicas.pause_ends(self.config.resend).is_some_and(|end| end > self.now) {
             return;
         }
-        let registry = &replica.registry;
         while let Some((at, peer)) = self.later.first().copied().filter(|(at, _)| *at <= self.now) {
             self.later.remove(&(at, peer));
             self.queue.push_back(peer);
@@ -365,8 +314,8 @@ impl<C: Checks> Aggregator<C> {
         }
         let due = |since: &Time| since.after(self.config.expire_after) <= self.now;
         let expire: Vec<(PeerId, Epoch)> = self
-            .absent_since
-            .iter()
+            .absent
+            .oldest_first()
             .take_while(|(since, _)| due(since))
             .filter_map(|(_, peer)| Some((*peer, registry.get(peer)?.epoch)))
             .take(self.batch_len)

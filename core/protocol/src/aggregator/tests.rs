@@ -3,6 +3,7 @@
 
 use alloc::vec;
 
+use super::participants::Participants;
 use super::*;
 use crate::checks::Strict;
 use crate::committee::tests::cast::{Cast, LOG, OTHER_LOG, Stage as Committee, Step, complaint};
@@ -54,14 +55,14 @@ fn every_flaw_of_an_aggregator_is_noticed() {
         Some(Batch { counter: Counter(counter), register, expire: vec![], barred, message: None, retry })
     }
     let changes: [Change; 17] = [
-        ("each bundle has a later epoch than the one before", |it, _| it.making = Some(Epoch(1))),
+        ("each bundle has a later epoch than the one before", |it, _| {
+            it.bundle.request(Epoch(1), false, &mut Outbox::new())
+        }),
         ("old logs are forgotten", |it, _| it.rounds.extend([(LOG, Round(1)); LOGS_KEPT + 1])),
-        ("both lists of absent clients are one", |it, _| it.absent_since.clear()),
+        ("both lists of absent clients are one", |it, _| it.absent.corrupt_index()),
         ("old records are forgotten", |it, committee| {
             committee.go(Step::Finalized);
-            let signed = committee.machine.records().back().unwrap().clone();
-            let kept = Kept { signed, forwarded: true, confirmed: false };
-            it.records.extend((0..100).map(|round| (Round(round), kept.clone())));
+            it.records.overfill(committee.machine.records().back().unwrap().clone());
         }),
         ("old headers are forgotten", |it, _| {
             let known = it.headers.back().unwrap().clone();
@@ -72,34 +73,28 @@ fn every_flaw_of_an_aggregator_is_noticed() {
             let said = said.verified(&Strict).unwrap().cloned();
             it.farewells.extend((0..100).map(|number| (PeerId([number; 32]), said)));
         }),
-        ("old versions are forgotten", |it, _| {
-            let registry = it.replicas.back().unwrap().clone();
-            it.replicas.extend(core::iter::repeat_n(registry, REPLICAS_KEPT));
-        }),
-        ("versions of the registry rise", |it, _| {
-            let registry = it.replicas.back().unwrap().clone();
-            it.replicas.push_back(registry);
-        }),
+        ("old versions are forgotten", |it, _| it.replicas.repeat_newest(REPLICAS_KEPT)),
+        ("versions of the registry rise", |it, _| it.replicas.repeat_newest(1)),
         ("a registry is that of a log", |it, _| it.log = None),
         ("the records are those of the log", |it, committee| {
             committee.go(Step::Finalized);
             let mut signed = committee.machine.records().back().unwrap().clone();
             Arc::make_mut(&mut signed.record).log = OTHER_LOG;
-            it.records.insert(Round(1), Kept { signed, forwarded: true, confirmed: false });
+            it.records.insert(signed);
         }),
         ("a batch has room for somebody", |it, _| it.batch_len = 0),
         ("a batch changes something, and not too much", |it, _| it.batch = batch(vec![], 9)),
         ("the outstanding batch is not in the registry", |it, _| it.batch = batch(vec![it.config.me], 1)),
         ("the live round is one of the log", |it, _| {
-            it.current.as_mut().unwrap().live.header.log = OTHER_LOG;
+            it.current.as_mut().unwrap().parts_mut().0.log = OTHER_LOG;
         }),
         ("the live round is the newest that was seen", |it, _| it.headers.clear()),
         ("no more take part than may", |it, _| {
-            let participants = &mut it.current.as_mut().unwrap().participants;
+            let (_, participants) = it.current.as_mut().unwrap().parts_mut();
             *participants = Participants::new(9);
             (0..9).for_each(|place| participants.insert(place, Signature::default()));
         }),
-        ("a record is due and was left undone", |it, _| it.missing = Some((Round(1), Retry::at(it.now)))),
+        ("a record is due and was left undone", |it, _| it.records.expect(Round(1), it.now)),
     ];
     for (flaw, change) in changes {
         let (mut aggregator, mut committee) = folding();

@@ -9,8 +9,7 @@ use crate::bitmap::{Bitmap, index};
 use crate::checks::{Check, Checks};
 use crate::id::{Digest, LogId, PeerId};
 use crate::machine::{Effect, Handled, Job, Outbox, Report};
-use crate::message::{Header, LiveHeader, Message, Proof, RosterServer};
-use crate::pad::End;
+use crate::message::{Header, LiveHeader, Message, Proof};
 use crate::refused::Refused;
 
 impl<C: Checks> Client<C> {
@@ -19,7 +18,7 @@ impl<C: Checks> Client<C> {
             return index(floor);
         }
         let pins: BTreeSet<&PeerId> = self.config.pins.iter().collect();
-        if pins.is_empty() { self.staying(log, &self.basis) } else { pins.len() }
+        if pins.is_empty() { self.baseline.servers(log).count() } else { pins.len() }
     }
 
     /// A round is live.
@@ -43,7 +42,7 @@ impl<C: Checks> Client<C> {
             return Ok(());
         }
         let round = live.header.round;
-        let roster = live.header.servers.iter().map(|server| server.peer).collect();
+        let roster = live.header.roster().collect();
         self.held = None;
         if let Err(reason) = self.join(from, live, digest, place, out) {
             if reason == Refused::WrongRound {
@@ -85,16 +84,12 @@ impl<C: Checks> Client<C> {
             self.introduce_elsewhere(header.aggregator, out);
             return Err(if self.log.is_some() { Refused::WrongLog } else { Refused::NotInRegistry });
         }
-        match self.judge_evidence(digest, &header.servers) {
-            Some(true) => {}
-            // Whoever has just restarted is judged within moments.
-            None => {
+        if self.config.gates_servers && self.checks.enforce(Check::ServersJudged) {
+            let admitted = self.attestations.admit(header, digest);
+            if admitted != Some(true) {
                 self.held = Some((from, live, place));
-                return Ok(());
-            }
-            Some(false) => {
-                self.held = Some((from, live, place));
-                return Err(Refused::UnfitServer);
+                // A missing result is no reason to decline: a restarted server is verified within moments.
+                return if admitted.is_none() { Ok(()) } else { Err(Refused::UnfitServer) };
             }
         }
         self.adopt_header(header, digest, out);
@@ -130,7 +125,7 @@ impl<C: Checks> Client<C> {
             return Err(Refused::ParamsMismatch);
         }
         if self.checks.enforce(Check::ClientFloor) {
-            self.judge_servers(header.log, &header.servers.iter().map(|server| server.peer).collect())?;
+            self.judge_servers(header.log, &header.roster().collect())?;
         }
         Ok(refused)
     }
@@ -145,7 +140,7 @@ impl<C: Checks> Client<C> {
         // It may know this client from the registry alone, which another log would not have.
         if is_successor
             && self.aggregators.contains(&header.aggregator)
-            && let Some(bundle) = self.bundle.clone()
+            && let Some(bundle) = self.bundle.get().cloned()
         {
             out.send(header.aggregator, &Message::Bundle(bundle));
         }
@@ -173,10 +168,9 @@ impl<C: Checks> Client<C> {
         let round = header.round;
         let sealed = self.sealed.entry(header.log).or_default();
         *sealed = round.max(*sealed);
-        self.accept_roster(&header);
-        if self.config.gates_servers && self.fit != header.servers {
-            (self.fit, self.fit_of) = (header.servers.clone(), digest);
-            self.forget_verdicts();
+        self.baseline.accept(&header);
+        if self.config.gates_servers {
+            self.attestations.sealed_under(&header, digest);
         }
         let cadence = u64::from(self.config.cadence.max(1));
         // Every rostered server has signed the header's floor, and an honest one unblinds no round below it.
@@ -185,7 +179,7 @@ impl<C: Checks> Client<C> {
             && self.checks.enforce(Check::ClientParticipantFloor);
         let skipped = too_small || round.0.checked_rem(cadence) != Some(0) || self.has_written_in(round);
         let message = if skipped { None } else { self.queue.start_sealing() };
-        let epoch = self.bundle.as_ref().expect("its bundle stands in the client set").epoch;
+        let epoch = self.bundle.get().expect("its bundle stands in the client set").epoch;
         // Cover traffic takes the same path as a message, so the time from header to envelope does not distinguish them.
         let cover = message.is_none();
         let payload = message.unwrap_or(&self.blank).clone();
@@ -204,45 +198,12 @@ impl<C: Checks> Client<C> {
         Ok(())
     }
 
-    /// Whether every server of a roster has shown what it runs, if that is asked for. `None`: some are not judged yet.
-    fn judge_evidence(&mut self, header: Digest, roster: &[RosterServer]) -> Option<bool> {
-        if !self.config.gates_servers || !self.checks.enforce(Check::ServersJudged) {
-            return Some(true);
-        }
-        if self.roster != roster {
-            (self.roster, self.roster_of) = (roster.to_vec(), header);
-            self.forget_verdicts();
-        }
-        let mut verdicts = roster.iter().map(|server| self.judged.get(&End::from(server)).copied());
-        // One that is refused is enough.
-        if verdicts.clone().any(|verdict| verdict == Some(false)) {
-            return Some(false);
-        }
-        verdicts.all(|verdict| verdict.is_some()).then_some(true)
-    }
-
-    /// Forgets what came of the evidence of servers that need not be judged any more.
-    fn forget_verdicts(&mut self) {
-        let wanted: BTreeSet<End> = self.to_be_judged().map(End::from).collect();
-        self.judged.retain(|server, _| wanted.contains(server));
-    }
-
-    /// How many of these servers have not said farewell to the log.
-    fn staying(&self, log: LogId, roster: &BTreeSet<PeerId>) -> usize {
-        roster.iter().filter(|server| !self.farewells.contains(&(log, **server))).count()
-    }
-
-    fn accept_roster(&mut self, header: &Header) {
-        let roster: BTreeSet<PeerId> = header.servers.iter().map(|server| server.peer).collect();
-        if self.staying(header.log, &roster) >= self.staying(header.log, &self.basis) {
-            self.basis = roster;
-        }
-    }
-
     /// This client's place in the client set of the header, with its present keys.
     fn own_place(&self, header: &Header, place: Option<&Proof>) -> Result<u32, Refused> {
-        let (Some(proof), Some(own)) = (place, &self.bundle) else { return Err(Refused::NotInRegistry) };
-        if proof.bundle != *own || self.making.is_some() || !proof.verify(&header.clients) {
+        let (Some(proof), Some(own)) = (place, self.bundle.settled()) else {
+            return Err(Refused::NotInRegistry);
+        };
+        if proof.bundle != *own || !proof.verify(&header.clients) {
             return Err(Refused::NotInRegistry);
         }
         Ok(proof.index)

@@ -77,7 +77,7 @@ impl<C: Checks> Client<C> {
         };
         let current = self.current.as_ref().filter(|current| current.digest == header);
         let roster: Vec<PeerId> = match (current, self.awaited.get(&(round, header))) {
-            (Some(current), _) => current.header.servers.iter().map(|server| server.peer).collect(),
+            (Some(current), _) => current.header.roster().collect(),
             (None, Some(awaited)) => awaited.roster.clone(),
             // Nothing hangs on it.
             (None, None) => return Ok(()),
@@ -120,7 +120,7 @@ impl<C: Checks> Client<C> {
             return;
         }
         let (written, request) = self.queue.finish_sealing().unzip();
-        let roster: Vec<PeerId> = current.header.servers.iter().map(|server| server.peer).collect();
+        let roster: Vec<PeerId> = current.header.roster().collect();
         out.report(Report::Sealed {
             log: envelope.log,
             round: envelope.round,

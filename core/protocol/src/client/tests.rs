@@ -60,15 +60,17 @@ fn every_flaw_of_a_client_is_noticed() {
             it.records.extend((0..100).map(|round| (Round(round), kept.clone())));
         }),
         ("farewells are counted", |it| {
-            it.farewells.extend((0..100).map(|number| (LOG, PeerId([number; 32]))));
+            it.baseline.retired_mut().extend((0..100).map(|number| (LOG, PeerId([number; 32]))));
         }),
         ("logs are counted", |it| {
             it.sealed.extend((0..100).map(|number| (LogId([number; 32]), Round(1))));
         }),
         ("a header of the log names the aggregator", |it| it.log = None),
-        ("each bundle has a later epoch than the one before", |it| it.making = Some(Epoch(1))),
+        ("each bundle has a later epoch than the one before", |it| {
+            it.bundle.request(Epoch(1), false, &mut Outbox::new())
+        }),
         ("every round key has an end", |it| it.key_ends_at = Time::NEVER),
-        ("only a bundle can be enrolled", |it| it.bundle = None),
+        ("only a bundle can be enrolled", |it| it.bundle = OwnBundle::default()),
         ("envelopes are under way in a log", |it| {
             (it.log, it.named) = (None, None);
             it.awaited.insert((Round(1), Digest::default()), cover());

@@ -291,7 +291,7 @@ impl OpenRound {
     /// What in it no machine can have come to. See [`State::flaw`].
     fn flaw(&self, log: LogId) -> Option<&'static str> {
         let header = &self.header;
-        let roster: BTreeSet<PeerId> = header.servers.iter().map(|server| server.peer).collect();
+        let roster: BTreeSet<PeerId> = header.roster().collect();
         let complete = self.signatures.len() == roster.len();
         let signed = self.signatures.iter().all(|(peer, signed)| {
             let place = (signed.log, signed.round, signed.header);

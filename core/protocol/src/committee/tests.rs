@@ -476,7 +476,7 @@ fn every_flaw_of_a_state_is_noticed() {
             open(state).aggregate = None;
         }),
         ("an open round with every partial", |state| {
-            let servers: Vec<_> = open(state).header.servers.iter().map(|server| server.peer).collect();
+            let servers: Vec<_> = open(state).header.roster().collect();
             open(state).partials.extend(servers.into_iter().map(|server| (server, Digest::default())));
         }),
         ("a partial of a stranger", |state| {

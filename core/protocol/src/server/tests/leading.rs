@@ -158,8 +158,7 @@ fn servers_that_kept_the_last_round_waiting_are_left_out_of_the_next() {
     play.commit(&Command::SignHeader(signature));
     play.wait(DEADLINE);
     let effects = play.settle();
-    let roster: Vec<_> =
-        play.server.committee().open().unwrap().header.servers.iter().map(|server| server.peer).collect();
+    let roster: Vec<_> = play.server.committee().open().unwrap().header.roster().collect();
     assert_eq!(roster, [play.cast.server(0), play.cast.server(1)], "{effects:?}");
     play.go(Step::Finalized);
     assert_eq!(play.server.next_roster().len(), 3, "after a finalized round everybody gets a chance");

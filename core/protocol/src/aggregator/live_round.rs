@@ -1,0 +1,324 @@
+//! The fold of one live round: its envelopes, its turnout, and its aggregate on the way into the log.
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use core::time::Duration;
+
+use super::participants::Participants;
+use super::{TURNOUT_PACE, Waiting};
+use crate::bitmap::{Bitmap, index};
+use crate::checks::{Check, Checks};
+use crate::fold::Fold;
+use crate::id::{Digest, PeerId, Round};
+use crate::machine::{Deadline, Effect, Job, Outbox, Report};
+use crate::message::{Aggregate, Envelope, Header, LiveHeader, Message, Turnout};
+use crate::refused::Refused;
+use crate::registry::ClientRegistry;
+use crate::retry::Retry;
+use crate::signed::is_majority;
+use crate::time::Time;
+use crate::wire::{self, ShownHeader};
+
+#[derive(Debug)]
+pub(super) struct LiveRound {
+    header: Header,
+    /// The header with its signatures, encoded for clients.
+    shown: ShownHeader,
+    digest: Digest,
+    refused: Bitmap,
+    /// How many clients may take part.
+    eligible: usize,
+    /// When the header arrived.
+    since: Time,
+    /// From then on, the fold ends as soon as it reaches the participant floor.
+    closes_at: Time,
+    /// The registry as the header pins it, once known.
+    clients: Option<ClientRegistry>,
+    participants: Participants,
+    /// The turnout that was last sent to the servers.
+    told: Option<Turnout>,
+    /// The turnout of the previous round if that was never folded, then that of this one before it was enough.
+    lacked: Option<Turnout>,
+    /// When the turnout is sent next.
+    tell_at: Time,
+    stage: Stage,
+}
+
+/// Where the round stands.
+#[derive(Clone, Debug)]
+enum Stage {
+    Folding(Fold),
+    Signing,
+    Forwarding { since: Time, message: Arc<[u8]>, retry: Retry, applied: BTreeSet<PeerId> },
+    Over,
+}
+
+impl LiveRound {
+    /// Starts the fold under a verified header, in place of the `previous` round.
+    pub(super) fn new(
+        live: LiveHeader,
+        digest: Digest,
+        refused: Bitmap,
+        previous: Option<Self>,
+        now: Time,
+        fold_deadline: Duration,
+    ) -> Self {
+        let (shown, header) = (ShownHeader::new(&live), live.header);
+        Self {
+            shown,
+            digest,
+            eligible: index(header.clients.count.saturating_sub(refused.count_ones())),
+            refused,
+            since: now,
+            closes_at: now.after(fold_deadline),
+            clients: None,
+            participants: Participants::new(header.clients.count),
+            told: None,
+            lacked: previous.filter(Self::is_folding).and_then(|previous| previous.told),
+            tell_at: now.after(fold_deadline),
+            stage: Stage::Folding(Fold::new(header.params.vector_bytes())),
+            header,
+        }
+    }
+
+    pub(super) fn header(&self) -> &Header {
+        &self.header
+    }
+
+    pub(super) fn digest(&self) -> Digest {
+        self.digest
+    }
+
+    pub(super) fn participants(&self) -> &Participants {
+        &self.participants
+    }
+
+    fn is_folding(&self) -> bool {
+        matches!(self.stage, Stage::Folding(_))
+    }
+
+    pub(super) fn is_pinned(&self) -> bool {
+        self.clients.is_some()
+    }
+
+    /// Supplies the registry that the header pins. Until then, no envelope is accepted.
+    pub(super) fn pin(&mut self, clients: ClientRegistry) {
+        self.clients = Some(clients);
+    }
+
+    /// Sends a client the header with its place, unless the fold is over.
+    pub(super) fn show(&self, client: PeerId, out: &mut Outbox) {
+        if let (Stage::Folding(_), Some(clients)) = (&self.stage, &self.clients) {
+            out.push(Effect::Send { to: client, bytes: self.shown.to(clients.proof(&client).as_ref()) });
+        }
+    }
+
+    /// Folds an envelope. Its signature is not checked, because the link authenticates the sender.
+    pub(super) fn add(
+        &mut self,
+        from: PeerId,
+        envelope: &Envelope<&[u8]>,
+        checks: &impl Checks,
+    ) -> Result<(), Refused> {
+        let header = &self.header;
+        if envelope.log != header.log {
+            return Err(Refused::WrongLog);
+        }
+        if envelope.round != header.round {
+            return Err(Refused::WrongRound);
+        }
+        if envelope.header != self.digest {
+            return Err(Refused::WrongHeader);
+        }
+        let Some(clients) = &self.clients else { return Err(Refused::WrongRegistry) };
+        let Some(place) = clients.index_of(&from) else { return Err(Refused::NotInRegistry) };
+        if clients.at(place).is_none_or(|(_, bundle)| bundle.epoch != envelope.epoch) {
+            return Err(Refused::StaleEpoch);
+        }
+        if self.refused.get(place) {
+            return Err(Refused::RefusedClient);
+        }
+        if envelope.body.len() != header.params.vector_bytes() {
+            return Err(Refused::WrongLength);
+        }
+        if self.participants.bitmap().get(place) && checks.enforce(Check::FoldOnce) {
+            return if self.participants.is_resend(place, &from, envelope, checks) {
+                Ok(())
+            } else {
+                Err(Refused::Equivocation)
+            };
+        }
+        let Stage::Folding(fold) = &mut self.stage else { return Err(Refused::AggregateIn) };
+        if fold.add(envelope.body).is_err() {
+            return Err(Refused::WrongLength);
+        }
+        self.participants.insert(place, envelope.signature);
+        Ok(())
+    }
+
+    /// Notes why a client takes no part.
+    pub(super) fn decline(&mut self, client: &PeerId, reason: Refused) {
+        if let Some(place) = self.clients.as_ref().and_then(|clients| clients.index_of(client)) {
+            self.participants.decline(place, reason);
+        }
+    }
+
+    /// See [`Aggregator::turnout`](super::Aggregator::turnout).
+    pub(super) fn turnout(&self, is_linked: impl Fn(&PeerId) -> bool) -> Option<Turnout> {
+        match &self.stage {
+            Stage::Folding(_) if self.told.is_some() => self.count_turnout(is_linked),
+            Stage::Folding(_) | Stage::Signing | Stage::Forwarding { .. } => self.lacked.clone(),
+            Stage::Over => None,
+        }
+    }
+
+    fn count_turnout(&self, is_linked: impl Fn(&PeerId) -> bool) -> Option<Turnout> {
+        let folded = self.participants.bitmap();
+        let is_absent = |(place, peer): &(u32, &PeerId)| {
+            !is_linked(peer) && !folded.get(*place) && !self.refused.get(*place)
+        };
+        let absent = (0..).zip(self.clients.as_ref()?.iter().map(|(peer, _)| peer)).filter(is_absent).count();
+        Some(Turnout {
+            round: self.header.round,
+            header: self.digest,
+            envelopes: folded.count_ones(),
+            absent: u32::try_from(absent).unwrap_or(u32::MAX),
+            declined: self.participants.declines(),
+        })
+    }
+
+    /// The turnout to send to the servers now, if the fold is late. It tells them that the round waits for clients and not
+    /// for the aggregator.
+    pub(super) fn due_turnout(
+        &mut self,
+        now: Time,
+        resend: Duration,
+        is_linked: impl Fn(&PeerId) -> bool,
+        out: &mut Outbox,
+    ) -> Option<Turnout> {
+        if !self.is_folding() || now < self.tell_at {
+            return None;
+        }
+        self.tell_at = now.after(resend.saturating_mul(TURNOUT_PACE));
+        let turnout = self.count_turnout(is_linked)?;
+        if self.told.as_ref() != Some(&turnout) {
+            self.told = Some(turnout.clone());
+            out.report(Report::TurnoutLow { floor: self.header.min_participants, turnout: turnout.clone() });
+        }
+        Some(turnout)
+    }
+
+    /// Whether the participant floor is reached. Called after every envelope, so it counts no bits.
+    fn has_enough(&self, checks: &impl Checks) -> bool {
+        let floor = if checks.enforce(Check::ParticipantFloor) { self.header.min_participants } else { 0 };
+        self.participants.count() >= index(floor.max(1))
+    }
+
+    /// Ends the fold once all eligible clients are in, or the deadline has passed and enough are in.
+    pub(super) fn finish(&mut self, now: Time, checks: &impl Checks, out: &mut Outbox) {
+        let count = self.participants.count();
+        if self.has_enough(checks)
+            && (count == self.eligible || self.closes_at <= now)
+            && let Stage::Folding(fold) = &mut self.stage
+        {
+            let participants = self.participants.bitmap().clone();
+            assert!(index(participants.count_ones()) == count, "for every participant the evidence is kept");
+            assert!(participants.is_disjoint(&self.refused), "no refused client is folded");
+            let body = core::mem::replace(fold, Fold::new(0)).into_body();
+            self.stage = Stage::Signing;
+            self.lacked = self.told.take();
+            let Header { log, round, .. } = self.header;
+            out.push(Effect::Work(Job::SignAggregate {
+                log,
+                round,
+                header: self.digest,
+                participants,
+                body,
+            }));
+        }
+    }
+
+    /// Takes the signed aggregate from the keyring.
+    pub(super) fn signed(&mut self, aggregate: Aggregate, now: Time, out: &mut Outbox) {
+        if matches!(self.stage, Stage::Signing) {
+            let (round, participants) = (aggregate.round, aggregate.participants.count_ones());
+            let (message, retry) = (wire::encode(&Message::Aggregate(aggregate)), Retry::at(now));
+            self.stage = Stage::Forwarding { since: now, message, retry, applied: BTreeSet::new() };
+            out.report(Report::AggregateForwarded { round, participants });
+        }
+    }
+
+    /// The encoded aggregate, from its signature until a majority has applied it.
+    pub(super) fn unapplied_aggregate(&self) -> Option<&Arc<[u8]>> {
+        if let Stage::Forwarding { message, .. } = &self.stage { Some(message) } else { None }
+    }
+
+    /// Sends the aggregate, with backoff, to those of `servers` that have not applied it.
+    pub(super) fn forward<'a>(
+        &mut self,
+        now: Time,
+        resend: Duration,
+        servers: impl Iterator<Item = &'a PeerId>,
+        out: &mut Outbox,
+    ) {
+        if let Stage::Forwarding { message, retry, applied, .. } = &mut self.stage
+            && retry.due <= now
+        {
+            retry.back_off(now, resend);
+            for server in servers.filter(|server| !applied.contains(*server)) {
+                out.push(Effect::Send { to: *server, bytes: Arc::clone(message) });
+            }
+        }
+    }
+
+    /// A server has the aggregate in its log. A majority of the roster ends the round.
+    pub(super) fn applied_by(&mut self, server: PeerId, round: Round) {
+        if let Stage::Forwarding { applied, .. } = &mut self.stage
+            && round == self.header.round
+        {
+            applied.insert(server);
+            let confirmed = self.header.roster().filter(|server| applied.contains(server)).count();
+            if is_majority(confirmed, self.header.servers.len()) {
+                self.end();
+            }
+        }
+    }
+
+    pub(super) fn end(&mut self) {
+        self.stage = Stage::Over;
+    }
+
+    pub(super) fn waiting(&self) -> Option<Waiting<'_>> {
+        let header = &self.header;
+        let (since, missing) = match &self.stage {
+            Stage::Folding(_) | Stage::Signing => (self.since, None),
+            Stage::Forwarding { since, applied, .. } => {
+                let roster = header.roster();
+                (*since, Some(roster.filter(|server| !applied.contains(server)).collect()))
+            }
+            Stage::Over => return None,
+        };
+        Some(Waiting { header, since, missing })
+    }
+
+    /// The earlier of `deadline` and this round's next timer.
+    pub(super) fn deadline(&self, deadline: Deadline, now: Time, checks: &impl Checks) -> Deadline {
+        let missing = || (!self.has_enough(checks)).then_some("more envelopes");
+        match &self.stage {
+            Stage::Folding(_) => deadline
+                .or_from(now, self.closes_at, "the fold deadline", missing)
+                .or(self.tell_at, "the turnout of the round"),
+            Stage::Forwarding { retry, .. } => deadline.or(retry.due, "the aggregate in the log"),
+            Stage::Signing | Stage::Over => deadline,
+        }
+    }
+
+    pub(super) fn check(&self) {
+        assert!(self.participants.count() <= self.eligible, "no more take part than may");
+    }
+
+    #[cfg(test)]
+    pub(super) fn parts_mut(&mut self) -> (&mut Header, &mut Participants) {
+        (&mut self.header, &mut self.participants)
+    }
+}

@@ -1,0 +1,143 @@
+//! The newest records of the log, kept for clients, and the request for one that is missing.
+
+use alloc::collections::BTreeMap;
+use core::time::Duration;
+
+use super::{RECORD_BYTES_KEPT, RECORD_PATIENCE, RECORDS_KEPT, RECORDS_PER_ANSWER};
+use crate::checks::Checks;
+use crate::id::{Digest, PeerId, Round};
+use crate::machine::Outbox;
+use crate::message::{Message, Record, RecordSignature};
+use crate::refused::Refused;
+use crate::retry::Retry;
+use crate::signed::SignedRecord;
+use crate::time::Time;
+
+/// How often the missing signatures of a record are asked for although a later round is live.
+const EARLIER_ATTEMPTS: u32 = 3;
+
+#[derive(Debug, Default)]
+pub(super) struct RecordStore {
+    records: BTreeMap<Round, Kept>,
+    /// A record that clients may wait for and that is absent or unconfirmed.
+    missing: Option<(Round, Retry)>,
+}
+
+/// A record with what was done about it.
+#[derive(Clone, Debug)]
+struct Kept {
+    signed: SignedRecord,
+    forwarded: bool,
+    confirmed: bool,
+}
+
+impl RecordStore {
+    /// Oldest first, each with its digest and whether it is confirmed.
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = (&Record, Digest, bool)> {
+        self.records.values().map(|kept| (&*kept.signed.record, kept.signed.digest, kept.confirmed))
+    }
+
+    pub(super) fn digest_of(&self, round: Round) -> Option<Digest> {
+        self.records.get(&round).map(|kept| kept.signed.digest)
+    }
+
+    fn is_confirmed(&self, round: Round) -> bool {
+        self.records.get(&round).is_some_and(|kept| kept.confirmed)
+    }
+
+    /// Stores a record, and evicts the oldest ones beyond the limits.
+    pub(super) fn insert(&mut self, signed: SignedRecord) {
+        self.records.insert(signed.record.round, Kept { signed, forwarded: false, confirmed: false });
+        while self.records.len() > 1
+            && (self.records.len() > RECORDS_KEPT || self.bytes() > RECORD_BYTES_KEPT)
+        {
+            self.records.pop_first();
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        self.iter().map(|(record, ..)| record.broadcast.len()).fold(0, usize::saturating_add)
+    }
+
+    /// Ignores signatures of a record that is not stored: that is requested as a whole.
+    pub(super) fn add_signatures(
+        &mut self,
+        signatures: &[RecordSignature],
+        checks: &impl Checks,
+    ) -> Result<(), Refused> {
+        let Some(first) = signatures.first() else { return Ok(()) };
+        let kept = self.records.get_mut(&first.round).filter(|kept| kept.signed.digest == first.record);
+        kept.map_or(Ok(()), |kept| kept.signed.add(signatures, checks))
+    }
+
+    /// Sends each record to the clients once when it has a majority, and once when it has all signatures.
+    pub(super) fn forward<'a>(
+        &mut self,
+        clients: impl Iterator<Item = &'a PeerId> + Clone,
+        out: &mut Outbox,
+    ) {
+        for kept in self.records.values_mut() {
+            let message = if kept.forwarded {
+                if kept.confirmed || !kept.signed.confirmed() {
+                    continue;
+                }
+                Message::RecordSigned { signatures: kept.signed.signatures() }
+            } else {
+                kept.signed.message()
+            };
+            kept.forwarded = true;
+            kept.confirmed = kept.signed.confirmed();
+            out.send_all(clients.clone(), &message);
+        }
+        self.missing = self.missing.filter(|(round, _)| !self.is_confirmed(*round));
+    }
+
+    /// Answers a request for the records from a round on.
+    pub(super) fn answer(&self, to: PeerId, from: Round, out: &mut Outbox) {
+        for (_, kept) in self.records.range(from..).take(RECORDS_PER_ANSWER) {
+            out.send(to, &kept.signed.message());
+        }
+    }
+
+    /// A live header names `previous` as the last finalized round: requests its record now, unless it is confirmed.
+    ///
+    /// An open request for the signatures of an earlier record is repeated instead. Short rounds would otherwise replace
+    /// it before its first retry, and its answer includes the later records.
+    pub(super) fn expect(&mut self, previous: Round, now: Time) {
+        self.missing = match self.missing {
+            Some((round, retry))
+                if round < previous
+                    && self.records.contains_key(&round)
+                    && retry.attempts < EARLIER_ATTEMPTS =>
+            {
+                Some((round, Retry { due: now, ..retry }))
+            }
+            Some(_) | None => {
+                (previous.0 > 0 && !self.is_confirmed(previous)).then_some((previous, Retry::at(now)))
+            }
+        };
+    }
+
+    pub(super) fn request_due(&self) -> Time {
+        self.missing.map_or(Time::NEVER, |(_, retry)| retry.due)
+    }
+
+    /// The round to request now, if any, and the number of earlier attempts.
+    pub(super) fn next_request(&mut self, now: Time, resend: Duration) -> Option<(Round, u32)> {
+        let (round, mut retry) = self.missing.take_if(|(_, retry)| retry.due <= now)?;
+        let attempts = Some(retry.attempts).filter(|attempts| *attempts < RECORD_PATIENCE)?;
+        retry.again(now, resend);
+        self.missing = Some((round, retry));
+        Some((round, attempts))
+    }
+
+    pub(super) fn check(&self) {
+        assert!(self.records.len() <= RECORDS_KEPT, "old records are forgotten");
+    }
+
+    #[cfg(test)]
+    pub(super) fn overfill(&mut self, signed: SignedRecord) {
+        let kept = Kept { signed, forwarded: true, confirmed: false };
+        self.records.extend((0..100).map(|round| (Round(round), kept.clone())));
+    }
+}

@@ -1,0 +1,102 @@
+//! The versions of the client registry that servers have sent, and which servers sent false ones.
+
+use alloc::collections::{BTreeSet, VecDeque};
+use core::time::Duration;
+
+use super::{CHANGE_PAUSE, REPLICAS_KEPT};
+use crate::id::{PeerId, RegistryVersion};
+use crate::message::ClientSet;
+use crate::registry::ClientRegistry;
+use crate::time::Time;
+
+#[derive(Debug, Default)]
+pub(super) struct Replicas {
+    /// The newest version and some before it, oldest first.
+    versions: VecDeque<Replica>,
+    /// When the newest version arrived.
+    changed_at: Time,
+    /// The sources of versions that a header has contradicted.
+    doubted: BTreeSet<PeerId>,
+}
+
+/// A version of the registry, as servers told it.
+#[derive(Clone, Debug)]
+struct Replica {
+    registry: ClientRegistry,
+    /// Who told it, and the changes that led to it since a version that a header has pinned.
+    from: BTreeSet<PeerId>,
+    /// It was known before the newest live header came, so that the next one pins it or a later one.
+    settled: bool,
+}
+
+impl Replicas {
+    pub(super) fn newest(&self) -> Option<&ClientRegistry> {
+        self.versions.back().map(|replica| &replica.registry)
+    }
+
+    /// The servers on whose word the newest version rests.
+    pub(super) fn sources(&self) -> BTreeSet<PeerId> {
+        self.versions.back().map(|replica| replica.from.clone()).unwrap_or_default()
+    }
+
+    pub(super) fn pinned(&self, set: ClientSet) -> Option<&ClientRegistry> {
+        self.versions.iter().map(|replica| &replica.registry).find(|registry| registry.set() == set)
+    }
+
+    pub(super) fn is_doubted(&self, server: &PeerId) -> bool {
+        self.doubted.contains(server)
+    }
+
+    pub(super) fn push(&mut self, registry: ClientRegistry, from: BTreeSet<PeerId>, now: Time) {
+        if self.versions.len() == REPLICAS_KEPT {
+            self.versions.pop_front();
+        }
+        self.versions.push_back(Replica { registry, from, settled: false });
+        self.changed_at = now;
+    }
+
+    /// Discards this version and all later ones.
+    pub(super) fn discard_from(&mut self, version: RegistryVersion) {
+        self.versions.retain(|replica| replica.registry.version() < version);
+    }
+
+    /// Discards the versions that a trusted header contradicts, and returns whether there were any.
+    ///
+    /// A header pins the registry as it was at the round's opening. So a version is false if the header pins the same
+    /// number with other clients, or an earlier number although the version was known before the previous header.
+    pub(super) fn discard_contradicted(&mut self, pinned: ClientSet) -> bool {
+        let before = self.versions.len();
+        self.versions.retain_mut(|replica| {
+            let (version, is_pinned) = (replica.registry.version(), replica.registry.set() == pinned);
+            let is_false =
+                (version == pinned.version && !is_pinned) || (version > pinned.version && replica.settled);
+            if is_false {
+                self.doubted.extend(&replica.from);
+            } else if is_pinned {
+                replica.from.clear();
+            }
+            replica.settled = true;
+            !is_false
+        });
+        self.versions.len() < before
+    }
+
+    /// Until when no change of the registry is proposed, if there were many since the newest header.
+    pub(super) fn pause_ends(&self, resend: Duration) -> Option<Time> {
+        let fresh = self.versions.iter().filter(|replica| !replica.settled).count();
+        let end = self.changed_at.after(resend.saturating_mul(CHANGE_PAUSE));
+        (fresh.saturating_add(1) >= REPLICAS_KEPT).then_some(end)
+    }
+
+    pub(super) fn check(&self) {
+        assert!(self.versions.len() <= REPLICAS_KEPT, "old versions are forgotten");
+        let versions = self.versions.iter().map(|replica| replica.registry.version());
+        let rising = versions.is_sorted_by(|one, next| one < next);
+        assert!(rising, "versions of the registry rise");
+    }
+
+    #[cfg(test)]
+    pub(super) fn repeat_newest(&mut self, times: usize) {
+        self.versions.extend(core::iter::repeat_n(self.versions.back().cloned(), times).flatten());
+    }
+}

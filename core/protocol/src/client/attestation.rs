@@ -1,0 +1,71 @@
+//! Which servers' attestation evidence a client needs verified, and the results.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use crate::id::Digest;
+use crate::message::{Header, RosterServer};
+use crate::pad::End;
+
+/// Results are kept for two rosters, so that rosters shown in between do not evict those of the last sealed round.
+#[derive(Default)]
+pub(super) struct Attestations {
+    /// The newest roster that was shown.
+    shown: Vec<RosterServer>,
+    /// The roster under which the client sealed last.
+    sealed: Vec<RosterServer>,
+    /// The headers that introduced `shown` and `sealed`.
+    headers: [Digest; 2],
+    admitted: BTreeMap<End, bool>,
+}
+
+impl Attestations {
+    /// The servers of both rosters, each once.
+    pub(super) fn servers(&self) -> impl Iterator<Item = &RosterServer> {
+        let listed = |server: &RosterServer| self.shown.iter().any(|newer| newer.peer == server.peer);
+        self.shown.iter().chain(self.sealed.iter().filter(move |server| !listed(server)))
+    }
+
+    pub(super) fn unverified(&self) -> Vec<End> {
+        self.servers().map(End::from).filter(|server| !self.admitted.contains_key(server)).collect()
+    }
+
+    pub(super) const fn headers(&self) -> [Digest; 2] {
+        self.headers
+    }
+
+    pub(super) fn verified(&mut self, server: End, admitted: bool) {
+        if self.servers().any(|listed| End::from(listed) == server) {
+            self.admitted.insert(server, admitted);
+        }
+    }
+
+    /// Notes a header's roster, and returns whether all of it is admitted. `None`: none is rejected, and results are missing.
+    pub(super) fn admit(&mut self, header: &Header, digest: Digest) -> Option<bool> {
+        if self.shown != header.servers {
+            (self.shown, self.headers[0]) = (header.servers.clone(), digest);
+            self.prune();
+        }
+        let mut results = self.shown.iter().map(|server| self.admitted.get(&End::from(server)).copied());
+        if results.clone().any(|result| result == Some(false)) {
+            return Some(false);
+        }
+        results.all(|result| result.is_some()).then_some(true)
+    }
+
+    pub(super) fn sealed_under(&mut self, header: &Header, digest: Digest) {
+        if self.sealed != header.servers {
+            (self.sealed, self.headers[1]) = (header.servers.clone(), digest);
+            self.prune();
+        }
+    }
+
+    fn prune(&mut self) {
+        let wanted: BTreeSet<End> = self.servers().map(End::from).collect();
+        self.admitted.retain(|server, _| wanted.contains(server));
+    }
+
+    pub(super) fn check(&self) {
+        assert!(self.admitted.len() <= self.servers().count(), "old verdicts are forgotten");
+    }
+}
