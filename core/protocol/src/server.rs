@@ -5,31 +5,35 @@
 //! state shows that it is fulfilled, so a lost proposal costs time and nothing else.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use self::failure_detector::FailureDetector;
+use self::late_servers::LateServers;
+use self::presence::Presence;
+use self::promises::Promises;
 use self::rate_limiter::{RateLimiter, RequestKind};
 use crate::bitmap::{Bitmap, index};
 use crate::checks::{Check, Checks};
 use crate::committee::{self, Committee};
 use crate::id::{Digest, Epoch, LogId, PeerId, Role, Round};
-use crate::machine::{self, Abandonment, Deadline, Done, Effect, Job, Outbox, Report};
-use crate::message::{
-    Aggregate, Announcement, Bundle, Command, Disclaimer, Floors, HeaderSignature, Message, Partial,
-    Standing, Turnout,
-};
+use crate::machine::{self, Abandonment, Deadline, Done, Effect, Job, Outbox};
+use crate::message::{Aggregate, Announcement, Bundle, Command, Floors, Message, Standing, Turnout};
 use crate::pad::End;
 use crate::parts::Parts;
 use crate::random::Random;
-use crate::refused::Refused;
 use crate::registry::ClientRegistry;
 use crate::retry::Retry;
-use crate::signed::{SignedRecord, Verified};
+use crate::signed::Verified;
 use crate::time::Time;
 
+mod failure_detector;
 mod history;
+mod late_servers;
 mod membership;
+mod presence;
+mod promises;
 mod publication;
 mod rate_limiter;
 mod requests;
@@ -162,31 +166,6 @@ enum Want {
     Carry(PeerId),
 }
 
-/// Where the server stands with the open round.
-#[derive(Clone, Debug)]
-struct Promise {
-    header: Digest,
-    /// The result of validating it, as of the log position of the opening.
-    verdict: Result<(), Refused>,
-    /// Of the bundle whose key the header lists.
-    key_epoch: Epoch,
-    signature: Option<HeaderSignature>,
-    partial: Option<Box<Partial>>,
-    /// The keyring does not hold the key that the header lists, or has promised otherwise with it.
-    withheld: bool,
-}
-
-/// How long a server that kept a round waiting is left out.
-#[derive(Clone, Copy, Debug, Default)]
-struct Silence {
-    /// For so many rounds that are finalized or time out. Twice as many if the round in which it is asked again waits for it as well.
-    rounds: u64,
-    /// So many of them are still to come.
-    left: u64,
-    /// The open round asks it again.
-    asked: bool,
-}
-
 /// A round that was given up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Abandoned {
@@ -227,43 +206,20 @@ pub struct Server<C> {
     now: Time,
     links: BTreeMap<PeerId, Role>,
     rate_limiter: RateLimiter,
-    failures: BTreeMap<PeerId, u32>,
+    detector: FailureDetector,
     leader: Option<PeerId>,
     caught_up: bool,
     new_log: Option<LogId>,
-    /// This process's own registration was applied, and no snapshot of a peer since: what the log says from there on
-    /// happens while this process takes part. All before it may be history, whoever it is about.
-    present: bool,
-    /// The open round was opened while this process took part, or by it.
-    round_is_news: bool,
+    presence: Presence,
     /// The newest header that this process proposed.
     own_opening: Option<Digest>,
-    /// How many rounds this process has seen finished while it took part.
-    rounds: u64,
-    /// The last of them: which, how many participants, and when this server saw it.
-    newest: Option<(Round, u32, Time)>,
     /// This process's bundle, once made.
     bundle: Option<Bundle>,
     /// The registry with whose clients keys were agreed on, or are being, and the epoch of the bundle with the round key.
     agreed: Option<(Epoch, ClientRegistry)>,
     bundle_made: Time,
     bundle_wanted: bool,
-    promise: Option<Promise>,
-    /// Partials that are being made: how many participants each has, by header.
-    making: BTreeMap<Digest, u32>,
-    /// The last round whose header this process began to sign, and its log: never another header of that round, of an
-    /// earlier one, or of another log. Never forgotten.
-    signed: Option<(LogId, Round)>,
-    /// The newest records that this process began to sign, by round: never another one of these rounds, nor one of an
-    /// earlier round.
-    records_signed: BTreeMap<Round, Digest>,
-    /// The last round for which this store had to rely on others; `None` until it has registered. It signs no record up
-    /// to it.
-    followed: Option<Round>,
-    /// Headers for which a disclaimer is being signed.
-    disclaiming: BTreeSet<Digest>,
-    /// The newest disclaimers, oldest first, for an aggregator that was away.
-    disclaimers: VecDeque<Disclaimer>,
+    promises: Promises,
     /// When this server saw the open round opened, or took over the leadership.
     opened_at: Time,
     /// When the leader last changed.
@@ -273,8 +229,7 @@ pub struct Server<C> {
     last_opened: Option<Time>,
     /// A server outside the open round's roster has registered.
     newcomer: bool,
-    /// Servers that abandoned rounds have waited for in vain.
-    silent: BTreeMap<PeerId, Silence>,
+    late: LateServers,
     /// The last round that this process saw given up after it had waited, until the next one gets what it lacked.
     abandoned: Option<Abandoned>,
     /// When this server saw the newest record made.
@@ -297,9 +252,6 @@ pub struct Server<C> {
     unwanted: BTreeSet<PeerId>,
     /// What came of the evidence of registered clients, where it is asked for.
     judged: BTreeMap<End, bool>,
-    dead: BTreeSet<PeerId>,
-    /// Servers that another server calls dead, and since when they are out of reach here at the least.
-    reported_dead: BTreeMap<PeerId, Time>,
     /// What other servers said when they left and nobody led, by server: it is brought into the log once they are gone.
     entrusted: BTreeMap<PeerId, Verified<Announcement>>,
     stopping: Option<Stopping>,
@@ -356,32 +308,23 @@ impl<C: Checks> Server<C> {
             now: Time::default(),
             links: BTreeMap::new(),
             rate_limiter: RateLimiter::default(),
-            failures: BTreeMap::new(),
+            detector: FailureDetector::default(),
             leader: None,
             caught_up: false,
             new_log: None,
-            present: false,
-            round_is_news: false,
+            presence: Presence::default(),
             own_opening: None,
-            rounds: 0,
-            newest: None,
             bundle: None,
             agreed: None,
             bundle_made: Time::default(),
             bundle_wanted: false,
-            promise: None,
-            making: BTreeMap::new(),
-            signed: None,
-            records_signed: BTreeMap::new(),
-            followed: None,
-            disclaiming: BTreeSet::new(),
-            disclaimers: VecDeque::new(),
+            promises: Promises::default(),
             opened_at: Time::default(),
             led_at: Time::default(),
             advanced_at: Time::default(),
             last_opened: None,
             newcomer: false,
-            silent: BTreeMap::new(),
+            late: LateServers::default(),
             abandoned: None,
             finalized_at: Time::default(),
             published: None,
@@ -394,8 +337,6 @@ impl<C: Checks> Server<C> {
             retiring: false,
             unwanted: BTreeSet::new(),
             judged: BTreeMap::new(),
-            dead: BTreeSet::new(),
-            reported_dead: BTreeMap::new(),
             entrusted: BTreeMap::new(),
             stopping: None,
             tried: BTreeMap::new(),
@@ -418,13 +359,9 @@ impl<C: Checks> Server<C> {
                 self.links.remove(&peer);
                 self.offer.take_if(|offer| offer.peer == peer);
             }
-            Input::ProbesFailed { peer, failures } => {
-                self.failures.insert(peer, failures);
-            }
+            Input::ProbesFailed { peer, failures } => self.detector.probes_failed(peer, failures),
             // As good as not answering. Else a server whose farewell did not get into the log could never be retired.
-            Input::Unlocated { peer } => {
-                self.failures.insert(peer, PROBES_MIN);
-            }
+            Input::Unlocated { peer } => self.detector.probes_failed(peer, PROBES_MIN),
             Input::Common(machine::Input::Done(done)) => self.done(done, out),
             Input::Committed { index, command } => self.committed(index, &command, out),
             Input::Voters { voters } => self.committee.set_voters(voters),
@@ -432,7 +369,7 @@ impl<C: Checks> Server<C> {
             Input::CaughtUp(caught_up) => self.caught_up = caught_up,
             Input::StartLog { log } => self.new_log = Some(log),
             Input::Retire => self.retiring = true,
-            Input::RetireDead { server } => drop(self.dead.insert(server)),
+            Input::RetireDead { server } => self.detector.declare_dead(server),
             Input::Approve { aggregator } => {
                 let in_use = self.committee.aggregator().map(|bundle| bundle.peer);
                 self.outgoing = self.outgoing.or(self.appointed()).or(in_use);
@@ -467,8 +404,7 @@ impl<C: Checks> Server<C> {
         for retry in self.tried.values() {
             deadline = deadline.or(retry.due, ANSWER);
         }
-        for since in self.reported_dead.values() {
-            let at = since.after(REPORTED_DEAD_MIN);
+        for at in self.detector.reports_due() {
             deadline = deadline.or_from(now, at, "the end of a server", || Some("probes of a server"));
         }
         if self.leads() && self.stopping.is_none() {
@@ -526,9 +462,7 @@ impl<C: Checks> Server<C> {
 
     fn examined(&self, snapshot: &[u8]) -> Result<Committee<C>, committee::BadSnapshot> {
         let committee = self.committee.examine(snapshot, &self.config.me)?;
-        let signed = |kept: &SignedRecord| self.records_signed.get(&kept.record.round);
-        let contradicts = |kept: &SignedRecord| signed(kept).is_some_and(|signed| *signed != kept.digest);
-        if committee.records().iter().any(contradicts) {
+        if committee.records().iter().any(|kept| self.promises.contradicts(kept)) {
             return Err(committee::BadSnapshot::Contradicts);
         }
         Ok(committee)
@@ -550,34 +484,18 @@ impl<C: Checks> Server<C> {
         if kept {
             self.forget_key(out);
         }
-        self.promise = if kept { None } else { self.promise_by(&committee) };
+        let key_epoch = self.bundle.as_ref().map(|bundle| bundle.epoch);
+        self.promises.restore(committee.open().filter(|_| !kept).zip(key_epoch), &self.config.me);
         self.pending = None;
         self.newcomer = false;
-        self.silent.clear();
+        self.late = LateServers::default();
         self.abandoned = None;
         self.committee = committee;
         self.forget_clients();
-        (self.present, self.round_is_news) = (false, false);
         self.parts.skip();
-        let opened = self.committee.opened();
-        self.followed = self.followed.map(|followed| followed.max(opened));
+        self.presence.installed(self.committee.opened());
         self.check();
         Ok(())
-    }
-
-    /// What this server would have promised if the state were all that it remembers.
-    fn promise_by(&self, committee: &Committee<C>) -> Option<Promise> {
-        let open = committee.open()?;
-        let signature = open.signatures.get(&self.config.me).cloned();
-        let key_epoch = self.bundle.as_ref()?.epoch;
-        Some(Promise {
-            header: open.digest,
-            verdict: Ok(()),
-            key_epoch,
-            signature,
-            partial: None,
-            withheld: false,
-        })
     }
 
     /// Whether this process was told to leave for good.
@@ -590,12 +508,12 @@ impl<C: Checks> Server<C> {
     /// the next process by [`Server::follow`]. `None` until the store has registered for the first time.
     #[must_use]
     pub fn followed(&self) -> Option<Round> {
-        self.followed
+        self.presence.followed()
     }
 
     /// What [`Server::followed`] was when the store was last used. Called at the start, before anything else.
     pub fn follow(&mut self, followed: Option<Round>) {
-        self.followed = followed;
+        self.presence.follow(followed);
     }
 
     /// Names the aggregator of the log that this one replaces. Until the log has an aggregator, only that one is approved
@@ -607,10 +525,7 @@ impl<C: Checks> Server<C> {
     /// Wipes the round key: no header that lists it gets anything from this server any more.
     fn forget_key(&mut self, out: &mut Outbox) {
         self.bundle = None;
-        self.making.clear();
-        if let Some(promise) = &mut self.promise {
-            promise.withheld = true;
-        }
+        self.promises.key_forgotten();
         out.push(Effect::Work(Job::ForgetKey));
     }
 
@@ -691,13 +606,13 @@ impl<C: Checks> Server<C> {
     /// How many rounds this process has seen finished while it took part.
     #[must_use]
     pub fn rounds(&self) -> u64 {
-        self.rounds
+        self.presence.rounds().0
     }
 
     /// The last of [`Server::rounds`]: which, how many participants, and when this server saw it.
     #[must_use]
     pub fn newest(&self) -> Option<(Round, u32, Time)> {
-        self.newest
+        self.presence.rounds().1
     }
 
     /// The newest header that this process proposed.
@@ -742,9 +657,7 @@ impl<C: Checks> Server<C> {
 
     fn linked(&mut self, peer: PeerId, role: Role, out: &mut Outbox) {
         self.links.insert(peer, role);
-        self.failures.remove(&peer);
-        // It lives: no later outage of it counts as its death.
-        self.forget_death(&peer);
+        self.detector.linked(&peer);
         if self.leader == Some(peer) {
             // Whatever was proposed over the last link may be lost.
             self.tried.clear();
@@ -753,8 +666,8 @@ impl<C: Checks> Server<C> {
             self.published = None;
             self.send_farewells(out);
             self.send_live(out);
-            if !self.disclaimers.is_empty() {
-                let disclaimers = self.disclaimers.iter().copied().collect();
+            let disclaimers = self.promises.disclaimers();
+            if !disclaimers.is_empty() {
                 out.send(peer, &Message::Disclaimed { disclaimers });
             }
         }
@@ -799,28 +712,18 @@ impl<C: Checks> Server<C> {
                 Standing::Departed => self.say_farewell(Command::DepartServer(announcement), out),
                 Standing::Leaving => self.say_farewell(Command::RetireServer(announcement), out),
             },
-            Done::HeaderSigned(signature) => {
-                let current = self.promise.as_mut().filter(|promise| promise.header == signature.header);
-                if let Some(promise) = current.filter(|promise| !promise.withheld) {
-                    let (round, header) = (signature.round, signature.header);
-                    promise.signature = Some(signature.clone());
-                    out.report(Report::HeaderSigned { round, header });
-                    out.push(Effect::Propose(Command::SignHeader(signature)));
-                }
+            Done::HeaderSigned(signature) => self.promises.header_signed(signature, out),
+            Done::PartialMade(partial) => {
+                self.promises.partial_made(partial, self.config.floors.participants, out)
             }
-            Done::PartialMade(partial) => self.partial_made(partial, out),
             Done::RecordSigned(signature) => out.push(Effect::Propose(Command::SignRecord(signature))),
-            Done::Disclaimed(disclaimer) => self.disclaimer_signed(disclaimer, out),
+            Done::Disclaimed(disclaimer) => {
+                self.promises.disclaimed(disclaimer, self.linked_aggregator(), out)
+            }
             Done::Testified(testimony) => out.push(Effect::Propose(Command::TestifyDead(testimony))),
             Done::Approved(approval) => out.push(Effect::Propose(Command::ApproveAggregator(approval))),
             Done::RefusalSigned(refusal) => out.push(Effect::Propose(Command::RefuseClient(refusal))),
-            Done::Withheld { round: _, header } => {
-                self.making.remove(&header);
-                self.disclaiming.remove(&header);
-                if let Some(promise) = self.promise.as_mut().filter(|promise| promise.header == header) {
-                    promise.withheld = true;
-                }
-            }
+            Done::Withheld { round: _, header } => self.promises.withheld(header),
             Done::AggregateSigned(_) | Done::BatchSigned(_) | Done::Sealed { .. } => {
                 unreachable!("a server does not ask for the work of other roles")
             }
@@ -842,22 +745,10 @@ impl<C: Checks> Server<C> {
         for want in wanted {
             let retry = self.tried.entry(want).or_insert(Retry::at(self.now));
             if retry.due <= self.now {
-                match want {
-                    Want::Aggregate(_) | Want::Partial(_) | Want::ReportDead(_) => {
-                        retry.back_off(self.now, self.config.resend);
-                    }
-                    Want::StartLog
-                    | Want::Register
-                    | Want::Approve(_)
-                    | Want::SignHeader(_)
-                    | Want::SignRecord(_)
-                    | Want::Open(_)
-                    | Want::Retire
-                    | Want::Testify(_)
-                    | Want::Refuse(_)
-                    | Want::Withdraw(_)
-                    | Want::Depart
-                    | Want::Carry(_) => retry.again(self.now, self.config.resend),
+                if matches!(want, Want::Aggregate(_) | Want::Partial(_) | Want::ReportDead(_)) {
+                    retry.back_off(self.now, self.config.resend);
+                } else {
+                    retry.again(self.now, self.config.resend);
                 }
                 self.attempt(want, out);
             }
@@ -908,7 +799,7 @@ impl<C: Checks> Server<C> {
             wanted.extend(self.want_refusal());
         }
         if self.committee.voters().contains(&me) {
-            let may = !self.present || self.checks.enforce(Check::KeysRenewed);
+            let may = !self.presence.is_present() || self.checks.enforce(Check::KeysRenewed);
             let stays = self.stopping.is_none() && !self.is_leaving();
             if may && stays && self.caught_up && !self.is_registered() {
                 wanted.push(Want::Register);
@@ -920,7 +811,7 @@ impl<C: Checks> Server<C> {
                 if *server != me && !known.testimonies.contains(&me) && self.is_gone(server, known) {
                     wanted.push(Want::Testify(*server));
                 }
-                if self.dead.contains(server) {
+                if self.detector.is_declared_dead(server) {
                     wanted.push(Want::ReportDead(*server));
                 }
             }
@@ -959,15 +850,12 @@ impl<C: Checks> Server<C> {
                     out.push(Effect::Propose(Command::SubmitAggregate(Aggregate::clone(aggregate))));
                 }
             }
-            (Want::Partial(_), Some(_)) => self.attempt_partial(out),
+            (Want::Partial(_), Some(_)) => self.promises.attempt_partial(self.committee.open(), out),
             (Want::SignRecord(record), Some(log)) => {
                 let kept = self.committee.records().iter().find(|kept| kept.digest == record);
                 if let Some(kept) = kept {
                     let (round, messages) = (kept.record.round, kept.record.messages);
-                    self.records_signed.insert(round, record);
-                    if self.records_signed.len() > RECORDS_SIGNED {
-                        self.records_signed.pop_first();
-                    }
+                    self.promises.signs_record(round, record);
                     out.push(Effect::Work(Job::SignRecord { log, round, record, messages }));
                 }
             }
@@ -1012,31 +900,10 @@ impl<C: Checks> Server<C> {
     /// What holds between any two inputs.
     fn check(&self) {
         let opened = self.committee.opened();
-        if let Some(promise) = &self.promise {
-            let open = self.committee.open().is_none_or(|open| open.digest == promise.header);
-            assert!(open, "the promise is about the open round");
-            let signed = promise.signature.iter().all(|signature| signature.header == promise.header);
-            assert!(signed, "the signature is under the promised header");
-            let given = promise.partial.iter().all(|partial| partial.header == promise.header);
-            assert!(given, "the partial is under the promised header");
-            let once = promise.partial.is_none() || !self.making.contains_key(&promise.header);
-            assert!(once, "a partial is made once");
-        }
-        for disclaimer in &self.disclaimers {
-            let made = self.making.contains_key(&disclaimer.header)
-                || self.promise.as_ref().is_some_and(|promise| {
-                    promise.header == disclaimer.header
-                        && (promise.verdict.is_ok() || promise.partial.is_some())
-                });
-            assert!(!made, "a disclaimed header is not promised again");
-        }
-        assert!(self.disclaimers.len() <= DISCLAIMERS_KEPT, "old disclaimers are forgotten");
+        self.promises.check(&self.committee);
         let open = self.committee.open().map_or(0, |open| open.clients.len());
         let registered = index(self.committee.clients().len()).saturating_add(index(open));
         assert!(self.judged.len() <= registered, "only registered clients are judged");
-        assert!(self.records_signed.len() <= RECORDS_SIGNED, "old signatures of records are forgotten");
-        let signed = self.signed.filter(|(log, _)| self.committee.log() == Some(*log));
-        assert!(signed.is_none_or(|(_, round)| round <= opened), "only headers in the log are signed");
         let current = self.pending.iter().all(|pending| pending.aggregate.round == opened);
         assert!(current, "an aggregate that waits is one of the last round");
         let approvable = self.offer.iter().all(|offer| offer.role == Role::Aggregator);
@@ -1044,8 +911,7 @@ impl<C: Checks> Server<C> {
         let own = self.entrusted.iter().all(|(server, said)| said.server == *server);
         assert!(own, "a server is taken at its own word about its leaving");
         self.rate_limiter.check();
-        assert!(!self.present || self.followed.is_some(), "whoever is present has registered");
-        assert_eq!(self.rounds == 0, self.newest.is_none(), "the newest round is one of those counted");
+        self.presence.check();
         let received_at = self.pending.as_ref().map_or(self.now, |pending| pending.received_at);
         let seen = self.opened_at.max(self.advanced_at).max(self.finalized_at).max(received_at);
         assert!(seen <= self.now, "nothing was seen in the future");

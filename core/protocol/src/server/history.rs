@@ -2,9 +2,10 @@
 
 use alloc::vec::Vec;
 
-use super::{Abandoned, LATE, Promise, SILENCE_MAX, Server, Want, kind};
+use super::{Abandoned, LATE, Server, Want, kind};
 use crate::checks::{Check, Checks};
 use crate::committee::Transition;
+use crate::id::{Digest, PeerId, Round};
 use crate::machine::{Abandonment, Outbox, Report};
 use crate::message::{Command, Message};
 use crate::refused::Refused;
@@ -18,7 +19,7 @@ impl<C: Checks> Server<C> {
         let Ok(command) = wire::decode_command(bytes) else {
             // The same bytes are in every server's log, so every server skips the entry.
             let report = Report::Refused { kind: "command", reason: Refused::Malformed, from: None };
-            return out.tell(report, self.present);
+            return out.tell(report, self.presence.is_present());
         };
         let is_own = self.is_own(&command);
         let mut transitions = Vec::new();
@@ -26,12 +27,12 @@ impl<C: Checks> Server<C> {
             if let Command::OpenRound(header) = &command { Some(self.judge_header(header)) } else { None };
         if let Err(reason) = self.committee.apply(index, &command, &mut transitions) {
             let report = Report::Refused { kind: kind(&command), reason, from: None };
-            out.tell(report, self.present || is_own);
+            out.tell(report, self.presence.is_present() || is_own);
             self.after_refusal(&command);
             return;
         }
         for mut transition in transitions {
-            let is_news = self.is_news(&transition, is_own);
+            let is_news = self.presence.is_news(&transition, is_own);
             self.react(&mut transition, judged, &command, is_news, out);
             out.tell(Report::Applied(transition), is_news);
         }
@@ -56,43 +57,10 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Whether what the log says happens while this process takes part. The identity tells nothing: a server that has lost
-    /// its disk reads of the rounds of its former one. Whatever is told of a round is news if its opening is.
-    fn is_news(&mut self, transition: &Transition, is_own: bool) -> bool {
-        match transition {
-            Transition::RoundOpened { .. } => {
-                self.round_is_news = self.present || is_own;
-                self.round_is_news
-            }
-            Transition::HeaderLive { .. }
-            | Transition::AggregateApplied { .. }
-            | Transition::PartialApplied { .. }
-            | Transition::RoundFinalized { .. }
-            | Transition::RoundAbandoned { .. } => self.round_is_news,
-            Transition::LogStarted { .. }
-            | Transition::RecordConfirmed { .. }
-            | Transition::ServerRegistered { .. }
-            | Transition::ServerDeparted { .. }
-            | Transition::ServerLeaving { .. }
-            | Transition::ServerTestified { .. }
-            | Transition::ServerRetired { .. }
-            | Transition::AggregatorRegistered { .. }
-            | Transition::ClientsChanged { .. }
-            | Transition::ClientRefused { .. }
-            | Transition::RefusalWithdrawn { .. } => self.present || is_own,
-        }
-    }
-
     /// A refused opening is made anew at once: the refusal says that the leader's view was old.
     fn after_refusal(&mut self, command: &Command) {
         if matches!(command, Command::OpenRound(_)) {
             self.tried.retain(|want, _| !matches!(want, Want::Open(_)));
-        }
-    }
-
-    fn count_round_without_late_servers(&mut self) {
-        for silence in self.silent.values_mut() {
-            silence.left = silence.left.saturating_sub(1);
         }
     }
 
@@ -115,9 +83,7 @@ impl<C: Checks> Server<C> {
                 if self.approved == Some(header.aggregator) {
                     self.outgoing = None;
                 }
-                for (peer, silence) in &mut self.silent {
-                    silence.asked = header.servers.iter().any(|server| server.peer == *peer);
-                }
+                self.late.opened(header);
                 let verdict = judged.unwrap_or(Err(Refused::NotInRoster));
                 if let Err(reason) = verdict
                     && reason != Refused::NotInRoster
@@ -125,14 +91,8 @@ impl<C: Checks> Server<C> {
                     let (round, header) = (header.round, *digest);
                     out.tell(Report::HeaderDeclined { round, header, reason }, is_news);
                 }
-                self.promise = Some(Promise {
-                    header: *digest,
-                    verdict,
-                    key_epoch: self.bundle.as_ref().map(|bundle| bundle.epoch).unwrap_or_default(),
-                    signature: None,
-                    partial: None,
-                    withheld: false,
-                });
+                let key_epoch = self.bundle.as_ref().map(|bundle| bundle.epoch).unwrap_or_default();
+                self.promises.opened(*digest, verdict, key_epoch);
             }
             Transition::HeaderLive { .. } => {
                 self.advanced_at = self.now;
@@ -151,8 +111,7 @@ impl<C: Checks> Server<C> {
             Transition::RoundFinalized { record, rostered, .. } => {
                 *rostered = is_news && record.servers.contains(&me);
                 if is_news {
-                    self.rounds = self.rounds.saturating_add(1);
-                    self.newest = Some((record.round, record.participants.count_ones(), self.now));
+                    self.presence.count_round(record, self.now);
                 }
                 self.parts.finalized(record.round);
                 // Auditors would find out, and simulations find out before them.
@@ -160,77 +119,29 @@ impl<C: Checks> Server<C> {
                     self.parts.make(record) || !self.checks.enforce(Check::ChainRecords),
                     "the entries of a round make its record"
                 );
-                self.promise = None;
+                self.promises.finalized();
                 self.forget_clients();
                 if self.checks.enforce(Check::LateForgiven) {
-                    // Whoever was asked again has done its part.
-                    self.silent.retain(|_, silence| !silence.asked);
-                    self.count_round_without_late_servers();
+                    self.late.finalized();
                 }
                 self.abandoned = None;
                 self.turnout = None;
                 self.finalized_at = self.now;
             }
             Transition::RoundAbandoned { round, header, missing, reason, .. } => {
-                let lacked = self.turnout.as_ref().is_some_and(|turnout| turnout.header == *header)
-                    && self.pending.is_none()
-                    && *reason == Abandonment::NoAggregate;
-                if lacked {
-                    *reason = Abandonment::TooFewEnvelopes;
-                }
-                // What the round before waited for still holds if this one did not wait.
-                let is_late = |since: Time| {
-                    let waited = self.now.since(since);
-                    waited >= LATE || waited.saturating_mul(2) >= self.config.round_deadline
-                };
-                let is_long = is_late(self.waits_since());
-                // During an election nothing gets into the log, so the status names no server for that time.
-                if !is_news || (is_long && is_late(self.led_at)) {
-                    let (round, at, mut missing) = (*round, self.now, missing.clone());
-                    if *reason == Abandonment::NoAggregate
-                        && let Some(pending) = &self.pending
-                    {
-                        missing.extend(pending.leader.or(self.leader));
-                    }
-                    self.abandoned = is_news.then_some(Abandoned { round, at, reason: *reason, missing });
-                    self.turnout.take_if(|_| !lacked);
-                }
-                self.forget_clients();
-                if let Some(promise) = self.promise.take() {
-                    self.disclaim(&promise, out);
-                }
-                // A round that was given up at once has missed nobody. One that was dragged out has, however short its last
-                // wait was.
-                let was_dragged =
-                    self.now.since(self.opened_at).saturating_mul(2) >= self.config.round_deadline;
-                if (is_long || was_dragged) && !missing.is_empty() {
-                    self.silent.retain(|peer, silence| !silence.asked || missing.contains(peer));
-                    for peer in missing.iter().filter(|peer| **peer != me) {
-                        let silence = self.silent.entry(*peer).or_default();
-                        silence.rounds = silence.rounds.saturating_mul(2).clamp(1, SILENCE_MAX);
-                        silence.left = silence.rounds;
-                    }
-                } else if was_dragged && self.checks.enforce(Check::LateForgiven) {
-                    // Clients that have pinned a late server let no round finish without it.
-                    self.count_round_without_late_servers();
-                }
+                self.round_abandoned(*round, *header, missing, reason, is_news, out);
             }
             Transition::ServerRegistered { server, .. } => {
                 if *server == me && self.is_registered() {
-                    self.present = true;
-                    // Whatever an earlier store of this server did before its first registration, this one has only heard of.
-                    self.followed.get_or_insert(self.committee.opened());
+                    self.presence.registered(self.committee.opened());
                 }
-                // It has a new key, or is back: it is asked at once. What it did before is not forgotten.
-                if let Some(silence) = self.silent.get_mut(server) {
-                    silence.left = 0;
-                }
-                self.forget_death(server);
+                self.late.registered(server);
+                self.detector.clear_suspicion(server);
                 self.newcomer |= self.committee.open().is_some_and(|open| !open.lists(server));
             }
             Transition::ServerRetired { server, .. } => {
-                self.silent.remove(server);
-                self.forget_death(server);
+                self.late.retired(server);
+                self.detector.clear_suspicion(server);
             }
             Transition::ServerLeaving { .. } => self.send_farewells(out),
             Transition::AggregatorRegistered { aggregator } => {
@@ -260,6 +171,52 @@ impl<C: Checks> Server<C> {
             | Transition::ServerTestified { .. }
             | Transition::ClientRefused { .. }
             | Transition::RefusalWithdrawn { .. } => {}
+        }
+    }
+
+    /// Attributes an abandoned round to clients or servers, refining `reason`, and ends the promise for it.
+    fn round_abandoned(
+        &mut self,
+        round: Round,
+        header: Digest,
+        missing: &[PeerId],
+        reason: &mut Abandonment,
+        is_news: bool,
+        out: &mut Outbox,
+    ) {
+        let lacked = self.turnout.as_ref().is_some_and(|turnout| turnout.header == header)
+            && self.pending.is_none()
+            && *reason == Abandonment::NoAggregate;
+        if lacked {
+            *reason = Abandonment::TooFewEnvelopes;
+        }
+        // What the round before waited for still holds if this one did not wait.
+        let is_late = |since: Time| {
+            let waited = self.now.since(since);
+            waited >= LATE || waited.saturating_mul(2) >= self.config.round_deadline
+        };
+        let is_long = is_late(self.waits_since());
+        // During an election nothing gets into the log, so the status names no server for that time.
+        if !is_news || (is_long && is_late(self.led_at)) {
+            let (at, mut missing) = (self.now, missing.to_vec());
+            if *reason == Abandonment::NoAggregate
+                && let Some(pending) = &self.pending
+            {
+                missing.extend(pending.leader.or(self.leader));
+            }
+            self.abandoned = is_news.then_some(Abandoned { round, at, reason: *reason, missing });
+            self.turnout.take_if(|_| !lacked);
+        }
+        self.forget_clients();
+        self.promises.abandoned(out);
+        // A round that was given up at once has missed nobody. One that was dragged out has, however short its last
+        // wait was.
+        let was_dragged = self.now.since(self.opened_at).saturating_mul(2) >= self.config.round_deadline;
+        if (is_long || was_dragged) && !missing.is_empty() {
+            self.late.timed_out(missing, &self.config.me);
+        } else if was_dragged && self.checks.enforce(Check::LateForgiven) {
+            // Clients that have pinned a late server let no round finish without it.
+            self.late.count_round();
         }
     }
 }

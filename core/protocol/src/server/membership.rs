@@ -3,7 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::{PROBES_MIN, REPORTED_DEAD_MIN, Server, Want};
+use super::{Server, Want};
 use crate::checks::{Check, Checks};
 use crate::committee::{self, Committee, OpenRound};
 use crate::id::{Epoch, LogId, PeerId, Role};
@@ -50,29 +50,17 @@ impl<C: Checks> Server<C> {
 
     /// Tells the other servers what the operator of this one says.
     pub(super) fn report_dead(&self, server: PeerId, out: &mut Outbox) {
-        for (peer, role) in &self.links {
-            if *role == Role::Server {
-                out.send(*peer, &Message::TestifyWanted { server });
-            }
-        }
-    }
-
-    /// What operators and other servers said of a server's death is over.
-    pub(super) fn forget_death(&mut self, server: &PeerId) {
-        self.dead.remove(server);
-        self.reported_dead.remove(server);
+        let servers = self.links.iter().filter(|(_, role)| **role == Role::Server);
+        out.send_all(servers.map(|(peer, _)| peer), &Message::TestifyWanted { server });
     }
 
     /// Whether another server is gone for good: the operator of this one, its own farewell, or for long enough another server
     /// says so, and it is out of reach.
     pub(super) fn is_gone(&self, server: &PeerId, known: &committee::Server) -> bool {
         let linked = self.links.contains_key(server);
-        let failures = self.failures.get(server).copied().unwrap_or(0);
         // Who has departed has no address any more at which it could be probed.
-        let unreachable = failures >= PROBES_MIN || (!known.takes_part() && !linked);
-        let reported = self.reported_dead.get(server);
-        let declared = self.dead.contains(server)
-            || reported.is_some_and(|since| since.after(REPORTED_DEAD_MIN) <= self.now);
+        let unreachable = self.detector.is_unreachable(server) || (!known.takes_part() && !linked);
+        let declared = self.detector.is_suspected(server, self.now);
         // Who leaves and has lost its vote gets no more entries, even if it is linked, and does not get the vote back.
         let left = known.standing == Standing::Leaving
             && (!linked && unreachable || !self.committee.voters().contains(server));
@@ -104,7 +92,7 @@ impl<C: Checks> Server<C> {
         }
         self.judged.insert(client, admitted);
         // A header may have waited for this.
-        let unsigned = self.promise.as_ref().filter(|promise| promise.signature.is_none());
+        let unsigned = self.promises.current().filter(|promise| promise.signature.is_none());
         if let Some(promise) = unsigned {
             self.tried.remove(&Want::SignHeader(promise.header));
         }
@@ -184,7 +172,7 @@ impl<C: Checks> Server<C> {
             out.push(Effect::HandOver);
         }
         // Its own departure may have ended a round: its last word on that leaves before it does.
-        if over || (departed && (alone || !self.leads()) && self.disclaiming.is_empty()) {
+        if over || (departed && (alone || !self.leads()) && !self.promises.is_disclaiming()) {
             stopping.finished = true;
             self.tried.clear();
             out.push(Effect::Stopped);

@@ -39,7 +39,7 @@ impl<C: Checks> Server<C> {
                 } else if !self.committee.servers().contains_key(&server) {
                     out.refuse("testify-wanted", Refused::NotRegistered, from);
                 } else if !self.links.contains_key(&server) {
-                    self.reported_dead.entry(server).or_insert(self.now);
+                    self.detector.report_dead(server, self.now);
                 }
             }
             Message::BundleRefused { .. }

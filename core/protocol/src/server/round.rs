@@ -1,16 +1,15 @@
 //! What a server does for a round: it opens the next one if it leads, judges and signs the header, and makes its partial.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{DISCLAIMERS_KEPT, PendingAggregate, Promise, RECORDS_SIGNED, Server, Want};
+use super::{PendingAggregate, Server, Want};
 use crate::bitmap::Bitmap;
 use crate::checks::{Check, Checks};
 use crate::committee::{self, OpenRound};
 use crate::id::{Digest, LogId, Round};
-use crate::machine::{Effect, Job, Outbox, Report};
-use crate::message::{Command, Disclaimer, Header, Message, Partial, RosterServer};
+use crate::machine::{Effect, Job, Outbox};
+use crate::message::{Command, Header, RosterServer};
 use crate::pad::End;
 use crate::refused::Refused;
 use crate::registry::ClientRegistry;
@@ -18,47 +17,6 @@ use crate::signed::SignedRecord;
 use crate::time::Time;
 
 impl<C: Checks> Server<C> {
-    pub(super) fn partial_made(&mut self, partial: Box<Partial>, out: &mut Outbox) {
-        let Some(participants) = self.making.remove(&partial.header) else { return };
-        out.report(Report::PartialMade {
-            log: partial.log,
-            round: partial.round,
-            header: partial.header,
-            aggregate: partial.aggregate,
-            participants,
-            floor: self.config.floors.participants,
-        });
-        if let Some(promise) = self.promise.as_mut().filter(|promise| promise.header == partial.header) {
-            promise.partial = Some(partial.clone());
-            out.push(Effect::Propose(Command::SubmitPartial(*partial)));
-        }
-    }
-
-    /// The round that this server promised a partial for is abandoned. If it has made none, it never will: the promise
-    /// is forgotten, and the clients may know. Only the process that promised can tell.
-    pub(super) fn disclaim(&mut self, promise: &Promise, out: &mut Outbox) {
-        let Some(signature) = &promise.signature else { return };
-        let (log, round, header) = (signature.log, signature.round, promise.header);
-        if promise.partial.is_some() || promise.withheld || self.making.contains_key(&header) {
-            return;
-        }
-        self.disclaiming.insert(header);
-        let key_epoch = promise.key_epoch;
-        out.push(Effect::Work(Job::Disclaim { key_epoch, log, round, header }));
-    }
-
-    pub(super) fn disclaimer_signed(&mut self, disclaimer: Disclaimer, out: &mut Outbox) {
-        self.disclaiming.remove(&disclaimer.header);
-        if self.disclaimers.len() == DISCLAIMERS_KEPT {
-            self.disclaimers.pop_front();
-        }
-        self.disclaimers.push_back(disclaimer);
-        out.report(Report::Disclaimed { round: disclaimer.round, header: disclaimer.header });
-        if let Some(aggregator) = self.linked_aggregator() {
-            out.send(aggregator, &Message::Disclaimed { disclaimers: [disclaimer].into() });
-        }
-    }
-
     /// The header policy: whether this server signs the header, evaluated at the log position of the opening, before the
     /// opening is applied.
     pub(super) fn judge_header(&self, header: &Header) -> Result<(), Refused> {
@@ -93,14 +51,7 @@ impl<C: Checks> Server<C> {
         if header.servers.len() < floor {
             return Err(Refused::RosterTooSmall);
         }
-        let promised = self.signed.is_some_and(|(log, round)| {
-            if log == header.log {
-                round >= header.round && self.checks.enforce(Check::RoundRises)
-            } else {
-                self.checks.enforce(Check::PromiseKept)
-            }
-        });
-        if promised { Err(Refused::AlreadyPromised) } else { Ok(()) }
+        self.promises.may_sign_header(header, &self.checks)
     }
 
     /// Whether this server may sign a record: it has seen it made by entries of its own log, from the opening on, and has
@@ -109,13 +60,8 @@ impl<C: Checks> Server<C> {
         if !self.checks.enforce(Check::RecordsApplied) {
             return true;
         }
-        let round = kept.record.round;
-        let signed = &self.records_signed;
-        let forgotten = signed.len() >= RECORDS_SIGNED
-            && signed.first_key_value().is_some_and(|(oldest, _)| round < *oldest);
-        self.followed.is_some_and(|followed| round > followed)
-            && !forgotten
-            && signed.get(&round).is_none_or(|record| *record == kept.digest)
+        self.followed().is_some_and(|followed| kept.record.round > followed)
+            && self.promises.may_sign_record(kept)
     }
 
     pub(super) fn want_for_round(&self, open: &OpenRound, wanted: &mut Vec<Want>) {
@@ -127,7 +73,7 @@ impl<C: Checks> Server<C> {
         {
             wanted.push(Want::Aggregate(open.digest));
         }
-        let Some(promise) = self.promise.as_ref().filter(|promise| promise.header == open.digest) else {
+        let Some(promise) = self.promises.current().filter(|promise| promise.header == open.digest) else {
             return;
         };
         if !open.lists(&me) || promise.verdict.is_err() || promise.withheld {
@@ -204,7 +150,7 @@ impl<C: Checks> Server<C> {
     }
 
     pub(super) fn attempt_sign_header(&mut self, log: LogId, header: Digest, out: &mut Outbox) {
-        let (Some(open), Some(promise)) = (self.committee.open(), &self.promise) else { return };
+        let (Some(open), Some(promise)) = (self.committee.open(), self.promises.current()) else { return };
         match &promise.signature {
             Some(signature) => out.push(Effect::Propose(Command::SignHeader(signature.clone()))),
             None => {
@@ -220,31 +166,8 @@ impl<C: Checks> Server<C> {
                 // Signed once more, it says the same, whatever the operator has said since: the keyring sees to that.
                 let Some(refused) = self.leaves_out(&open.clients) else { return };
                 let key_epoch = promise.key_epoch;
-                self.signed = Some((log, round));
+                self.promises.signs_header(log, round);
                 out.push(Effect::Work(Job::SignHeader { key_epoch, log, round, header, refused }));
-            }
-        }
-    }
-
-    pub(super) fn attempt_partial(&mut self, out: &mut Outbox) {
-        let (Some(open), Some(promise)) = (self.committee.open(), &self.promise) else { return };
-        let Some(applied) = &open.aggregate else { return };
-        match &promise.partial {
-            Some(partial) => {
-                out.push(Effect::Propose(Command::SubmitPartial(Partial::clone(partial))));
-            }
-            // Under load it takes longer than the wait for an answer.
-            None if self.making.contains_key(&open.digest) => {}
-            None => {
-                let disclaimed = self.disclaimers.iter().any(|kept| kept.header == open.digest);
-                assert!(!disclaimed, "no partial is made under a disclaimed header");
-                let participants = applied.participants.iter_ones();
-                let clients: Arc<[End]> =
-                    participants.filter_map(|index| Some(End::from(open.clients.at(index)?.1))).collect();
-                let (header, aggregate) = (Arc::clone(&open.header), applied.digest);
-                let key_epoch = promise.key_epoch;
-                self.making.insert(open.digest, applied.participants.count_ones());
-                out.push(Effect::Work(Job::MakePartial { key_epoch, header, aggregate, clients }));
             }
         }
     }
@@ -364,11 +287,7 @@ impl<C: Checks> Server<C> {
         let awaited = overdue.map(|open| open.awaited().1).unwrap_or_default();
         let left = |server: &RosterServer| {
             let is_awaited = server.peer != self.config.me && awaited.contains(&server.peer);
-            if is_awaited {
-                u64::MAX
-            } else {
-                self.silent.get(&server.peer).map_or(0, |silence| silence.left)
-            }
+            if is_awaited { u64::MAX } else { self.late.rounds_left(&server.peer) }
         };
         let mut linked: Vec<_> = all.iter().filter(is_linked).copied().collect();
         if linked.len() < floor {

@@ -9,6 +9,7 @@ use alloc::vec;
 
 use proptest::prelude::*;
 
+use super::promises::Promise;
 use super::*;
 use crate::bitmap::Bitmap;
 use crate::checks::Strict;
@@ -16,9 +17,10 @@ use crate::committee::tests::cast::{Cast, LOG, OTHER_LOG, Step, Without, complai
 use crate::committee::{BadSnapshot, Transition};
 use crate::id::{Counter, GroupId};
 use crate::key::PublicKey;
-use crate::machine::Abandonment;
-use crate::message::{self, Header, Previous};
+use crate::machine::{Abandonment, Report};
+use crate::message::{self, Disclaimer, Header, HeaderSignature, Partial, Previous};
 use crate::pad::End;
+use crate::refused::Refused;
 use crate::signed::Attributed;
 use crate::wire;
 
@@ -324,9 +326,9 @@ fn one_header_is_signed_per_round() {
     let mut other = header;
     other.nonce = [9; 32];
     assert_eq!(play.server.judge_header(&other), Err(Refused::AlreadyPromised));
-    play.server.signed = Some((LOG, Round(7)));
+    play.server.promises.signs_header(LOG, Round(7));
     assert_eq!(play.server.judge_header(&other), Err(Refused::AlreadyPromised), "nor of an earlier round");
-    play.server.signed = Some((OTHER_LOG, Round(0)));
+    play.server.promises.signs_header(OTHER_LOG, Round(0));
     assert_eq!(play.server.judge_header(&other), Err(Refused::AlreadyPromised), "nor of another log");
 }
 
@@ -491,7 +493,7 @@ fn a_round_with_a_partial_made_or_under_way_is_never_disclaimed() {
 
     let mut play = Play::at(Step::Live);
     let header = play.server.committee().open().unwrap().digest;
-    play.server.making.insert(header, 3);
+    play.server.promises.round_mut().1.insert(header, 3);
     let effects = play.commit(&Command::OpenRound(play.header()));
     assert!(!asks_to_disclaim(&effects) && disclaimers(&effects).is_empty());
 }
@@ -521,7 +523,7 @@ fn a_round_that_this_process_did_not_promise_is_not_disclaimed() {
     play.restart(Strict);
     assert!(!asks_to_disclaim(&play.commit(&Command::OpenRound(header))));
     assert!(!asks_to_disclaim(&play.go(Step::Live)));
-    assert!(play.server.disclaimers.is_empty());
+    assert!(play.server.promises.disclaimers().is_empty());
     // Without this server.
     let mut play = Play::at(Step::Enrolled);
     let departed = play.cast.servers[0].announce(2, Standing::Departed);
@@ -539,7 +541,7 @@ fn what_a_former_process_disclaimed_is_not_disclaimed_again() {
     let effects = play.commit(&Command::OpenRound(play.header()));
     assert!(asks_to_disclaim(&effects));
     play.restart(Strict);
-    assert!(play.server.disclaimers.is_empty());
+    assert!(play.server.promises.disclaimers().is_empty());
 }
 
 #[test]
@@ -897,7 +899,7 @@ fn without_round_rises_a_round_is_signed_twice() {
     let mut play = Play::with(Cast::new(), Without(Check::RoundRises));
     play.go(Step::Enrolled);
     let header = play.header();
-    play.server.signed = Some((LOG, header.round));
+    play.server.promises.signs_header(LOG, header.round);
     assert_eq!(play.server.judge_header(&header), Ok(()));
 }
 
@@ -1086,7 +1088,7 @@ fn requests_of_many_are_counted_and_forgotten_in_their_turn() {
 fn every_flaw_of_a_server_is_noticed() {
     type Change = (&'static str, fn(&mut Play));
     fn promise(play: &mut Play) -> &mut Promise {
-        play.server.promise.as_mut().unwrap()
+        play.server.promises.round_mut().0
     }
     fn disclaimer(header: Digest) -> Disclaimer {
         let signature = crate::key::Signature::default();
@@ -1107,20 +1109,20 @@ fn every_flaw_of_a_server_is_noticed() {
         }),
         ("a partial is made once", |play| {
             let header = promise(play).header;
-            play.server.making.insert(header, 2);
+            play.server.promises.round_mut().1.insert(header, 2);
         }),
         ("a disclaimed header is not promised again", |play| {
             let header = promise(play).header;
-            play.server.disclaimers.push_back(disclaimer(header));
+            play.server.promises.history_mut().0.push_back(disclaimer(header));
         }),
         ("old disclaimers are forgotten", |play| {
             let many = core::iter::repeat_n(disclaimer(Digest([9; 32])), DISCLAIMERS_KEPT + 1);
-            play.server.disclaimers.extend(many);
+            play.server.promises.history_mut().0.extend(many);
         }),
         ("old signatures of records are forgotten", |play| {
-            play.server.records_signed.extend((0..20).map(|round| (Round(round), Digest([9; 32]))));
+            play.server.promises.history_mut().1.extend((0..20).map(|round| (Round(round), Digest([9; 32]))));
         }),
-        ("only headers in the log are signed", |play| play.server.signed = Some((LOG, Round(9)))),
+        ("only headers in the log are signed", |play| play.server.promises.signs_header(LOG, Round(9))),
         ("an aggregate that waits is one of the last round", |play| {
             pending(play).aggregate.round = Round(9);
         }),
@@ -1136,8 +1138,8 @@ fn every_flaw_of_a_server_is_noticed() {
         ("both lists of what was asked are one", |play| {
             play.server.rate_limiter.answered().insert((PeerId([9; 32]), RequestKind::Records), 1);
         }),
-        ("whoever is present has registered", |play| play.server.followed = None),
-        ("the newest round is one of those counted", |play| play.server.rounds = 1),
+        ("whoever is present has registered", |play| play.server.follow(None)),
+        ("the newest round is one of those counted", |play| play.server.presence.corrupt_count()),
         ("nothing was seen in the future", |play| pending(play).received_at = Time::NEVER),
         ("a stopped server wants nothing", |play| {
             let since = play.server.now;

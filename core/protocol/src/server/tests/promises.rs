@@ -218,8 +218,7 @@ fn a_machine_that_was_talked_into_it_gets_nothing_from_the_key() {
     assert_eq!(first, 1);
     // As if a snapshot had moved it there: the state before, and the same opening again.
     play.server.restore(&before).unwrap();
-    play.server.promise = None;
-    play.server.signed = None;
+    play.server.promises = Promises::default();
     play.proposed.clear();
     play.commit(&Command::OpenRound(header));
     for step in [Step::Live, Step::Aggregated] {
@@ -296,10 +295,7 @@ fn two_records_of_one_round_are_not_signed() {
     assert!(!play.server.vouches_for(&kept));
     // Nor an older one than the process remembers.
     for round in 10..30 {
-        play.server.records_signed.insert(Round(round), Digest::default());
-        if play.server.records_signed.len() > RECORDS_SIGNED {
-            play.server.records_signed.pop_first();
-        }
+        play.server.promises.signs_record(Round(round), Digest::default());
     }
     assert!(!play.server.vouches_for(&kept));
 }

@@ -1,0 +1,266 @@
+//! What this process has signed and unblinded, so that it never contradicts itself.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::{DISCLAIMERS_KEPT, RECORDS_SIGNED};
+use crate::checks::{Check, Checks};
+use crate::committee::{Committee, OpenRound};
+use crate::id::{Digest, Epoch, LogId, PeerId, Round};
+use crate::machine::{Effect, Job, Outbox, Report};
+use crate::message::{Command, Disclaimer, Header, HeaderSignature, Message, Partial};
+use crate::pad::End;
+use crate::refused::Refused;
+use crate::signed::SignedRecord;
+
+#[derive(Debug, Default)]
+pub(super) struct Promises {
+    current: Option<Promise>,
+    /// Partials that are being made: how many participants each has, by header.
+    making: BTreeMap<Digest, u32>,
+    /// The last round whose header this process began to sign, and its log. Never forgotten.
+    signed: Option<(LogId, Round)>,
+    /// The newest records that this process began to sign, by round.
+    records_signed: BTreeMap<Round, Digest>,
+    /// Headers for which a disclaimer is being signed.
+    disclaiming: BTreeSet<Digest>,
+    /// The newest disclaimers, oldest first, for an aggregator that was away.
+    disclaimers: VecDeque<Disclaimer>,
+}
+
+/// Where the server stands with the open round.
+#[derive(Clone, Debug)]
+pub(super) struct Promise {
+    pub(super) header: Digest,
+    /// The result of validating it, as of the log position of the opening.
+    pub(super) verdict: Result<(), Refused>,
+    /// Of the bundle whose key the header lists.
+    pub(super) key_epoch: Epoch,
+    pub(super) signature: Option<HeaderSignature>,
+    pub(super) partial: Option<Box<Partial>>,
+    /// The keyring does not hold the key that the header lists, or has promised otherwise with it.
+    pub(super) withheld: bool,
+}
+
+impl Promises {
+    pub(super) fn current(&self) -> Option<&Promise> {
+        self.current.as_ref()
+    }
+
+    /// A round was opened. `verdict` is the result of validating its header.
+    pub(super) fn opened(
+        &mut self,
+        header: Digest,
+        verdict: Result<(), Refused>,
+        key_epoch: Epoch,
+    ) -> &mut Promise {
+        self.current.insert(Promise {
+            header,
+            verdict,
+            key_epoch,
+            signature: None,
+            partial: None,
+            withheld: false,
+        })
+    }
+
+    pub(super) fn finalized(&mut self) {
+        self.current = None;
+    }
+
+    /// Drops the current promise. With a snapshot's open round and a key, assumes the promise that the snapshot shows.
+    pub(super) fn restore(&mut self, round: Option<(&OpenRound, Epoch)>, me: &PeerId) {
+        self.current = None;
+        if let Some((open, key_epoch)) = round {
+            self.opened(open.digest, Ok(()), key_epoch).signature = open.signatures.get(me).cloned();
+        }
+    }
+
+    /// Refuses a second header of a signed round, and headers of earlier rounds or other logs.
+    pub(super) fn may_sign_header(&self, header: &Header, checks: &impl Checks) -> Result<(), Refused> {
+        let promised = self.signed.is_some_and(|(log, round)| {
+            if log == header.log {
+                round >= header.round && checks.enforce(Check::RoundRises)
+            } else {
+                checks.enforce(Check::PromiseKept)
+            }
+        });
+        if promised { Err(Refused::AlreadyPromised) } else { Ok(()) }
+    }
+
+    pub(super) fn signs_header(&mut self, log: LogId, round: Round) {
+        self.signed = Some((log, round));
+    }
+
+    pub(super) fn header_signed(&mut self, signature: HeaderSignature, out: &mut Outbox) {
+        let current = self.current.as_mut().filter(|promise| promise.header == signature.header);
+        if let Some(promise) = current.filter(|promise| !promise.withheld) {
+            let (round, header) = (signature.round, signature.header);
+            promise.signature = Some(signature.clone());
+            out.report(Report::HeaderSigned { round, header });
+            out.push(Effect::Propose(Command::SignHeader(signature)));
+        }
+    }
+
+    /// Proposes the partial of the open round, or has it made once.
+    pub(super) fn attempt_partial(&mut self, open: Option<&OpenRound>, out: &mut Outbox) {
+        let (Some(open), Some(promise)) = (open, &self.current) else { return };
+        let Some(applied) = &open.aggregate else { return };
+        match &promise.partial {
+            Some(partial) => {
+                out.push(Effect::Propose(Command::SubmitPartial(Partial::clone(partial))));
+            }
+            // Under load it takes longer than the wait for an answer.
+            None if self.making.contains_key(&open.digest) => {}
+            None => {
+                let disclaimed = self.disclaimers.iter().any(|kept| kept.header == open.digest);
+                assert!(!disclaimed, "no partial is made under a disclaimed header");
+                let participants = applied.participants.iter_ones();
+                let clients: Arc<[End]> =
+                    participants.filter_map(|index| Some(End::from(open.clients.at(index)?.1))).collect();
+                let (header, aggregate) = (Arc::clone(&open.header), applied.digest);
+                let key_epoch = promise.key_epoch;
+                self.making.insert(open.digest, applied.participants.count_ones());
+                out.push(Effect::Work(Job::MakePartial { key_epoch, header, aggregate, clients }));
+            }
+        }
+    }
+
+    /// `floor` is this server's participant floor, for the report.
+    pub(super) fn partial_made(&mut self, partial: Box<Partial>, floor: u32, out: &mut Outbox) {
+        let Some(participants) = self.making.remove(&partial.header) else { return };
+        out.report(Report::PartialMade {
+            log: partial.log,
+            round: partial.round,
+            header: partial.header,
+            aggregate: partial.aggregate,
+            participants,
+            floor,
+        });
+        if let Some(promise) = self.current.as_mut().filter(|promise| promise.header == partial.header) {
+            promise.partial = Some(partial.clone());
+            out.push(Effect::Propose(Command::SubmitPartial(*partial)));
+        }
+    }
+
+    /// Ends the promise of an abandoned round. If it was signed and no partial was made, none ever will be, and a disclaimer
+    /// tells the clients so. Only the process that promised can know that.
+    pub(super) fn abandoned(&mut self, out: &mut Outbox) {
+        if let Some(Promise {
+            header,
+            key_epoch,
+            signature: Some(signed),
+            partial: None,
+            withheld: false,
+            ..
+        }) = self.current.take()
+            && !self.making.contains_key(&header)
+        {
+            self.disclaiming.insert(header);
+            out.push(Effect::Work(Job::Disclaim { key_epoch, log: signed.log, round: signed.round, header }));
+        }
+    }
+
+    /// Keeps a signed disclaimer, and sends it to the aggregator if that is linked.
+    pub(super) fn disclaimed(
+        &mut self,
+        disclaimer: Disclaimer,
+        aggregator: Option<PeerId>,
+        out: &mut Outbox,
+    ) {
+        self.disclaiming.remove(&disclaimer.header);
+        if self.disclaimers.len() == DISCLAIMERS_KEPT {
+            self.disclaimers.pop_front();
+        }
+        self.disclaimers.push_back(disclaimer);
+        out.report(Report::Disclaimed { round: disclaimer.round, header: disclaimer.header });
+        if let Some(aggregator) = aggregator {
+            out.send(aggregator, &Message::Disclaimed { disclaimers: [disclaimer].into() });
+        }
+    }
+
+    pub(super) fn disclaimers(&self) -> Vec<Disclaimer> {
+        self.disclaimers.iter().copied().collect()
+    }
+
+    pub(super) fn is_disclaiming(&self) -> bool {
+        !self.disclaiming.is_empty()
+    }
+
+    /// The keyring has refused a job under this header.
+    pub(super) fn withheld(&mut self, header: Digest) {
+        self.making.remove(&header);
+        self.disclaiming.remove(&header);
+        if let Some(promise) = self.current.as_mut().filter(|promise| promise.header == header) {
+            promise.withheld = true;
+        }
+    }
+
+    pub(super) fn key_forgotten(&mut self) {
+        self.making.clear();
+        if let Some(promise) = &mut self.current {
+            promise.withheld = true;
+        }
+    }
+
+    /// Whether this process has signed another record of the same round.
+    pub(super) fn contradicts(&self, kept: &SignedRecord) -> bool {
+        self.records_signed.get(&kept.record.round).is_some_and(|signed| *signed != kept.digest)
+    }
+
+    /// False for a record that contradicts a signed one, or is too old to tell.
+    pub(super) fn may_sign_record(&self, kept: &SignedRecord) -> bool {
+        let oldest =
+            self.records_signed.keys().next().filter(|_| self.records_signed.len() >= RECORDS_SIGNED);
+        oldest.is_none_or(|oldest| *oldest <= kept.record.round) && !self.contradicts(kept)
+    }
+
+    pub(super) fn signs_record(&mut self, round: Round, record: Digest) {
+        self.records_signed.insert(round, record);
+        if self.records_signed.len() > RECORDS_SIGNED {
+            self.records_signed.pop_first();
+        }
+    }
+
+    pub(super) fn check<C: Checks>(&self, committee: &Committee<C>) {
+        if let Some(promise) = &self.current {
+            let open = committee.open().is_none_or(|open| open.digest == promise.header);
+            assert!(open, "the promise is about the open round");
+            let signed = promise.signature.iter().all(|signature| signature.header == promise.header);
+            assert!(signed, "the signature is under the promised header");
+            let given = promise.partial.iter().all(|partial| partial.header == promise.header);
+            assert!(given, "the partial is under the promised header");
+            let once = promise.partial.is_none() || !self.making.contains_key(&promise.header);
+            assert!(once, "a partial is made once");
+        }
+        for disclaimer in &self.disclaimers {
+            let made = self.making.contains_key(&disclaimer.header)
+                || self.current.as_ref().is_some_and(|promise| {
+                    promise.header == disclaimer.header
+                        && (promise.verdict.is_ok() || promise.partial.is_some())
+                });
+            assert!(!made, "a disclaimed header is not promised again");
+        }
+        assert!(self.disclaimers.len() <= DISCLAIMERS_KEPT, "old disclaimers are forgotten");
+        assert!(self.records_signed.len() <= RECORDS_SIGNED, "old signatures of records are forgotten");
+        let signed = self.signed.filter(|(log, _)| committee.log() == Some(*log));
+        assert!(
+            signed.is_none_or(|(_, round)| round <= committee.opened()),
+            "only headers in the log are signed"
+        );
+    }
+}
+
+/// Lets tests break the invariants.
+#[cfg(test)]
+impl Promises {
+    pub(super) fn round_mut(&mut self) -> (&mut Promise, &mut BTreeMap<Digest, u32>) {
+        (self.current.as_mut().expect("a round is open"), &mut self.making)
+    }
+
+    pub(super) fn history_mut(&mut self) -> (&mut VecDeque<Disclaimer>, &mut BTreeMap<Round, Digest>) {
+        (&mut self.disclaimers, &mut self.records_signed)
+    }
+}
