@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::{Discriminant, discriminant};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use proptest::prelude::*;
@@ -23,6 +24,11 @@ use zipnet_core::server::{self, Server};
 use zipnet_core::slot::{SlotContent, read_slots};
 use zipnet_core::time::Time;
 use zipnet_core::wire;
+
+use crate::roles::cast::Cast;
+
+/// Supplies the settings that these tests do not vary.
+static DEFAULTS: LazyLock<Cast> = LazyLock::new(Cast::new);
 
 const LOG: LogId = LogId([0x10; 32]);
 const INSTANCE: UniqueId = UniqueId([0x40; 32]);
@@ -133,23 +139,18 @@ fn node(place: usize, start: u8, everybody: &[PeerId]) -> Node {
         floors,
         seed,
     );
-    let (me, resend) = (everybody[place], Duration::from_secs(1));
+    let me = everybody[place];
     let machine = match role(place) {
         Role::Server => {
             let config = server::Config {
                 committee: committee::Config { instance: INSTANCE, group: GROUP, params: params() },
                 me,
-                floors: floors.unwrap(),
                 round_period: Duration::from_secs(5),
                 round_deadline: Duration::from_secs(15),
-                aggregator: None,
-                gates_clients: false,
                 first_round_voters: SERVERS,
-                resend,
                 rekey_after: Duration::from_secs(120),
                 key_age_max: Duration::from_secs(180),
-                partial_budget: Duration::from_secs(2),
-                stop_budget: Duration::from_secs(4),
+                ..DEFAULTS.server_config()
             };
             Machine::Server(Box::new(Server::new(config, Strict, seed)))
         }
@@ -157,14 +158,8 @@ fn node(place: usize, start: u8, everybody: &[PeerId]) -> Node {
             let config = aggregator::Config {
                 me,
                 instance: INSTANCE,
-                epoch: Epoch(1),
                 params: params(),
-                pins: vec![],
-                bootstrap: vec![],
-                believed: aggregator::Believed::default(),
-                fold_deadline: Duration::from_secs(2),
-                resend,
-                expire_after: Duration::from_secs(60),
+                ..DEFAULTS.aggregator_config()
             };
             Machine::Aggregator(Box::new(Aggregator::new(config, Strict)))
         }
@@ -172,16 +167,12 @@ fn node(place: usize, start: u8, everybody: &[PeerId]) -> Node {
             let config = client::Config {
                 me,
                 instance: INSTANCE,
-                epoch: Epoch(1),
-                pins: vec![],
                 min_servers: Some(2),
-                gates_servers: false,
-                cadence: 1,
                 params: params(),
                 queue_max: 16,
-                resend,
                 rekey_after: Duration::from_secs(150),
                 key_age_max: Duration::from_secs(210),
+                ..DEFAULTS.client_config()
             };
             Machine::Client(Box::new(Client::new(config, Strict)))
         }

@@ -295,8 +295,7 @@ impl Example {
             let mut people: Vec<_> = (0..count)
                 .map(|number| {
                     let (seed, secret) = round_secret(&format!("{kind} {number}"));
-                    let node = NodeSecret::from_bytes(UniqueId::from_text(&format!("{kind} {number}")).0);
-                    (seed, Identity::from_secret(&node), secret)
+                    (seed, sample::identity(&format!("{kind} {number}")), secret)
                 })
                 .collect();
             people.sort_by_key(|(_, identity, _)| identity.peer());
@@ -471,12 +470,12 @@ fn rounds() {
 
 #[test]
 fn wire() {
-    let node = Identity::from_secret(&NodeSecret::from_bytes(UniqueId::from_text("server 0").0));
+    let node = sample::identity("server 0");
     let (_, round) = round_secret("server 0");
     let bundle = bundle(&node, &round, Role::Server, 5);
     let booted = {
         let mut booted = bundle.clone();
-        let boot = Identity::from_secret(&NodeSecret::from_bytes(UniqueId::from_text("a boot").0));
+        let boot = sample::identity("a boot");
         let signature = boot.sign(&booted.boot_digest());
         booted.boot = Some(Boot { key: boot.peer().0, signature });
         booted.signature = node.sign(&booted.digest());

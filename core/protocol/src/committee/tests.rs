@@ -81,8 +81,7 @@ fn a_header_that_does_not_fit_opens_no_round() {
 fn a_departed_server_is_in_no_roster() {
     let mut stage = Stage::at(Step::Enrolled);
     let before = stage.cast.header(&stage.machine);
-    let departure = stage.cast.servers[1].announce(2, Standing::Departed);
-    stage.accepts(&Command::DepartServer(departure));
+    stage.announce(1, 2, Standing::Departed);
     stage.refuses("the roster of before", Refused::WrongRoster, &Command::OpenRound(before));
     let header = stage.cast.header(&stage.machine);
     assert_eq!(header.servers.len(), 2);
@@ -203,8 +202,7 @@ fn a_header_names_the_aggregator_of_the_log_and_only_that_one_folds() {
     // The approval of another one gives up the round that names the one before, unless that one has folded it.
     let rival = stage.cast.rival.bundle.clone();
     for server in [0, 1] {
-        let approval = stage.cast.servers[server].approve(&rival);
-        stage.accepts(&Command::ApproveAggregator(approval));
+        stage.approve(server, &rival);
     }
     assert!(stage.machine.open().is_none());
     aggregate.round = Round(9);
@@ -212,8 +210,7 @@ fn a_header_names_the_aggregator_of_the_log_and_only_that_one_folds() {
 
     let mut folded = Stage::at(Step::Aggregated);
     for server in [0, 1] {
-        let approval = folded.cast.servers[server].approve(&rival);
-        folded.accepts(&Command::ApproveAggregator(approval));
+        folded.approve(server, &rival);
     }
     folded.take(Step::Finalized);
     assert_eq!(folded.machine.records().len(), 1, "what was folded is unblinded");
@@ -223,12 +220,8 @@ fn a_header_names_the_aggregator_of_the_log_and_only_that_one_folds() {
 fn retired_voters_have_no_word_in_approvals_and_testimonies() {
     let mut stage = Stage::at(Step::Registered);
     let gone = stage.cast.server(2);
-    for command in [
-        Command::RetireServer(stage.cast.servers[2].announce(2, Standing::Leaving)),
-        Command::DepartServer(stage.cast.servers[2].announce(3, Standing::Departed)),
-    ] {
-        stage.accepts(&command);
-    }
+    stage.announce(2, 2, Standing::Leaving);
+    stage.announce(2, 3, Standing::Departed);
     assert!(stage.machine.retired().contains(&gone) && stage.machine.voters().contains(&gone));
     let bundle = stage.cast.aggregator.bundle.clone();
     let approval = stage.cast.servers[2].approve(&bundle);
@@ -237,11 +230,9 @@ fn retired_voters_have_no_word_in_approvals_and_testimonies() {
     let testimony = stage.cast.servers[2].testify(witness, 1);
     stage.refuses("its testimony", Refused::NotVoter, &Command::TestifyDead(testimony));
     // Nor does it count for what is a majority: of the two that are left, both must approve.
-    let approval = stage.cast.servers[0].approve(&bundle);
-    stage.accepts(&Command::ApproveAggregator(approval));
+    stage.approve(0, &bundle);
     assert!(stage.machine.aggregator().is_none());
-    let approval = stage.cast.servers[1].approve(&bundle);
-    stage.accepts(&Command::ApproveAggregator(approval));
+    stage.approve(1, &bundle);
     assert_eq!(stage.machine.aggregator(), Some(&bundle));
 }
 
@@ -599,16 +590,12 @@ fn a_server_registers_with_fresh_keys_by_its_own_word() {
 #[test]
 fn who_leaves_for_good_does_not_register_again() {
     let mut stage = Stage::at(Step::Registered);
-    let farewell = stage.cast.servers[0].announce(2, Standing::Leaving);
-    stage.accepts(&Command::RetireServer(farewell));
-    stage.cast.servers[0].renew(2);
-    let again = stage.cast.servers[0].register(3);
+    stage.announce(0, 2, Standing::Leaving);
+    let again = stage.cast.servers[0].register_anew(2, 3);
     stage.refuses("while leaving", Refused::Retired, &again);
     stage.cast.servers[0].bundle.epoch = Epoch(1);
-    let departure = stage.cast.servers[0].announce(3, Standing::Departed);
-    stage.accepts(&Command::DepartServer(departure));
-    stage.cast.servers[0].renew(3);
-    let again = stage.cast.servers[0].register(4);
+    stage.announce(0, 3, Standing::Departed);
+    let again = stage.cast.servers[0].register_anew(3, 4);
     stage.refuses("after that", Refused::Retired, &again);
 }
 
@@ -633,8 +620,7 @@ fn a_server_departs_by_its_own_word() {
     let again = stage.cast.servers[0].announce(3, Standing::Departed);
     stage.refuses("again", Refused::Duplicate, &Command::DepartServer(again));
     assert!(!stage.machine.servers()[&stage.cast.server(0)].takes_part());
-    stage.cast.servers[0].renew(2);
-    let back = stage.cast.servers[0].register(3);
+    let back = stage.cast.servers[0].register_anew(2, 3);
     stage.accepts(&back);
     assert_eq!(stage.machine.roster().len(), 3);
 }
@@ -650,8 +636,7 @@ fn a_server_retires_by_its_own_word() {
     stage.refuses("again", Refused::Duplicate, &Command::RetireServer(again));
     assert_eq!(stage.machine.roster().len(), 3, "a leaving server serves on until it departs");
     assert_eq!(stage.machine.farewells().iter().collect::<Vec<_>>(), [&word]);
-    let departure = stage.cast.servers[0].announce(3, Standing::Departed);
-    let reports = stage.accepts(&Command::DepartServer(departure));
+    let reports = stage.announce(0, 3, Standing::Departed);
     let [Transition::ServerDeparted { .. }, Transition::ServerRetired { server, forced: false }] =
         reports[..]
     else {
@@ -664,10 +649,8 @@ fn a_server_retires_by_its_own_word() {
 #[test]
 fn a_departed_server_may_still_retire() {
     let mut stage = Stage::at(Step::Registered);
-    let departure = stage.cast.servers[0].announce(2, Standing::Departed);
-    stage.accepts(&Command::DepartServer(departure));
-    let word = stage.cast.servers[0].announce(3, Standing::Leaving);
-    let reports = stage.accepts(&Command::RetireServer(word));
+    stage.announce(0, 2, Standing::Departed);
+    let reports = stage.announce(0, 3, Standing::Leaving);
     assert!(matches!(reports[..], [Transition::ServerRetired { forced: false, .. }]));
 }
 
@@ -688,8 +671,7 @@ fn most_of_the_others_retire_a_dead_server() {
     ];
     only_right(&mut stage, &testimony, Command::TestifyDead, wrong);
     stage.refuses("again", Refused::Duplicate, &Command::TestifyDead(testimony));
-    let testimony = stage.cast.servers[1].testify(dead, 1);
-    let reports = stage.accepts(&Command::TestifyDead(testimony));
+    let reports = stage.testify(1, dead);
     let [Transition::ServerTestified { witness, .. }, Transition::ServerRetired { server, forced: true }] =
         reports[..]
     else {
@@ -697,8 +679,7 @@ fn most_of_the_others_retire_a_dead_server() {
     };
     assert_eq!((server, witness), (dead, stage.cast.server(1)));
     assert!(stage.machine.farewells().is_empty(), "it did not say so itself");
-    stage.cast.servers[2].renew(2);
-    let back = stage.cast.servers[2].register(2);
+    let back = stage.cast.servers[2].register_anew(2, 2);
     stage.refuses("back from the dead", Refused::Retired, &back);
 }
 
@@ -706,10 +687,8 @@ fn most_of_the_others_retire_a_dead_server() {
 fn a_registration_voids_what_was_testified_before() {
     let mut stage = Stage::at(Step::Registered);
     let dead = stage.cast.server(2);
-    let testimony = stage.cast.servers[0].testify(dead, 1);
-    stage.accepts(&Command::TestifyDead(testimony));
-    stage.cast.servers[2].renew(2);
-    let back = stage.cast.servers[2].register(2);
+    stage.testify(0, dead);
+    let back = stage.cast.servers[2].register_anew(2, 2);
     stage.accepts(&back);
     let late = stage.cast.servers[1].testify(dead, 1);
     stage.refuses("of old keys", Refused::StaleEpoch, &Command::TestifyDead(late));
@@ -724,16 +703,13 @@ fn the_word_of_a_former_voter_does_not_retire() {
     stage.go(Step::Registered);
     let dead = stage.cast.server(2);
     for witness in [3, 4] {
-        let testimony = stage.cast.servers[witness].testify(dead, 1);
-        stage.accepts(&Command::TestifyDead(testimony));
+        stage.testify(witness, dead);
     }
     let fewer = stage.cast.voters();
     stage.machine.set_voters(fewer);
-    let testimony = stage.cast.servers[0].testify(dead, 1);
-    let reports = stage.accepts(&Command::TestifyDead(testimony));
+    let reports = stage.testify(0, dead);
     assert!(matches!(reports[..], [Transition::ServerTestified { .. }]));
-    let testimony = stage.cast.servers[1].testify(dead, 1);
-    let reports = stage.accepts(&Command::TestifyDead(testimony));
+    let reports = stage.testify(1, dead);
     assert!(matches!(reports[..], [_, Transition::ServerRetired { forced: true, .. }]));
 }
 
@@ -755,8 +731,7 @@ fn most_servers_approve_the_aggregator() {
     only_right(&mut stage, &approval, Command::ApproveAggregator, wrong);
     stage.refuses("again", Refused::Duplicate, &Command::ApproveAggregator(approval));
     assert!(stage.machine.aggregator().is_none());
-    let approval = stage.cast.servers[1].approve(&bundle);
-    let reports = stage.accepts(&Command::ApproveAggregator(approval));
+    let reports = stage.approve(1, &bundle);
     assert!(matches!(reports[..], [Transition::AggregatorRegistered { .. }]));
     assert_eq!(stage.machine.aggregator(), Some(&bundle));
     let late = stage.cast.servers[2].approve(&bundle);
@@ -768,14 +743,12 @@ fn a_newer_bundle_replaces_that_of_the_aggregator() {
     let mut stage = Stage::at(Step::Approved);
     let first = stage.cast.aggregator.bundle.clone();
     let third = stage.cast.aggregator.renew(3);
-    let approval = stage.cast.servers[0].approve(&third);
-    stage.accepts(&Command::ApproveAggregator(approval));
+    stage.approve(0, &third);
     let second = stage.cast.aggregator.renew(2);
     let approval = stage.cast.servers[1].approve(&second);
     stage.refuses("older than a candidate", Refused::StaleEpoch, &Command::ApproveAggregator(approval));
     assert_eq!(stage.machine.aggregator(), Some(&first));
-    let approval = stage.cast.servers[1].approve(&third);
-    stage.accepts(&Command::ApproveAggregator(approval));
+    stage.approve(1, &third);
     assert_eq!(stage.machine.aggregator(), Some(&third));
     let approval = stage.cast.servers[1].approve(&second);
     stage.refuses("older than the present", Refused::StaleEpoch, &Command::ApproveAggregator(approval));
@@ -786,8 +759,7 @@ fn approvals_of_a_replaced_aggregator_do_not_bring_it_back() {
     let mut stage = Stage::at(Step::Approved);
     let rival = stage.cast.rival.bundle.clone();
     for server in 0..2 {
-        let approval = stage.cast.servers[server].approve(&rival);
-        stage.accepts(&Command::ApproveAggregator(approval));
+        stage.approve(server, &rival);
     }
     assert_eq!(stage.machine.aggregator(), Some(&rival));
     let old = stage.cast.aggregator.bundle.clone();
@@ -795,8 +767,7 @@ fn approvals_of_a_replaced_aggregator_do_not_bring_it_back() {
     stage.refuses("said before", Refused::Duplicate, &Command::ApproveAggregator(approval));
     let back = stage.cast.aggregator.renew(2);
     for server in 0..2 {
-        let approval = stage.cast.servers[server].approve(&back);
-        stage.accepts(&Command::ApproveAggregator(approval));
+        stage.approve(server, &back);
     }
     assert_eq!(stage.machine.aggregator(), Some(&back));
 }
@@ -918,13 +889,11 @@ fn a_refused_client_is_out_and_stays_out_for_a_while() {
     };
     let barred = batch(&mut stage);
     stage.refuses("at once", Refused::Barred, &barred);
-    let withdrawal = stage.cast.servers[0].refuse(3, &client, false);
-    stage.accepts(&Command::RefuseClient(withdrawal));
+    stage.refuse_client(0, 3, &client, false);
     stage.refuses("after the withdrawal", Refused::Barred, &barred);
     for _ in 0..BARRED_ROUNDS {
         stage.refuses("some rounds later", Refused::Barred, &barred);
-        let header = stage.cast.header(&stage.machine);
-        stage.accepts(&Command::OpenRound(header));
+        stage.open_next();
     }
     stage.accepts(&barred);
 }
@@ -936,17 +905,13 @@ fn a_refusal_holds_until_its_server_withdraws_renews_or_leaves() {
             let client = stage.cast.clients[0].bundle.clone();
             Command::RefuseClient(stage.cast.servers[0].refuse(2, &client, false))
         },
-        |stage| {
-            stage.cast.servers[0].renew(2);
-            stage.cast.servers[0].register(2)
-        },
+        |stage| stage.cast.servers[0].register_anew(2, 2),
         |stage| Command::DepartServer(stage.cast.servers[0].announce(2, Standing::Departed)),
     ];
     for end in ends {
         let mut stage = Stage::at(Step::Enrolled);
         let client = stage.cast.clients[0].bundle.clone();
-        let refusal = stage.cast.servers[0].refuse(1, &client, true);
-        stage.accepts(&Command::RefuseClient(refusal));
+        stage.refuse_client(0, 1, &client, true);
         stage.machine.state.barred.clear();
         assert!(stage.machine.is_barred(&client.peer));
         let command = end(&mut stage);
@@ -958,8 +923,7 @@ fn a_refusal_holds_until_its_server_withdraws_renews_or_leaves() {
 #[test]
 fn a_departed_server_refuses_nobody() {
     let mut stage = Stage::at(Step::Enrolled);
-    let departure = stage.cast.servers[0].announce(2, Standing::Departed);
-    stage.accepts(&Command::DepartServer(departure));
+    stage.announce(0, 2, Standing::Departed);
     let client = stage.cast.clients[0].bundle.clone();
     let refusal = stage.cast.servers[0].refuse(1, &client, true);
     stage.refuses("departed", Refused::NotRegistered, &Command::RefuseClient(refusal));
@@ -969,17 +933,13 @@ fn a_departed_server_refuses_nobody() {
 fn bars_that_are_over_are_forgotten() {
     let mut stage = Stage::at(Step::Enrolled);
     let [first, second] = [0, 1].map(|client| stage.cast.clients[client].bundle.clone());
-    let refusal = stage.cast.servers[0].refuse(1, &first, true);
-    stage.accepts(&Command::RefuseClient(refusal));
-    let withdrawal = stage.cast.servers[0].refuse(2, &first, false);
-    stage.accepts(&Command::RefuseClient(withdrawal));
+    stage.refuse_client(0, 1, &first, true);
+    stage.refuse_client(0, 2, &first, false);
     for _ in 0..BARRED_ROUNDS {
-        let header = stage.cast.header(&stage.machine);
-        stage.accepts(&Command::OpenRound(header));
+        stage.open_next();
     }
     assert!(!stage.machine.is_barred(&first.peer));
-    let refusal = stage.cast.servers[0].refuse(3, &second, true);
-    stage.accepts(&Command::RefuseClient(refusal));
+    stage.refuse_client(0, 3, &second, true);
     assert_eq!(stage.machine.state.barred.keys().collect::<Vec<_>>(), [&second.peer]);
 }
 
@@ -1010,8 +970,7 @@ fn one_server_refuses_a_quarter_of_the_registry_or_sixteen() {
     crowd(&mut stage, 40);
     let me = stage.cast.server(0);
     for (client, counter) in registered(&stage).iter().zip(1..=16) {
-        let refusal = stage.cast.servers[0].refuse(counter, client, true);
-        let reports = stage.accepts(&Command::RefuseClient(refusal));
+        let reports = stage.refuse_client(0, counter, client, true);
         let [Transition::ClientsChanged { .. }, Transition::ClientRefused { server, client: refused }] =
             reports[..]
         else {
@@ -1026,29 +985,24 @@ fn one_server_refuses_a_quarter_of_the_registry_or_sixteen() {
 
     // Neither withdrawals nor new keys make room at once: whoever was refused may not come back yet.
     let first = stage.machine.refused_by(&me).next().copied().expect("there are some");
-    let withdrawal = stage.cast.servers[0].refuse(17, &Bundle { peer: first, ..seventeenth }, false);
-    let reports = stage.accepts(&Command::RefuseClient(withdrawal));
+    let reports = stage.refuse_client(0, 17, &Bundle { peer: first, ..seventeenth }, false);
     assert!(
         matches!(reports[..], [Transition::RefusalWithdrawn { server, client }] if (server, client) == (me, first))
     );
     let one_more = stage.cast.servers[0].refuse(18, &seventeenth, true);
     stage.refuses("after a withdrawal", Refused::TooMany, &Command::RefuseClient(one_more));
-    stage.cast.servers[0].renew(2);
-    let registration = stage.cast.servers[0].register(2);
+    let registration = stage.cast.servers[0].register_anew(2, 2);
     stage.accepts(&registration);
     assert_eq!(stage.machine.refused_by(&me).count(), 0);
     stage.refuses("after new keys", Refused::TooMany, &Command::RefuseClient(one_more));
 
     // Another server has its own room, and that of the first one comes back with the end of the bars.
-    let other = stage.cast.servers[1].refuse(1, &seventeenth, true);
-    stage.accepts(&Command::RefuseClient(other));
+    stage.refuse_client(1, 1, &seventeenth, true);
     for _ in 0..BARRED_ROUNDS {
-        let header = stage.cast.header(&stage.machine);
-        stage.accepts(&Command::OpenRound(header));
+        stage.open_next();
     }
     let next = registered(&stage)[0].clone();
-    let one_more = stage.cast.servers[0].refuse(18, &next, true);
-    stage.accepts(&Command::RefuseClient(one_more));
+    stage.refuse_client(0, 18, &next, true);
 }
 
 #[test]
@@ -1060,8 +1014,7 @@ fn a_larger_registry_makes_room_for_more_refusals() {
     {
         let client = registered(&stage)[0].clone();
         counter += 1;
-        let refusal = stage.cast.servers[0].refuse(counter, &client, true);
-        stage.accepts(&Command::RefuseClient(refusal));
+        stage.refuse_client(0, counter, &client, true);
     }
     assert_eq!((counter, stage.machine.clients().len()), (20, 80));
     let client = registered(&stage)[0].clone();
@@ -1074,15 +1027,13 @@ fn what_is_left_of_refusals_does_not_keep_rounds_from_being_opened() {
     let mut stage = Stage::at(Step::Enrolled);
     let all = registered(&stage);
     for (client, counter) in all.iter().zip(1..) {
-        let refusal = stage.cast.servers[0].refuse(counter, client, true);
-        stage.accepts(&Command::RefuseClient(refusal));
+        stage.refuse_client(0, counter, client, true);
     }
     assert!(stage.machine.clients().is_empty());
     let batch = stage.cast.aggregator.batch(2, vec![all[0].clone()], vec![]);
     stage.refuses("refused", Refused::Barred, &Command::ChangeClients(batch.clone()));
     for (client, counter) in all.iter().zip(4..) {
-        let withdrawal = stage.cast.servers[0].refuse(counter, client, false);
-        stage.accepts(&Command::RefuseClient(withdrawal));
+        stage.refuse_client(0, counter, client, false);
     }
     // No round can be opened, so none would ever end a bar.
     stage.accepts(&Command::ChangeClients(batch));
@@ -1103,8 +1054,7 @@ fn a_signature_leaves_out_no_more_than_a_server_may_refuse() {
     stage.refuses("seventeen of twenty", Refused::TooMany, &Command::SignHeader(greedy));
     // Whom the server refuses since the opening counts as well, and only once.
     for (client, counter) in registered(&stage)[..2].iter().zip(1..) {
-        let refusal = stage.cast.servers[0].refuse(counter, client, true);
-        stage.accepts(&Command::RefuseClient(refusal));
+        stage.refuse_client(0, counter, client, true);
     }
     let greedy = stage.cast.servers[0].sign_header(&header, &all[2..]);
     stage.refuses("two and fifteen", Refused::TooMany, &Command::SignHeader(greedy));
@@ -1116,8 +1066,7 @@ fn a_signature_leaves_out_no_more_than_a_server_may_refuse() {
 fn a_round_is_not_opened_for_fewer_clients_than_its_floor_once_some_are_refused() {
     let mut stage = Stage::at(Step::Enrolled);
     for (client, counter) in registered(&stage)[..2].iter().zip(1..) {
-        let refusal = stage.cast.servers[0].refuse(counter, client, true);
-        stage.accepts(&Command::RefuseClient(refusal));
+        stage.refuse_client(0, counter, client, true);
     }
     let header = stage.cast.header(&stage.machine);
     assert_eq!((header.clients.count, header.min_participants), (1, 2));
@@ -1237,10 +1186,7 @@ fn abandoned(reports: &[Transition]) -> Vec<(Abandonment, Vec<PeerId>)> {
 fn an_opening_abandons_the_open_round_and_says_what_was_missing() {
     let mut stage = Stage::at(Step::Opened);
     let missing = |stage: &Stage, from: usize| stage.cast.voters().into_iter().skip(from).collect::<Vec<_>>();
-    let reopen = |stage: &mut Stage| {
-        let header = stage.cast.header(&stage.machine);
-        abandoned(&stage.accepts(&Command::OpenRound(header)))
-    };
+    let reopen = |stage: &mut Stage| abandoned(&stage.open_next());
     let signature = stage.cast.next(&stage.machine, Step::Live).unwrap();
     stage.accepts(&signature);
     assert_eq!(reopen(&mut stage), [(Abandonment::Unsigned, missing(&stage, 1))]);
@@ -1262,10 +1208,7 @@ fn who_leaves_or_renews_before_its_partial_ends_the_round() {
         |stage, server| {
             vec![Command::DepartServer(stage.cast.servers[server].announce(2, Standing::Departed))]
         },
-        |stage, server| {
-            stage.cast.servers[server].renew(2);
-            vec![stage.cast.servers[server].register(2)]
-        },
+        |stage, server| vec![stage.cast.servers[server].register_anew(2, 2)],
         |stage, server| {
             let dead = stage.cast.server(server);
             let others = (0..3).filter(|other| *other != server);
@@ -1394,18 +1337,14 @@ fn one_voter_does_not_keep_an_aggregator_out() {
     let mut stage = Stage::at(Step::Enrolled);
     for number in 0..CANDIDATES_MAX {
         let bundle = Member::new(&format!("candidate {number}"), Role::Aggregator, None).bundle;
-        let approval = stage.cast.servers[2].approve(&bundle);
-        stage.accepts(&Command::ApproveAggregator(approval));
+        stage.approve(2, &bundle);
     }
     let rival = stage.cast.rival.bundle.clone();
-    let approval = stage.cast.servers[0].approve(&rival);
-    stage.accepts(&Command::ApproveAggregator(approval));
+    stage.approve(0, &rival);
     for honest in 0..2 {
         let culprit = stage.cast.server(2);
-        let testimony = stage.cast.servers[honest].testify(culprit, 1);
-        stage.accepts(&Command::TestifyDead(testimony));
+        stage.testify(honest, culprit);
     }
-    let approval = stage.cast.servers[1].approve(&rival);
-    stage.accepts(&Command::ApproveAggregator(approval));
+    stage.approve(1, &rival);
     assert_eq!(stage.machine.aggregator().map(|known| known.peer), Some(rival.peer));
 }

@@ -165,12 +165,44 @@ impl<C: Checks> Play<C> {
     fn go(&mut self, step: Step) -> Vec<Effect> {
         let mut effects = self.settle();
         for step in Step::ALL.into_iter().filter(|each| *each <= step) {
-            while let Some(command) = self.cast.next(self.server.committee(), step) {
-                effects.extend(self.commit(&command));
-                effects.extend(self.settle());
-            }
+            effects.extend(self.take(step));
         }
         effects
+    }
+
+    /// Takes this step alone.
+    fn take(&mut self, step: Step) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        while let Some(command) = self.cast.next(self.server.committee(), step) {
+            effects.extend(self.commit(&command));
+            effects.extend(self.settle());
+        }
+        effects
+    }
+
+    /// Commits the next command of an honest run towards this step.
+    fn commit_next(&mut self, step: Step) -> Vec<Effect> {
+        let command = self.cast.next(self.server.committee(), step).expect("the step is not complete");
+        self.commit(&command)
+    }
+
+    fn depart(&mut self, server: usize) {
+        let departure = self.cast.servers[server].announce(2, Standing::Departed);
+        self.commit(&Command::DepartServer(departure));
+    }
+
+    fn open_next(&mut self) -> Vec<Effect> {
+        self.commit(&Command::OpenRound(self.header()))
+    }
+
+    fn open(&self) -> committee::OpenRound {
+        self.server.committee().open().expect("a round is open").clone()
+    }
+
+    fn sign_header(&mut self, server: usize) {
+        let header = self.open().header;
+        let signature = self.cast.servers[server].sign_header(&header, &[]);
+        self.commit(&Command::SignHeader(signature));
     }
 
     /// The next header of an honest leader.
@@ -211,6 +243,19 @@ impl<C: Checks> Play<C> {
         self.proposed.clear();
         self.connect();
     }
+}
+
+fn enrolled_without(check: Check) -> Play<Without> {
+    let mut play = Play::with(Cast::new(), Without(check));
+    play.go(Step::Enrolled);
+    play
+}
+
+/// Asserts how many reports among the effects match a pattern.
+macro_rules! assert_reported {
+    ($count:expr, $effects:expr, $($pattern:tt)+) => {
+        assert_eq!(reports(&$effects).iter().filter(|report| matches!(report, $($pattern)+)).count(), $count)
+    };
 }
 
 fn reports(effects: &[Effect]) -> Vec<&Report> {
@@ -290,25 +335,20 @@ fn a_declined_header_gets_neither_signature_nor_partial() {
     let mut header = play.header();
     header.previous.state = Digest([9; 32]);
     let effects = play.commit(&Command::OpenRound(header));
-    let declined =
-        |report: &&Report| matches!(report, Report::HeaderDeclined { reason: Refused::WrongPrevious, .. });
-    assert_eq!(reports(&effects).into_iter().filter(declined).count(), 1);
+    assert_reported!(1, effects, Report::HeaderDeclined { reason: Refused::WrongPrevious, .. });
     assert!(play.proposed.is_empty());
     // Even if somebody signs in its name.
     while let Some(command) = play.cast.next(play.server.committee(), Step::Live) {
         play.commit(&command);
     }
-    let aggregate = play.cast.next(play.server.committee(), Step::Aggregated).unwrap();
-    play.commit(&aggregate);
+    play.commit_next(Step::Aggregated);
     assert!(play.proposed.is_empty());
 }
 
 #[test]
 fn the_verdict_is_about_the_position_of_the_opening() {
     let mut play = Play::at(Step::Enrolled);
-    let header = play.header();
-    let effects = play.commit(&Command::OpenRound(header));
-    assert_eq!(kinds(&effects), ["sign-header"]);
+    assert_eq!(kinds(&play.open_next()), ["sign-header"]);
     play.proposed.clear();
     let client = play.cast.clients[0].bundle.clone();
     let refusal = play.cast.servers[1].refuse(1, &client, true);
@@ -340,23 +380,19 @@ fn rounds_of_a_former_process_are_history() {
     play.restart(Strict);
     assert_eq!((play.server.rounds(), play.server.newest()), (0, None));
     // A round of the others goes on meanwhile, under the header of the former process.
-    let effects = play.commit(&Command::OpenRound(play.header()));
+    let effects = play.open_next();
     assert!(reports(&effects).is_empty(), "{effects:?}");
     let effects = play.settle();
-    let registered =
-        |report: &&Report| matches!(report, Report::Applied(Transition::ServerRegistered { .. }));
-    assert!(reports(&effects).iter().any(registered), "its own return is news");
+    // Its own return is news.
+    assert_reported!(1, effects, Report::Applied(Transition::ServerRegistered { .. }));
     let effects = play.go(Step::Confirmed);
-    let finished = |report: &&Report| {
-        matches!(report, Report::Applied(Transition::RoundFinalized { rostered: true, .. }))
-    };
-    assert_eq!(reports(&effects).into_iter().filter(finished).count(), 1);
+    assert_reported!(1, effects, Report::Applied(Transition::RoundFinalized { rostered: true, .. }));
     assert_eq!((play.server.rounds(), play.server.newest().map(|(round, ..)| round)), (1, Some(Round(3))));
     // What a peer's snapshot stands for is history again, until this server has registered anew.
     let mut play = Play::at(Step::Live);
     let snapshot = play.server.committee().snapshot();
     play.install(&snapshot).expect("a snapshot");
-    let effects = play.commit(&Command::OpenRound(play.header()));
+    let effects = play.open_next();
     assert!(reports(&effects).is_empty(), "{effects:?}");
 }
 
@@ -371,7 +407,7 @@ fn a_round_that_one_opens_oneself_is_news_at_once() {
     let is_opening = |report: &&Report| matches!(report, Report::Applied(Transition::RoundOpened { .. }));
     assert_eq!(reports(&effects).into_iter().filter(is_opening).count(), 1);
     // Another's is not, as long as it has not registered.
-    let effects = play.commit(&Command::OpenRound(play.header()));
+    let effects = play.open_next();
     assert_eq!(reports(&effects).into_iter().filter(is_opening).count(), 0);
 }
 
@@ -411,7 +447,7 @@ fn a_server_registers_only_once_it_has_caught_up_and_votes() {
 fn a_partial_is_made_for_the_applied_aggregate_alone() {
     let mut play = Play::at(Step::Live);
     assert!(play.proposed.is_empty(), "no aggregate is in");
-    let open = play.server.committee().open().unwrap().clone();
+    let open = play.open();
     let other = play.cast.fold(&open, &[0, 1], b"held back");
     let aggregator = play.cast.aggregator.peer();
     play.hear(aggregator, &Message::Aggregate(other));
@@ -422,8 +458,7 @@ fn a_partial_is_made_for_the_applied_aggregate_alone() {
     let Command::SubmitAggregate(applied) = applied else { panic!("{applied:?}") };
     assert_eq!(partial.aggregate, applied.digest());
     assert!(partial.verified(&Strict).is_ok());
-    let made = |report: &&Report| matches!(report, Report::PartialMade { participants: 3, floor: 2, .. });
-    assert_eq!(reports(&effects).into_iter().filter(made).count(), 1);
+    assert_reported!(1, effects, Report::PartialMade { participants: 3, floor: 2, .. });
     let again = play.wait(RESEND);
     assert_eq!(proposals(&effects), proposals(&again));
     assert!(!again.iter().any(|effect| matches!(effect, Effect::Work(_))), "it is made once");
@@ -433,8 +468,7 @@ fn a_partial_is_made_for_the_applied_aggregate_alone() {
 fn no_partial_is_made_below_the_own_floor() {
     let mut play = Play::at(Step::Live);
     play.server.config.floors.participants = 4;
-    let aggregate = play.cast.next(play.server.committee(), Step::Aggregated).unwrap();
-    play.commit(&aggregate);
+    play.commit_next(Step::Aggregated);
     play.wait(RESEND);
     assert!(play.proposed.is_empty());
 }
@@ -443,8 +477,7 @@ fn no_partial_is_made_below_the_own_floor() {
 fn a_round_key_that_is_gone_makes_no_partial() {
     let mut play = Play::at(Step::Live);
     play.cast.servers[0].keyring.forget_round_key();
-    let aggregate = play.cast.next(play.server.committee(), Step::Aggregated).unwrap();
-    assert!(play.commit(&aggregate).iter().any(|effect| matches!(effect, Effect::Work(_))));
+    assert!(play.commit_next(Step::Aggregated).iter().any(|effect| matches!(effect, Effect::Work(_))));
     assert!(play.wait(RESEND).is_empty());
     assert!(play.proposed.is_empty());
 }
@@ -467,13 +500,12 @@ fn asks_to_disclaim(effects: &[Effect]) -> bool {
 fn a_promised_round_that_is_abandoned_without_a_partial_is_disclaimed() {
     let mut play = Play::at(Step::Live);
     let promised = play.server.committee().open().unwrap().header.clone();
-    let effects = play.commit(&Command::OpenRound(play.header()));
+    let effects = play.open_next();
     let [disclaimer] = disclaimers(&effects)[..] else { panic!("{effects:?}") };
     let (log, round, header) = (disclaimer.log, disclaimer.round, disclaimer.header);
     assert_eq!((log, round, header), (LOG, promised.round, promised.digest()));
     assert!(disclaimer.verified(&Strict).is_ok() && disclaimer.server == play.cast.server(0));
-    let reported = |report: &&Report| matches!(report, Report::Disclaimed { .. });
-    assert_eq!(reports(&effects).into_iter().filter(reported).count(), 1);
+    assert_reported!(1, effects, Report::Disclaimed { .. });
     // Whatever the log says later, the promise does not come back.
     assert_eq!(play.server.judge_header(&promised), Err(Refused::AlreadyPromised));
     assert!(!asks_to_disclaim(&play.wait(RESEND)), "it is said once");
@@ -484,17 +516,16 @@ fn a_promised_round_that_is_abandoned_without_a_partial_is_disclaimed() {
 #[test]
 fn a_round_with_a_partial_made_or_under_way_is_never_disclaimed() {
     let mut play = Play::at(Step::Live);
-    let aggregate = play.cast.next(play.server.committee(), Step::Aggregated).unwrap();
-    assert_eq!(kinds(&play.commit(&aggregate)), ["submit-partial"]);
+    assert_eq!(kinds(&play.commit_next(Step::Aggregated)), ["submit-partial"]);
     // It never reaches the log, but somebody may have seen it.
     play.proposed.clear();
-    let effects = play.commit(&Command::OpenRound(play.header()));
+    let effects = play.open_next();
     assert!(!asks_to_disclaim(&effects) && disclaimers(&effects).is_empty());
 
     let mut play = Play::at(Step::Live);
     let header = play.server.committee().open().unwrap().digest;
     play.server.promises.round_mut().1.insert(header, 3);
-    let effects = play.commit(&Command::OpenRound(play.header()));
+    let effects = play.open_next();
     assert!(!asks_to_disclaim(&effects) && disclaimers(&effects).is_empty());
 }
 
@@ -502,9 +533,8 @@ fn a_round_with_a_partial_made_or_under_way_is_never_disclaimed() {
 fn a_round_whose_key_is_gone_is_not_disclaimed() {
     let mut play = Play::at(Step::Live);
     play.cast.servers[0].keyring.forget_round_key();
-    let aggregate = play.cast.next(play.server.committee(), Step::Aggregated).unwrap();
-    play.commit(&aggregate);
-    let effects = play.commit(&Command::OpenRound(play.header()));
+    play.commit_next(Step::Aggregated);
+    let effects = play.open_next();
     assert!(!asks_to_disclaim(&effects), "only the key could tell what it gave");
 }
 
@@ -515,7 +545,7 @@ fn a_round_that_this_process_did_not_promise_is_not_disclaimed() {
     let mut header = play.header();
     header.previous.state = Digest([9; 32]);
     play.commit(&Command::OpenRound(header));
-    let effects = play.commit(&Command::OpenRound(play.header()));
+    let effects = play.open_next();
     assert!(!asks_to_disclaim(&effects));
     // Promised by the process before: it may have given its partial.
     let mut play = Play::at(Step::Live);
@@ -531,14 +561,14 @@ fn a_round_that_this_process_did_not_promise_is_not_disclaimed() {
     let mut header = play.header();
     header.servers.retain(|server| server.peer != play.cast.server(0));
     play.commit(&Command::OpenRound(header));
-    let effects = play.commit(&Command::OpenRound(play.header()));
+    let effects = play.open_next();
     assert!(!asks_to_disclaim(&effects));
 }
 
 #[test]
 fn what_a_former_process_disclaimed_is_not_disclaimed_again() {
     let mut play = Play::at(Step::Live);
-    let effects = play.commit(&Command::OpenRound(play.header()));
+    let effects = play.open_next();
     assert!(asks_to_disclaim(&effects));
     play.restart(Strict);
     assert!(play.server.promises.disclaimers().is_empty());
@@ -550,7 +580,7 @@ fn an_aggregator_that_was_away_gets_the_newest_disclaimers() {
     let peer = play.cast.aggregator.peer();
     play.feed(machine::Input::Unlinked { peer });
     for _ in 0..DISCLAIMERS_KEPT + 3 {
-        let effects = play.commit(&Command::OpenRound(play.header()));
+        let effects = play.open_next();
         assert!(asks_to_disclaim(&effects) && disclaimers(&effects).is_empty());
         play.settle();
     }
@@ -642,7 +672,7 @@ fn an_operator_approves_another_aggregator_whatever_was_configured() {
 #[test]
 fn a_turnout_is_told_to_operators_and_changes_nothing() {
     let mut play = Play::at(Step::Live);
-    let open = play.server.committee().open().unwrap().clone();
+    let open = play.open();
     let (aggregator, rival) = (play.cast.aggregator.peer(), play.cast.rival.peer());
     let turnout = |header: Digest, envelopes: u32| Turnout {
         round: open.header.round,
@@ -690,7 +720,7 @@ fn a_turnout_is_told_to_operators_and_changes_nothing() {
 
     // Enough have come after all, and the log does not take it.
     let mut play = Play::at(Step::Live);
-    let open = play.server.committee().open().unwrap().clone();
+    let open = play.open();
     say(&mut play, aggregator, &turnout(open.digest, 1));
     let aggregate = play.cast.fold(&open, &[0, 1], b"text");
     play.wait(LATE);
@@ -716,7 +746,7 @@ fn a_turnout_is_told_to_operators_and_changes_nothing() {
     assert!(play.server.abandoned().is_some());
 
     let mut play = Play::at(Step::Live);
-    let open = play.server.committee().open().unwrap().clone();
+    let open = play.open();
     say(&mut play, aggregator, &turnout(open.digest, 1));
     play.go(Step::Finalized);
     assert_eq!(play.server.turnout(), None);
@@ -806,7 +836,7 @@ fn a_batch_with_barred_clients_goes_back_with_their_names() {
 #[test]
 fn an_aggregate_is_held_only_if_it_fits_the_live_round() {
     let mut play = Play::at(Step::Opened);
-    let open = play.server.committee().open().unwrap().clone();
+    let open = play.open();
     let aggregate = play.cast.fold(&open, &[0, 1], b"text");
     let (aggregator, rival) = (play.cast.aggregator.peer(), play.cast.rival.peer());
     let say = |play: &mut Play, from, aggregate: &Aggregate| {
@@ -849,8 +879,7 @@ fn a_snapshot_of_a_peer_costs_the_key_and_no_more() {
     assert_eq!(play.install(&snapshot), Ok(()));
     assert_ne!(play.cast.servers[0].keyring.round_key(), key);
     // The round that it had promised to unblind goes without it, and it comes back with another key.
-    let aggregate = play.cast.next(play.server.committee(), Step::Aggregated).unwrap();
-    assert!(kinds(&play.commit(&aggregate)).is_empty());
+    assert!(kinds(&play.commit_next(Step::Aggregated)).is_empty());
     assert_eq!(kinds(&play.wait(RESEND)), ["register-server"]);
     play.settle();
     assert!(play.server.is_registered());
@@ -887,8 +916,7 @@ fn bytes_that_are_no_command_are_skipped() {
 
 #[test]
 fn without_state_digest_another_past_is_signed() {
-    let mut play = Play::with(Cast::new(), Without(Check::StateDigest));
-    play.go(Step::Enrolled);
+    let play = enrolled_without(Check::StateDigest);
     let mut header = play.header();
     header.previous.state = Digest([9; 32]);
     assert_eq!(play.server.judge_header(&header), Ok(()));
@@ -896,8 +924,7 @@ fn without_state_digest_another_past_is_signed() {
 
 #[test]
 fn without_round_rises_a_round_is_signed_twice() {
-    let mut play = Play::with(Cast::new(), Without(Check::RoundRises));
-    play.go(Step::Enrolled);
+    let mut play = enrolled_without(Check::RoundRises);
     let header = play.header();
     play.server.promises.signs_header(LOG, header.round);
     assert_eq!(play.server.judge_header(&header), Ok(()));
@@ -905,8 +932,7 @@ fn without_round_rises_a_round_is_signed_twice() {
 
 #[test]
 fn without_participant_floor_small_rounds_are_signed() {
-    let mut play = Play::with(Cast::new(), Without(Check::ParticipantFloor));
-    play.go(Step::Enrolled);
+    let play = enrolled_without(Check::ParticipantFloor);
     let mut header = play.header();
     header.min_participants = 0;
     assert_eq!(play.server.judge_header(&header), Ok(()));
@@ -914,15 +940,13 @@ fn without_participant_floor_small_rounds_are_signed() {
 
 #[test]
 fn without_fresh_nonce_headers_repeat_theirs() {
-    let mut play = Play::with(Cast::new(), Without(Check::FreshNonce));
-    play.go(Step::Enrolled);
+    let mut play = enrolled_without(Check::FreshNonce);
     assert_eq!(opened(&play.lead(0))[0].nonce, [0; 32]);
 }
 
 #[test]
 fn without_probed_dead_nobody_is_probed() {
-    let mut play = Play::with(Cast::new(), Without(Check::ProbedDead));
-    play.go(Step::Enrolled);
+    let mut play = enrolled_without(Check::ProbedDead);
     let server = play.cast.server(2);
     assert_eq!(kinds(&play.feed(Input::RetireDead { server })), ["testify-dead"]);
 }
@@ -959,7 +983,7 @@ fn deed() -> impl Strategy<Value = Deed> {
 /// One of everything that can be said to a server, and every command of an honest run.
 fn words() -> (Vec<Message>, Vec<Command>) {
     let mut play = Play::at(Step::Live);
-    let open = play.server.committee().open().unwrap().clone();
+    let open = play.open();
     let mut messages = vec![
         Message::Bundle(play.cast.aggregator.bundle.clone()),
         Message::Bundle(play.cast.rival.bundle.clone()),

@@ -1,20 +1,19 @@
 //! What the lines of the aggregator's conversations mean.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use zipnet_core::aggregator::Aggregator;
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
-use zipnet_core::id::{Counter, Epoch, RegistryVersion, Role, Round};
-use zipnet_core::machine::{Effect, Input, Job};
+use zipnet_core::id::{RegistryVersion, Round};
+use zipnet_core::machine::Effect;
 use zipnet_core::message::{ClientBatch, Command, LiveHeader, Message, Record, Standing};
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 
 use super::runner;
-use super::words::{effects, list, number, waits};
-use crate::roles::cast::{Cast, LOG, Plan, Play, made, sent};
+use super::words::{common_input, effects, index, list, number, waits};
+use crate::roles::cast::{Cast, LOG, Plan, Play, sent};
 
 pub(crate) struct Stage {
     play: Play<Aggregator<Strict>>,
@@ -35,34 +34,15 @@ impl Stage {
         }
     }
 
-    fn client(name: &str) -> usize {
-        name.strip_prefix("client-").unwrap().parse::<usize>().unwrap() - 1
-    }
-
-    fn server(name: &str) -> usize {
-        name.strip_prefix("server-").unwrap().parse::<usize>().unwrap() - 1
-    }
-
     fn act(&mut self, words: &[&str]) -> Vec<Effect> {
         let Self { play, .. } = self;
         match *words {
-            ["tick"] => play.tick(),
-            ["stop"] => play.feed(Input::Stop),
-            ["linked", name] => {
-                let role = if name.starts_with("server") { Role::Server } else { Role::Client };
-                let peer = play.cast.peer(name);
-                play.feed(Input::Linked { peer, role })
-            }
-            ["unlinked", name] => {
-                let peer = play.cast.peer(name);
-                play.feed(Input::Unlinked { peer })
-            }
             [name, "sends", what, ..] => {
                 let from = play.cast.peer(name);
                 let message = self.message(name, what, words);
                 self.play.hear(from, &message)
             }
-            _ => panic!("`{}` means nothing", words.join(" ")),
+            _ => play.feed(common_input(&play.cast, words)),
         }
     }
 
@@ -70,36 +50,23 @@ impl Stage {
         let cast = &mut self.play.cast;
         match what {
             "bundle" => {
-                let member = &mut cast.clients[Self::client(name)];
-                let epoch = Epoch(number(words, "epoch", 1));
-                let bundle =
-                    made(member.keyring.perform(&Job::MakeBundle { epoch, fresh_key: false }, || [0x5a; 32]));
+                let member = &mut cast.clients[index(name)];
+                let bundle = member.make_bundle(number(words, "epoch", 1), false);
                 if !words.contains(&"again") {
                     member.bundle = bundle.clone();
                 }
                 Message::Bundle(bundle)
             }
             "registry" => {
-                let version = number(words, "version", 0);
-                let registry = cast.registry(version, &list(words, "clients", &[]));
-                Message::Registry {
-                    log: LOG,
-                    version: RegistryVersion(version),
-                    counter: Counter(version),
-                    clients: registry.bundles().to_vec(),
-                }
+                cast.registry_message(LOG, number(words, "version", 0), &list(words, "clients", &[]))
             }
             "changed" => {
                 let batch = self.batch.clone().expect("a batch was proposed");
                 Message::RegistryChanged { version: RegistryVersion(number(words, "version", 1)), batch }
             }
             "refused" => {
-                let epoch = Epoch(number(words, "last", 1));
-                let last = cast
-                    .aggregator
-                    .keyring
-                    .perform(&Job::MakeBundle { epoch, fresh_key: false }, || [0x5a; 32]);
-                Message::BundleRefused { reason: Refused::StaleEpoch, last: Some(made(last)) }
+                let last = cast.aggregator.make_bundle(number(words, "last", 1), false);
+                Message::BundleRefused { reason: Refused::StaleEpoch, last: Some(last) }
             }
             "live" => {
                 let round = number(words, "round", 1);
@@ -115,7 +82,7 @@ impl Stage {
             }
             "envelope" => {
                 let (_, live) = &self.rounds[&number(words, "round", 1)];
-                let mut envelope = cast.envelope(Self::client(name), live);
+                let mut envelope = cast.envelope(index(name), live);
                 if words.contains(&"different") {
                     envelope.body[0] ^= 1;
                 }
@@ -148,7 +115,7 @@ impl Stage {
             "records-wanted" => Message::RecordsWanted { from: Round(number(words, "from", 1)) },
             "disclaimed" => {
                 let header = self.rounds[&number(words, "round", 1)].1.header.clone();
-                let own = Self::server(name);
+                let own = index(name);
                 Message::Disclaimed { disclaimers: cast.disclaim(&header, &list(words, "servers", &[own])) }
             }
             "retired" => {
@@ -161,8 +128,8 @@ impl Stage {
 }
 
 impl runner::Stage for Stage {
-    fn act(&mut self, now: Duration, words: &[&str]) -> Vec<String> {
-        self.play.now = Time(u64::try_from(now.as_nanos()).unwrap());
+    fn act(&mut self, now: Time, words: &[&str]) -> Vec<String> {
+        self.play.now = now;
         let done = self.act(words);
         for (_, message) in sent(&done) {
             if let Message::Propose(Command::ChangeClients(batch)) = message {

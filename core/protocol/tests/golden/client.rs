@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use zipnet_core::checks::Strict;
 use zipnet_core::client::{Client, Input};
-use zipnet_core::id::{Epoch, Role};
-use zipnet_core::machine::{self, Effect, Job, RequestId};
+use zipnet_core::id::Role;
+use zipnet_core::machine::{self, Effect, RequestId};
 use zipnet_core::message::{LiveHeader, Message, Record, Standing};
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 
 use super::runner;
-use super::words::{effects, list, number, option, waits};
-use crate::roles::cast::{Cast, Plan, Play, made, sent};
+use super::words::{common_input, effects, list, number, option, waits};
+use crate::roles::cast::{Cast, Plan, Play, sent};
 
 pub(crate) struct Stage {
     play: Play<Client<Strict>>,
@@ -49,8 +49,6 @@ impl Stage {
                 play.machine = Client::new(config, Strict);
                 vec![]
             }
-            ["tick"] => play.tick(),
-            ["stop"] => play.feed(machine::Input::Stop),
             ["linked"] => play.feed(machine::Input::Linked { peer: aggregator, role: Role::Aggregator }),
             ["unlinked"] => play.feed(machine::Input::Unlinked { peer: aggregator }),
             ["publish", request, text] => {
@@ -61,7 +59,7 @@ impl Stage {
                 let message = self.message(what, words);
                 self.play.hear(aggregator, &message)
             }
-            _ => panic!("`{}` means nothing", words.join(" ")),
+            _ => play.feed(common_input(&play.cast, words)),
         }
     }
 
@@ -110,10 +108,8 @@ impl Stage {
                 }
             }
             "refused" => {
-                let epoch = Epoch(number(words, "last", 1));
-                let mut stranger = Cast::new();
-                let keyring = &mut stranger.clients[usize::from(words.contains(&"forged"))].keyring;
-                let last = made(keyring.perform(&Job::MakeBundle { epoch, fresh_key: false }, || [0x5a; 32]));
+                let signer = usize::from(words.contains(&"forged"));
+                let last = Cast::new().clients[signer].make_bundle(number(words, "last", 1), false);
                 Message::BundleRefused { reason: Refused::StaleEpoch, last: Some(last) }
             }
             "disclaimed" => {
@@ -131,8 +127,8 @@ impl Stage {
 }
 
 impl runner::Stage for Stage {
-    fn act(&mut self, now: Duration, words: &[&str]) -> Vec<String> {
-        self.play.now = Time(u64::try_from(now.as_nanos()).unwrap());
+    fn act(&mut self, now: Time, words: &[&str]) -> Vec<String> {
+        self.play.now = now;
         let done = self.act(words);
         for (_, message) in sent(&done) {
             if let Message::Envelope(envelope) = message {

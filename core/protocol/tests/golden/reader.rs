@@ -1,17 +1,16 @@
 //! What the lines of the reader's conversations mean. The reader under test is nobody of the cast.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use zipnet_core::checks::Strict;
-use zipnet_core::id::{LogId, PeerId, Role, Round};
-use zipnet_core::machine::{Effect, Input};
+use zipnet_core::id::{LogId, Round};
+use zipnet_core::machine::Effect;
 use zipnet_core::message::{Message, Record};
 use zipnet_core::reader::Reader;
 use zipnet_core::time::Time;
 
 use super::runner;
-use super::words::{effects, list, number, option, waits};
+use super::words::{common_input, effects, list, number, option, waits};
 use crate::roles::cast::{Cast, Plan, Play};
 
 pub(crate) struct Stage {
@@ -39,28 +38,13 @@ impl Stage {
                 self.play.machine = Reader::new(config, Strict);
                 vec![]
             }
-            ["tick"] => self.play.tick(),
-            ["stop"] => self.play.feed(Input::Stop),
-            ["linked", name] => {
-                let (peer, role) = self.peer(name);
-                self.play.feed(Input::Linked { peer, role })
-            }
-            ["unlinked", name] => {
-                let (peer, _) = self.peer(name);
-                self.play.feed(Input::Unlinked { peer })
-            }
             ["hears", what, ..] => {
                 let message = self.message(what, words);
-                let (from, _) = self.peer(option(words, "from").unwrap_or("aggregator"));
+                let from = self.play.cast.peer(option(words, "from").unwrap_or("aggregator"));
                 self.play.hear(from, &message)
             }
-            _ => panic!("`{}` means nothing", words.join(" ")),
+            _ => self.play.feed(common_input(&self.play.cast, words)),
         }
-    }
-
-    fn peer(&self, name: &str) -> (PeerId, Role) {
-        let role = if name.starts_with("server") { Role::Server } else { Role::Aggregator };
-        (self.play.cast.peer(name), role)
     }
 
     /// The record of a round, and those that it names, made when they are first spoken of.
@@ -75,10 +59,7 @@ impl Stage {
             let (before, _) = self.record(log, previous, previous - 1, roster);
             plan.previous = (previous, before.digest());
         }
-        let cast = &mut self.play.cast;
-        let live = cast.live(&plan);
-        let envelopes: Vec<_> = (0..3).map(|client| (client, cast.envelope(client, &live).body)).collect();
-        let made = (cast.record(&plan, &live, &envelopes), plan.roster);
+        let made = (self.play.cast.covered_round(&plan).1, plan.roster);
         self.records.insert((log, round), made.clone());
         made
     }
@@ -100,8 +81,8 @@ impl Stage {
 }
 
 impl runner::Stage for Stage {
-    fn act(&mut self, now: Duration, words: &[&str]) -> Vec<String> {
-        self.play.now = Time(u64::try_from(now.as_nanos()).unwrap());
+    fn act(&mut self, now: Time, words: &[&str]) -> Vec<String> {
+        self.play.now = now;
         let done = self.act(words);
         effects(&self.play.cast, &done)
     }

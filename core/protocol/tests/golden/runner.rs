@@ -4,10 +4,12 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
+use zipnet_core::time::Time;
+
 /// What the lines of a role's conversations mean.
 pub(crate) trait Stage {
     /// Something happens at this moment; returns what the machine does about it, a line each.
-    fn act(&mut self, now: Duration, words: &[&str]) -> Vec<String>;
+    fn act(&mut self, now: Time, words: &[&str]) -> Vec<String>;
 
     /// What the machine waits for, in a line.
     fn waits(&self) -> String;
@@ -53,7 +55,9 @@ fn play(written: &str, mut stage: impl Stage) -> String {
             played.push_str("----\n");
             for act in acts {
                 let (now, words) = act.split_once(' ').unwrap_or_else(|| panic!("no time in `{act}`"));
-                for line in stage.act(moment(now), &words.split_whitespace().collect::<Vec<_>>()) {
+                for line in stage
+                    .act(Time::default().after(moment(now)), &words.split_whitespace().collect::<Vec<_>>())
+                {
                     writeln!(played, "{line}").unwrap();
                 }
             }

@@ -2,21 +2,20 @@
 //! beginning with `log` say.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use zipnet_core::checks::Strict;
 use zipnet_core::committee::Transition;
-use zipnet_core::id::{Counter, Epoch, GroupId, PeerId, Role};
-use zipnet_core::machine::{self, Done, Effect, Job, Report};
-use zipnet_core::message::{Command, Floors, Header, Message, RosterServer, Standing};
+use zipnet_core::id::{Counter, GroupId, PeerId};
+use zipnet_core::machine::{Done, Effect, Job, Report};
+use zipnet_core::message::{Command, Header, Message, RosterServer, Standing};
 use zipnet_core::pad::End;
-use zipnet_core::server::{Config, Input, Server, kind};
+use zipnet_core::server::{Input, Server, kind};
 use zipnet_core::time::Time;
-use zipnet_core::{committee, wire};
+use zipnet_core::wire;
 
 use super::runner;
-use super::words::{effects, list, number, waits};
-use crate::roles::cast::{Cast, LOG, Play, RESEND, made};
+use super::words::{common_input, effects, index, list, number, waits};
+use crate::roles::cast::{Cast, LOG, Play, done};
 
 pub(crate) struct Stage {
     play: Play<Server<Strict>>,
@@ -25,42 +24,16 @@ pub(crate) struct Stage {
     proposed: VecDeque<Command>,
 }
 
-fn server_index(name: &str) -> usize {
-    name.strip_prefix("server-").unwrap_or_else(|| panic!("`{name}` is no server")).parse::<usize>().unwrap()
-        - 1
-}
-
 impl Stage {
     pub(crate) fn new() -> Self {
         let cast = Cast::new();
-        let config = Config {
-            committee: committee::Config {
-                instance: cast.instance,
-                group: GroupId([0x30; 32]),
-                params: cast.params,
-            },
-            me: cast.server(0),
-            floors: Floors { participants: 2, servers: None },
-            round_period: Duration::from_secs(10),
-            round_deadline: Duration::from_secs(30),
-            aggregator: None,
-            gates_clients: false,
-            first_round_voters: 3,
-            resend: RESEND,
-            rekey_after: Duration::from_secs(3600),
-            key_age_max: Duration::from_secs(7200),
-            partial_budget: Duration::from_secs(2),
-            stop_budget: Duration::from_secs(4),
-        };
-        let machine = Server::new(config, Strict, [0x55; 32]);
+        let machine = Server::new(cast.server_config(), Strict, [0x55; 32]);
         Self { play: Play::new(cast, machine), index: 0, proposed: VecDeque::new() }
     }
 
     fn act(&mut self, words: &[&str]) -> Vec<Effect> {
         let play = &mut self.play;
         match *words {
-            ["tick"] => play.tick(),
-            ["stop"] => play.feed(machine::Input::Stop),
             ["retire"] => play.feed(Input::Retire),
             ["caught-up"] => play.feed(Input::CaughtUp(true)),
             ["start-log"] => play.feed(Input::StartLog { log: LOG }),
@@ -86,19 +59,6 @@ impl Stage {
                 let peer = play.cast.peer(name);
                 play.feed(Input::ProbesFailed { peer, failures })
             }
-            ["linked", name] => {
-                let role = match name.split('-').next() {
-                    Some("server") => Role::Server,
-                    Some("client") => Role::Client,
-                    _ => Role::Aggregator,
-                };
-                let peer = play.cast.peer(name);
-                play.feed(machine::Input::Linked { peer, role })
-            }
-            ["unlinked", name] => {
-                let peer = play.cast.peer(name);
-                play.feed(machine::Input::Unlinked { peer })
-            }
             [name, "sends", what, ..] => {
                 let from = play.cast.peer(name);
                 let message = self.message(what);
@@ -117,7 +77,7 @@ impl Stage {
                 let command = self.command(what, words);
                 self.commit(&command)
             }
-            _ => panic!("`{}` means nothing", words.join(" ")),
+            _ => play.feed(common_input(&play.cast, words)),
         }
     }
 
@@ -145,7 +105,7 @@ impl Stage {
     fn command(&mut self, what: &str, words: &[&str]) -> Command {
         let Play { cast, machine, .. } = &mut self.play;
         let committee = machine.committee();
-        let server = words.get(2).filter(|name| name.starts_with("server-")).map(|name| server_index(name));
+        let server = words.get(2).filter(|name| name.starts_with("server-")).map(|name| index(name));
         let open = committee.open();
         let job = match what {
             "start" => return Command::StartLog { log: LOG },
@@ -170,19 +130,11 @@ impl Stage {
             }
             "register" => {
                 let member = &mut cast.servers[server.unwrap()];
-                let epoch = Epoch(number(words, "epoch", 1));
-                let bundle =
-                    made(member.keyring.perform(&Job::MakeBundle { epoch, fresh_key: true }, || [0x5a; 32]));
-                member.bundle = bundle.clone();
-                let counter = Counter(number(words, "counter", 1));
-                let standing = Standing::Registered;
-                return match member
-                    .keyring
-                    .perform(&Job::Announce { log: LOG, epoch, counter, standing }, || [0x5a; 32])
-                {
-                    Done::Announced(announcement) => Command::RegisterServer { bundle, announcement },
-                    other => panic!("{other:?}"),
-                };
+                member.bundle = member.make_bundle(number(words, "epoch", 1), true);
+                let (epoch, counter) = (member.bundle.epoch, Counter(number(words, "counter", 1)));
+                let job = Job::Announce { log: LOG, epoch, counter, standing: Standing::Registered };
+                let announcement = done!(member, job, Announced);
+                return Command::RegisterServer { bundle: member.bundle.clone(), announcement };
             }
             "depart" => Job::Announce {
                 log: LOG,
@@ -201,10 +153,7 @@ impl Stage {
                     register.into_iter().map(|client| cast.clients[client].bundle.clone()).collect();
                 let counter = committee.clients().counter().next();
                 let job = Job::SignBatch { log: LOG, counter, register, expire: vec![] };
-                return match cast.aggregator.keyring.perform(&job, || [0x5a; 32]) {
-                    Done::BatchSigned(batch) => Command::ChangeClients(*batch),
-                    other => panic!("{other:?}"),
-                };
+                return Command::ChangeClients(*done!(cast.aggregator, job, BatchSigned));
             }
             "sign" => {
                 let open = open.expect("a round is open");
@@ -220,10 +169,7 @@ impl Stage {
                 let body = vec![0; cast.params.vector_bytes()];
                 let (round, header) = (open.header.round, open.digest);
                 let job = Job::SignAggregate { log: LOG, round, header, participants, body };
-                return match cast.aggregator.keyring.perform(&job, || [0x5a; 32]) {
-                    Done::AggregateSigned(aggregate) => Command::SubmitAggregate(*aggregate),
-                    other => panic!("{other:?}"),
-                };
+                return Command::SubmitAggregate(*done!(cast.aggregator, job, AggregateSigned));
             }
             "partial" => {
                 let open = open.expect("a round is open");
@@ -262,10 +208,7 @@ impl Stage {
 
     fn words(&self, effect: &Effect) -> Vec<String> {
         let cast = &self.play.cast;
-        let name = |peer: &PeerId| {
-            let member = cast.members().find(|member| member.keyring.peer() == *peer);
-            member.map_or_else(|| "a stranger".to_owned(), |member| member.name.clone())
-        };
+        let name = |peer: &PeerId| cast.name(peer);
         let names = |peers: &[PeerId]| peers.iter().map(name).collect::<Vec<_>>().join(", ");
         let roster =
             |servers: &[RosterServer]| names(&servers.iter().map(|server| server.peer).collect::<Vec<_>>());
@@ -274,9 +217,7 @@ impl Stage {
                 format!("propose open-round {} with {}", header.round, roster(&header.servers))
             }
             Effect::Propose(command) => format!("propose {}", kind(command)),
-            Effect::Work(job @ Job::MakeBundle { .. }) => {
-                return effects(cast, &[Effect::Work(job.clone())]);
-            }
+            Effect::Work(Job::MakeBundle { .. }) => return effects(cast, std::slice::from_ref(effect)),
             Effect::Work(Job::MakePartial { header, clients, .. }) => {
                 format!("work: partial of {} for {} clients", header.round, clients.len())
             }
@@ -378,8 +319,8 @@ impl Stage {
 }
 
 impl runner::Stage for Stage {
-    fn act(&mut self, now: Duration, words: &[&str]) -> Vec<String> {
-        self.play.now = Time(u64::try_from(now.as_nanos()).unwrap());
+    fn act(&mut self, now: Time, words: &[&str]) -> Vec<String> {
+        self.play.now = now;
         let done = self.act(words);
         for effect in &done {
             if let Effect::Propose(command) = effect {

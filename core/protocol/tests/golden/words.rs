@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use zipnet_core::id::{PeerId, Round};
-use zipnet_core::machine::{Deadline, Effect, Job, Report};
+use zipnet_core::id::Round;
+use zipnet_core::machine::{Deadline, Effect, Input, Job, Report};
 use zipnet_core::message::{Command, Message, Turnout};
 use zipnet_core::time::Time;
 use zipnet_core::wire;
@@ -30,6 +30,22 @@ pub(crate) fn list(words: &[&str], key: &str, default: &[usize]) -> Vec<usize> {
     })
 }
 
+/// The index of a member such as `server-2` among those of its role.
+pub(crate) fn index(name: &str) -> usize {
+    name.split_once('-').unwrap().1.parse::<usize>().unwrap() - 1
+}
+
+/// The input of a line that means the same for every role.
+pub(crate) fn common_input(cast: &Cast, words: &[&str]) -> Input {
+    match *words {
+        ["tick"] => Input::Tick,
+        ["stop"] => Input::Stop,
+        ["linked", name] => cast.link(name),
+        ["unlinked", name] => Input::Unlinked { peer: cast.peer(name) },
+        _ => panic!("`{}` means nothing", words.join(" ")),
+    }
+}
+
 pub(crate) fn waits(deadline: Deadline) -> String {
     if deadline.at == Time::NEVER {
         return format!("waits for {}", deadline.why);
@@ -44,7 +60,7 @@ pub(crate) fn effects(cast: &Cast, effects: &[Effect]) -> Vec<String> {
 fn effect(cast: &Cast, effect: &Effect) -> String {
     match effect {
         Effect::Send { to, bytes } => {
-            format!("to {}: {}", name(cast, to), message(cast, &wire::decode(bytes).unwrap()))
+            format!("to {}: {}", cast.name(to), message(cast, &wire::decode(bytes).unwrap()))
         }
         Effect::Work(job) => format!("work: {}", self::job(cast, job)),
         Effect::Report(report) => format!("report: {}", self::report(cast, report)),
@@ -67,8 +83,8 @@ fn job(cast: &Cast, job: &Job) -> String {
             )
         }
         Job::SignBatch { counter, register, expire, .. } => {
-            let come: Vec<_> = register.iter().map(|bundle| name(cast, &bundle.peer)).collect();
-            let go: Vec<_> = expire.iter().map(|(peer, _)| name(cast, peer)).collect();
+            let come: Vec<_> = register.iter().map(|bundle| cast.name(&bundle.peer)).collect();
+            let go: Vec<_> = expire.iter().map(|(peer, _)| cast.name(peer)).collect();
             format!("sign batch {}: come {come:?}, go {go:?}", counter.0)
         }
         Job::Seal { header, payload, cover, .. } => {
@@ -82,13 +98,13 @@ fn job(cast: &Cast, job: &Job) -> String {
 fn report(cast: &Cast, report: &Report) -> String {
     match report {
         Report::Refused { kind, reason, from } => {
-            let from = from.map_or("the publisher".into(), |from| name(cast, &from));
+            let from = from.map_or("the publisher".into(), |from| cast.name(&from));
             format!("refused {kind} from {from}: {reason}")
         }
         Report::AggregateForwarded { round, participants } => {
             format!("aggregate of {round} forwarded with {participants} envelopes")
         }
-        Report::ClientSeen { client } => format!("{} seen", name(cast, client)),
+        Report::ClientSeen { client } => format!("{} seen", cast.name(client)),
         Report::TurnoutLow { floor, turnout } => {
             format!("too few of {floor} envelopes: {}", counted(turnout))
         }
@@ -99,7 +115,7 @@ fn report(cast: &Cast, report: &Report) -> String {
             format!("sealed {what} for {round} under {} servers", servers.len())
         }
         Report::ServersBelieved { servers } => {
-            let names: Vec<_> = servers.iter().map(|server| name(cast, server)).collect();
+            let names: Vec<_> = servers.iter().map(|server| cast.name(server)).collect();
             format!("believes {}", names.join(", "))
         }
         Report::HeaderUntrusted { round, reason } => format!("{round} untrusted: {reason}"),
@@ -117,12 +133,12 @@ fn report(cast: &Cast, report: &Report) -> String {
             format!("records from {from} on are missing, the oldest that can be had is {oldest}")
         }
         Report::RecordContradicted { round, servers, evidence, .. } => {
-            let names: Vec<_> = servers.iter().map(|server| name(cast, server)).collect();
+            let names: Vec<_> = servers.iter().map(|server| cast.name(server)).collect();
             let both: Vec<_> = evidence
                 .iter()
                 .map(|pair| {
                     pair.verify().expect("it convicts");
-                    name(cast, &pair.server())
+                    cast.name(&pair.server())
                 })
                 .collect();
             let both = if both.is_empty() { "nobody".to_owned() } else { both.join(", ") };
@@ -160,13 +176,13 @@ fn message(cast: &Cast, message: &Message) -> String {
         Message::Declined { round, reason, .. } => format!("{round} declined: {reason}"),
         Message::Turnout(turnout) => format!("turnout of {}", counted(turnout)),
         Message::Retired { announcements } => {
-            let names: Vec<_> = announcements.iter().map(|word| name(cast, &word.server)).collect();
+            let names: Vec<_> = announcements.iter().map(|word| cast.name(&word.server)).collect();
             format!("retired: {}", names.join(", "))
         }
         Message::Disclaimed { disclaimers } => {
             let words: Vec<_> = disclaimers
                 .iter()
-                .map(|word| format!("{} by {}", word.round, name(cast, &word.server)))
+                .map(|word| format!("{} by {}", word.round, cast.name(&word.server)))
                 .collect();
             format!("disclaimed: {}", words.join(", "))
         }
@@ -183,9 +199,4 @@ fn counted(turnout: &Turnout) -> String {
 /// A payload without the zeros at its end.
 fn text(payload: &[u8]) -> String {
     String::from_utf8_lossy(payload).trim_end_matches('\0').to_string()
-}
-
-fn name(cast: &Cast, peer: &PeerId) -> String {
-    let member = cast.members().find(|member| member.keyring.peer() == *peer);
-    member.map_or_else(|| "a stranger".into(), |member| member.name.clone())
 }

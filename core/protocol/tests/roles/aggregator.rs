@@ -12,17 +12,7 @@ use zipnet_core::message::{
 use zipnet_core::refused::Refused;
 use zipnet_core::signed::Signed as _;
 
-use super::cast::{Cast, LOG, Machine, Plan, Play, RESEND, made, sent};
-
-/// Skips one rule.
-#[derive(Clone, Debug)]
-struct Without(Check);
-
-impl Checks for Without {
-    fn enforce(&self, check: Check) -> bool {
-        check != self.0
-    }
-}
+use super::cast::{Cast, LOG, Machine, Plan, Play, RESEND, Without, sent};
 
 fn refusals(effects: &[Effect]) -> Vec<(&'static str, Refused)> {
     let refusal = |effect: &Effect| match effect {
@@ -33,36 +23,59 @@ fn refusals(effects: &[Effect]) -> Vec<(&'static str, Refused)> {
 }
 
 fn registry(cast: &Cast, version: u64, clients: &[usize]) -> Message {
-    let clients = cast.registry(version, clients).bundles().to_vec();
-    Message::Registry { log: LOG, version: RegistryVersion(version), counter: Counter(version), clients }
+    cast.registry_message(LOG, version, clients)
 }
 
-/// Three linked servers, three linked clients in version 1.
-fn registered<C: Checks>(checks: C) -> Play<Aggregator<C>> {
+/// An aggregator with a changed configuration, linked with so many servers.
+fn with_servers<C: Checks>(
+    checks: C,
+    servers: usize,
+    change: impl FnOnce(&Cast, &mut Config),
+) -> Play<Aggregator<C>> {
     let cast = Cast::new();
-    let machine = Aggregator::new(cast.aggregator_config(), checks);
-    let mut play = Play::new(cast, machine);
-    for index in 0..3 {
-        let peer = play.cast.server(index);
-        play.feed(Input::Linked { peer, role: Role::Server });
-    }
-    let message = registry(&play.cast, 1, &[0, 1, 2]);
-    let server = play.cast.server(0);
-    play.hear(server, &message);
-    for index in 0..3 {
-        let peer = play.cast.client(index);
-        play.feed(Input::Linked { peer, role: Role::Client });
-        let bundle = play.cast.clients[index].bundle.clone();
-        play.hear(peer, &Message::Bundle(bundle));
+    let mut config = cast.aggregator_config();
+    change(&cast, &mut config);
+    let mut play = Play::new(cast, Aggregator::new(config, checks));
+    for index in 0..servers {
+        play.feed(Input::Linked { peer: play.cast.server(index), role: Role::Server });
     }
     play
 }
 
+/// Links a client, which sends its bundle.
+fn introduce<C: Checks>(play: &mut Play<Aggregator<C>>, client: usize) -> Vec<Effect> {
+    let bundle = play.cast.clients[client].bundle.clone();
+    play.feed(Input::Linked { peer: bundle.peer, role: Role::Client });
+    play.hear(bundle.peer, &Message::Bundle(bundle))
+}
+
+/// Three linked servers, three linked clients in version 1.
+fn registered<C: Checks>(checks: C) -> Play<Aggregator<C>> {
+    let mut play = with_servers(checks, 3, |_, _| ());
+    play.hear(play.cast.server(0), &registry(&play.cast, 1, &[0, 1, 2]));
+    for client in 0..3 {
+        introduce(&mut play, client);
+    }
+    play
+}
+
+/// These clients send cover traffic, in this order.
+fn submit<C: Checks>(play: &mut Play<Aggregator<C>>, clients: &[usize], live: &LiveHeader) -> Vec<Effect> {
+    let cover = |client: &usize| {
+        let envelope = play.cast.envelope(*client, live);
+        send(play, *client, &envelope)
+    };
+    clients.iter().flat_map(cover).collect()
+}
+
+/// What the first server says.
+fn from_server<C: Checks>(play: &mut Play<Aggregator<C>>, message: &Message) -> Vec<Effect> {
+    play.hear(play.cast.server(0), message)
+}
+
 fn live<C: Checks>(play: &mut Play<Aggregator<C>>, plan: &Plan) -> LiveHeader {
     let live = play.cast.live(plan);
-    let server = play.cast.server(0);
-    let effects = play.hear(server, &Message::Live(live.clone()));
-    assert_eq!(refusals(&effects), []);
+    assert_eq!(refusals(&from_server(play, &Message::Live(live.clone()))), []);
     live
 }
 
@@ -104,8 +117,7 @@ fn envelope_that_does_not_fit_is_refused_with_its_reason() {
     for (what, change, reason) in table {
         let mut envelope = play.cast.envelope(0, &live);
         change(&mut envelope);
-        let effects = send(&mut play, 0, &envelope);
-        assert_eq!(refusals(&effects), [("envelope", reason)], "{what}");
+        assert_eq!(refusals(&send(&mut play, 0, &envelope)), [("envelope", reason)], "{what}");
     }
     assert_eq!(play.machine.round(), Some((Round(1), 0)), "nothing was folded");
 }
@@ -114,19 +126,15 @@ fn envelope_that_does_not_fit_is_refused_with_its_reason() {
 fn refused_client_and_stranger_are_not_folded() {
     let mut play = registered(Strict);
     let live = live(&mut play, &Plan { clients: vec![0, 1], version: 1, ..Plan::round(1) });
-    let envelope = play.cast.envelope(2, &live);
     // The pinned version is not known here: nobody can take part.
-    assert_eq!(refusals(&send(&mut play, 2, &envelope)), [("envelope", Refused::WrongRegistry)]);
+    assert_eq!(refusals(&submit(&mut play, &[2], &live)), [("envelope", Refused::WrongRegistry)]);
 
     let mut play = registered(Strict);
     let live = self::live(&mut play, &Plan { refused: vec![1], ..Plan::round(1) });
-    let envelope = play.cast.envelope(1, &live);
-    assert_eq!(refusals(&send(&mut play, 1, &envelope)), [("envelope", Refused::RefusedClient)]);
+    assert_eq!(refusals(&submit(&mut play, &[1], &live)), [("envelope", Refused::RefusedClient)]);
     // The two others are everybody.
-    let first = play.cast.envelope(0, &live);
-    assert_eq!(aggregates(&send(&mut play, 0, &first)).len(), 0);
-    let third = play.cast.envelope(2, &live);
-    let aggregate = aggregates(&send(&mut play, 2, &third)).remove(0);
+    assert_eq!(aggregates(&submit(&mut play, &[0], &live)).len(), 0);
+    let aggregate = aggregates(&submit(&mut play, &[2], &live)).remove(0);
     assert_eq!(aggregate.participants.iter_ones().collect::<Vec<_>>(), [0, 2]);
 }
 
@@ -171,11 +179,7 @@ fn a_second_envelope_is_the_same_or_it_is_refused_and_the_first_stays() {
                 let refused = refusals(&send(&mut play, 0, &second));
                 assert_eq!(refused, [("envelope", Refused::Equivocation)], "{place} {repeats}");
             }
-            let mut aggregate = Vec::new();
-            for client in [1, 2] {
-                let envelope = play.cast.envelope(client, &live);
-                aggregate.extend(aggregates(&send(&mut play, client, &envelope)));
-            }
+            let aggregate = aggregates(&submit(&mut play, &[1, 2], &live));
             assert_eq!(*first.get_or_insert_with(|| aggregate[0].clone()), aggregate[0]);
         }
     }
@@ -186,11 +190,8 @@ fn aggregate_opens_to_a_broadcast_of_nothing_but_messages() {
     let mut play = registered(Strict);
     let plan = Plan::round(1);
     let live = live(&mut play, &plan);
-    let mut aggregate = None;
-    for client in 0..3 {
-        let envelope = play.cast.envelope(client, &live);
-        aggregate = aggregates(&send(&mut play, client, &envelope)).pop();
-    }
+    submit(&mut play, &[0, 1], &live);
+    let aggregate = aggregates(&submit(&mut play, &[2], &live)).pop();
     let mut envelopes = vec![(0, aggregate.expect("everybody is in").body)];
     let zero = vec![0; play.cast.params.vector_bytes()];
     envelopes.extend([(1, zero.clone()), (2, zero.clone())]);
@@ -202,40 +203,23 @@ fn aggregate_opens_to_a_broadcast_of_nothing_but_messages() {
 fn without_its_rule_an_envelope_is_folded_twice() {
     let mut play = registered(Without(Check::FoldOnce));
     let live = live(&mut play, &Plan::round(1));
-    let mut bodies = Vec::new();
-    for client in [0, 0, 1, 2] {
-        let envelope = play.cast.envelope(client, &live);
-        bodies.extend(aggregates(&send(&mut play, client, &envelope)));
-    }
+    let bodies = aggregates(&submit(&mut play, &[0, 0, 1, 2], &live));
     let mut strict = registered(Strict);
     let live = self::live(&mut strict, &Plan::round(1));
-    let mut right = Vec::new();
-    for client in [0, 1, 2] {
-        let envelope = strict.cast.envelope(client, &live);
-        right.extend(aggregates(&send(&mut strict, client, &envelope)));
-    }
+    let right = aggregates(&submit(&mut strict, &[0, 1, 2], &live));
     assert_ne!(bodies[0].body, right[0].body);
 }
 
 #[test]
 fn without_the_floor_a_single_envelope_is_forwarded() {
-    for (floor, expected) in [(true, 0), (false, 3)] {
-        let mut count = 0;
-        if floor {
-            let mut play = registered(Strict);
-            let live = live(&mut play, &Plan::round(1));
-            let envelope = play.cast.envelope(0, &live);
-            send(&mut play, 0, &envelope);
-            count += aggregates(&play.wait(Duration::from_secs(9))).len();
-        } else {
-            let mut play = registered(Without(Check::ParticipantFloor));
-            let live = live(&mut play, &Plan::round(1));
-            let envelope = play.cast.envelope(0, &live);
-            send(&mut play, 0, &envelope);
-            count += aggregates(&play.wait(Duration::from_secs(9))).len();
-        }
-        assert_eq!(count, expected);
+    fn forwarded(checks: impl Checks) -> usize {
+        let mut play = registered(checks);
+        let live = live(&mut play, &Plan::round(1));
+        submit(&mut play, &[0], &live);
+        aggregates(&play.wait(Duration::from_secs(9))).len()
     }
+    assert_eq!(forwarded(Strict), 0);
+    assert_eq!(forwarded(Without(Check::ParticipantFloor)), 3);
 }
 
 #[test]
@@ -260,9 +244,7 @@ fn header_that_not_every_server_signed_is_refused() {
     for (what, change, reason) in table {
         let mut bad = good.clone();
         change(&mut bad);
-        let server = play.cast.server(0);
-        let effects = play.hear(server, &Message::Live(bad));
-        assert_eq!(refusals(&effects), [("live", reason)], "{what}");
+        assert_eq!(refusals(&from_server(&mut play, &Message::Live(bad))), [("live", reason)], "{what}");
     }
     assert_eq!(play.machine.round(), None);
 }
@@ -306,18 +288,11 @@ fn client_bundle_that_does_not_fit_is_refused_with_its_reason() {
 
 #[test]
 fn batch_that_is_never_applied_is_made_smaller_and_does_not_hold_up_others() {
-    let cast = Cast::new();
-    let machine = Aggregator::new(cast.aggregator_config(), Strict);
-    let mut play = Play::new(cast, machine);
-    let server = play.cast.server(0);
-    play.feed(Input::Linked { peer: server, role: Role::Server });
+    let mut play = with_servers(Strict, 1, |_, _| ());
     let message = registry(&play.cast, 0, &[]);
-    play.hear(server, &message);
+    from_server(&mut play, &message);
     for index in 0..3 {
-        let peer = play.cast.client(index);
-        play.feed(Input::Linked { peer, role: Role::Client });
-        let bundle = play.cast.clients[index].bundle.clone();
-        play.hear(peer, &Message::Bundle(bundle));
+        introduce(&mut play, index);
     }
     // The committee refuses every batch with the first client in it, for a reason that the aggregator does not know.
     let poison = play.cast.client(0);
@@ -328,7 +303,10 @@ fn batch_that_is_never_applied_is_made_smaller_and_does_not_hold_up_others() {
             if batch.counter.0 == version + 1 && !peers.contains(&poison) {
                 version += 1;
                 applied.extend(peers);
-                play.hear(server, &Message::RegistryChanged { version: RegistryVersion(version), batch });
+                from_server(
+                    &mut play,
+                    &Message::RegistryChanged { version: RegistryVersion(version), batch },
+                );
             }
         }
     }
@@ -338,9 +316,7 @@ fn batch_that_is_never_applied_is_made_smaller_and_does_not_hold_up_others() {
 
 #[test]
 fn client_that_most_servers_bar_is_set_aside_and_told_and_the_others_are_registered() {
-    let cast = Cast::new();
-    let machine = Aggregator::new(cast.aggregator_config(), Strict);
-    let mut play = Play::new(cast, machine);
+    let mut play = with_servers(Strict, 0, |_, _| ());
     let servers: Vec<_> = (0..3).map(|index| play.cast.server(index)).collect();
     let message = registry(&play.cast, 0, &[]);
     for server in &servers {
@@ -348,21 +324,18 @@ fn client_that_most_servers_bar_is_set_aside_and_told_and_the_others_are_registe
         play.hear(*server, &message);
     }
     for index in 0..2 {
-        let peer = play.cast.client(index);
-        play.feed(Input::Linked { peer, role: Role::Client });
-        let bundle = play.cast.clients[index].bundle.clone();
-        play.hear(peer, &Message::Bundle(bundle));
+        introduce(&mut play, index);
     }
     let barred = play.cast.clients[0].bundle.clone();
     let says = Message::BundleRefused { reason: Refused::Barred, last: Some(barred.clone()) };
     // The first client has a batch of its own, and the second waits for its end.
     let asked_next = |effects: &[Effect]| {
-        let to: Vec<_> = sent(effects)
+        let is_batch = |message: &Message| matches!(message, Message::Propose(Command::ChangeClients(_)));
+        sent(effects)
             .into_iter()
-            .filter(|(_, message)| matches!(message, Message::Propose(Command::ChangeClients(_))))
+            .filter(|(_, message)| is_batch(message))
             .map(|(to, _)| to)
-            .collect();
-        to
+            .collect::<Vec<_>>()
     };
     let effects = play.hear(servers[0], &says);
     assert_eq!(
@@ -383,17 +356,11 @@ fn client_that_most_servers_bar_is_set_aside_and_told_and_the_others_are_registe
 fn registry_of_another_log_waits_until_most_servers_speak_of_it() {
     let mut play = registered(Strict);
     let other = LogId([0x99; 32]);
-    let clients = play.cast.registry(5, &[0]).bundles().to_vec();
-    let message = |counter| Message::Registry {
-        log: other,
-        version: RegistryVersion(5),
-        counter,
-        clients: clients.clone(),
-    };
+    let message = play.cast.registry_message(other, 5, &[0]);
     let (second, third) = (play.cast.server(1), play.cast.server(2));
-    assert_eq!(refusals(&play.hear(second, &message(Counter(5)))), [("registry", Refused::WrongLog)]);
+    assert_eq!(refusals(&play.hear(second, &message)), [("registry", Refused::WrongLog)]);
     assert_eq!(play.machine.log(), Some(LOG));
-    play.hear(third, &message(Counter(5)));
+    play.hear(third, &message);
     assert_eq!(play.machine.log(), Some(other));
     assert_eq!(play.machine.registry().map(|registry| registry.len()), Some(1));
 }
@@ -403,7 +370,6 @@ fn record_that_does_not_fit_its_header_is_refused() {
     let mut play = registered(Strict);
     let plan = Plan::round(1);
     let live = live(&mut play, &plan);
-    let server = play.cast.server(0);
     let good = play.cast.record(&plan, &live, &[]);
     type Change = fn(&mut Record);
     let table: [(&str, Change, &[usize], Refused); 5] = [
@@ -417,11 +383,11 @@ fn record_that_does_not_fit_its_header_is_refused() {
         let mut record = good.clone();
         change(&mut record);
         let signatures = play.cast.sign_record(&record, signers);
-        let effects = play.hear(server, &Message::Record { record, signatures });
+        let effects = from_server(&mut play, &Message::Record { record, signatures });
         assert_eq!(refusals(&effects), [("record", reason)], "{what}");
     }
     let signatures = play.cast.sign_record(&good, &[0, 1, 2]);
-    let effects = play.hear(server, &Message::Record { record: good, signatures });
+    let effects = from_server(&mut play, &Message::Record { record: good, signatures });
     assert_eq!(sent(&effects).len(), 3, "each client gets it");
 }
 
@@ -430,8 +396,7 @@ fn stopped_aggregator_does_nothing_more() {
     let mut play = registered(Strict);
     play.feed(Input::Stop);
     let live = play.cast.live(&Plan::round(1));
-    let server = play.cast.server(0);
-    assert!(play.hear(server, &Message::Live(live)).is_empty());
+    assert!(from_server(&mut play, &Message::Live(live)).is_empty());
     assert_eq!(play.machine.deadline().at, zipnet_core::time::Time::NEVER);
 }
 
@@ -459,18 +424,15 @@ fn client_that_is_linked_anew_is_registered_once_and_shown_the_round_again() {
     let (server, client) = (play.cast.server(0), play.cast.client(0));
     // A batch is under way, so that others wait.
     for epoch in [2, 3] {
-        let job = Job::MakeBundle { epoch: Epoch(epoch), fresh_key: true };
         let index = usize::from(epoch == 3);
-        play.cast.clients[index].bundle = made(play.cast.clients[index].keyring.perform(&job, || [0x5a; 32]));
+        play.cast.clients[index].bundle = play.cast.clients[index].make_bundle(epoch, true);
     }
     let second = play.cast.client(1);
     let renewed = play.cast.clients[1].bundle.clone();
     let first = batches(&play.hear(second, &Message::Bundle(renewed))).remove(0);
     for _ in 0..3 {
         play.feed(Input::Unlinked { peer: client });
-        play.feed(Input::Linked { peer: client, role: Role::Client });
-        let bundle = play.cast.clients[0].bundle.clone();
-        play.hear(client, &Message::Bundle(bundle));
+        introduce(&mut play, 0);
     }
     let effects = play.hear(server, &Message::RegistryChanged { version: RegistryVersion(2), batch: first });
     let batch = batches(&effects).remove(0);
@@ -478,9 +440,7 @@ fn client_that_is_linked_anew_is_registered_once_and_shown_the_round_again() {
     play.hear(server, &Message::RegistryChanged { version: RegistryVersion(3), batch });
 
     live(&mut play, &Plan { version: 3, ..Plan::round(1) });
-    play.feed(Input::Linked { peer: client, role: Role::Client });
-    let bundle = play.cast.clients[0].bundle.clone();
-    let effects = play.hear(client, &Message::Bundle(bundle));
+    let effects = introduce(&mut play, 0);
     assert!(matches!(&sent(&effects)[..], [(to, Message::LiveFor { .. })] if *to == client));
 }
 
@@ -525,8 +485,7 @@ fn servers_are_told_why_too_few_take_part() {
     assert_eq!((turnouts(&effects).len(), reported(&effects)), (3, false), "repeated, and reported once");
 
     // Whoever takes part after all has not declined.
-    let envelope = play.cast.envelope(0, &live);
-    send(&mut play, 0, &envelope);
+    submit(&mut play, &[0], &live);
     decline(&mut play, 0, header, Refused::RosterTooSmall);
     let effects = play.wait(Duration::from_secs(2));
     let better = Turnout { envelopes: 1, declined: vec![], ..turnout };
@@ -534,8 +493,7 @@ fn servers_are_told_why_too_few_take_part() {
     assert!(reported(&effects));
     for client in [1, 2] {
         let envelope = play.cast.envelope(client, &live);
-        let peer = play.cast.client(client);
-        play.feed(Input::Linked { peer, role: Role::Client });
+        play.feed(Input::Linked { peer: play.cast.client(client), role: Role::Client });
         send(&mut play, client, &envelope);
     }
     assert!(turnouts(&play.wait(Duration::from_secs(10))).is_empty(), "it is folded");
@@ -558,8 +516,7 @@ fn clients_are_not_too_few_before_they_were_waited_for() {
     assert_eq!((lacked.round, lacked.envelopes), (Round(1), 0));
     // Of the next round nothing is known for as long.
     let next = live(&mut play, &Plan { min_participants: 3, ..Plan::round(2) });
-    let envelope = play.cast.envelope(0, &next);
-    send(&mut play, 0, &envelope);
+    submit(&mut play, &[0], &next);
     assert_eq!(play.machine.turnout(), Some(lacked));
     play.wait(Duration::from_secs(2));
     let now = play.machine.turnout().expect("one has come");
@@ -646,16 +603,7 @@ fn disclaimers_of_headers_that_no_client_was_shown_are_not_kept() {
 /// Three linked servers that no header was seen of yet, and three clients in version 1, at an aggregator that was told
 /// something about its servers.
 fn told(change: impl FnOnce(&Cast, &mut Config)) -> Play<Aggregator<Strict>> {
-    let cast = Cast::new();
-    let mut config = cast.aggregator_config();
-    change(&cast, &mut config);
-    let machine = Aggregator::new(config, Strict);
-    let mut play = Play::new(cast, machine);
-    for index in 0..3 {
-        let peer = play.cast.server(index);
-        play.feed(Input::Linked { peer, role: Role::Server });
-    }
-    play
+    with_servers(Strict, 3, change)
 }
 
 fn peers(cast: &Cast, servers: &[usize]) -> Vec<PeerId> {
@@ -683,11 +631,9 @@ fn header_of_a_stranger_changes_nothing() {
     let effects = play.hear(stranger, &Message::Live(far.clone()));
     assert_eq!(refusals(&effects), [("message", Refused::NotInRoster)]);
     // Nor does it when a believed server hands it on, with the committee's own signatures missing.
-    let effects = play.hear(insider, &Message::Live(far));
-    assert_eq!(refusals(&effects), [("live", Refused::WrongRoster)]);
+    assert_eq!(refusals(&play.hear(insider, &Message::Live(far))), [("live", Refused::WrongRoster)]);
     let mixed = play.cast.live(&Plan { roster: vec![2, 3], ..Plan::round(1_000_000_000) });
-    let effects = play.hear(insider, &Message::Live(mixed));
-    assert_eq!(refusals(&effects), [("live", Refused::WrongRoster)]);
+    assert_eq!(refusals(&play.hear(insider, &Message::Live(mixed))), [("live", Refused::WrongRoster)]);
     play.feed(Input::Unlinked { peer: stranger });
 
     assert_eq!(play.machine.round().map(|(round, _)| round), Some(Round(1)));
@@ -712,23 +658,13 @@ fn strangers_do_not_choose_the_log_or_hear_of_aggregates() {
     let mut play = registered(Strict);
     let live = live(&mut play, &Plan::round(1));
     let strangers: Vec<_> = (0..40).map(|number| stranger(&mut play, 0x80 + number)).collect();
-    let clients = play.cast.registry(5, &[0]).bundles().to_vec();
+    let message = play.cast.registry_message(LogId([0x99; 32]), 5, &[0]);
     for peer in &strangers {
-        let message = Message::Registry {
-            log: LogId([0x99; 32]),
-            version: RegistryVersion(5),
-            counter: Counter(5),
-            clients: clients.clone(),
-        };
         assert_eq!(refusals(&play.hear(*peer, &message)), [("message", Refused::NotInRoster)]);
     }
     assert_eq!(play.machine.log(), Some(LOG));
     assert_eq!(play.machine.registry().map(|registry| registry.len()), Some(3));
-    let mut effects = Vec::new();
-    for client in 0..3 {
-        let envelope = play.cast.envelope(client, &live);
-        effects.extend(send(&mut play, client, &envelope));
-    }
+    let effects = submit(&mut play, &[0, 1, 2], &live);
     let told: Vec<_> = sent(&effects).into_iter().map(|(to, _)| to).collect();
     assert_eq!(told, peers(&play.cast, &[0, 1, 2]), "the aggregate goes to those who are believed");
     // They are shown the bundle like everybody who says that he is a server, less and less often.
@@ -745,10 +681,12 @@ fn forged_records_evict_nothing() {
     let mut play = registered(Strict);
     let plan = Plan::round(1);
     let live = live(&mut play, &plan);
-    let server = play.cast.server(0);
     let record = play.cast.record(&plan, &live, &[]);
     let signatures = play.cast.sign_record(&record, &[0, 1, 2]);
-    assert_eq!(refusals(&play.hear(server, &Message::Record { record: record.clone(), signatures })), []);
+    assert_eq!(
+        refusals(&from_server(&mut play, &Message::Record { record: record.clone(), signatures })),
+        []
+    );
     let stranger = play.cast.server(3);
     play.feed(Input::Linked { peer: stranger, role: Role::Server });
     for round in 0..80 {
@@ -757,7 +695,7 @@ fn forged_records_evict_nothing() {
         let signatures = play.cast.sign_record(&forged, &[3]);
         let message = Message::Record { record: forged, signatures };
         assert_eq!(refusals(&play.hear(stranger, &message)), [("message", Refused::NotInRoster)]);
-        assert_eq!(refusals(&play.hear(server, &message)), [("record", Refused::WrongRoster)]);
+        assert_eq!(refusals(&from_server(&mut play, &message)), [("record", Refused::WrongRoster)]);
     }
     let client = play.cast.client(0);
     let answer = sent(&play.hear(client, &Message::RecordsWanted { from: Round(1) }));
@@ -769,8 +707,8 @@ fn forged_records_evict_nothing() {
     let few = play.cast.sign_record(&missed, &[0]);
     let most = play.cast.sign_record(&missed, &[0, 1]);
     let message = |signatures| Message::Record { record: missed.clone(), signatures };
-    assert_eq!(refusals(&play.hear(server, &message(few))), [("record", Refused::BadSignature)]);
-    assert_eq!(refusals(&play.hear(server, &message(most))), []);
+    assert_eq!(refusals(&from_server(&mut play, &message(few))), [("record", Refused::BadSignature)]);
+    assert_eq!(refusals(&from_server(&mut play, &message(most))), []);
     assert_eq!(play.machine.newest().map(|record| record.round), Some(Round(40)));
 }
 
@@ -779,13 +717,12 @@ fn record_before_the_first_header_is_not_taken_on_its_own_word() {
     let mut play = registered(Strict);
     let plan = Plan::round(1);
     let header = play.cast.live(&plan);
-    let server = play.cast.server(0);
     let record = play.cast.record(&plan, &header, &[]);
     let signatures = play.cast.sign_record(&record, &[0, 1, 2]);
     let message = Message::Record { record, signatures };
-    assert_eq!(refusals(&play.hear(server, &message)), [("record", Refused::WrongRoster)]);
+    assert_eq!(refusals(&from_server(&mut play, &message)), [("record", Refused::WrongRoster)]);
     live(&mut play, &Plan::round(2));
-    assert_eq!(refusals(&play.hear(server, &message)), []);
+    assert_eq!(refusals(&from_server(&mut play, &message)), []);
 }
 
 #[test]
@@ -819,8 +756,7 @@ fn bootstrap_server_overrides_what_strangers_said_first() {
     let message = registry(&play.cast, 7, &[0]);
     play.hear(false_server, &message);
     let far = play.cast.live(&Plan { roster: vec![0], ..Plan::round(1_000_000_000) });
-    let effects = play.hear(false_server, &Message::Live(far));
-    assert_eq!(refusals(&effects), []);
+    assert_eq!(refusals(&play.hear(false_server, &Message::Live(far))), []);
     assert!(play.machine.knows_server());
     assert_eq!(play.machine.believed(), Believed { servers: vec![false_server], named: vec![] });
 
@@ -829,17 +765,14 @@ fn bootstrap_server_overrides_what_strangers_said_first() {
     assert_eq!(refusals(&play.hear(false_server, &message)), [("message", Refused::NotInRoster)]);
     let mut plan = Plan { roster: vec![1, 2, 3], ..Plan::round(1) };
     plan.log = LogId([0x55; 32]);
-    let clients = play.cast.registry(1, &[0, 1, 2]).bundles().to_vec();
-    let (version, counter) = (RegistryVersion(1), Counter(1));
-    play.hear(genuine, &Message::Registry { log: plan.log, version, counter, clients });
+    play.hear(genuine, &play.cast.registry_message(plan.log, 1, &[0, 1, 2]));
     let header = play.cast.live(&plan);
     assert_eq!(refusals(&play.hear(genuine, &Message::Live(header))), []);
     let named = vec![genuine];
     assert_eq!(play.machine.believed(), Believed { servers: peers(&play.cast, &[1, 2, 3]), named });
     play.feed(Input::Unlinked { peer: genuine });
     for index in [1, 2] {
-        let peer = play.cast.server(index);
-        play.feed(Input::Unlinked { peer });
+        play.feed(Input::Unlinked { peer: play.cast.server(index) });
     }
     assert!(!play.machine.knows_server(), "a linked stranger is nobody");
 }
@@ -867,15 +800,14 @@ fn process_goes_on_with_those_whom_the_one_before_believed() {
 fn farewells_let_the_committee_shrink_faster_than_half() {
     let mut play = registered(Strict);
     live(&mut play, &Plan::round(1));
-    let server = play.cast.server(0);
     let alone = play.cast.live(&Plan { roster: vec![0], ..Plan::round(2) });
-    let effects = play.hear(server, &Message::Live(alone.clone()));
+    let effects = from_server(&mut play, &Message::Live(alone.clone()));
     assert_eq!(refusals(&effects), [("live", Refused::WrongRoster)]);
     for index in [1, 2] {
         let announcements = vec![play.cast.announce(index, Standing::Leaving)];
-        assert_eq!(refusals(&play.hear(server, &Message::Retired { announcements })), []);
+        assert_eq!(refusals(&from_server(&mut play, &Message::Retired { announcements })), []);
     }
-    assert_eq!(refusals(&play.hear(server, &Message::Live(alone))), []);
+    assert_eq!(refusals(&from_server(&mut play, &Message::Live(alone))), []);
 }
 
 #[test]
@@ -895,11 +827,10 @@ fn registry_that_does_not_fit_the_first_header_is_forgotten() {
 #[test]
 fn header_of_other_parameters_is_refused() {
     let mut play = registered(Strict);
-    let server = play.cast.server(0);
     let mut header = play.cast.live(&Plan::round(1)).header;
     header.params = zipnet_core::params::RoundParams::new(1 << 13, 1 << 13, 16).unwrap();
     let other = play.cast.sign_header(header, &[0, 1, 2], &[]);
-    let effects = play.hear(server, &Message::Live(other));
+    let effects = from_server(&mut play, &Message::Live(other));
     assert_eq!(refusals(&effects), [("live", Refused::ParamsMismatch)]);
     live(&mut play, &Plan::round(1));
 }
@@ -910,9 +841,7 @@ fn rounds_rise_in_each_log() {
     live(&mut play, &Plan::round(7));
     let speak = |play: &mut Play<Aggregator<Strict>>, log: LogId, server: usize| {
         let peer = play.cast.server(server);
-        let clients = play.cast.registry(1, &[0, 1, 2]).bundles().to_vec();
-        let (version, counter) = (RegistryVersion(1), Counter(1));
-        play.hear(peer, &Message::Registry { log, version, counter, clients });
+        play.hear(peer, &play.cast.registry_message(log, 1, &[0, 1, 2]));
     };
     let other = LogId([0x55; 32]);
     (0..3).for_each(|server| speak(&mut play, other, server));
@@ -922,8 +851,7 @@ fn rounds_rise_in_each_log() {
     let server = play.cast.server(0);
     for round in [3, 7] {
         let old = play.cast.live(&Plan { clients: vec![0, 1], ..Plan::round(round) });
-        let effects = play.hear(server, &Message::Live(old));
-        assert_eq!(refusals(&effects), [("live", Refused::WrongRound)]);
+        assert_eq!(refusals(&play.hear(server, &Message::Live(old))), [("live", Refused::WrongRound)]);
     }
     live(&mut play, &Plan::round(8));
 }
@@ -931,11 +859,10 @@ fn rounds_rise_in_each_log() {
 #[test]
 fn header_that_names_another_aggregator_is_ignored() {
     let mut play = registered(Strict);
-    let server = play.cast.server(0);
     let mut header = play.cast.live(&Plan::round(1)).header;
     header.aggregator = PeerId([0x66; 32]);
     let other = play.cast.sign_header(header, &[0, 1, 2], &[]);
-    let effects = play.hear(server, &Message::Live(other));
+    let effects = from_server(&mut play, &Message::Live(other));
     assert_eq!(refusals(&effects), [("live", Refused::NotAggregator)]);
     assert!(sent(&effects).is_empty(), "no client is shown it");
     assert_eq!(play.machine.round(), None);
@@ -950,8 +877,7 @@ fn bundle_that_came_before_the_registry_is_judged_by_it_when_it_comes_again() {
     // The client has restarted and counts from one again; so has the aggregator.
     let stale = play.cast.clients[0].bundle.clone();
     assert_eq!(refusals(&play.hear(client, &Message::Bundle(stale.clone()))), []);
-    let job = Job::MakeBundle { epoch: Epoch(4), fresh_key: true };
-    let newest = made(play.cast.clients[0].keyring.perform(&job, || [0x5a; 32]));
+    let newest = play.cast.clients[0].make_bundle(4, true);
     play.cast.clients[0].bundle = newest.clone();
     let message = registry(&play.cast, 9, &[0]);
     play.hear(server, &message);
@@ -975,8 +901,7 @@ fn a_registry_that_headers_contradict_keeps_nobody_out() {
         let forged = Message::Registry { log: LOG, version, counter, clients };
         play.hear(liar, &forged);
         // A client comes with the key of the next day.
-        let job = Job::MakeBundle { epoch: Epoch(2), fresh_key: true };
-        let bundle = made(play.cast.clients[1].keyring.perform(&job, || [0x5a; 32]));
+        let bundle = play.cast.clients[1].make_bundle(2, true);
         let from = play.cast.client(1);
         let mut proposed = Vec::new();
         for round in 1..=4 {
@@ -1001,8 +926,7 @@ fn changes_of_the_registry_do_not_push_out_the_version_that_a_header_pins() {
     let (server, from) = (play.cast.server(0), play.cast.client(2));
     let mut changes = 0;
     for epoch in 2..20 {
-        let job = Job::MakeBundle { epoch: Epoch(epoch), fresh_key: true };
-        let bundle = made(play.cast.clients[2].keyring.perform(&job, || [0x5a; 32]));
+        let bundle = play.cast.clients[2].make_bundle(epoch, true);
         if let [batch] = &batches(&play.hear(from, &Message::Bundle(bundle)))[..] {
             changes += 1;
             let version = RegistryVersion(1 + changes);
@@ -1026,8 +950,7 @@ fn an_honest_server_is_heard_again_when_nobody_else_helps() {
     clients[1].epoch = Epoch(u64::MAX);
     let (version, counter) = (RegistryVersion(2), Counter(1));
     play.hear(liar, &Message::Registry { log: LOG, version, counter, clients });
-    let job = Job::MakeBundle { epoch: Epoch(2), fresh_key: true };
-    let bundle = made(play.cast.clients[0].keyring.perform(&job, || [0x5a; 32]));
+    let bundle = play.cast.clients[0].make_bundle(2, true);
     let from = play.cast.client(0);
     let [batch] = &batches(&play.hear(from, &Message::Bundle(bundle)))[..] else { panic!("one change") };
     play.hear(honest, &Message::RegistryChanged { version: RegistryVersion(3), batch: batch.clone() });

@@ -8,13 +8,14 @@ use zipnet_core::aggregator::{self, Aggregator};
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::client::{self, Client};
+use zipnet_core::committee;
 use zipnet_core::fold::{Fold, xor_into};
 use zipnet_core::id::{
     Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId,
 };
 use zipnet_core::key::NodeSecret;
 use zipnet_core::keyring::Keyring;
-use zipnet_core::machine::{Deadline, Done, Effect, Input, Job, Outbox};
+use zipnet_core::machine::{Deadline, Done, Effect, Input, Job, Outbox, Report};
 use zipnet_core::message::{
     Announcement, Bundle, Disclaimer, Envelope, Floors, Header, LiveHeader, Message, Previous, Record,
     RecordSignature, RosterServer, Standing,
@@ -22,30 +23,49 @@ use zipnet_core::message::{
 use zipnet_core::pad::End;
 use zipnet_core::params::RoundParams;
 use zipnet_core::reader::{self, Reader};
+use zipnet_core::refused::Refused;
 use zipnet_core::registry::ClientRegistry;
 use zipnet_core::server::{self, Server};
-use zipnet_core::slot::Payload;
-use zipnet_core::slot::message_tree;
+use zipnet_core::slot::{Payload, message_tree};
 use zipnet_core::time::Time;
 use zipnet_core::wire;
 
 pub(crate) const LOG: LogId = LogId([0x10; 32]);
 pub(crate) const RESEND: Duration = Duration::from_secs(1);
 
-/// Lets keys contradict themselves: the cast says what a test has it say.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Unbound;
+/// The result of a job of a member, which must be of this variant of [`Done`].
+macro_rules! done {
+    ($member:expr, $job:expr, $variant:ident) => {
+        match $member.keyring.perform(&$job, || [0x5a; 32]) {
+            Done::$variant(made) => made,
+            other => panic!("{other:?}"),
+        }
+    };
+}
+pub(crate) use done;
 
-impl Checks for Unbound {
+/// Skips one rule.
+#[derive(Clone, Debug)]
+pub(crate) struct Without(pub(crate) Check);
+
+impl Checks for Without {
     fn enforce(&self, check: Check) -> bool {
-        check != Check::PromiseKept
+        check != self.0
     }
 }
 
 pub(crate) struct Member {
     pub(crate) name: String,
-    pub(crate) keyring: Keyring<Unbound>,
+    /// May contradict itself: the cast says what a test has it say.
+    pub(crate) keyring: Keyring<Without>,
     pub(crate) bundle: Bundle,
+}
+
+impl Member {
+    /// Makes a bundle, and leaves `self.bundle` as it is.
+    pub(crate) fn make_bundle(&mut self, epoch: u64, fresh_key: bool) -> Bundle {
+        done!(self, Job::MakeBundle { epoch: Epoch(epoch), fresh_key }, BundleMade)
+    }
 }
 
 pub(crate) struct Cast {
@@ -92,17 +112,11 @@ impl Cast {
         let member = |name: &str, role, group, floors| {
             // Everybody has keys of its own, as in life.
             let entropy = *blake3::hash(name.as_bytes()).as_bytes();
-            let mut keyring = Keyring::with_checks(
-                Unbound,
-                &NodeSecret::from_bytes(UniqueId::from_text(name).0),
-                role,
-                instance,
-                group,
-                floors,
-                entropy,
-            );
-            let bundle =
-                made(keyring.perform(&Job::MakeBundle { epoch: Epoch(1), fresh_key: true }, || [0x5a; 32]));
+            let (checks, secret) =
+                (Without(Check::PromiseKept), NodeSecret::from_bytes(UniqueId::from_text(name).0));
+            let mut keyring = Keyring::with_checks(checks, &secret, role, instance, group, floors, entropy);
+            let job = Job::MakeBundle { epoch: Epoch(1), fresh_key: true };
+            let Done::BundleMade(bundle) = keyring.perform(&job, || [0x5a; 32]) else { unreachable!() };
             Member { name: String::new(), keyring, bundle }
         };
         let sorted = |kind: &str, mut members: Vec<Member>| {
@@ -131,12 +145,22 @@ impl Cast {
         self.servers.iter().chain(&self.clients).chain([&self.aggregator])
     }
 
+    fn member(&self, name: &str) -> &Member {
+        self.members().find(|member| member.name == name).unwrap_or_else(|| panic!("no {name}"))
+    }
+
     pub(crate) fn peer(&self, name: &str) -> PeerId {
-        self.members()
-            .find(|member| member.name == name)
-            .unwrap_or_else(|| panic!("no {name}"))
-            .keyring
-            .peer()
+        self.member(name).keyring.peer()
+    }
+
+    /// The input by which the member of this name is linked.
+    pub(crate) fn link(&self, name: &str) -> Input {
+        Input::Linked { peer: self.peer(name), role: self.member(name).bundle.role }
+    }
+
+    pub(crate) fn name(&self, peer: &PeerId) -> String {
+        let member = self.members().find(|member| member.keyring.peer() == *peer);
+        member.map_or_else(|| "a stranger".into(), |member| member.name.clone())
     }
 
     pub(crate) fn server(&self, index: usize) -> PeerId {
@@ -150,6 +174,20 @@ impl Cast {
     pub(crate) fn registry(&self, version: u64, clients: &[usize]) -> ClientRegistry {
         let bundles = clients.iter().map(|index| self.clients[*index].bundle.clone()).collect();
         ClientRegistry::from_parts(RegistryVersion(version), Counter(version), bundles).unwrap()
+    }
+
+    /// That registry as a server sends it.
+    pub(crate) fn registry_message(&self, log: LogId, version: u64, clients: &[usize]) -> Message {
+        let clients = self.registry(version, clients).bundles().to_vec();
+        Message::Registry { log, version: RegistryVersion(version), counter: Counter(version), clients }
+    }
+
+    /// The header and the record of a round in which all clients send cover traffic.
+    pub(crate) fn covered_round(&mut self, plan: &Plan) -> (LiveHeader, Record) {
+        let live = self.live(plan);
+        let envelopes: Vec<_> = (0..3).map(|client| (client, self.envelope(client, &live).body)).collect();
+        let record = self.record(plan, &live, &envelopes);
+        (live, record)
     }
 
     pub(crate) fn live(&mut self, plan: &Plan) -> LiveHeader {
@@ -183,10 +221,7 @@ impl Cast {
         let sign = |index: &usize| {
             let key_epoch = self.servers[*index].bundle.epoch;
             let job = Job::SignHeader { key_epoch, log, round, header: digest, refused: refused.clone() };
-            match self.servers[*index].keyring.perform(&job, || [0x5a; 32]) {
-                Done::HeaderSigned(signature) => signature,
-                other => panic!("{other:?}"),
-            }
+            done!(self.servers[*index], job, HeaderSigned)
         };
         let signatures = roster.iter().map(sign).collect();
         LiveHeader { header, signatures }
@@ -225,13 +260,9 @@ impl Cast {
         let mut broadcast = fold.into_body();
         let mut partials = Vec::new();
         for index in &plan.roster {
-            match self.servers[*index].keyring.perform(&job, || [0x5a; 32]) {
-                Done::PartialMade(partial) => {
-                    xor_into(&mut broadcast, &partial.body);
-                    partials.push(partial.digest());
-                }
-                other => panic!("{other:?}"),
-            }
+            let partial = done!(self.servers[*index], job, PartialMade);
+            xor_into(&mut broadcast, &partial.body);
+            partials.push(partial.digest());
         }
         Record {
             log: live.header.log,
@@ -256,10 +287,7 @@ impl Cast {
             record: record.digest(),
             messages: record.messages,
         };
-        let sign = |index: &usize| match self.servers[*index].keyring.perform(&job, || [0x5a; 32]) {
-            Done::RecordSigned(signature) => signature,
-            other => panic!("{other:?}"),
-        };
+        let sign = |index: &usize| done!(self.servers[*index], job, RecordSigned);
         servers.iter().map(sign).collect()
     }
 
@@ -271,18 +299,35 @@ impl Cast {
             round: header.round,
             header: header.digest(),
         };
-        let sign = |index: &usize| match self.servers[*index].keyring.perform(&job, || [0x5a; 32]) {
-            Done::Disclaimed(disclaimer) => disclaimer,
-            other => panic!("{other:?}"),
-        };
+        let sign = |index: &usize| done!(self.servers[*index], job, Disclaimed);
         servers.iter().map(sign).collect()
     }
 
     pub(crate) fn announce(&mut self, server: usize, standing: Standing) -> Announcement {
         let job = Job::Announce { log: LOG, epoch: Epoch(1), counter: Counter(2), standing };
-        match self.servers[server].keyring.perform(&job, || [0x5a; 32]) {
-            Done::Announced(announcement) => announcement,
-            other => panic!("{other:?}"),
+        done!(self.servers[server], job, Announced)
+    }
+
+    /// Of the first server.
+    pub(crate) fn server_config(&self) -> server::Config {
+        server::Config {
+            committee: committee::Config {
+                instance: self.instance,
+                group: GroupId([0x30; 32]),
+                params: self.params,
+            },
+            me: self.server(0),
+            floors: Floors { participants: 2, servers: None },
+            round_period: Duration::from_secs(10),
+            round_deadline: Duration::from_secs(30),
+            aggregator: None,
+            gates_clients: false,
+            first_round_voters: 3,
+            resend: RESEND,
+            rekey_after: Duration::from_secs(3600),
+            key_age_max: Duration::from_secs(7200),
+            partial_budget: Duration::from_secs(2),
+            stop_budget: Duration::from_secs(4),
         }
     }
 
@@ -318,20 +363,10 @@ impl Cast {
             rekey_after: Duration::from_secs(24 * 60 * 60),
         }
     }
-}
 
-impl Cast {
     /// Of a reader that pins nobody and takes the oldest records that it gets.
     pub(crate) fn reader_config(&self) -> reader::Config {
         reader::Config { pins: vec![], min_servers: None, from: None, params: self.params, resend: RESEND }
-    }
-}
-
-/// The bundle that was made.
-pub(crate) fn made(done: Done) -> Bundle {
-    match done {
-        Done::BundleMade(bundle) => bundle,
-        other => panic!("{other:?}"),
     }
 }
 
@@ -345,7 +380,7 @@ pub(crate) trait Machine {
 }
 
 macro_rules! machine {
-    ($machine:ident, $input:ty, $member:expr) => {
+    ($machine:ident, $input:ty, |$cast:ident| $member:expr) => {
         impl<C: Checks> Machine for $machine<C> {
             type Input = $input;
             fn handle(&mut self, now: Time, input: Self::Input, out: &mut Outbox) {
@@ -354,29 +389,17 @@ macro_rules! machine {
             fn deadline(&self) -> Deadline {
                 Self::deadline(self)
             }
-            fn member(cast: &mut Cast) -> &mut Member {
-                $member(cast)
+            fn member($cast: &mut Cast) -> &mut Member {
+                $member
             }
         }
     };
 }
 
-machine!(Server, server::Input, first_server_of);
-machine!(Aggregator, Input, aggregator_of);
-machine!(Client, client::Input, first_client_of);
-machine!(Reader, Input, |_| unreachable!("a reader has no secret"));
-
-fn first_server_of(cast: &mut Cast) -> &mut Member {
-    &mut cast.servers[0]
-}
-
-fn aggregator_of(cast: &mut Cast) -> &mut Member {
-    &mut cast.aggregator
-}
-
-fn first_client_of(cast: &mut Cast) -> &mut Member {
-    &mut cast.clients[0]
-}
+machine!(Server, server::Input, |cast| &mut cast.servers[0]);
+machine!(Aggregator, Input, |cast| &mut cast.aggregator);
+machine!(Client, client::Input, |cast| &mut cast.clients[0]);
+machine!(Reader, Input, |_cast| unreachable!("a reader has no secret"));
 
 /// The machine under test among its cast. Jobs are performed at once.
 pub(crate) struct Play<M> {
@@ -430,12 +453,15 @@ impl<M: Machine> Play<M> {
 pub(crate) fn sent(effects: &[Effect]) -> Vec<(PeerId, Message)> {
     let decoded = |effect: &Effect| match effect {
         Effect::Send { to, bytes } => Some((*to, wire::decode(bytes).unwrap())),
-        Effect::Propose(_)
-        | Effect::Work(_)
-        | Effect::Report(_)
-        | Effect::Past(_)
-        | Effect::HandOver
-        | Effect::Stopped => None,
+        _ => None,
     };
     effects.iter().filter_map(decoded).collect()
+}
+
+pub(crate) fn refusals(effects: &[Effect]) -> Vec<Refused> {
+    let reason = |effect: &Effect| match effect {
+        Effect::Report(Report::Refused { reason, .. }) => Some(*reason),
+        _ => None,
+    };
+    effects.iter().filter_map(reason).collect()
 }

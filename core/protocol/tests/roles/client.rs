@@ -12,17 +12,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_core::wire;
 
-use super::cast::{Cast, Plan, Play, RESEND, made, sent};
-
-/// Skips one rule.
-#[derive(Clone, Debug)]
-struct Without(Check);
-
-impl Checks for Without {
-    fn enforce(&self, check: Check) -> bool {
-        check != self.0
-    }
-}
+use super::cast::{Cast, Plan, Play, RESEND, Without, done, refusals, sent};
 
 fn linked<C: Checks>(checks: C, change: impl Fn(&Cast, &mut Config)) -> Play<Client<C>> {
     let cast = Cast::new();
@@ -46,9 +36,13 @@ fn place<C>(play: &Play<Client<C>>, plan: &Plan) -> Option<Proof> {
     play.cast.registry(plan.version, &plan.clients).proof(&play.cast.client(0))
 }
 
+/// What the aggregator says.
+fn hear<C: Checks>(play: &mut Play<Client<C>>, message: &Message) -> Vec<Effect> {
+    play.hear(aggregator(play), message)
+}
+
 fn show<C: Checks>(play: &mut Play<Client<C>>, live: LiveHeader, place: Option<Proof>) -> Vec<Effect> {
-    let from = aggregator(play);
-    play.hear(from, &Message::LiveFor { live: Box::new(live), place })
+    hear(play, &Message::LiveFor { live: Box::new(live), place })
 }
 
 fn join<C: Checks>(play: &mut Play<Client<C>>, plan: &Plan) -> (LiveHeader, Vec<Effect>) {
@@ -66,18 +60,15 @@ fn bodies(effects: &[Effect]) -> Vec<Vec<u8>> {
     sent(effects).into_iter().filter_map(body).collect()
 }
 
+/// How many envelopes the client sends when it is shown this round.
+fn envelopes_for<C: Checks>(play: &mut Play<Client<C>>, plan: &Plan) -> usize {
+    bodies(&join(play, plan).1).len()
+}
+
 fn untrusted(effects: &[Effect]) -> Vec<Refused> {
     let reason = |effect: &Effect| match effect {
         Effect::Report(Report::HeaderUntrusted { reason, .. }) => Some(*reason),
         Effect::Report(Report::Refused { kind: "live", reason, .. }) => Some(*reason),
-        _ => None,
-    };
-    effects.iter().filter_map(reason).collect()
-}
-
-fn refusals(effects: &[Effect]) -> Vec<Refused> {
-    let reason = |effect: &Effect| match effect {
-        Effect::Report(Report::Refused { reason, .. }) => Some(*reason),
         _ => None,
     };
     effects.iter().filter_map(reason).collect()
@@ -102,10 +93,15 @@ fn record<C: Checks>(play: &mut Play<Client<C>>, plan: &Plan, live: &LiveHeader,
     play.cast.record(plan, live, &envelopes)
 }
 
+/// Shows the client a round, and returns its record.
+fn finalized<C: Checks>(play: &mut Play<Client<C>>, plan: &Plan) -> Record {
+    let (live, effects) = join(play, plan);
+    record(play, plan, &live, &bodies(&effects)[0])
+}
+
 fn hear_record<C: Checks>(play: &mut Play<Client<C>>, record: &Record, signers: &[usize]) -> Vec<Effect> {
     let signatures = play.cast.sign_record(record, signers);
-    let from = aggregator(play);
-    play.hear(from, &Message::Record { record: record.clone(), signatures })
+    hear(play, &Message::Record { record: record.clone(), signatures })
 }
 
 #[test]
@@ -126,15 +122,13 @@ fn a_client_that_asks_servers_what_they_run_seals_for_no_others() {
     }
     assert_eq!(untrusted(&judge(&mut play, servers[0], false)), [Refused::UnfitServer]);
     assert_eq!(bodies(&judge(&mut play, servers[0], true)).len(), 1, "it has another quote by now");
-    let (_, effects) = join(&mut play, &Plan::round(2));
-    assert_eq!(bodies(&effects).len(), 1, "they are known");
+    assert_eq!(envelopes_for(&mut play, &Plan::round(2)), 1, "they are known");
     // Somebody has made up a roster. It costs the real one nothing.
     let (_, effects) = join(&mut play, &Plan { roster: vec![1, 2, 3], ..Plan::round(3) });
     assert!(nothing(&effects), "one of them is not judged yet");
     assert_eq!(play.machine.to_be_judged().count(), 4);
     let rosters = play.machine.rosters();
-    let (_, effects) = join(&mut play, &Plan::round(4));
-    assert_eq!(bodies(&effects).len(), 1, "they are still known");
+    assert_eq!(envelopes_for(&mut play, &Plan::round(4)), 1, "they are still known");
     assert_eq!(play.machine.to_be_judged().count(), 3);
     assert_ne!(play.machine.rosters(), rosters, "one of them has to be judged anew if it comes back");
 
@@ -159,15 +153,14 @@ fn a_client_that_asks_servers_what_they_run_seals_for_no_others() {
 #[test]
 fn client_that_is_refused_says_so_once_until_it_is_in_again() {
     let mut play = plain();
-    let from = aggregator(&play);
     let barred = Message::BundleRefused { reason: Refused::Barred, last: None };
     assert!(!play.machine.is_barred());
-    assert_eq!(refusals(&play.hear(from, &barred)), [Refused::Barred]);
+    assert_eq!(refusals(&hear(&mut play, &barred)), [Refused::Barred]);
     assert!(play.machine.is_barred());
-    assert_eq!(refusals(&play.hear(from, &barred)), [], "with each attempt to register it is said again");
+    assert_eq!(refusals(&hear(&mut play, &barred)), [], "with each attempt to register it is said again");
     join(&mut play, &Plan::round(1));
     assert!(!play.machine.is_barred());
-    assert_eq!(refusals(&play.hear(from, &barred)), [Refused::Barred]);
+    assert_eq!(refusals(&hear(&mut play, &barred)), [Refused::Barred]);
 }
 
 #[test]
@@ -193,8 +186,7 @@ fn header_that_gives_no_reason_to_trust_gets_no_envelope() {
         assert_eq!(untrusted(&effects), [reason], "{what}");
         assert!(bodies(&effects).is_empty(), "{what}");
         // The right one is still welcome.
-        let (_, effects) = join(&mut play, &plan);
-        assert_eq!(bodies(&effects).len(), 1, "{what}");
+        assert_eq!(envelopes_for(&mut play, &plan), 1, "{what}");
     }
 }
 
@@ -313,7 +305,6 @@ fn client_says_why_it_takes_no_part_each_time_it_is_shown_the_header() {
 #[test]
 fn farewell_counts_once_and_only_for_a_server_of_the_roster() {
     let mut play = plain();
-    let from = aggregator(&play);
     join(&mut play, &Plan { roster: vec![0, 1, 2], ..Plan::round(1) });
     assert_eq!(play.machine.roster_floor(), 3);
     // Not of the roster, not leaving, not signed by the server itself.
@@ -324,13 +315,13 @@ fn farewell_counts_once_and_only_for_a_server_of_the_roster() {
     for (announcement, refused) in
         [(stranger, vec![]), (departed, vec![Refused::Malformed]), (forged, vec![Refused::BadSignature])]
     {
-        let effects = play.hear(from, &Message::Retired { announcements: vec![announcement] });
+        let effects = hear(&mut play, &Message::Retired { announcements: vec![announcement] });
         assert_eq!(refusals(&effects), refused);
         assert_eq!(play.machine.roster_floor(), 3);
     }
     let farewell = play.cast.announce(2, Standing::Leaving);
     for _ in 0..2 {
-        play.hear(from, &Message::Retired { announcements: vec![farewell] });
+        hear(&mut play, &Message::Retired { announcements: vec![farewell] });
         assert_eq!(play.machine.roster_floor(), 2);
     }
     // It leaves only later: a roster with it does not raise the floor again.
@@ -345,9 +336,7 @@ fn farewell_counts_once_and_only_for_a_server_of_the_roster() {
 fn message_lands_once_and_under_one_header() {
     let mut play = plain();
     publish(&mut play, 7, "hello");
-    let plan = Plan::round(1);
-    let (live, effects) = join(&mut play, &plan);
-    let record = record(&mut play, &plan, &live, &bodies(&effects)[0]);
+    let record = finalized(&mut play, &Plan::round(1));
     let mut all = Vec::new();
     // Duplicated, incomplete first, and late signatures once more.
     for signers in [&[0, 1][..], &[0, 1], &[1, 2], &[0, 1, 2]] {
@@ -361,18 +350,15 @@ fn message_lands_once_and_under_one_header() {
 fn signatures_under_another_record_confirm_nothing() {
     let mut play = plain();
     publish(&mut play, 7, "hello");
-    let plan = Plan::round(1);
-    let (live, effects) = join(&mut play, &plan);
-    let record = record(&mut play, &plan, &live, &bodies(&effects)[0]);
+    let record = finalized(&mut play, &Plan::round(1));
     hear_record(&mut play, &record, &[0, 1]);
-    let from = aggregator(&play);
     let mut other = record.clone();
     other.broadcast[0] ^= 1;
     let foreign = play.cast.sign_record(&other, &[2]);
     let mut renamed = play.cast.sign_record(&record, &[3]);
     renamed[0].server = play.cast.server(2);
     for signatures in [foreign, renamed] {
-        let effects = play.hear(from, &Message::RecordSigned { signatures });
+        let effects = hear(&mut play, &Message::RecordSigned { signatures });
         assert_eq!(outcomes(&effects), []);
     }
     let effects = hear_record(&mut play, &other, &[0, 1, 2]);
@@ -398,9 +384,7 @@ fn record_that_does_not_fit_its_header_is_refused() {
         ("a minority", |_| (), &[0], Refused::BadSignature),
     ];
     let mut play = plain();
-    let plan = Plan::round(1);
-    let (live, effects) = join(&mut play, &plan);
-    let good = record(&mut play, &plan, &live, &bodies(&effects)[0]);
+    let good = finalized(&mut play, &Plan::round(1));
     for (what, change, signers, reason) in table {
         let mut record = good.clone();
         change(&mut record);
@@ -417,13 +401,10 @@ fn record_that_does_not_fit_its_header_is_refused() {
 #[test]
 fn later_record_shows_that_a_round_between_was_abandoned() {
     let mut play = plain();
-    let (first, second) = (Plan::round(1), Plan::round(2));
-    let (live, effects) = join(&mut play, &first);
-    let before = record(&mut play, &first, &live, &bodies(&effects)[0]);
+    let before = finalized(&mut play, &Plan::round(1));
     hear_record(&mut play, &before, &[0, 1, 2]);
     publish(&mut play, 1, "lost");
-    let (_, effects) = join(&mut play, &Plan { previous: (1, before.digest()), ..second });
-    assert_eq!(bodies(&effects).len(), 1);
+    assert_eq!(envelopes_for(&mut play, &Plan { previous: (1, before.digest()), ..Plan::round(2) }), 1);
     // The client misses the header of round 3 and hears of its record only.
     let third = Plan { previous: (1, before.digest()), ..Plan::round(3) };
     let live = play.cast.live(&third);
@@ -434,8 +415,7 @@ fn later_record_shows_that_a_round_between_was_abandoned() {
 }
 
 fn disclaim<C: Checks>(play: &mut Play<Client<C>>, disclaimers: Vec<Disclaimer>) -> Vec<Effect> {
-    let from = aggregator(play);
-    play.hear(from, &Message::Disclaimed { disclaimers })
+    hear(play, &Message::Disclaimed { disclaimers })
 }
 
 #[test]
@@ -516,6 +496,15 @@ fn disclaimers_that_come_too_late_change_nothing() {
     assert_eq!(play.machine.backlog(), (0, 0));
 }
 
+/// Delivers a message of the aggregator, and returns the jobs that it causes without performing them.
+fn jobs_for(play: &mut Play<Client<Strict>>, message: &Message) -> Vec<Job> {
+    let (from, bytes, mut out) = (aggregator(play), wire::encode(message).to_vec().into(), Outbox::new());
+    play.machine.handle(play.now, machine::Input::Received { from, bytes }.into(), &mut out);
+    out.iter()
+        .filter_map(|effect| if let Effect::Work(job) = effect { Some(job.clone()) } else { None })
+        .collect()
+}
+
 #[test]
 fn header_that_is_disclaimed_while_sealing_gives_the_message_back() {
     let mut play = plain();
@@ -524,23 +513,12 @@ fn header_that_is_disclaimed_while_sealing_gives_the_message_back() {
     let live = play.cast.live(&plan);
     let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
     let shown = Message::LiveFor { live: Box::new(live), place: place(&play, &plan) };
-    let (mut out, mut jobs) = (Outbox::new(), Vec::new());
-    let from = aggregator(&play);
-    for message in [shown, Message::Disclaimed { disclaimers }] {
-        let bytes = wire::encode(&message).to_vec();
-        let input = machine::Input::Received { from, bytes: bytes.into() };
-        play.machine.handle(play.now, input.into(), &mut out);
-        while let Some(effect) = out.pop() {
-            if let Effect::Work(job) = effect {
-                jobs.push(job);
-            }
-        }
-    }
+    let jobs =
+        [shown, Message::Disclaimed { disclaimers }].map(|message| jobs_for(&mut play, &message)).concat();
     assert_eq!(play.machine.backlog(), (1, 0));
     let done = play.cast.clients[0].keyring.perform(&jobs[0], || [0x5a; 32]);
     assert!(play.feed(machine::Input::Done(done)).is_empty(), "the envelope never leaves");
-    let (_, effects) = join(&mut play, &Plan::round(2));
-    assert_eq!(bodies(&effects).len(), 1);
+    assert_eq!(envelopes_for(&mut play, &Plan::round(2)), 1);
     assert_eq!(play.machine.backlog(), (0, 1));
 }
 
@@ -561,19 +539,11 @@ fn header_that_comes_while_sealing_takes_the_message_along() {
     let mut play = plain();
     publish(&mut play, 1, "slow");
     let plans = [Plan::round(1), Plan::round(2)];
-    let mut out = Outbox::new();
     let mut jobs = Vec::new();
     for plan in &plans {
         let live = play.cast.live(plan);
         let message = Message::LiveFor { live: Box::new(live), place: place(&play, plan) };
-        let (from, bytes) = (aggregator(&play), wire::encode(&message).to_vec());
-        let input = machine::Input::Received { from, bytes: bytes.into() };
-        play.machine.handle(play.now, input.into(), &mut out);
-        while let Some(effect) = out.pop() {
-            if let Effect::Work(job) = effect {
-                jobs.push(job);
-            }
-        }
+        jobs.extend(jobs_for(&mut play, &message));
     }
     let with = |job: &Job| matches!(job, Job::Seal { cover: false, .. });
     assert_eq!(jobs.iter().map(with).collect::<Vec<_>>(), [true, true]);
@@ -594,8 +564,7 @@ fn lost_key_gives_the_message_back() {
     let (_, effects) = join(&mut play, &Plan::round(1));
     assert!(bodies(&effects).is_empty());
     assert_eq!(play.machine.backlog(), (1, 0));
-    let (_, effects) = join(&mut play, &Plan::round(2));
-    assert_eq!(bodies(&effects).len(), 1, "with its next key it takes part");
+    assert_eq!(envelopes_for(&mut play, &Plan::round(2)), 1, "with its next key it takes part");
 }
 
 #[test]
@@ -613,8 +582,7 @@ fn another_log_ends_what_was_under_way_and_an_old_one_does_not_come_back() {
     // Back in the first log, rounds are still above all sealed ones.
     let (_, effects) = join(&mut play, &Plan::round(8));
     assert_eq!((bodies(&effects).len(), untrusted(&effects)), (0, vec![Refused::AlreadyPromised]));
-    let (_, effects) = join(&mut play, &Plan::round(9));
-    assert_eq!(bodies(&effects).len(), 1);
+    assert_eq!(envelopes_for(&mut play, &Plan::round(9)), 1);
 }
 
 #[test]
@@ -667,7 +635,6 @@ fn repeats_and_reordering_change_no_outcome() {
         let mut body: Option<Vec<u8>> = None;
         let mut all = Vec::new();
         let mut messages = vec![shown];
-        let from = aggregator(&play);
         for index in order {
             if messages.len() == 1
                 && let Some(body) = &body
@@ -682,7 +649,7 @@ fn repeats_and_reordering_change_no_outcome() {
                 messages.push(messages[1].clone());
             }
             let Some(message) = messages.get(*index).cloned() else { continue };
-            let effects = play.hear(from, &message);
+            let effects = hear(&mut play, &message);
             body = body.or(bodies(&effects).pop());
             all.extend(effects);
         }
@@ -692,7 +659,7 @@ fn repeats_and_reordering_change_no_outcome() {
             let asked = |(_, message)| matches!(message, Message::RecordsWanted { .. });
             assert!(sent(&effects).into_iter().any(asked), "{order:?}");
             for message in &messages[1..3] {
-                all.extend(play.hear(from, message));
+                all.extend(hear(&mut play, message));
             }
         }
         assert_eq!(outcomes(&all), [(1, Outcome::Landed)], "{order:?}");
@@ -768,13 +735,9 @@ fn round_whose_aggregator_is_out_of_reach_is_not_sealed_and_not_lost() {
 
 #[test]
 fn bundle_goes_to_all_aggregators_until_a_trusted_header_names_one() {
-    let cast = Cast::new();
-    let mut config = cast.client_config();
-    config.rekey_after = Duration::from_secs(100);
-    let mut play = Play::new(cast, Client::new(config, Strict));
+    let mut play = linked(Strict, |_, config| config.rekey_after = Duration::from_secs(100));
     let named = aggregator(&play);
     let all: Vec<PeerId> = if named < FALSE { vec![named, FALSE] } else { vec![FALSE, named] };
-    play.feed(machine::Input::Linked { peer: named, role: Role::Aggregator });
     play.feed(machine::Input::Linked { peer: FALSE, role: Role::Aggregator });
     assert_eq!(bundles_to(&play.wait(RESEND)), all);
     // A header that lists the client not, of no log that it knows, may be from the past.
@@ -831,11 +794,12 @@ fn a_key_ends_at_its_age_under_whatever_epochs_it_is_announced() {
     let mut play = plain();
     let mut former = Cast::new();
     let key = play.cast.clients[0].keyring.round_key();
-    let from = aggregator(&play);
     for epoch in 1..=4 {
         let job = Job::MakeBundle { epoch: Epoch(epoch), fresh_key: true };
-        let last = made(former.clients[0].keyring.perform(&job, || [7; 32]));
-        play.hear(from, &Message::BundleRefused { reason: Refused::StaleEpoch, last: Some(last) });
+        let Done::BundleMade(last) = former.clients[0].keyring.perform(&job, || [7; 32]) else {
+            unreachable!()
+        };
+        hear(&mut play, &Message::BundleRefused { reason: Refused::StaleEpoch, last: Some(last) });
         play.wait(Duration::from_secs(20 * 60 * 60));
     }
     assert_ne!(play.cast.clients[0].keyring.round_key(), key);
@@ -885,18 +849,15 @@ fn a_record_takes_no_longer_for_whoever_has_written() {
 #[test]
 fn farewells_to_made_up_logs_leave_room_for_a_true_one() {
     let mut play = plain();
-    let from = aggregator(&play);
     join(&mut play, &Plan { roster: vec![0, 1, 2], ..Plan::round(1) });
     let farewell = play.cast.announce(2, Standing::Leaving);
     for number in 100..200 {
         let (epoch, counter, standing) = (farewell.epoch, farewell.counter, farewell.standing);
         let job = Job::Announce { log: LogId([number; 32]), epoch, counter, standing };
-        let Done::Announced(made_up) = play.cast.servers[0].keyring.perform(&job, || [0; 32]) else {
-            unreachable!()
-        };
-        play.hear(from, &Message::Retired { announcements: vec![made_up] });
+        let made_up = done!(play.cast.servers[0], job, Announced);
+        hear(&mut play, &Message::Retired { announcements: vec![made_up] });
     }
-    play.hear(from, &Message::Retired { announcements: vec![farewell] });
+    hear(&mut play, &Message::Retired { announcements: vec![farewell] });
     assert_eq!(play.machine.roster_floor(), 2);
 }
 

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use zipnet_core::aggregator::Aggregator;
 use zipnet_core::checks::Strict;
 use zipnet_core::client::{self, Client};
-use zipnet_core::id::{Counter, RegistryVersion, Role, Round};
+use zipnet_core::id::Round;
 use zipnet_core::machine::{self, RequestId};
 use zipnet_core::message::{Message, Standing};
 use zipnet_core::reader::{Config, Reader};
@@ -18,9 +18,7 @@ fn valid(cast: &mut Cast) -> Vec<Vec<u8>> {
     let mut messages = Vec::new();
     for round in 1..4 {
         let plan = Plan::round(round);
-        let live = cast.live(&plan);
-        let envelopes: Vec<_> = (0..3).map(|client| (client, cast.envelope(client, &live).body)).collect();
-        let record = cast.record(&plan, &live, &envelopes);
+        let (live, record) = cast.covered_round(&plan);
         let signatures = cast.sign_record(&record, &[0, 1, 2]);
         let place = cast.registry(1, &plan.clients).proof(&cast.client(0));
         messages.push(Message::LiveFor { live: Box::new(live.clone()), place });
@@ -35,9 +33,7 @@ fn valid(cast: &mut Cast) -> Vec<Vec<u8>> {
     for (version, clients) in
         [(1, vec![0, 1, 2]), (2, vec![0]), (u64::MAX, vec![0, 1]), (u64::MAX - 1, vec![])]
     {
-        let clients = cast.registry(version, &clients).bundles().to_vec();
-        let (version, counter) = (RegistryVersion(version), Counter(version));
-        messages.push(Message::Registry { log: LOG, version, counter, clients });
+        messages.push(cast.registry_message(LOG, version, &clients));
     }
     messages.push(Message::Retired { announcements: vec![cast.announce(2, Standing::Leaving)] });
     messages.extend(cast.clients.iter().map(|client| Message::Bundle(client.bundle.clone())));
@@ -86,14 +82,8 @@ fn deed() -> impl Strategy<Value = Deed> {
 fn run<M: Machine>(mut play: Play<M>, deeds: &[Deed]) {
     let valid = valid(&mut play.cast);
     let names: Vec<_> = play.cast.members().map(|member| member.name.clone()).collect();
-    let role = |name: &str| match name.split('-').next() {
-        Some("server") => Role::Server,
-        Some("client") => Role::Client,
-        _ => Role::Aggregator,
-    };
     for name in &names {
-        let peer = play.cast.peer(name);
-        play.feed(machine::Input::Linked { peer, role: role(name) });
+        play.feed(play.cast.link(name));
     }
     for deed in deeds {
         match deed {
@@ -114,8 +104,7 @@ fn run<M: Machine>(mut play: Play<M>, deeds: &[Deed]) {
                 play.feed(machine::Input::Received { from, bytes: bytes.clone().into() });
             }
             Deed::Link { who } => {
-                let peer = play.cast.peer(&names[*who]);
-                play.feed(machine::Input::Linked { peer, role: role(&names[*who]) });
+                play.feed(play.cast.link(&names[*who]));
             }
             Deed::Unlink { who } => {
                 let peer = play.cast.peer(&names[*who]);

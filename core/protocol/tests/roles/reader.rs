@@ -13,7 +13,7 @@ use zipnet_core::reader::{CONFIRM_PATIENCE, Config, GAP_PATIENCE, Reader, START_
 use zipnet_core::refused::Refused;
 use zipnet_core::wire;
 
-use super::cast::{Cast, LOG, Plan, Play, RESEND, sent};
+use super::cast::{Cast, LOG, Plan, Play, RESEND, refusals, sent};
 
 type Stage = Play<Reader<Strict>>;
 
@@ -33,12 +33,12 @@ fn aggregator(play: &Stage) -> PeerId {
 
 /// The record of a round behind another one, of these servers.
 fn record(cast: &mut Cast, round: u64, previous: Digest, roster: &[usize]) -> Record {
-    let mut plan = Plan::round(round);
-    plan.roster = roster.to_vec();
-    plan.previous = (round - 1, previous);
-    let live = cast.live(&plan);
-    let envelopes: Vec<_> = (0..3).map(|client| (client, cast.envelope(client, &live).body)).collect();
-    cast.record(&plan, &live, &envelopes)
+    cast.covered_round(&Plan {
+        roster: roster.to_vec(),
+        previous: (round - 1, previous),
+        ..Plan::round(round)
+    })
+    .1
 }
 
 /// Records 1 to `count`, each naming the one before it.
@@ -70,14 +70,6 @@ fn seen(effects: &[Effect]) -> Vec<(u64, bool)> {
         _ => None,
     };
     effects.iter().filter_map(seen).collect()
-}
-
-fn refusals(effects: &[Effect]) -> Vec<Refused> {
-    let reason = |effect: &Effect| match effect {
-        Effect::Report(Report::Refused { reason, .. }) => Some(*reason),
-        _ => None,
-    };
-    effects.iter().filter_map(reason).collect()
 }
 
 fn missing(effects: &[Effect]) -> Vec<(u64, u64)> {

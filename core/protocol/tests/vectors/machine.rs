@@ -21,16 +21,7 @@ use zipnet_core::slot::Payload;
 use zipnet_core::wire::{decode_command, encode, encode_command};
 
 use super::{GROUP, LOG, check, hex, sample};
-
-/// Takes what a job gives.
-macro_rules! done {
-    ($actor:expr, $job:expr, $variant:ident) => {
-        match $actor.keyring.perform(&$job, || [0x5a; 32]) {
-            Done::$variant(made) => made,
-            other => panic!("{other:?}"),
-        }
-    };
-}
+use crate::roles::cast::done;
 
 struct Actor {
     keyring: Keyring,

@@ -76,11 +76,8 @@ impl Member {
         let entropy = *blake3::hash(name.as_bytes()).as_bytes();
         let mut keyring =
             Keyring::with_checks(binding, &secret, role, Cast::INSTANCE, group, floors, entropy);
-        let bundle =
-            match keyring.perform(&Job::MakeBundle { epoch: Epoch(1), fresh_key: true }, || [0x5a; 32]) {
-                Done::BundleMade(bundle) => bundle,
-                other => panic!("{other:?}"),
-            };
+        let job = Job::MakeBundle { epoch: Epoch(1), fresh_key: true };
+        let Done::BundleMade(bundle) = keyring.perform(&job, || [0x5a; 32]) else { panic!("it is a bundle") };
         Self { name: name.into(), role, floors, keyring, bundle }
     }
 
@@ -103,6 +100,12 @@ impl Member {
     pub(crate) fn register(&mut self, counter: u64) -> Command {
         let announcement = self.announce(counter, Standing::Registered);
         Command::RegisterServer { bundle: self.bundle.clone(), announcement }
+    }
+
+    /// A registration with a fresh bundle.
+    pub(crate) fn register_anew(&mut self, epoch: u64, counter: u64) -> Command {
+        self.renew(epoch);
+        self.register(counter)
     }
 
     pub(crate) fn approve(&mut self, bundle: &Bundle) -> Approval {
@@ -406,6 +409,39 @@ impl<C: Checks> Stage<C> {
         assert!(again.is_empty(), "a refusal reports nothing");
         assert_eq!(self.machine.snapshot(), after, "applied twice: {command:?}");
         reports
+    }
+
+    pub(crate) fn open_next(&mut self) -> Vec<Transition> {
+        self.accepts(&Command::OpenRound(self.cast.header(&self.machine)))
+    }
+
+    pub(crate) fn approve(&mut self, server: usize, bundle: &Bundle) -> Vec<Transition> {
+        let approval = self.cast.servers[server].approve(bundle);
+        self.accepts(&Command::ApproveAggregator(approval))
+    }
+
+    pub(crate) fn testify(&mut self, witness: usize, dead: PeerId) -> Vec<Transition> {
+        let testimony = self.cast.servers[witness].testify(dead, 1);
+        self.accepts(&Command::TestifyDead(testimony))
+    }
+
+    pub(crate) fn refuse_client(
+        &mut self,
+        by: usize,
+        counter: u64,
+        client: &Bundle,
+        refuse: bool,
+    ) -> Vec<Transition> {
+        let refusal = self.cast.servers[by].refuse(counter, client, refuse);
+        self.accepts(&Command::RefuseClient(refusal))
+    }
+
+    /// A server departs or retires.
+    pub(crate) fn announce(&mut self, server: usize, counter: u64, standing: Standing) -> Vec<Transition> {
+        let command =
+            if standing == Standing::Leaving { Command::RetireServer } else { Command::DepartServer };
+        let announcement = self.cast.servers[server].announce(counter, standing);
+        self.accepts(&command(announcement))
     }
 
     /// Applies a command that must be refused for this reason, and change nothing.

@@ -11,39 +11,30 @@ use crate::wire;
 static STORY: LazyLock<Vec<Command>> = LazyLock::new(|| {
     let mut stage = Stage::at(Step::Confirmed);
     let client = stage.cast.clients[2].bundle.clone();
-    let refusal = stage.cast.servers[0].refuse(1, &client, true);
-    stage.accepts(&Command::RefuseClient(refusal));
-    let withdrawal = stage.cast.servers[0].refuse(2, &client, false);
-    stage.accepts(&Command::RefuseClient(withdrawal));
+    stage.refuse_client(0, 1, &client, true);
+    stage.refuse_client(0, 2, &client, false);
     let register = vec![stage.cast.clients[3].bundle.clone(), stage.cast.clients[0].renew(2)];
     let batch = stage.cast.aggregator.batch(2, register, vec![(stage.cast.client(1), Epoch(1))]);
     stage.go(Step::Live);
     stage.accepts(&Command::ChangeClients(batch));
-    let departure = stage.cast.servers[1].announce(2, Standing::Departed);
-    stage.accepts(&Command::DepartServer(departure));
-    stage.cast.servers[1].renew(2);
-    let back = stage.cast.servers[1].register(3);
+    stage.announce(1, 2, Standing::Departed);
+    let back = stage.cast.servers[1].register_anew(2, 3);
     stage.accepts(&back);
     let rival = stage.cast.rival.bundle.clone();
     for server in [0, 1] {
-        let approval = stage.cast.servers[server].approve(&rival);
-        stage.accepts(&Command::ApproveAggregator(approval));
+        stage.approve(server, &rival);
     }
     core::mem::swap(&mut stage.cast.aggregator, &mut stage.cast.rival);
     let register = vec![stage.cast.clients[1].renew(2)];
     let batch = stage.cast.aggregator.batch(3, register, vec![]);
     stage.accepts(&Command::ChangeClients(batch));
-    let header = stage.cast.header(&stage.machine);
-    stage.accepts(&Command::OpenRound(header));
+    stage.open_next();
     let dead = stage.cast.server(2);
     for witness in [0, 1] {
-        let testimony = stage.cast.servers[witness].testify(dead, 1);
-        stage.accepts(&Command::TestifyDead(testimony));
+        stage.testify(witness, dead);
     }
-    let farewell = stage.cast.servers[0].announce(2, Standing::Leaving);
-    stage.accepts(&Command::RetireServer(farewell));
-    let departure = stage.cast.servers[0].announce(3, Standing::Departed);
-    stage.accepts(&Command::DepartServer(departure));
+    stage.announce(0, 2, Standing::Leaving);
+    stage.announce(0, 3, Standing::Departed);
     stage.applied
 });
 

@@ -17,11 +17,9 @@ fn records_reach_the_aggregator_confirmed_or_late_with_a_majority() {
     let mut play = Play::at(Step::Enrolled);
     play.lead(0);
     assert!(published(&play.go(Step::Finalized)).is_empty());
-    let next = play.cast.next(play.server.committee(), Step::Confirmed).unwrap();
-    assert!(published(&play.commit(&next)).is_empty(), "the last signature may come at once");
+    assert!(published(&play.commit_next(Step::Confirmed)).is_empty(), "the last signature may come at once");
     assert_eq!(published(&play.wait(RESEND)), [("record", 2)]);
-    let next = play.cast.next(play.server.committee(), Step::Confirmed).unwrap();
-    assert_eq!(published(&play.commit(&next)), [("signatures", 3)]);
+    assert_eq!(published(&play.commit_next(Step::Confirmed)), [("signatures", 3)]);
     let client = play.cast.client(0);
     assert_eq!(published(&play.hear(client, &Message::RecordsWanted { from: Round(1) })), [("record", 3)]);
     assert!(published(&play.hear(client, &Message::RecordsWanted { from: Round(2) })).is_empty());

@@ -2,6 +2,14 @@
 
 use super::*;
 
+/// A leader of three servers that accept rosters of two.
+fn leading_with_floor_two() -> Play {
+    let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
+    play.go(Step::Enrolled);
+    play.lead(0);
+    play
+}
+
 #[test]
 fn a_leading_server_starts_a_log_and_opens_its_first_round_with_all_voters() {
     let mut play = Play::new();
@@ -30,10 +38,7 @@ fn a_leader_opens_a_round_every_period_with_a_fresh_nonce() {
         let begin = play.now;
         play.go(Step::Aggregated);
         play.go(Step::Finalized);
-        while let Some(command) = play.cast.next(play.server.committee(), Step::Confirmed) {
-            play.commit(&command);
-            play.settle();
-        }
+        play.take(Step::Confirmed);
         effects = vec![];
         while opened(&effects).is_empty() {
             play.now = play.server.deadline().at;
@@ -74,8 +79,7 @@ fn a_round_past_its_deadline_is_abandoned_by_the_next() {
     let effects = play.wait(Duration::from_millis(1));
     assert_eq!(opened(&effects)[0].round, Round(2));
     let effects = play.settle();
-    let abandoned = |report: &&Report| matches!(report, Report::Applied(Transition::RoundAbandoned { reason: Abandonment::Unsigned, missing, .. }) if missing.len() == 2);
-    assert_eq!(reports(&effects).into_iter().filter(abandoned).count(), 1);
+    assert_reported!(1, effects, Report::Applied(Transition::RoundAbandoned { reason: Abandonment::Unsigned, missing, .. }) if missing.len() == 2);
 }
 
 #[test]
@@ -109,19 +113,14 @@ fn a_round_is_opened_anew_for_a_newcomer_until_the_aggregate_is_in() {
     for (step, reopened) in [(Step::Live, true), (Step::Aggregated, false)] {
         let mut play = Play::at(Step::Enrolled);
         play.server.config.first_round_voters = 2;
-        let departure = play.cast.servers[2].announce(2, Standing::Departed);
-        play.commit(&Command::DepartServer(departure));
+        play.depart(2);
         play.lead(0);
         play.settle();
         assert!(play.server.committee().open().is_some());
         for step in Step::ALL.into_iter().filter(|each| *each > Step::Opened && *each <= step) {
-            while let Some(command) = play.cast.next(play.server.committee(), step) {
-                play.commit(&command);
-                play.settle();
-            }
+            play.take(step);
         }
-        play.cast.servers[2].renew(2);
-        let back = play.cast.servers[2].register(3);
+        let back = play.cast.servers[2].register_anew(2, 3);
         let effects = play.commit(&back);
         let sizes: Vec<_> = opened(&effects).iter().map(|header| header.servers.len()).collect();
         assert_eq!(sizes, if reopened { vec![3] } else { vec![] }, "{step:?}");
@@ -149,13 +148,9 @@ fn servers_out_of_reach_are_left_out_only_down_to_the_floor() {
 
 #[test]
 fn servers_that_kept_the_last_round_waiting_are_left_out_of_the_next() {
-    let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
-    play.go(Step::Enrolled);
-    play.lead(0);
+    let mut play = leading_with_floor_two();
     play.settle();
-    let open = play.server.committee().open().unwrap().clone();
-    let signature = play.cast.servers[1].sign_header(&open.header, &[]);
-    play.commit(&Command::SignHeader(signature));
+    play.sign_header(1);
     play.wait(DEADLINE);
     let effects = play.settle();
     let roster: Vec<_> = play.server.committee().open().unwrap().header.roster().collect();
@@ -166,14 +161,11 @@ fn servers_that_kept_the_last_round_waiting_are_left_out_of_the_next() {
 
 #[test]
 fn a_late_server_is_asked_again_although_no_round_finishes_without_it() {
-    let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
-    play.go(Step::Enrolled);
-    play.lead(0);
+    let mut play = leading_with_floor_two();
     let rosters = [(); 4].map(|()| {
         play.settle();
-        let open = play.server.committee().open().expect("a round is open").clone();
-        let signature = play.cast.servers[1].sign_header(&open.header, &[]);
-        play.commit(&Command::SignHeader(signature));
+        let open = play.open();
+        play.sign_header(1);
         play.wait(DEADLINE);
         open.header.servers.len()
     });
@@ -182,17 +174,14 @@ fn a_late_server_is_asked_again_although_no_round_finishes_without_it() {
 
 #[test]
 fn whoever_keeps_rounds_waiting_is_asked_less_and_less_often() {
-    let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
-    play.go(Step::Enrolled);
-    play.lead(0);
+    let mut play = leading_with_floor_two();
     let (mut finished, mut between) = (0, Vec::new());
     while between.len() < 7 {
         play.settle();
-        let open = play.server.committee().open().expect("a round is open").clone();
+        let open = play.open();
         if open.header.servers.len() == 3 {
             between.push(core::mem::take(&mut finished));
-            let signature = play.cast.servers[1].sign_header(&open.header, &[]);
-            play.commit(&Command::SignHeader(signature));
+            play.sign_header(1);
             play.wait(DEADLINE);
         } else {
             play.go(Step::Finalized);
@@ -205,14 +194,11 @@ fn whoever_keeps_rounds_waiting_is_asked_less_and_less_often() {
 
 #[test]
 fn whoever_drags_a_round_out_and_then_withholds_its_partial_is_left_out() {
-    let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
-    play.go(Step::Enrolled);
-    play.lead(0);
+    let mut play = leading_with_floor_two();
     play.settle();
     play.wait(DEADLINE - LATE / 2);
     play.go(Step::Aggregated);
-    let partial = play.cast.next(play.server.committee(), Step::Finalized).expect("two are missing");
-    play.commit(&partial);
+    play.commit_next(Step::Finalized);
     play.wait(LATE / 2);
     play.settle();
     assert_eq!(play.server.next_roster().len(), 2);
@@ -220,14 +206,10 @@ fn whoever_drags_a_round_out_and_then_withholds_its_partial_is_left_out() {
 
 #[test]
 fn whoever_was_late_once_is_asked_again_if_there_are_too_few_others() {
-    let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: Some(2) }), Strict);
-    play.go(Step::Enrolled);
-    play.lead(0);
+    let mut play = leading_with_floor_two();
     play.settle();
     let (me, late, lost) = (play.cast.server(0), play.cast.server(1), play.cast.server(2));
-    let open = play.server.committee().open().expect("a round is open").clone();
-    let signature = play.cast.servers[2].sign_header(&open.header, &[]);
-    play.commit(&Command::SignHeader(signature));
+    play.sign_header(2);
     play.wait(DEADLINE);
     let roster = |play: &Play<Strict>| -> Vec<_> {
         play.server.next_roster().iter().map(|server| server.peer).collect()
@@ -244,7 +226,7 @@ fn hopeless_round_is_replaced_once_the_registry_has_changed() {
     for (declined, changes, is_replaced) in [(2, true, true), (1, true, false), (2, false, false)] {
         let mut play = Play::at(Step::Live);
         play.lead(0);
-        let open = play.server.committee().open().unwrap().clone();
+        let open = play.open();
         let declined = vec![(Refused::NotInRegistry, declined)];
         let turnout =
             Turnout { round: open.header.round, header: open.digest, envelopes: 0, absent: 0, declined };

@@ -6,8 +6,7 @@ use super::*;
 fn a_stop_gives_the_partial_then_departs_then_hands_over() {
     let mut play = Play::at(Step::Live);
     play.lead(0);
-    let aggregate = play.cast.next(play.server.committee(), Step::Aggregated).unwrap();
-    assert_eq!(kinds(&play.commit(&aggregate)), ["submit-partial"]);
+    assert_eq!(kinds(&play.commit_next(Step::Aggregated)), ["submit-partial"]);
     assert!(play.feed(machine::Input::Stop).is_empty(), "the partial is under way");
     assert!(play.server.is_stopping());
     let partial = play.proposed.pop_front().unwrap();
@@ -29,10 +28,11 @@ fn a_stop_waits_for_no_aggregate() {
     assert_eq!(kinds(&play.feed(machine::Input::Stop)), ["depart-server"]);
     let effects = play.settle();
     assert!(matches!(effects.last(), Some(Effect::Stopped)));
-    let given_up = |report: &&Report| {
-        matches!(report, Report::Applied(Transition::RoundAbandoned { reason: Abandonment::NoAggregate, .. }))
-    };
-    assert_eq!(reports(&effects).into_iter().filter(given_up).count(), 1);
+    assert_reported!(
+        1,
+        effects,
+        Report::Applied(Transition::RoundAbandoned { reason: Abandonment::NoAggregate, .. })
+    );
 }
 
 #[test]
@@ -73,11 +73,7 @@ fn a_server_retires_by_its_own_word_and_serves_until_it_stops() {
     play.go(Step::Confirmed);
     assert_eq!(kinds(&play.feed(machine::Input::Stop)), ["depart-server"]);
     let effects = play.settle();
-    assert!(
-        reports(&effects)
-            .iter()
-            .any(|report| matches!(report, Report::Applied(Transition::ServerRetired { forced: false, .. })))
-    );
+    assert_reported!(1, effects, Report::Applied(Transition::ServerRetired { forced: false, .. }));
     assert!(matches!(effects.last(), Some(Effect::Stopped)));
 }
 
@@ -140,8 +136,7 @@ fn what_a_server_said_when_it_left_is_brought_into_the_log_once_it_is_gone() {
     play.proposed.clear();
     assert_eq!(proposals(&play.lead(1)), [&departure]);
     let effects = play.settle();
-    let departed = |report: &&Report| matches!(report, Report::Applied(Transition::ServerDeparted { server }) if *server == gone);
-    assert_eq!(reports(&effects).into_iter().filter(departed).count(), 1);
+    assert_reported!(1, effects, Report::Applied(Transition::ServerDeparted { server }) if *server == gone);
     assert!(play.wait(RESEND).is_empty(), "the log has it");
 }
 
@@ -152,9 +147,7 @@ fn what_a_server_said_before_it_registered_anew_is_void() {
     let gone = play.cast.server(2);
     let departure = play.cast.servers[2].announce(2, Standing::Departed);
     play.hear(gone, &Message::Propose(Command::DepartServer(departure)));
-    let member = &mut play.cast.servers[2];
-    member.renew(2);
-    let registers = member.register(2);
+    let registers = play.cast.servers[2].register_anew(2, 2);
     play.commit(&registers);
     assert!(play.feed(machine::Input::Unlinked { peer: gone }).is_empty());
 }
@@ -206,8 +199,7 @@ fn the_word_of_another_server_counts_once_the_dead_one_was_away_for_long() {
     let wanted = Message::TestifyWanted { server: dead };
     play.hear(other, &wanted);
     // An orderly stop, as before every upgrade.
-    let departure = play.cast.servers[2].announce(2, Standing::Departed);
-    play.commit(&Command::DepartServer(departure));
+    play.depart(2);
     play.feed(machine::Input::Unlinked { peer: dead });
     play.hear(other, &wanted);
     play.wait(REPORTED_DEAD_MIN / 2);
@@ -267,10 +259,8 @@ fn a_server_that_announced_its_leave_and_is_out_of_reach_is_retired_without_an_o
         assert!(play.server.committee().open().is_some(), "one server alone does not say so");
         let testimony = play.cast.servers[1].testify(left, 1);
         let effects = play.commit(&Command::TestifyDead(testimony));
-        let retired = |report: &&Report| {
-            matches!(report, Report::Applied(Transition::ServerRetired { forced: false, .. }))
-        };
-        assert_eq!(reports(&effects).into_iter().filter(retired).count(), 1, "it said so itself");
+        // Not forced, because it said so itself.
+        assert_reported!(1, effects, Report::Applied(Transition::ServerRetired { forced: false, .. }));
         assert!(play.server.committee().open().is_none(), "the round that waited for it is over");
         assert_eq!(play.server.committee().farewells().back(), Some(&farewell), "floors follow its word");
         play.feed(machine::Input::Linked { peer: left, role: Role::Server });

@@ -70,12 +70,14 @@ fn messages(header: &Header, vector: &[u8]) -> usize {
     slots.filter(|slot| matches!(slot, SlotContent::Message(_))).count()
 }
 
-fn partial_of(play: &Play) -> Option<Partial> {
+/// Runs a round until the server's partial is in the log. Returns the snapshot before the round, and its header.
+fn give_partial<C: Checks>(play: &mut Play<C>) -> (Vec<u8>, Header) {
+    let (before, header) = (play.server.committee().snapshot(), play.header());
+    play.open_next();
+    play.go(Step::Aggregated);
     let me = play.cast.server(0);
-    play.log.iter().rev().find_map(|command| match command {
-        Command::SubmitPartial(partial) if partial.server == me => Some(partial.clone()),
-        _ => None,
-    })
+    assert!(play.log.iter().any(|command| matches!(command, Command::SubmitPartial(it) if it.server == me)));
+    (before, header)
 }
 
 /// Two servers with one round key, one of them honest: the envelope of a client still wears the honest one's pad.
@@ -88,7 +90,7 @@ fn a_copied_server_key_takes_no_pad_off() {
     let copy = with_key_of(&play.cast.servers[1].bundle, "server", honest);
     play.cast.servers[1].bundle = copy;
     play.go(Step::Live);
-    let open = play.server.committee().open().unwrap().clone();
+    let open = play.open();
     assert_eq!(open.header.servers[0].round_key, open.header.servers[1].round_key);
     let text = pad_payload(b"who wrote this?", &open.header.params).unwrap();
     let envelope = play.cast.clients[2].seal(&open.header, Some(text));
@@ -107,7 +109,7 @@ fn a_copied_client_key_leaves_every_pad_in_the_partial() {
     let key = play.cast.clients[2].bundle.round_key;
     play.cast.clients[1].bundle = with_key_of(&play.cast.clients[1].bundle, "client", key);
     play.go(Step::Live);
-    let open = play.server.committee().open().unwrap().clone();
+    let open = play.open();
     let text = pad_payload(b"words of client 0", &open.header.params).unwrap();
     let envelope = play.cast.clients[0].seal(&open.header, Some(text));
     let body = vec![0; open.header.params.vector_bytes()];
@@ -160,11 +162,7 @@ fn second_aggregate(play: &Play, header: &Header, before: &[u8], participants: &
 #[test]
 fn no_snapshot_gets_a_second_partial() {
     let mut play = Play::at(Step::Enrolled);
-    let before = play.server.committee().snapshot();
-    let header = play.header();
-    play.commit(&Command::OpenRound(header.clone()));
-    play.go(Step::Aggregated);
-    assert!(partial_of(&play).is_some());
+    let (before, header) = give_partial(&mut play);
 
     assert_eq!(play.install(&detour(&before)), Err(BadSnapshot::OtherLog));
     assert_eq!(play.install(&before), Err(BadSnapshot::GoesBack));
@@ -172,7 +170,7 @@ fn no_snapshot_gets_a_second_partial() {
     assert_eq!(play.install(&unsigned), Err(BadSnapshot::BadSignature));
 
     // All signatures are good, since the others are the adversary's as well; and the honest one's is in the log.
-    let open = play.server.committee().open().unwrap().clone();
+    let open = play.open();
     let mut plain = forge(&before);
     plain.apply(1, &Command::OpenRound(header.clone()), &mut Vec::new()).unwrap();
     for signature in open.signatures.values() {
@@ -208,12 +206,8 @@ fn asks_for_partial(effects: &[Effect]) -> bool {
 /// With the server's own rules gone, the key still makes one partial per header.
 #[test]
 fn a_machine_that_was_talked_into_it_gets_nothing_from_the_key() {
-    let mut play = Play::with(Cast::new(), Without(Check::PromiseKept));
-    play.go(Step::Enrolled);
-    let before = play.server.committee().snapshot();
-    let header = play.header();
-    play.commit(&Command::OpenRound(header.clone()));
-    play.go(Step::Aggregated);
+    let mut play = enrolled_without(Check::PromiseKept);
+    let (before, header) = give_partial(&mut play);
     let first = play.log.iter().filter(|command| matches!(command, Command::SubmitPartial(_))).count();
     assert_eq!(first, 1);
     // As if a snapshot had moved it there: the state before, and the same opening again.
@@ -275,10 +269,7 @@ fn a_forged_record_is_not_signed() {
     behind.settle();
     behind.go(Step::Enrolled);
     for step in [Step::Opened, Step::Live, Step::Aggregated, Step::Finalized] {
-        while let Some(command) = behind.cast.next(behind.server.committee(), step) {
-            behind.commit(&command);
-            behind.settle();
-        }
+        behind.take(step);
     }
     let newest = behind.server.committee().records().back().unwrap();
     assert_eq!(newest.record.round, Round(2));
@@ -326,11 +317,7 @@ fn a_store_that_lost_its_disk_signs_nothing_of_its_former_life() {
 #[test]
 fn no_false_disclaimer() {
     let mut play = Play::at(Step::Enrolled);
-    let before = play.server.committee().snapshot();
-    let header = play.header();
-    play.commit(&Command::OpenRound(header.clone()));
-    play.go(Step::Aggregated);
-    assert!(partial_of(&play).is_some());
+    let (before, header) = give_partial(&mut play);
     assert!(play.install(&detour(&before)).is_err());
     assert!(play.install(&before).is_err());
     // The key remembers by itself.
@@ -338,7 +325,7 @@ fn no_false_disclaimer() {
     let job = Job::Disclaim { key_epoch: Epoch(1), log, round, header: digest };
     let done = play.cast.servers[0].keyring.perform(&job, || [0x5a; 32]);
     assert!(matches!(done, Done::Withheld { .. }), "{done:?}");
-    let effects = play.commit(&Command::OpenRound(play.header()));
+    let effects = play.open_next();
     assert!(disclaimers(&effects).is_empty());
 }
 
@@ -353,8 +340,7 @@ fn a_key_ends_at_its_age_whatever_is_open() {
     play.wait(KEY_AGE_MAX - REKEY);
     assert_ne!(play.cast.servers[0].keyring.round_key(), key, "but not for ever");
     play.proposed.clear();
-    let aggregate = play.cast.next(play.server.committee(), Step::Aggregated).unwrap();
-    assert!(!kinds(&play.commit(&aggregate)).contains(&"submit-partial"));
+    assert!(!kinds(&play.commit_next(Step::Aggregated)).contains(&"submit-partial"));
     play.wait(RESEND);
     play.settle();
     assert!(play.server.is_registered(), "with another key");

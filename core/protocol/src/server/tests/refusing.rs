@@ -40,8 +40,7 @@ fn a_refused_client_that_comes_back_is_refused_again() {
     assert!(play.server.is_registered());
     assert_eq!(refused(&play), []);
     for _ in 0..committee::BARRED_ROUNDS {
-        let header = play.header();
-        play.commit(&Command::OpenRound(header));
+        play.open_next();
         play.settle();
     }
     let counter = play.server.committee().clients().counter().next().0;
@@ -61,8 +60,7 @@ fn only_a_server_that_takes_part_and_has_caught_up_refuses() {
     play.proposed.clear();
     assert!(!kinds(&play.wait(RESEND)).contains(&"refuse-client"));
     let mut play = Play::at(Step::Approved);
-    let departure = play.cast.servers[0].announce(2, Standing::Departed);
-    play.commit(&Command::DepartServer(departure));
+    play.depart(0);
     play.proposed.clear();
     let batch = play.cast.aggregator.batch(1, vec![play.cast.clients[0].bundle.clone()], vec![]);
     play.commit(&Command::ChangeClients(batch));
@@ -125,8 +123,7 @@ fn a_server_leaves_out_no_more_clients_than_it_may_refuse() {
 #[test]
 fn nothing_is_refused_between_a_signature_and_its_entry() {
     let mut play = Play::at(Step::Enrolled);
-    let header = play.header();
-    assert_eq!(kinds(&play.commit(&Command::OpenRound(header))), ["sign-header"]);
+    assert_eq!(kinds(&play.open_next()), ["sign-header"]);
     assert!(refuse(&mut play, &[0]).is_empty());
     assert_eq!(kinds(&play.settle()), ["refuse-client"]);
 }
@@ -175,8 +172,7 @@ fn only_clients_that_have_shown_what_they_run_take_part_with_a_server_that_asks(
     let mut play = gated();
     judge(&mut play, 0, true);
     judge(&mut play, 1, false);
-    let header = play.header();
-    let effects = play.commit(&Command::OpenRound(header));
+    let effects = play.open_next();
     assert_eq!(left_out(&effects), [[0; 0]; 0], "the third one has just come");
     assert_eq!(left_out(&judge(&mut play, 2, true)), [[1]], "its verdict is there");
     // What is signed stays as it is.
@@ -189,8 +185,7 @@ fn only_clients_that_have_shown_what_they_run_take_part_with_a_server_that_asks(
 fn a_round_waits_for_a_verdict_for_a_moment_only() {
     let mut play = gated();
     judge(&mut play, 0, true);
-    let header = play.header();
-    assert!(left_out(&play.commit(&Command::OpenRound(header))).is_empty());
+    assert!(left_out(&play.open_next()).is_empty());
     assert_eq!(left_out(&play.wait(RESEND)), [[1, 2]]);
 }
 
@@ -226,8 +221,7 @@ fn a_change_of_the_registry_takes_no_verdict_from_an_open_round() {
     let mut play = gated();
     judge(&mut play, 0, true);
     judge(&mut play, 1, true);
-    let header = play.header();
-    assert!(left_out(&play.commit(&Command::OpenRound(header))).is_empty());
+    assert!(left_out(&play.open_next()).is_empty());
     expire(&mut play, 0);
     assert_eq!(play.server.unjudged(), [End::from(&play.cast.clients[2].bundle)]);
     assert_eq!(left_out(&judge(&mut play, 2, true)), [[0_u32; 0]]);

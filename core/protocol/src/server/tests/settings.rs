@@ -14,8 +14,7 @@ fn outvote(play: &mut Play) {
 }
 
 fn signs_next_header(play: &mut Play) -> bool {
-    let header = play.header();
-    kinds(&play.commit(&Command::OpenRound(header))).contains(&"sign-header")
+    kinds(&play.open_next()).contains(&"sign-header")
 }
 
 #[test]
@@ -59,10 +58,9 @@ fn no_partial_covers_a_client_that_this_process_has_left_out() {
     let (header, mut hosts) = (play.server.committee().open().unwrap().header.clone(), Cast::new());
     play.commit(&Command::SignHeader(hosts.servers[0].sign_header(&header, &[])));
     for server in [1, 2] {
-        let signature = play.cast.servers[server].sign_header(&header, &[]);
-        play.commit(&Command::SignHeader(signature));
+        play.sign_header(server);
     }
-    let open = play.server.committee().open().unwrap().clone();
+    let open = play.open();
     let aggregate = play.cast.fold(&open, &[0, 1], b"x");
     assert_eq!(kinds(&play.commit(&Command::SubmitAggregate(aggregate))), [""; 0]);
     assert!(play.server.committee().open().unwrap().aggregate.is_some());
