@@ -512,8 +512,7 @@ impl<C: Checks> Aggregator<C> {
             Done::BundleMade(bundle) => {
                 if self.bundle.made(bundle) {
                     // All servers are told, also those that know an earlier bundle.
-                    let server = Server::new(self.now);
-                    self.servers.values_mut().for_each(|known| *known = server);
+                    self.servers.values_mut().for_each(|known| *known = Server::new(self.now));
                 }
             }
             Done::BatchSigned(batch) => {
@@ -596,8 +595,7 @@ impl<C: Checks> Aggregator<C> {
 
     /// What servers said so far is worth nothing.
     fn forget(&mut self) {
-        let server = Server::new(self.now);
-        self.servers.values_mut().for_each(|known| *known = server);
+        self.servers.values_mut().for_each(|known| *known = Server::new(self.now));
         self.start_log(None);
         // Whoever takes the bundle sends it.
         self.wanted = None;

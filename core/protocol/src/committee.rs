@@ -124,6 +124,27 @@ impl OpenRound {
         Some(LiveHeader { header: Header::clone(&self.header), signatures })
     }
 
+    /// Checks that the round is live, and an aggregate's lengths and participants. Does not verify its signature.
+    pub(crate) fn validate_aggregate(
+        &self,
+        aggregate: &Aggregate,
+        checks: &impl Checks,
+    ) -> Result<(), Refused> {
+        let refused = self.refused.as_ref().ok_or(Refused::NotLive)?;
+        let (header, participants) = (&self.header, &aggregate.participants);
+        if aggregate.body.len() != header.params.vector_bytes() || participants.len() != header.clients.count
+        {
+            return Err(Refused::WrongLength);
+        }
+        if !participants.is_disjoint(refused) {
+            return Err(Refused::RefusedClient);
+        }
+        if participants.count_ones() < header.min_participants && checks.enforce(Check::ParticipantFloor) {
+            return Err(Refused::TooFewParticipants);
+        }
+        Ok(())
+    }
+
     /// What the round waits for, and from whom.
     #[must_use]
     pub fn awaited(&self) -> (Abandonment, Vec<PeerId>) {
@@ -538,24 +559,12 @@ impl<C: Checks> Committee<C> {
         aggregate: &Aggregate,
         transitions: &mut Vec<Transition>,
     ) -> Result<(), Refused> {
-        let vector_bytes = self.config.params.vector_bytes();
-        let (floors, once) =
-            (self.checks.enforce(Check::ParticipantFloor), self.checks.enforce(Check::OneAggregate));
         let checks = self.checks.clone();
         let open = self.current(aggregate.log, aggregate.round, aggregate.header)?;
-        let refused = open.refused.as_ref().ok_or(Refused::NotLive)?;
-        if open.aggregate.is_some() && once {
+        if open.aggregate.is_some() && checks.enforce(Check::OneAggregate) {
             return Err(Refused::AggregateIn);
         }
-        if aggregate.body.len() != vector_bytes || aggregate.participants.len() != open.header.clients.count {
-            return Err(Refused::WrongLength);
-        }
-        if !aggregate.participants.is_disjoint(refused) {
-            return Err(Refused::RefusedClient);
-        }
-        if aggregate.participants.count_ones() < open.header.min_participants && floors {
-            return Err(Refused::TooFewParticipants);
-        }
+        open.validate_aggregate(aggregate, &checks)?;
         let digest = aggregate.verified_by(&open.header.aggregator, &checks)?.digest();
         let mut body = aggregate.body.clone();
         if let Some(applied) = &open.aggregate {

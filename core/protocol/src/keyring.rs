@@ -261,130 +261,74 @@ impl<C: Checks> Keyring<C> {
 
     /// A job that takes no longer than a signature.
     fn quick(&mut self, job: &Job, entropy: impl FnOnce() -> [u8; 32]) -> Done {
-        match job {
+        let (server, signature) = (self.peer(), Signature::default());
+        match *job {
             Job::Agree { .. } | Job::MakePartial { .. } => unreachable!("heavy jobs have shares"),
             Job::MakeBundle { epoch, fresh_key } => {
-                if *fresh_key {
+                if fresh_key {
                     self.stir(entropy());
                 }
-                Done::BundleMade(self.make_bundle(*epoch, *fresh_key))
+                Done::BundleMade(self.make_bundle(epoch, fresh_key))
             }
             Job::ForgetKey => {
                 self.forget_round_key();
                 Done::KeyForgotten
             }
-            Job::SignHeader { key_epoch, log, round, header, refused } => {
-                let Some(refused) = self.promise(*key_epoch, *log, *round, *header, refused) else {
-                    return Done::Withheld { round: *round, header: *header };
+            Job::SignHeader { key_epoch, log, round, header, ref refused } => {
+                let Some(refused) = self.promise(key_epoch, log, round, header, refused) else {
+                    return Done::Withheld { round, header };
                 };
-                let mut signed = HeaderSignature {
-                    log: *log,
-                    round: *round,
-                    header: *header,
-                    server: self.peer(),
-                    refused,
-                    signature: Signature::default(),
-                };
+                let mut signed = HeaderSignature { log, round, header, server, refused, signature };
                 signed.signature = self.identity.sign(&signed.signed_digest());
                 Done::HeaderSigned(signed)
             }
             Job::SignRecord { log, round, record, messages } => {
-                self.checks.signed(record);
-                let mut signed = RecordSignature {
-                    log: *log,
-                    round: *round,
-                    record: *record,
-                    messages: *messages,
-                    server: self.peer(),
-                    signature: Signature::default(),
-                };
+                self.checks.signed(&record);
+                let mut signed = RecordSignature { log, round, record, messages, server, signature };
                 signed.signature = signed.checkpoint().sign(&self.identity);
                 Done::RecordSigned(signed)
             }
             Job::Disclaim { key_epoch, log, round, header } => {
-                if !self.give(*key_epoch, *log, *round, *header, Given::Disclaimer) {
-                    return Done::Withheld { round: *round, header: *header };
+                if !self.give(key_epoch, log, round, header, Given::Disclaimer) {
+                    return Done::Withheld { round, header };
                 }
-                let mut disclaimer = Disclaimer {
-                    log: *log,
-                    round: *round,
-                    header: *header,
-                    server: self.peer(),
-                    signature: Signature::default(),
-                };
+                let mut disclaimer = Disclaimer { log, round, header, server, signature };
                 disclaimer.signature = self.identity.sign(&disclaimer.signed_digest());
                 Done::Disclaimed(disclaimer)
             }
             Job::Announce { log, epoch, counter, standing } => {
-                let mut announcement = Announcement {
-                    log: *log,
-                    server: self.peer(),
-                    epoch: *epoch,
-                    counter: *counter,
-                    standing: *standing,
-                    signature: Signature::default(),
-                };
+                let mut announcement = Announcement { log, server, epoch, counter, standing, signature };
                 announcement.signature = self.identity.sign(&announcement.signed_digest());
                 Done::Announced(announcement)
             }
-            Job::Testify { log, server, epoch } => {
-                let mut testimony = Testimony {
-                    log: *log,
-                    server: *server,
-                    epoch: *epoch,
-                    witness: self.peer(),
-                    signature: Signature::default(),
-                };
+            Job::Testify { log, server: dead, epoch } => {
+                let mut testimony = Testimony { log, server: dead, epoch, witness: server, signature };
                 testimony.signature = self.identity.sign(&testimony.signed_digest());
                 Done::Testified(testimony)
             }
-            Job::Approve { log, bundle } => {
-                let mut approval = Approval {
-                    log: *log,
-                    bundle: bundle.clone(),
-                    server: self.peer(),
-                    signature: Signature::default(),
-                };
+            Job::Approve { log, ref bundle } => {
+                let mut approval = Approval { log, bundle: bundle.clone(), server, signature };
                 approval.signature = self.identity.sign(&approval.signed_digest());
                 Done::Approved(approval)
             }
             Job::Refuse { log, counter, client, epoch, refuse } => {
-                let mut refusal = ClientRefusal {
-                    log: *log,
-                    server: self.peer(),
-                    counter: *counter,
-                    client: *client,
-                    epoch: *epoch,
-                    refuse: *refuse,
-                    signature: Signature::default(),
-                };
+                let mut refusal = ClientRefusal { log, server, counter, client, epoch, refuse, signature };
                 refusal.signature = self.identity.sign(&refusal.signed_digest());
                 Done::RefusalSigned(refusal)
             }
-            Job::SignAggregate { log, round, header, participants, body } => {
-                let mut aggregate = Aggregate {
-                    log: *log,
-                    round: *round,
-                    header: *header,
-                    participants: participants.clone(),
-                    body: body.clone(),
-                    signature: Signature::default(),
-                };
+            Job::SignAggregate { log, round, header, ref participants, ref body } => {
+                let (participants, body) = (participants.clone(), body.clone());
+                let mut aggregate = Aggregate { log, round, header, participants, body, signature };
                 aggregate.signature = self.identity.sign(&aggregate.digest());
                 Done::AggregateSigned(Box::new(aggregate))
             }
-            Job::SignBatch { log, counter, register, expire } => {
-                let mut batch = ClientBatch {
-                    log: *log,
-                    counter: *counter,
-                    register: register.clone(),
-                    expire: expire.clone(),
-                    signature: Signature::default(),
-                };
+            Job::SignBatch { log, counter, ref register, ref expire } => {
+                let (register, expire) = (register.clone(), expire.clone());
+                let mut batch = ClientBatch { log, counter, register, expire, signature };
                 batch.signature = self.identity.sign(&batch.signed_digest());
                 Done::BatchSigned(Box::new(batch))
             }
-            Job::Seal { header, epoch, payload, cover } => self.seal(header, *epoch, payload, *cover),
+            Job::Seal { ref header, epoch, ref payload, cover } => self.seal(header, epoch, payload, cover),
         }
     }
 

@@ -39,21 +39,13 @@ impl<C: Checks> Server<C> {
     }
 
     /// Whether this very process has brought the command into the log, as far as it can tell.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "no other command identifies a process")]
     pub(super) fn is_own(&self, command: &Command) -> bool {
         match command {
             Command::StartLog { log } => self.new_log == Some(*log),
             Command::OpenRound(header) => self.own_opening.is_some_and(|own| own == header.digest()),
             Command::RegisterServer { bundle, .. } => self.bundle.as_ref() == Some(bundle),
-            Command::SignHeader(_)
-            | Command::SubmitAggregate(_)
-            | Command::SubmitPartial(_)
-            | Command::SignRecord(_)
-            | Command::DepartServer(_)
-            | Command::RetireServer(_)
-            | Command::TestifyDead(_)
-            | Command::ApproveAggregator(_)
-            | Command::ChangeClients(_)
-            | Command::RefuseClient(_) => false,
+            _ => false,
         }
     }
 

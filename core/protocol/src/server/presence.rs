@@ -47,28 +47,18 @@ impl Presence {
     /// Whether a transition happens while this process takes part; for those of a round, whether its opening did. The
     /// identity cannot decide that, because a server that has lost its disk replays its own earlier rounds.
     pub(super) fn is_news(&mut self, transition: &Transition, is_own: bool) -> bool {
-        match transition {
-            Transition::RoundOpened { .. } => {
-                self.round_is_news = self.present || is_own;
-                self.round_is_news
-            }
-            Transition::HeaderLive { .. }
-            | Transition::AggregateApplied { .. }
-            | Transition::PartialApplied { .. }
-            | Transition::RoundFinalized { .. }
-            | Transition::RoundAbandoned { .. } => self.round_is_news,
-            Transition::LogStarted { .. }
-            | Transition::RecordConfirmed { .. }
-            | Transition::ServerRegistered { .. }
-            | Transition::ServerDeparted { .. }
-            | Transition::ServerLeaving { .. }
-            | Transition::ServerTestified { .. }
-            | Transition::ServerRetired { .. }
-            | Transition::AggregatorRegistered { .. }
-            | Transition::ClientsChanged { .. }
-            | Transition::ClientRefused { .. }
-            | Transition::RefusalWithdrawn { .. } => self.present || is_own,
+        if matches!(transition, Transition::RoundOpened { .. }) {
+            self.round_is_news = self.present || is_own;
         }
+        let is_of_round = matches!(
+            transition,
+            Transition::HeaderLive { .. }
+                | Transition::AggregateApplied { .. }
+                | Transition::PartialApplied { .. }
+                | Transition::RoundFinalized { .. }
+                | Transition::RoundAbandoned { .. }
+        );
+        if is_of_round { self.round_is_news } else { self.present || is_own }
     }
 
     pub(super) fn count_round(&mut self, record: &Record, now: Time) {

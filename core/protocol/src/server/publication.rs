@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::{PendingAggregate, RequestKind, SIGNATURES, Server};
-use crate::checks::{Check, Checks};
+use crate::checks::Checks;
 use crate::committee::OpenRound;
 use crate::id::{PeerId, Role, Round};
 use crate::machine::{Outbox, Report};
@@ -81,22 +81,7 @@ impl<C: Checks> Server<C> {
                 return out.send(from, &Message::AggregateApplied { round, header });
             }
             // What the log would refuse does not have to be proposed first.
-            Some(open) => match &open.refused {
-                None => Some(Refused::NotLive),
-                Some(refused) => {
-                    let length = self.config.committee.params.vector_bytes();
-                    let participants = &aggregate.participants;
-                    let enough = participants.count_ones() >= open.header.min_participants
-                        || !self.checks.enforce(Check::ParticipantFloor);
-                    if aggregate.body.len() != length || participants.len() != open.header.clients.count {
-                        Some(Refused::WrongLength)
-                    } else if !participants.is_disjoint(refused) {
-                        Some(Refused::RefusedClient)
-                    } else {
-                        (!enough).then_some(Refused::TooFewParticipants)
-                    }
-                }
-            },
+            Some(open) => open.validate_aggregate(&aggregate, &self.checks).err(),
         };
         match reason {
             Some(reason) => out.refuse("aggregate", reason, from),
