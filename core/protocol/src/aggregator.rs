@@ -276,7 +276,11 @@ impl<C: Checks> Aggregator<C> {
         }
         match input {
             Input::Tick => {}
-            Input::Received { from, bytes } => self.received(from, &bytes, out),
+            Input::Received { from, bytes } => {
+                if let Err((kind, reason)) = self.received(from, &bytes, out) {
+                    out.refuse(kind, reason, from);
+                }
+            }
             Input::Linked { peer, role } => self.linked(peer, role, out),
             Input::Unlinked { peer } => self.unlinked(&peer),
             Input::Done(done) => self.done(done, out),
@@ -445,65 +449,50 @@ impl<C: Checks> Aggregator<C> {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "every other kind of message is refused")]
-    fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {
+    fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) -> Handled {
         if self.clients.contains_key(&from)
             && let Some(envelope) = wire::decode_envelope(bytes)
         {
-            let envelope = envelope.map_err(|_| ("message", Refused::Malformed));
-            if let Err((kind, reason)) = envelope.and_then(|envelope| self.envelope(from, &envelope)) {
-                out.refuse(kind, reason, from);
-            }
-            return;
+            return self.envelope(from, &envelope.map_err(|_| ("message", Refused::Malformed))?);
         }
-        let Ok(message) = wire::decode(bytes) else {
-            return out.refuse("message", Refused::Malformed, from);
-        };
+        let message = wire::decode(bytes).map_err(|_| ("message", Refused::Malformed))?;
         let says_server = self.servers.contains_key(&from);
         let is_server = says_server && self.believes(&from);
         let misplaced = if says_server && !is_server { Refused::NotInRoster } else { Refused::WrongRole };
         let is_client = self.clients.contains_key(&from);
-        let result = match message {
-            Message::Bundle(bundle) if is_client => self.client_bundle(from, bundle, out),
-            Message::RecordsWanted { from: round } if is_client => {
-                self.records_wanted(from, round, out);
-                Ok(())
-            }
+        match message {
+            Message::Bundle(bundle) if is_client => self.client_bundle(from, bundle, out)?,
+            Message::RecordsWanted { from: round } if is_client => self.records_wanted(from, round, out),
             Message::Declined { round: _, header, reason } if is_client => {
                 if let Some(current) = self.round_under(header) {
                     current.decline(&from, reason);
                 }
-                Ok(())
             }
             Message::BundleRefused { reason: Refused::Barred, last: Some(bundle) } if is_server => {
                 self.client_barred(from, &bundle.peer, out);
-                Ok(())
             }
             Message::BundleRefused { reason, last } if is_server => {
-                self.bundle_refused(from, reason, last, out)
+                self.bundle_refused(from, reason, last, out)?;
             }
-            Message::Live(live) if is_server => self.live(from, live, out),
+            Message::Live(live) if is_server => self.live(from, live, out)?,
             Message::AggregateApplied { round, header } if is_server => {
                 if let Some(current) = self.round_under(header) {
                     current.applied_by(from, round);
                 }
-                Ok(())
             }
             Message::Registry { log, version, counter, clients } if is_server => {
-                self.registry_sent(from, log, version, counter, clients)
+                self.registry_sent(from, log, version, counter, clients)?;
             }
             Message::RegistryChanged { version, batch } if is_server => {
                 self.registry_changed(from, version, &batch);
-                Ok(())
             }
-            Message::Record { record, signatures } if is_server => self.record(record, &signatures, out),
-            Message::RecordSigned { signatures } if is_server => self.record_signed(&signatures, out),
-            Message::Retired { announcements } if is_server => self.farewell(&announcements, out),
-            Message::Disclaimed { disclaimers } if is_server => self.disclaimed(&disclaimers, out),
-            _ => Err(("message", misplaced)),
-        };
-        if let Err((kind, reason)) = result {
-            out.refuse(kind, reason, from);
+            Message::Record { record, signatures } if is_server => self.record(record, &signatures, out)?,
+            Message::RecordSigned { signatures } if is_server => self.record_signed(&signatures, out)?,
+            Message::Retired { announcements } if is_server => self.farewell(&announcements, out)?,
+            Message::Disclaimed { disclaimers } if is_server => self.disclaimed(&disclaimers, out)?,
+            _ => return Err(("message", misplaced)),
         }
+        Ok(())
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "other results need no action in this role")]

@@ -312,7 +312,11 @@ impl<C: Checks> Client<C> {
         }
         match input {
             Input::Common(machine::Input::Tick) => {}
-            Input::Common(machine::Input::Received { from, bytes }) => self.received(from, &bytes, out),
+            Input::Common(machine::Input::Received { from, bytes }) => {
+                if let Err((kind, reason)) = self.received(from, &bytes, out) {
+                    out.refuse(kind, reason, from);
+                }
+            }
             Input::Common(machine::Input::Linked { peer, role }) => self.linked(peer, role, out),
             Input::Common(machine::Input::Unlinked { peer }) => {
                 self.aggregators.remove(&peer);
@@ -509,12 +513,10 @@ impl<C: Checks> Client<C> {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "every other kind of message is refused")]
-    fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {
-        let Ok(message) = wire::decode(bytes) else {
-            return out.refuse("message", Refused::Malformed, from);
-        };
+    fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) -> Handled {
+        let message = wire::decode(bytes).map_err(|_| ("message", Refused::Malformed))?;
         let known = self.aggregators.contains(&from);
-        let result = match message {
+        match message {
             Message::LiveFor { live, place } if known => self.live(from, *live, place, out),
             Message::BundleRefused { reason, last } if known => self.bundle_refused(reason, last, out),
             Message::Record { record, signatures } if known => self.record(record, &signatures, out),
@@ -522,9 +524,6 @@ impl<C: Checks> Client<C> {
             Message::Retired { announcements } if known => self.farewell(&announcements, out),
             Message::Disclaimed { disclaimers } if known => self.disclaimed(&disclaimers, out),
             _ => Err(("message", Refused::WrongRole)),
-        };
-        if let Err((kind, reason)) = result {
-            out.refuse(kind, reason, from);
         }
     }
 

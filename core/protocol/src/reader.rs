@@ -205,7 +205,11 @@ impl<C: Checks> Reader<C> {
         }
         match input {
             Input::Tick => {}
-            Input::Received { from, bytes } => self.received(from, &bytes, out),
+            Input::Received { from, bytes } => {
+                if let Err((kind, reason)) = self.received(from, &bytes, out) {
+                    out.refuse(kind, reason, from);
+                }
+            }
             Input::Linked { peer, role } => self.linked(peer, role, out),
             Input::Unlinked { peer } => {
                 self.peers.remove(&peer);
@@ -294,20 +298,15 @@ impl<C: Checks> Reader<C> {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "every other kind of message is refused")]
-    fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {
-        let Ok(message) = wire::decode(bytes) else {
-            return out.refuse("message", Refused::Malformed, from);
-        };
+    fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) -> Handled {
+        let message = wire::decode(bytes).map_err(|_| ("message", Refused::Malformed))?;
         let known = self.peers.contains_key(&from);
-        let result = match message {
+        match message {
             Message::Record { record, signatures } if known => self.record(from, record, &signatures, out),
             Message::RecordSigned { signatures } if known => self.record_signed(&signatures, out),
             // What an aggregator tells those who take part.
             Message::LiveFor { .. } | Message::Retired { .. } | Message::Disclaimed { .. } if known => Ok(()),
             _ => Err(("message", Refused::WrongRole)),
-        };
-        if let Err((kind, reason)) = result {
-            out.refuse(kind, reason, from);
         }
     }
 

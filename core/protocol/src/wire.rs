@@ -318,6 +318,7 @@ impl<'a> Flavor for Expected<'a> {
     }
 }
 
+#[expect(clippy::wildcard_enum_match_arm, reason = "only a capacity hint, and the other kinds are small")]
 fn message_body(message: &Message) -> usize {
     match message {
         Message::Propose(command) => command_body(command),
@@ -335,20 +336,11 @@ fn message_body(message: &Message) -> usize {
         Message::RegistryChanged { batch, .. } => batch_body(batch),
         Message::Live(live) => live_body(live),
         Message::LiveFor { live, .. } => live_body(live),
-        Message::Bundle(_)
-        | Message::BundleRefused { .. }
-        | Message::AggregateApplied { .. }
-        | Message::RegistryWanted
-        | Message::RecordSigned { .. }
-        | Message::RecordsWanted { .. }
-        | Message::TestifyWanted { .. }
-        | Message::Retired { .. }
-        | Message::Disclaimed { .. }
-        | Message::Declined { .. }
-        | Message::Turnout(_) => 0,
+        _ => 0,
     }
 }
 
+#[expect(clippy::wildcard_enum_match_arm, reason = "only a capacity hint, and the other kinds are small")]
 fn command_body(command: &Command) -> usize {
     match command {
         Command::SubmitAggregate(aggregate) => {
@@ -356,16 +348,7 @@ fn command_body(command: &Command) -> usize {
         }
         Command::SubmitPartial(partial) => partial.body.len(),
         Command::ChangeClients(batch) => batch_body(batch),
-        Command::StartLog { .. }
-        | Command::OpenRound(_)
-        | Command::SignHeader(_)
-        | Command::SignRecord(_)
-        | Command::RegisterServer { .. }
-        | Command::DepartServer(_)
-        | Command::RetireServer(_)
-        | Command::TestifyDead(_)
-        | Command::ApproveAggregator(_)
-        | Command::RefuseClient(_) => 0,
+        _ => 0,
     }
 }
 

@@ -22,12 +22,8 @@ impl<C: Checks> Aggregator<C> {
         let client = self.clients.get_mut(&from).expect("the caller has looked");
         let mut known = client.bundle.as_deref();
         if known == Some(&bundle) {
-            // It came before the registry was known, and is not the newest one.
-            if let Some(last) = registered.filter(|last| bundle.epoch <= last.epoch && **last != bundle) {
-                let last = Some(last.clone());
-                out.send(from, &Message::BundleRefused { reason: Refused::StaleEpoch, last });
-                return refused(Refused::StaleEpoch);
-            }
+            // It may have come before the registry was known.
+            require_newest(&bundle, registered, from, out)?;
             // It repeats itself because it has not seen its place in a header.
             let lately = client.shown.is_some_and(|at| self.now < at.after(self.config.resend));
             if registered == known && !lately {
@@ -48,11 +44,7 @@ impl<C: Checks> Aggregator<C> {
         if known.is_none_or(|known| registered.is_some_and(|registered| registered.epoch > known.epoch)) {
             known = registered;
         }
-        if let Some(last) = known.filter(|known| bundle.epoch <= known.epoch && **known != bundle) {
-            let last = Some(last.clone());
-            out.send(from, &Message::BundleRefused { reason: Refused::StaleEpoch, last });
-            return refused(Refused::StaleEpoch);
-        }
+        require_newest(&bundle, known, from, out)?;
         let verified = bundle.verified(&self.checks).map_err(|reason| ("bundle", reason))?;
         let registered = registered == Some(&bundle);
         client.bundle = Some(verified.cloned());
@@ -334,4 +326,13 @@ impl<C: Checks> Aggregator<C> {
         });
         out.push(Effect::Work(Job::SignBatch { log, counter, register, expire }));
     }
+}
+
+/// Refuses a bundle that does not supersede the `known` one, and sends that to the client.
+fn require_newest(bundle: &Bundle, known: Option<&Bundle>, client: PeerId, out: &mut Outbox) -> Handled {
+    let Some(last) = known.filter(|last| bundle.epoch <= last.epoch && *last != bundle) else {
+        return Ok(());
+    };
+    out.send(client, &Message::BundleRefused { reason: Refused::StaleEpoch, last: Some(last.clone()) });
+    Err(("bundle", Refused::StaleEpoch))
 }

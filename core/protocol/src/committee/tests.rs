@@ -21,7 +21,7 @@ mod servers;
 mod snapshots;
 mod switches;
 
-use cast::{Cast, LOG, Member, OTHER_LOG, Stage, Step, break_signature};
+use cast::{Cast, LOG, Member, OTHER_LOG, Stage, Step, break_signature, changed};
 
 /// A change of a valid thing, by name, with the reason for which the result is refused.
 type Wrong<T> = (&'static str, Refused, fn(&mut T));
@@ -29,9 +29,7 @@ type Wrong<T> = (&'static str, Refused, fn(&mut T));
 /// Every wrong thing is refused for its reason, and the valid one is accepted then.
 fn only_right<T: Clone>(stage: &mut Stage, valid: &T, command: fn(T) -> Command, wrong: &[Wrong<T>]) {
     for (what, reason, change) in wrong {
-        let mut changed = valid.clone();
-        change(&mut changed);
-        stage.refuses(what, *reason, &command(changed));
+        stage.refuses(what, *reason, &command(changed(valid, change)));
     }
     stage.accepts(&command(valid.clone()));
 }

@@ -13,7 +13,7 @@ use super::promises::Promise;
 use super::*;
 use crate::bitmap::Bitmap;
 use crate::checks::Strict;
-use crate::committee::tests::cast::{Cast, LOG, OTHER_LOG, Step, Without, complaint};
+use crate::committee::tests::cast::{Cast, LOG, OTHER_LOG, Step, Without, changed, complaint};
 use crate::committee::{BadSnapshot, Transition};
 use crate::id::{Counter, GroupId};
 use crate::key::PublicKey;
@@ -83,8 +83,7 @@ impl<C: Checks> Play<C> {
     }
 
     fn connect(&mut self) {
-        let voters = self.cast.voters();
-        self.feed(Input::Voters { voters });
+        self.feed(Input::Voters { voters: self.cast.voters() });
         for other in [1, 2] {
             let peer = self.cast.server(other);
             self.feed(machine::Input::Linked { peer, role: Role::Server });
@@ -191,6 +190,12 @@ impl<C: Checks> Play<C> {
         self.commit(&Command::DepartServer(departure));
     }
 
+    fn change_clients(&mut self, register: Vec<Bundle>, expire: Vec<(PeerId, Epoch)>) -> Vec<Effect> {
+        let counter = self.server.committee().clients().counter().next().0;
+        let batch = self.cast.aggregator.batch(counter, register, expire);
+        self.commit(&Command::ChangeClients(batch))
+    }
+
     fn open_next(&mut self) -> Vec<Effect> {
         self.commit(&Command::OpenRound(self.header()))
     }
@@ -232,8 +237,7 @@ impl<C: Checks> Play<C> {
         self.server = Server::new(config(&self.cast), checks, [self.started; 32]);
         self.server.follow(followed);
         self.proposed.clear();
-        let voters = self.cast.voters();
-        self.feed(Input::Voters { voters });
+        self.feed(Input::Voters { voters: self.cast.voters() });
         for (index, command) in core::mem::take(&mut self.log).iter().enumerate() {
             let (index, bytes) = (u64::try_from(index).unwrap() + 1, wire::encode_command(command).to_vec());
             let effects = self.feed(Input::Committed { index, command: bytes });
@@ -323,9 +327,7 @@ fn an_honest_header_is_signed_and_others_are_declined() {
         (Refused::RosterTooSmall, |header, _| header.servers.truncate(2)),
     ];
     for (reason, change) in wrong {
-        let mut changed = header.clone();
-        change(&mut changed, me);
-        assert_eq!(play.server.judge_header(&changed), Err(*reason));
+        assert_eq!(play.server.judge_header(&changed(&header, |header| change(header, me))), Err(*reason));
     }
 }
 
@@ -437,8 +439,7 @@ fn a_server_registers_only_once_it_has_caught_up_and_votes() {
     assert!(play.proposed.is_empty());
     play.feed(Input::Voters { voters: BTreeSet::new() });
     assert!(play.feed(Input::CaughtUp(true)).is_empty());
-    let voters = play.cast.voters();
-    assert_eq!(kinds(&play.feed(Input::Voters { voters })), ["register-server"]);
+    assert_eq!(kinds(&play.feed(Input::Voters { voters: play.cast.voters() })), ["register-server"]);
     assert!(play.wait(RESEND / 2).is_empty());
     assert_eq!(kinds(&play.wait(RESEND / 2)), ["register-server"], "until the log has it");
 }
@@ -757,11 +758,7 @@ fn a_bundle_that_is_not_the_senders_or_not_an_aggregators_is_refused() {
     let mut play = Play::at(Step::Registered);
     let bundle = play.cast.aggregator.bundle.clone();
     let rival = play.cast.rival.peer();
-    let changed = |change: fn(&mut Bundle)| {
-        let mut changed = bundle.clone();
-        change(&mut changed);
-        Message::Bundle(changed)
-    };
+    let changed = |change: fn(&mut Bundle)| Message::Bundle(changed(&bundle, change));
     let aggregator = bundle.peer;
     let cases = [
         (Refused::WrongRole, rival, Message::Bundle(bundle.clone())),
@@ -844,11 +841,7 @@ fn an_aggregate_is_held_only_if_it_fits_the_live_round() {
     };
     assert_eq!(say(&mut play, aggregator, &aggregate), [Refused::NotLive]);
     play.go(Step::Live);
-    let changed = |change: fn(&mut Aggregate)| {
-        let mut changed = aggregate.clone();
-        change(&mut changed);
-        changed
-    };
+    let changed = |change: fn(&mut Aggregate)| changed(&aggregate, change);
     assert_eq!(say(&mut play, rival, &aggregate), [Refused::NotAggregator]);
     assert_eq!(say(&mut play, aggregator, &changed(|it| it.round = Round(2))), [Refused::WrongRound]);
     assert_eq!(
@@ -1083,11 +1076,9 @@ fn keys_are_agreed_on_when_clients_come_and_when_the_key_is_fresh() {
     let enrolled = all(&play);
     assert!(!enrolled.is_empty());
     let newcomer = play.cast.clients[3].bundle.clone();
-    let batch = play.cast.aggregator.batch(2, vec![newcomer.clone()], vec![]);
-    assert_eq!(agreements(&play.commit(&Command::ChangeClients(batch))), [vec![newcomer.peer]]);
+    assert_eq!(agreements(&play.change_clients(vec![newcomer.clone()], vec![])), [vec![newcomer.peer]]);
     // Whoever goes costs nothing, and comes back with another key or with the same.
-    let batch = play.cast.aggregator.batch(3, vec![], vec![(newcomer.peer, newcomer.epoch)]);
-    assert!(agreements(&play.commit(&Command::ChangeClients(batch))).is_empty());
+    assert!(agreements(&play.change_clients(vec![], vec![(newcomer.peer, newcomer.epoch)])).is_empty());
     let everybody = all(&play);
     let fresh = play.wait(REKEY);
     assert_eq!(agreements(&fresh), [everybody], "a fresh key, all of them");

@@ -12,7 +12,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 
 use super::runner;
-use super::words::{common_input, effects, index, list, number, waits};
+use super::words::{common_input, effects, index, list, number, signed_record, waits};
 use crate::roles::cast::{Cast, LOG, Plan, Play, sent};
 
 pub(crate) struct Stage {
@@ -104,13 +104,7 @@ impl Stage {
                     record.participants = participants;
                     record
                 });
-                let record = record.clone();
-                let signatures = cast.sign_record(&record, &list(words, "signed", &[0, 1]));
-                if what == "record" {
-                    Message::Record { record, signatures }
-                } else {
-                    Message::RecordSigned { signatures }
-                }
+                signed_record(cast, what, record.clone(), &list(words, "signed", &[0, 1]))
             }
             "records-wanted" => Message::RecordsWanted { from: Round(number(words, "from", 1)) },
             "disclaimed" => {

@@ -12,7 +12,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 
 use super::runner;
-use super::words::{common_input, effects, list, number, option, waits};
+use super::words::{common_input, effects, list, number, option, signed_record, waits};
 use crate::roles::cast::{Cast, Plan, Play, sent};
 
 pub(crate) struct Stage {
@@ -99,13 +99,7 @@ impl Stage {
                     }
                     self.records.insert(round, record);
                 }
-                let record = self.records[&round].clone();
-                let signatures = cast.sign_record(&record, &list(words, "signed", &plan.roster));
-                if what == "record" {
-                    Message::Record { record, signatures }
-                } else {
-                    Message::RecordSigned { signatures }
-                }
+                signed_record(cast, what, self.records[&round].clone(), &list(words, "signed", &plan.roster))
             }
             "refused" => {
                 let signer = usize::from(words.contains(&"forged"));

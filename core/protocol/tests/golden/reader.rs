@@ -10,7 +10,7 @@ use zipnet_core::reader::Reader;
 use zipnet_core::time::Time;
 
 use super::runner;
-use super::words::{common_input, effects, list, number, option, waits};
+use super::words::{common_input, effects, list, number, option, signed_record, waits};
 use crate::roles::cast::{Cast, Plan, Play};
 
 pub(crate) struct Stage {
@@ -71,12 +71,7 @@ impl Stage {
         if words.contains(&"another") {
             record.broadcast[0] ^= 1;
         }
-        let signatures = self.play.cast.sign_record(&record, &list(words, "signed", &roster));
-        match what {
-            "record" => Message::Record { record, signatures },
-            "signatures" => Message::RecordSigned { signatures },
-            _ => panic!("`{what}` is no message"),
-        }
+        signed_record(&mut self.play.cast, what, record, &list(words, "signed", &roster))
     }
 }
 

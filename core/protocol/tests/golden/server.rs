@@ -3,11 +3,12 @@
 
 use std::collections::VecDeque;
 
+use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
 use zipnet_core::committee::Transition;
 use zipnet_core::id::{Counter, GroupId, PeerId};
 use zipnet_core::machine::{Done, Effect, Job, Report};
-use zipnet_core::message::{Command, Header, Message, RosterServer, Standing};
+use zipnet_core::message::{Command, Header, Message, Standing};
 use zipnet_core::pad::End;
 use zipnet_core::server::{Input, Server, kind};
 use zipnet_core::time::Time;
@@ -42,18 +43,12 @@ impl Stage {
                 let voters = voters.into_iter().map(|server| play.cast.server(server)).collect();
                 play.feed(Input::Voters { voters })
             }
-            ["leads", name] => {
-                let leader = Some(play.cast.peer(name));
-                play.feed(Input::Led { leader })
-            }
+            ["leads", name] => play.feed(Input::Led { leader: Some(play.cast.peer(name)) }),
             ["refuse", ref names @ ..] => {
                 let clients = names.iter().map(|name| play.cast.peer(name)).collect();
                 play.feed(Input::Refuse { clients })
             }
-            ["retire-dead", name] => {
-                let server = play.cast.peer(name);
-                play.feed(Input::RetireDead { server })
-            }
+            ["retire-dead", name] => play.feed(Input::RetireDead { server: play.cast.peer(name) }),
             ["probe-failed", name, ..] => {
                 let failures = u32::try_from(number(words, "times", 1)).unwrap();
                 let peer = play.cast.peer(name);
@@ -157,15 +152,14 @@ impl Stage {
             }
             "sign" => {
                 let open = open.expect("a round is open");
-                let refused = zipnet_core::bitmap::Bitmap::new(open.header.clients.count);
+                let refused = Bitmap::new(open.header.clients.count);
                 let key_epoch = cast.servers[server.unwrap()].bundle.epoch;
                 let (round, header) = (open.header.round, open.digest);
                 Job::SignHeader { key_epoch, log: LOG, round, header, refused }
             }
             "aggregate" => {
                 let open = open.expect("a round is open");
-                let participants =
-                    zipnet_core::bitmap::Bitmap::from_ones(open.header.clients.count, [0, 1]).unwrap();
+                let participants = Bitmap::from_ones(open.header.clients.count, [0, 1]).unwrap();
                 let body = vec![0; cast.params.vector_bytes()];
                 let (round, header) = (open.header.round, open.digest);
                 let job = Job::SignAggregate { log: LOG, round, header, participants, body };
@@ -177,21 +171,13 @@ impl Stage {
                 let end = |place| End::from(open.clients.at(place).unwrap().1);
                 let clients = applied.participants.iter_ones().map(end).collect();
                 let key_epoch = cast.servers[server.unwrap()].bundle.epoch;
-                Job::MakePartial {
-                    key_epoch,
-                    header: open.header.clone(),
-                    aggregate: applied.digest,
-                    clients,
-                }
+                let (header, aggregate) = (open.header.clone(), applied.digest);
+                Job::MakePartial { key_epoch, header, aggregate, clients }
             }
             "sign-record" => {
                 let kept = committee.records().back().expect("there is a record");
-                Job::SignRecord {
-                    log: LOG,
-                    round: kept.record.round,
-                    record: kept.digest,
-                    messages: kept.record.messages,
-                }
+                let (round, messages) = (kept.record.round, kept.record.messages);
+                Job::SignRecord { log: LOG, round, record: kept.digest, messages }
             }
             _ => panic!("`{what}` is no command"),
         };
@@ -209,12 +195,9 @@ impl Stage {
     fn words(&self, effect: &Effect) -> Vec<String> {
         let cast = &self.play.cast;
         let name = |peer: &PeerId| cast.name(peer);
-        let names = |peers: &[PeerId]| peers.iter().map(name).collect::<Vec<_>>().join(", ");
-        let roster =
-            |servers: &[RosterServer]| names(&servers.iter().map(|server| server.peer).collect::<Vec<_>>());
         let line = match effect {
             Effect::Propose(Command::OpenRound(header)) => {
-                format!("propose open-round {} with {}", header.round, roster(&header.servers))
+                format!("propose open-round {} with {}", header.round, roster(cast, header))
             }
             Effect::Propose(command) => format!("propose {}", kind(command)),
             Effect::Work(Job::MakeBundle { .. }) => return effects(cast, std::slice::from_ref(effect)),
@@ -224,67 +207,10 @@ impl Stage {
             // A signature shows in what is proposed with it.
             Effect::Work(_) => return vec![],
             Effect::Report(report) => match report {
-                Report::Applied(Transition::LogStarted { .. }) => "report: log started".into(),
-                Report::Applied(Transition::RoundOpened { header, .. }) => {
-                    format!("report: {} opened with {}", header.round, roster(&header.servers))
-                }
-                Report::Applied(Transition::HeaderLive { round, refused, .. }) if refused.is_empty() => {
-                    format!("report: {round} live")
-                }
-                Report::Applied(Transition::HeaderLive { round, refused, .. }) => {
-                    format!(
-                        "report: {round} live without places {:?}",
-                        refused.iter_ones().collect::<Vec<_>>()
-                    )
-                }
-                Report::Applied(Transition::ClientRefused { server, client }) => {
-                    format!("report: {} refuses {}", name(server), name(client))
-                }
-                Report::Applied(Transition::RefusalWithdrawn { server, client }) => {
-                    format!("report: {} refuses {} no more", name(server), name(client))
-                }
+                Report::Applied(transition) => format!("report: {}", applied(cast, transition)),
                 Report::HeaderSigned { round, .. } => format!("report: {round} signed"),
                 Report::HeaderDeclined { round, reason, .. } => format!("report: {round} declined: {reason}"),
-                Report::Applied(Transition::AggregateApplied { round, participants, .. }) => {
-                    format!(
-                        "report: aggregate of {round} applied with {} envelopes",
-                        participants.count_ones()
-                    )
-                }
                 Report::PartialMade { round, .. } => format!("report: partial of {round} made"),
-                Report::Applied(Transition::PartialApplied { server, .. }) => {
-                    format!("report: partial of {} applied", name(server))
-                }
-                Report::Applied(Transition::RoundFinalized { record, .. }) => {
-                    format!("report: {} finalized", record.round)
-                }
-                Report::Applied(Transition::RoundAbandoned { round, reason, missing, .. }) => {
-                    format!("report: {round} abandoned, {reason:?} [{}]", names(missing))
-                }
-                Report::Applied(Transition::RecordConfirmed { round, .. }) => {
-                    format!("report: record of {round} confirmed")
-                }
-                Report::Applied(Transition::ServerRegistered { server, epoch }) => {
-                    format!("report: {} registered with epoch {}", name(server), epoch.0)
-                }
-                Report::Applied(Transition::ServerDeparted { server }) => {
-                    format!("report: {} departed", name(server))
-                }
-                Report::Applied(Transition::ServerLeaving { server }) => {
-                    format!("report: {} leaves for good", name(server))
-                }
-                Report::Applied(Transition::ServerTestified { server, witness }) => {
-                    format!("report: {} says that {} is dead", name(witness), name(server))
-                }
-                Report::Applied(Transition::ServerRetired { server, forced }) => {
-                    format!("report: {} retired{}", name(server), if *forced { " by force" } else { "" })
-                }
-                Report::Applied(Transition::AggregatorRegistered { aggregator }) => {
-                    format!("report: {} registered", name(aggregator))
-                }
-                Report::Applied(Transition::ClientsChanged { count, .. }) => {
-                    format!("report: {count} clients")
-                }
                 Report::Refused { kind, reason, from: None } => format!("report: refused {kind}: {reason}"),
                 _ => return effects(cast, std::slice::from_ref(effect)),
             },
@@ -315,6 +241,72 @@ impl Stage {
             Effect::HandOver | Effect::Stopped => return effects(cast, std::slice::from_ref(effect)),
         };
         vec![line]
+    }
+}
+
+fn names<'a>(cast: &Cast, peers: impl IntoIterator<Item = &'a PeerId>) -> String {
+    peers.into_iter().map(|peer| cast.name(peer)).collect::<Vec<_>>().join(", ")
+}
+
+fn roster(cast: &Cast, header: &Header) -> String {
+    names(cast, header.servers.iter().map(|server| &server.peer))
+}
+
+fn applied(cast: &Cast, transition: &Transition) -> String {
+    let name = |peer: &PeerId| cast.name(peer);
+    match transition {
+        Transition::LogStarted { .. } => "log started".into(),
+        Transition::RoundOpened { header, .. } => {
+            format!("{} opened with {}", header.round, roster(cast, header))
+        }
+        Transition::HeaderLive { round, refused, .. } if refused.is_empty() => {
+            format!("{round} live")
+        }
+        Transition::HeaderLive { round, refused, .. } => {
+            format!("{round} live without places {:?}", refused.iter_ones().collect::<Vec<_>>())
+        }
+        Transition::ClientRefused { server, client } => {
+            format!("{} refuses {}", name(server), name(client))
+        }
+        Transition::RefusalWithdrawn { server, client } => {
+            format!("{} refuses {} no more", name(server), name(client))
+        }
+        Transition::AggregateApplied { round, participants, .. } => {
+            format!("aggregate of {round} applied with {} envelopes", participants.count_ones())
+        }
+        Transition::PartialApplied { server, .. } => {
+            format!("partial of {} applied", name(server))
+        }
+        Transition::RoundFinalized { record, .. } => {
+            format!("{} finalized", record.round)
+        }
+        Transition::RoundAbandoned { round, reason, missing, .. } => {
+            format!("{round} abandoned, {reason:?} [{}]", names(cast, missing))
+        }
+        Transition::RecordConfirmed { round, .. } => {
+            format!("record of {round} confirmed")
+        }
+        Transition::ServerRegistered { server, epoch } => {
+            format!("{} registered with epoch {}", name(server), epoch.0)
+        }
+        Transition::ServerDeparted { server } => {
+            format!("{} departed", name(server))
+        }
+        Transition::ServerLeaving { server } => {
+            format!("{} leaves for good", name(server))
+        }
+        Transition::ServerTestified { server, witness } => {
+            format!("{} says that {} is dead", name(witness), name(server))
+        }
+        Transition::ServerRetired { server, forced } => {
+            format!("{} retired{}", name(server), if *forced { " by force" } else { "" })
+        }
+        Transition::AggregatorRegistered { aggregator } => {
+            format!("{} registered", name(aggregator))
+        }
+        Transition::ClientsChanged { count, .. } => {
+            format!("{count} clients")
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use zipnet_core::id::Round;
 use zipnet_core::machine::{Deadline, Effect, Input, Job, Report};
-use zipnet_core::message::{Command, Message, Turnout};
+use zipnet_core::message::{Command, Message, Record, Turnout};
 use zipnet_core::time::Time;
 use zipnet_core::wire;
 
@@ -33,6 +33,16 @@ pub(crate) fn list(words: &[&str], key: &str, default: &[usize]) -> Vec<usize> {
 /// The index of a member such as `server-2` among those of its role.
 pub(crate) fn index(name: &str) -> usize {
     name.split_once('-').unwrap().1.parse::<usize>().unwrap() - 1
+}
+
+/// The message `record` or `signatures` about a record, signed by these servers.
+pub(crate) fn signed_record(cast: &mut Cast, what: &str, record: Record, signers: &[usize]) -> Message {
+    let signatures = cast.sign_record(&record, signers);
+    match what {
+        "record" => Message::Record { record, signatures },
+        "signatures" => Message::RecordSigned { signatures },
+        _ => panic!("`{what}` is no message"),
+    }
 }
 
 /// The input of a line that means the same for every role.

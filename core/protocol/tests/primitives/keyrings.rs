@@ -17,7 +17,7 @@ use zipnet_core::registry::ClientRegistry;
 use zipnet_core::slot::{Payload, SlotContent, read_slots};
 use zipnet_core::tree::Tree;
 
-use super::sample::{self, LOG, ROUND};
+use super::sample::{self, LOG, ROUND, changed};
 use super::signatures::{is_signed, is_signed_by};
 
 const GROUP: GroupId = GroupId([0x30; 32]);
@@ -174,9 +174,7 @@ fn a_server_that_took_a_new_key_makes_no_partial_of_the_old_round() {
     announce(&mut stranger, 1, true);
     promised(&mut stranger, 1, &header);
     assert_eq!(partial(&mut stranger, 1, &header, &clients), withheld(&header));
-    let mut foreign = Header::clone(&later(&header, 1));
-    foreign.group = GroupId([0x31; 32]);
-    let foreign = Arc::new(foreign);
+    let foreign = Arc::new(changed(&*later(&header, 1), |it| it.group = GroupId([0x31; 32])));
     promised(&mut servers[0], 2, &foreign);
     assert_eq!(partial(&mut servers[0], 2, &foreign, &clients), withheld(&foreign));
 }
@@ -198,11 +196,7 @@ fn a_round_key_keeps_its_promises() {
     let mut elsewhere = Header::clone(&later(&header, 1));
     elsewhere.log = LogId([0x11; 32]);
     assert_eq!(promise(server, 1, &elsewhere), withheld(&elsewhere), "another log");
-    let earlier = {
-        let mut earlier = Header::clone(&header);
-        earlier.round = Round(header.round.0 - 1);
-        earlier
-    };
+    let earlier = Header { round: Round(header.round.0 - 1), ..Header::clone(&header) };
     assert_eq!(promise(server, 1, &earlier), withheld(&earlier), "an earlier round");
 
     assert!(matches!(partial(server, 1, &header, &clients), Done::PartialMade(_)));
@@ -253,9 +247,7 @@ fn a_header_is_signed_again_with_the_refusals_of_the_first_time() {
 #[test]
 fn pads_of_equal_round_keys_do_not_cancel() {
     let Story { mut servers, mut clients, header, .. } = story();
-    let mut copied = Header::clone(&header);
-    copied.servers[1].round_key = copied.servers[0].round_key;
-    let copied = Arc::new(copied);
+    let copied = Arc::new(changed(&*header, |it| it.servers[1].round_key = it.servers[0].round_key));
     let (envelope, _) = sealed(&mut clients[0], &copied, Some(vec![0x42; 24]));
     let all: Arc<[End]> =
         [End { peer: clients[0].peer(), round_key: clients[0].round_key().expect("drawn") }].into();
@@ -327,9 +319,7 @@ fn a_client_seals_only_with_the_key_of_its_registered_bundle() {
 #[test]
 fn a_peer_key_that_agrees_on_nothing_gets_nothing() {
     let Story { mut servers, mut clients, header, .. } = story();
-    let mut weak = Header::clone(&header);
-    weak.servers[1].round_key = PublicKey([0; 32]);
-    let weak = Arc::new(weak);
+    let weak = Arc::new(changed(&*header, |it| it.servers[1].round_key = PublicKey([0; 32])));
     assert_eq!(seal(&mut clients[0], &weak, 1, None), withheld(&weak));
     promised(&mut servers[0], 1, &header);
     let nobody = End { peer: clients[0].peer(), round_key: PublicKey([0; 32]) };

@@ -5,7 +5,7 @@ use zipnet_core::id::{Counter, Epoch, RegistryVersion, Role};
 use zipnet_core::message::Bundle;
 use zipnet_core::registry::{ClientRegistry, Disordered};
 
-use super::sample::{bundle, identities, registry};
+use super::sample::{bundle, changed, identities, registry};
 
 #[test]
 fn every_client_of_every_size_has_a_proof() {
@@ -36,30 +36,16 @@ fn a_proof_of_anything_else_is_refused() {
     for (client, _) in registry.iter() {
         let proof = registry.proof(client).expect("it is registered");
         for place in (0..20).filter(|place| *place != proof.index) {
-            let mut moved = proof.clone();
-            moved.index = place;
-            assert!(!moved.verify(&set), "{} moved to {place}", proof.index);
+            assert!(!changed(&proof, |it| it.index = place).verify(&set), "{} moved to {place}", proof.index);
         }
         for step in 0..proof.path.len() {
-            let mut bent = proof.clone();
-            bent.path[step].0[0] ^= 1;
-            assert!(!bent.verify(&set));
-            let mut cut = proof.clone();
-            cut.path.remove(step);
-            assert!(!cut.verify(&set));
+            assert!(!changed(&proof, |it| it.path[step].0[0] ^= 1).verify(&set));
+            assert!(!changed(&proof, |it| _ = it.path.remove(step)).verify(&set));
         }
-        let mut longer = proof.clone();
-        longer.path.push(set.root);
-        assert!(!longer.verify(&set));
-        let mut endless = proof.clone();
-        endless.path = vec![set.root; 1000];
-        assert!(!endless.verify(&set));
-        let mut renewed = proof.clone();
-        renewed.bundle.epoch = renewed.bundle.epoch.next();
-        assert!(!renewed.verify(&set));
-        let mut resigned = proof.clone();
-        resigned.bundle.signature.0[0] ^= 1;
-        assert!(!resigned.verify(&set));
+        assert!(!changed(&proof, |it| it.path.push(set.root)).verify(&set));
+        assert!(!changed(&proof, |it| it.path = vec![set.root; 1000]).verify(&set));
+        assert!(!changed(&proof, |it| it.bundle.epoch = it.bundle.epoch.next()).verify(&set));
+        assert!(!changed(&proof, |it| it.bundle.signature.0[0] ^= 1).verify(&set));
         for count in (0..30).filter(|count| *count != set.count) {
             // Some other counts give the same path; then the root is the only thing that ties the count, and the
             // header's digest covers both.

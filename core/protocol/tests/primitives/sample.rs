@@ -19,6 +19,13 @@ use zipnet_core::tree::Tree;
 pub(crate) const LOG: LogId = LogId([0x10; 32]);
 pub(crate) const ROUND: Round = Round(300);
 
+/// A changed copy.
+pub(crate) fn changed<T: Clone>(value: &T, change: impl FnOnce(&mut T)) -> T {
+    let mut copy = value.clone();
+    change(&mut copy);
+    copy
+}
+
 pub(crate) fn identity(name: &str) -> Identity {
     Identity::from_secret(&NodeSecret::from_bytes(UniqueId::from_text(name).0))
 }

@@ -8,13 +8,13 @@ use zipnet_core::checks::Strict;
 use zipnet_core::digest::{Context, Fields};
 use zipnet_core::id::{Epoch, PeerId, Role, UniqueId};
 use zipnet_core::key::PublicKey;
-use zipnet_core::message::{Bundle, Command, Disclaimer, Floors, Message, RecordSignature};
+use zipnet_core::message::{Bundle, Command, Disclaimer, Floors, LiveHeader, Message, RecordSignature};
 use zipnet_core::signed::{Attributed, Signed};
 use zipnet_core::signing::Invalid;
 use zipnet_core::tree::Tree;
 use zipnet_core::wire::{decode, decode_command, encode, encode_command};
 
-use super::sample::{self, bundle, header_signature, identity, live};
+use super::sample::{self, bundle, changed, header_signature, identity, live};
 
 /// Whether the peer that the message names has signed it.
 pub(crate) fn is_signed(message: &impl Attributed) -> bool {
@@ -117,9 +117,7 @@ fn an_envelope_is_signed_by_its_client() {
     let envelope = sample::envelope(&client, vec![1, 2, 3]);
     assert!(is_signed_by(&envelope, &client.peer()));
     assert!(!is_signed_by(&envelope, &identity("another").peer()));
-    let mut changed = envelope.clone();
-    changed.body[0] ^= 1;
-    assert!(!is_signed_by(&changed, &client.peer()));
+    assert!(!is_signed_by(&changed(&envelope, |it| it.body[0] ^= 1), &client.peer()));
     assert!(!encode(&Message::Envelope(envelope)).is_empty());
 }
 
@@ -163,9 +161,7 @@ fn a_boot_key_vouches_for_one_round_key_of_one_peer() {
         |bundle| bundle.boot.as_mut().expect("it has one").key = [9; 32],
     ];
     for (place, change) in changes.iter().enumerate() {
-        let mut changed = bundle.clone();
-        change(&mut changed);
-        assert_eq!(changed.boot_key(), None, "change {place}");
+        assert_eq!(changed(&bundle, change).boot_key(), None, "change {place}");
     }
 }
 
@@ -194,37 +190,20 @@ fn a_signature_that_refuses_nearly_everybody_makes_no_header_live() {
 fn a_header_is_live_only_with_each_servers_signature_in_order() {
     let (servers, _, good) = live(3, 5);
     let (first, second) = (servers[0].peer(), servers[1].peer());
+    let narrow = header_signature(&good.header, &servers[1], Bitmap::new(4));
+    let flaw = |change: &dyn Fn(&mut LiveHeader)| {
+        changed(&good, change).verify(&Strict).expect_err("it is not live")
+    };
 
-    let mut empty = good.clone();
-    empty.header.servers.clear();
-    assert_eq!(empty.verify(&Strict), Err(Invalid::EmptyRoster));
-
-    let mut swapped = good.clone();
-    swapped.header.servers.swap(0, 1);
-    assert_eq!(swapped.verify(&Strict), Err(Invalid::DisorderedRoster));
-    let mut twice = good.clone();
-    twice.header.servers[1] = twice.header.servers[0];
-    assert_eq!(twice.verify(&Strict), Err(Invalid::DisorderedRoster));
-
-    let mut missing = good.clone();
-    missing.signatures.pop();
-    assert_eq!(missing.verify(&Strict), Err(Invalid::SignatureCount { servers: 3, signatures: 2 }));
-
-    let mut repeated = good.clone();
-    repeated.signatures[1] = repeated.signatures[0].clone();
-    assert_eq!(repeated.verify(&Strict), Err(Invalid::Signer { expected: second, signer: first }));
-
-    let mut changed = good.clone();
-    changed.header.nonce[0] ^= 1;
-    assert_eq!(changed.verify(&Strict), Err(Invalid::OtherHeader { server: first }));
-
-    let mut narrow = good.clone();
-    narrow.signatures[1] = header_signature(&narrow.header, &servers[1], Bitmap::new(4));
-    assert_eq!(narrow.verify(&Strict), Err(Invalid::Refusals { server: second }));
-
-    let mut hidden = good;
-    hidden.signatures[1].refused = Bitmap::new(5);
-    assert_eq!(hidden.verify(&Strict), Err(Invalid::Signature { server: second }));
+    assert_eq!(flaw(&|it| it.header.servers.clear()), Invalid::EmptyRoster);
+    assert_eq!(flaw(&|it| it.header.servers.swap(0, 1)), Invalid::DisorderedRoster);
+    assert_eq!(flaw(&|it| it.header.servers[1] = it.header.servers[0]), Invalid::DisorderedRoster);
+    assert_eq!(flaw(&|it| it.signatures.truncate(2)), Invalid::SignatureCount { servers: 3, signatures: 2 });
+    let repeated = flaw(&|it| it.signatures[1] = it.signatures[0].clone());
+    assert_eq!(repeated, Invalid::Signer { expected: second, signer: first });
+    assert_eq!(flaw(&|it| it.header.nonce[0] ^= 1), Invalid::OtherHeader { server: first });
+    assert_eq!(flaw(&|it| it.signatures[1] = narrow.clone()), Invalid::Refusals { server: second });
+    assert_eq!(flaw(&|it| it.signatures[1].refused = Bitmap::new(5)), Invalid::Signature { server: second });
 }
 
 #[test]
@@ -248,11 +227,7 @@ fn a_header_digest_depends_on_every_field() {
         |header| header.clients.count += 1,
         |header| header.min_participants += 1,
     ];
-    for change in changes {
-        let mut header = base.clone();
-        change(&mut header);
-        all.insert(header.digest());
-    }
+    all.extend(changes.map(|change| changed(&base, change).digest()));
     assert_eq!(all.len(), changes.len() + 1);
 }
 
@@ -271,10 +246,6 @@ fn a_record_digest_depends_on_every_field() {
         |record| record.broadcast.push(0),
         |record| record.previous.0[0] ^= 1,
     ];
-    for change in changes {
-        let mut record = base.clone();
-        change(&mut record);
-        all.insert(record.digest());
-    }
+    all.extend(changes.map(|change| changed(&base, change).digest()));
     assert_eq!(all.len(), changes.len() + 1);
 }

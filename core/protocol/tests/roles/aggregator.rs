@@ -13,6 +13,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::signed::Signed as _;
 
 use super::cast::{Cast, LOG, Machine, Plan, Play, RESEND, Without, sent};
+use crate::primitives::sample::changed;
 
 fn refusals(effects: &[Effect]) -> Vec<(&'static str, Refused)> {
     let refusal = |effect: &Effect| match effect {
@@ -173,8 +174,7 @@ fn a_second_envelope_is_the_same_or_it_is_refused_and_the_first_stays() {
             for _ in 0..=repeats {
                 assert_eq!(refusals(&send(&mut play, 0, &envelope)), []);
             }
-            let mut second = envelope.clone();
-            change(&mut second);
+            let second = changed(&envelope, change);
             for _ in 0..2 {
                 let refused = refusals(&send(&mut play, 0, &second));
                 assert_eq!(refused, [("envelope", Refused::Equivocation)], "{place} {repeats}");
@@ -242,8 +242,7 @@ fn header_that_not_every_server_signed_is_refused() {
     let mut play = registered(Strict);
     let good = play.cast.live(&Plan::round(1));
     for (what, change, reason) in table {
-        let mut bad = good.clone();
-        change(&mut bad);
+        let bad = changed(&good, change);
         assert_eq!(refusals(&from_server(&mut play, &Message::Live(bad))), [("live", reason)], "{what}");
     }
     assert_eq!(play.machine.round(), None);
@@ -276,8 +275,7 @@ fn client_bundle_that_does_not_fit_is_refused_with_its_reason() {
     for (what, change, reason) in table {
         let mut play = registered(Strict);
         let client = play.cast.client(0);
-        let mut bundle = play.cast.clients[0].bundle.clone();
-        change(&mut bundle);
+        let bundle = changed(&play.cast.clients[0].bundle, change);
         assert_eq!(refusals(&play.hear(client, &Message::Bundle(bundle))), [("bundle", reason)], "{what}");
     }
     let mut play = registered(Strict);
@@ -380,8 +378,7 @@ fn record_that_does_not_fit_its_header_is_refused() {
         ("a minority", |_| (), &[0], Refused::BadSignature),
     ];
     for (what, change, signers, reason) in table {
-        let mut record = good.clone();
-        change(&mut record);
+        let record = changed(&good, change);
         let signatures = play.cast.sign_record(&record, signers);
         let effects = from_server(&mut play, &Message::Record { record, signatures });
         assert_eq!(refusals(&effects), [("record", reason)], "{what}");

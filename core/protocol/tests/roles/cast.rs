@@ -281,26 +281,16 @@ impl Cast {
     }
 
     pub(crate) fn sign_record(&mut self, record: &Record, servers: &[usize]) -> Vec<RecordSignature> {
-        let job = Job::SignRecord {
-            log: record.log,
-            round: record.round,
-            record: record.digest(),
-            messages: record.messages,
-        };
-        let sign = |index: &usize| done!(self.servers[*index], job, RecordSigned);
-        servers.iter().map(sign).collect()
+        let Record { log, round, messages, .. } = *record;
+        let job = Job::SignRecord { log, round, record: record.digest(), messages };
+        servers.iter().map(|index| done!(self.servers[*index], job, RecordSigned)).collect()
     }
 
     /// What these servers say of a header.
     pub(crate) fn disclaim(&mut self, header: &Header, servers: &[usize]) -> Vec<Disclaimer> {
-        let job = Job::Disclaim {
-            key_epoch: Epoch(1),
-            log: header.log,
-            round: header.round,
-            header: header.digest(),
-        };
-        let sign = |index: &usize| done!(self.servers[*index], job, Disclaimed);
-        servers.iter().map(sign).collect()
+        let Header { log, round, .. } = *header;
+        let job = Job::Disclaim { key_epoch: Epoch(1), log, round, header: header.digest() };
+        servers.iter().map(|index| done!(self.servers[*index], job, Disclaimed)).collect()
     }
 
     pub(crate) fn announce(&mut self, server: usize, standing: Standing) -> Announcement {

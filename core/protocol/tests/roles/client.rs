@@ -13,6 +13,7 @@ use zipnet_core::time::Time;
 use zipnet_core::wire;
 
 use super::cast::{Cast, Plan, Play, RESEND, Without, done, refusals, sent};
+use crate::primitives::sample::changed;
 
 fn linked<C: Checks>(checks: C, change: impl Fn(&Cast, &mut Config)) -> Play<Client<C>> {
     let cast = Cast::new();
@@ -386,8 +387,7 @@ fn record_that_does_not_fit_its_header_is_refused() {
     let mut play = plain();
     let good = finalized(&mut play, &Plan::round(1));
     for (what, change, signers, reason) in table {
-        let mut record = good.clone();
-        change(&mut record);
+        let record = changed(&good, change);
         let effects = hear_record(&mut play, &record, signers);
         assert_eq!(refusals(&effects), [reason], "{what}");
     }

@@ -358,9 +358,7 @@ impl Story {
 
     fn refuse_changed<T: Clone>(&mut self, command: fn(T) -> Command, good: &T, changes: &[Change<T>]) {
         for (reason, change) in changes {
-            let mut changed = good.clone();
-            change(&mut changed);
-            self.refuse(&command(changed), *reason);
+            self.refuse(&command(sample::changed(good, change)), *reason);
         }
     }
 }

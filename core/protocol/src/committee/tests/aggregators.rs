@@ -67,17 +67,13 @@ fn a_newer_bundle_replaces_that_of_the_aggregator() {
 fn approvals_of_a_replaced_aggregator_do_not_bring_it_back() {
     let mut stage = Stage::at(Step::Approved);
     let rival = stage.cast.rival.bundle.clone();
-    for server in 0..2 {
-        stage.approve(server, &rival);
-    }
+    stage.elect(&rival);
     assert_eq!(stage.machine.aggregator(), Some(&rival));
     let old = stage.cast.aggregator.bundle.clone();
     let approval = stage.cast.servers[0].approve(&old);
     stage.refuses("said before", Refused::Duplicate, &Command::ApproveAggregator(approval));
     let back = stage.cast.aggregator.renew(2);
-    for server in 0..2 {
-        stage.approve(server, &back);
-    }
+    stage.elect(&back);
     assert_eq!(stage.machine.aggregator(), Some(&back));
 }
 

@@ -34,6 +34,13 @@ pub(crate) fn complaint(check: impl FnOnce()) -> String {
     text.or_else(|| said.downcast_ref::<String>().cloned()).expect("an assertion has a sentence")
 }
 
+/// A changed copy.
+pub(crate) fn changed<T: Clone>(value: &T, change: impl FnOnce(&mut T)) -> T {
+    let mut copy = value.clone();
+    change(&mut copy);
+    copy
+}
+
 /// Breaks a signature.
 pub(crate) fn break_signature(signature: &mut Signature) {
     signature.0[7] ^= 1;
@@ -418,6 +425,12 @@ impl<C: Checks> Stage<C> {
     pub(crate) fn approve(&mut self, server: usize, bundle: &Bundle) -> Vec<Transition> {
         let approval = self.cast.servers[server].approve(bundle);
         self.accepts(&Command::ApproveAggregator(approval))
+    }
+
+    /// A majority approves an aggregator.
+    pub(crate) fn elect(&mut self, bundle: &Bundle) {
+        self.approve(0, bundle);
+        self.approve(1, bundle);
     }
 
     pub(crate) fn testify(&mut self, witness: usize, dead: PeerId) -> Vec<Transition> {

@@ -11,11 +11,7 @@ fn the_aggregator_changes_the_clients() {
         let register = register.iter().copied().cloned().collect();
         Command::ChangeClients(stage.cast.aggregator.batch(counter, register, vec![gone]))
     };
-    let changed = |change: fn(&mut Bundle)| {
-        let mut bundle = newcomer.clone();
-        change(&mut bundle);
-        bundle
-    };
+    let changed = |change: fn(&mut Bundle)| changed(&newcomer, change);
     let known = stage.cast.clients[1].bundle.clone();
     let refused = [
         ("an old counter", Refused::StaleCounter, batch(1, &[])),

@@ -172,17 +172,13 @@ fn a_header_names_the_aggregator_of_the_log_and_only_that_one_folds() {
 
     // The approval of another one gives up the round that names the one before, unless that one has folded it.
     let rival = stage.cast.rival.bundle.clone();
-    for server in [0, 1] {
-        stage.approve(server, &rival);
-    }
+    stage.elect(&rival);
     assert!(stage.machine.open().is_none());
     aggregate.round = Round(9);
     stage.refuses("too late", Refused::NoRound, &Command::SubmitAggregate(aggregate));
 
     let mut folded = Stage::at(Step::Aggregated);
-    for server in [0, 1] {
-        folded.approve(server, &rival);
-    }
+    folded.elect(&rival);
     folded.take(Step::Finalized);
     assert_eq!(folded.machine.records().len(), 1, "what was folded is unblinded");
 }
@@ -217,9 +213,7 @@ fn a_record_says_what_it_was_made_of() {
         |record: &mut Record| record.index += 1,
         |record: &mut Record| record.chain = Digest([1; 32]),
     ] {
-        let mut other = Record::clone(record);
-        change(&mut other);
-        assert_ne!(other.digest(), kept.digest);
+        assert_ne!(changed(&**record, change).digest(), kept.digest);
     }
 }
 

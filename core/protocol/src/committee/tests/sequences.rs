@@ -21,9 +21,7 @@ static STORY: LazyLock<Vec<Command>> = LazyLock::new(|| {
     let back = stage.cast.servers[1].register_anew(2, 3);
     stage.accepts(&back);
     let rival = stage.cast.rival.bundle.clone();
-    for server in [0, 1] {
-        stage.approve(server, &rival);
-    }
+    stage.elect(&rival);
     core::mem::swap(&mut stage.cast.aggregator, &mut stage.cast.rival);
     let register = vec![stage.cast.clients[1].renew(2)];
     let batch = stage.cast.aggregator.batch(3, register, vec![]);

@@ -213,9 +213,7 @@ fn every_flaw_of_a_state_is_noticed() {
     stage.machine.state.farewells.push_back(leaving);
     stage.machine.check();
     for (flaw, change) in changes {
-        let mut broken = stage.machine.state.clone();
-        change(&mut broken);
-        assert_eq!(broken.flaw(&Strict), Some(flaw));
+        assert_eq!(changed(&stage.machine.state, change).flaw(&Strict), Some(flaw));
     }
 }
 

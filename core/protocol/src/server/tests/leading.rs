@@ -62,8 +62,7 @@ fn an_opening_that_was_overtaken_is_made_anew_at_once() {
     let mut play = Play::at(Step::Enrolled);
     play.lead(0);
     let late = play.proposed.pop_front().unwrap();
-    let batch = play.cast.aggregator.batch(2, vec![play.cast.clients[3].bundle.clone()], vec![]);
-    play.commit(&Command::ChangeClients(batch));
+    play.change_clients(vec![play.cast.clients[3].bundle.clone()], vec![]);
     let effects = play.commit(&late);
     assert_eq!(refusals(&effects), [Refused::WrongRegistry]);
     assert_eq!(opened(&effects)[0].clients, play.server.committee().clients().set());

@@ -43,9 +43,7 @@ fn a_refused_client_that_comes_back_is_refused_again() {
         play.open_next();
         play.settle();
     }
-    let counter = play.server.committee().clients().counter().next().0;
-    let batch = play.cast.aggregator.batch(counter, vec![client.clone()], vec![]);
-    let effects = play.commit(&Command::ChangeClients(batch));
+    let effects = play.change_clients(vec![client.clone()], vec![]);
     let again = |command: &&Command| matches!(command, Command::RefuseClient(refusal) if refusal.client == client.peer && refusal.refuse);
     assert_eq!(proposals(&effects).into_iter().filter(again).count(), 1, "{effects:?}");
 }
@@ -62,8 +60,7 @@ fn only_a_server_that_takes_part_and_has_caught_up_refuses() {
     let mut play = Play::at(Step::Approved);
     play.depart(0);
     play.proposed.clear();
-    let batch = play.cast.aggregator.batch(1, vec![play.cast.clients[0].bundle.clone()], vec![]);
-    play.commit(&Command::ChangeClients(batch));
+    play.change_clients(vec![play.cast.clients[0].bundle.clone()], vec![]);
     assert!(!kinds(&refuse(&mut play, &[0])).contains(&"refuse-client"), "it has departed");
 }
 
@@ -153,9 +150,7 @@ fn judge(play: &mut Play<Strict>, client: usize, admitted: bool) -> Vec<Effect> 
 /// A client has gone from the registry.
 fn expire(play: &mut Play<Strict>, client: usize) {
     let Bundle { peer, epoch, .. } = play.cast.clients[client].bundle;
-    let counter = play.server.committee().clients().counter().next().0;
-    let batch = play.cast.aggregator.batch(counter, vec![], vec![(peer, epoch)]);
-    play.commit(&Command::ChangeClients(batch));
+    play.change_clients(vec![], vec![(peer, epoch)]);
 }
 
 /// Whom the headers that were signed leave out, by place in the registry.
