@@ -23,7 +23,7 @@ use self::send_queue::{Phase, SendQueue};
 use crate::checks::Checks;
 use crate::committee::FAREWELLS_KEPT;
 use crate::id::{Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
-use crate::machine::{self, Deadline, Done, Effect, Handled, Outbox, Report, RequestId};
+use crate::machine::{self, Deadline, Done, Effect, Handled, Outbox, RequestId};
 use crate::message::{Announcement, Bundle, Header, LiveHeader, Message, Proof, RosterServer};
 use crate::own_bundle::OwnBundle;
 use crate::pad::End;

@@ -6,7 +6,7 @@ use super::{Aggregator, DISCLAIMED_PER_ANSWER, Known};
 use crate::checks::{Check, Checks};
 use crate::id::{PeerId, Round};
 use crate::machine::{Handled, Outbox};
-use crate::message::{Disclaimer, Message, Record, RecordSignature};
+use crate::message::{Disclaimer, Record, RecordSignature};
 use crate::refused::Refused;
 use crate::signed::{Attributed, SignedRecord};
 
