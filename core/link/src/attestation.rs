@@ -16,7 +16,7 @@ use crate::admit::evidence::Asks;
 pub struct Attestation {
     /// What this node shows of itself.
     pub shows: Shows,
-    /// What evidence is judged by, if any is wanted. [`Handle::judge_by`](crate::node::Handle::judge_by) replaces it while
+    /// What evidence is judged by, if any is wanted. [`Handle::judge_by`](crate::control::Handle::judge_by) replaces it while
     /// the node runs.
     pub gate: Option<Arc<dyn Gate>>,
     /// Whether clients and readers have to show evidence as well. Without a gate it means nothing.

@@ -45,12 +45,13 @@ use self::reader::Reader;
 pub use self::secret_file::read_files;
 use self::value::has_no_port;
 pub use self::value::{
-    ADDRESS_LEN_MAX, PeerAddress, is_wildcard, parse_address, parse_duration, parse_peer, parse_peer_address,
+    PeerAddress, is_wildcard, parse_address, parse_duration, parse_peer, parse_peer_address,
 };
 use crate::attestation::Attestation;
-use crate::slots;
+use crate::limits;
+pub use crate::transport::ADDRESS_LEN_MAX;
+use crate::transport::Address;
 use crate::tuning::Tuning;
-use crate::world::Address;
 
 /// What a binary was built as. Equal for every node of a committee, or the nodes refuse each other by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,7 +106,7 @@ pub struct Config {
     pub audit_log: Option<String>,
     /// `ZIPNET_ANNOUNCE_INTERVAL`: the gossip cycle.
     pub announce_interval: Duration,
-    /// `ZIPNET_STRANGERS_MAX`: see [`crate::slots`].
+    /// `ZIPNET_STRANGERS_MAX`: see [`crate::limits`].
     pub strangers_max: u32,
     /// `ZIPNET_METRICS`; `None`: off.
     pub metrics: Option<Address>,
@@ -252,8 +253,8 @@ impl Config {
         let audit_log = reader.text(AUDIT_LOG).map(str::to_owned);
         let announce_interval = reader.duration(ANNOUNCE_INTERVAL);
         let strangers_max = reader.number(STRANGERS_MAX).unwrap_or_default();
-        if strangers_max > slots::STRANGERS_MOST {
-            let most = slots::STRANGERS_MOST;
+        if strangers_max > limits::STRANGERS_MOST {
+            let most = limits::STRANGERS_MOST;
             reader.refuse(
                 STRANGERS_MAX,
                 format!(

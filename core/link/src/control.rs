@@ -1,6 +1,5 @@
 //! How whoever runs a node talks to it.
 
-use core::fmt;
 use core::future::Future;
 use core::pin::Pin;
 use core::task::{Context, Poll};
@@ -12,26 +11,23 @@ use futures_util::FutureExt as _;
 use zipnet_core::attestation::Gate;
 use zipnet_core::checkpoint::Checkpoint;
 use zipnet_core::checks::Checks;
-use zipnet_core::client::{self, PublishError};
+use zipnet_core::client::PublishError;
 use zipnet_core::id::{PeerId, Round};
 use zipnet_core::key::Signature;
-use zipnet_core::machine::{Outcome, RequestId};
+use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_core::parts::Entries;
-use zipnet_core::server;
 use zipnet_core::signed::SignedRecord;
 use zipnet_facts::ExitCode;
 
-use super::step::Stepping as _;
-use super::{Machine, Node};
 use crate::admit::edition::Older;
-use crate::consensus::{Fault, OpenError, lock};
-use crate::event::Observer;
+use crate::consensus::Fault;
 use crate::members::{NoRemoval, may_retire};
 use crate::status::{Nodes, View};
 
 /// What a node is asked to do.
 #[derive(Debug)]
-pub(super) enum Control {
+#[expect(missing_docs, reason = "the methods of `Handle` describe them")]
+pub enum Control {
     Stop,
     Publish { request: RequestId, payload: Vec<u8>, reply: Option<Replies> },
     Expire(RequestId),
@@ -48,13 +44,16 @@ pub(super) enum Control {
     JudgeBy { gate: Arc<dyn Gate>, reply: oneshot::Sender<Result<(), NotTaken>> },
 }
 
+/// Receives the reports of a client's or reader's state machine, in order. Must not block.
+pub type Output = Box<dyn FnMut(&Report) + Send>;
+
 /// Who waits for what becomes of a message.
 #[derive(Debug)]
-pub(super) struct Replies {
+pub struct Replies {
     /// Whether the client takes it.
-    pub(super) accepted: oneshot::Sender<Result<(), PublishError>>,
+    pub(crate) accepted: oneshot::Sender<Result<(), PublishError>>,
     /// What became of it, and among how many participants.
-    pub(super) fate: oneshot::Sender<(Fate, Option<u32>)>,
+    pub(crate) fate: oneshot::Sender<(Fate, Option<u32>)>,
 }
 
 /// What became of a message.
@@ -75,49 +74,32 @@ impl Fate {
 }
 
 /// Why a node goes on judging evidence as it did.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotTaken {
     /// It was started without a gate, and whoever it is linked with has shown nothing.
+    #[error("verify evidence: this node was started without a release manifest")]
     NoGate,
     /// What it judges by is newer.
+    #[error("{0}")]
     Older(Older),
 }
 
-impl fmt::Display for NotTaken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoGate => f.write_str("verify evidence: this node was started without a release manifest"),
-            Self::Older(older) => older.fmt(f),
-        }
-    }
-}
-
-impl core::error::Error for NotTaken {}
-
 /// Why leadership is not transferred.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoTransfer {
     /// This node does not lead; this server does.
+    #[error("transfer leadership: {}", match .0 {
+        Some(leader) => format!("run this command on the leader, server {}", leader.short()),
+        None => "this node knows of no leader: ask a server that does".to_owned(),
+    })]
     NotLeader(Option<PeerId>),
     /// The server that was asked for, or any other, is not a linked voter.
+    #[error("transfer leadership: {}", match .0 {
+        Some(to) => format!("server {} is not a linked voter", to.short()),
+        None => "no other voter is linked".to_owned(),
+    })]
     NoCandidate(Option<PeerId>),
 }
-
-impl fmt::Display for NoTransfer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("transfer leadership: ")?;
-        match self {
-            Self::NotLeader(Some(leader)) => {
-                write!(f, "run this command on the leader, server {}", leader.short())
-            }
-            Self::NotLeader(None) => f.write_str("this node knows of no leader: ask a server that does"),
-            Self::NoCandidate(Some(to)) => write!(f, "server {} is not a linked voter", to.short()),
-            Self::NoCandidate(None) => f.write_str("no other voter is linked"),
-        }
-    }
-}
-
-impl core::error::Error for NoTransfer {}
 
 /// Resolves to what became of a message that a client has taken, and to nothing if the node ends before that is known.
 /// Dropping it takes nothing back.
@@ -154,9 +136,9 @@ pub struct Handle(mpsc::UnboundedSender<Control>);
 
 /// The node's end of its [`Handle`]s.
 #[derive(Debug)]
-pub struct Controls(pub(super) mpsc::UnboundedReceiver<Control>);
+pub struct Controls(pub(crate) mpsc::UnboundedReceiver<Control>);
 
-/// Makes a handle and the end that [`crate::node::run`] takes.
+/// Makes a handle and the end that a driver takes.
 #[must_use]
 pub fn control() -> (Handle, Controls) {
     let (sender, receiver) = mpsc::unbounded();
@@ -187,7 +169,7 @@ impl Handle {
     }
 
     /// Ends the wait for a message: its receipt resolves now, and it is not sealed again. See
-    /// [`client::Input::Expire`].
+    /// [`zipnet_core::client::Input::Expire`].
     pub fn expire(&self, request: RequestId) {
         self.send(Control::Expire(request));
     }
@@ -195,16 +177,12 @@ impl Handle {
     /// The table of all nodes. The first call asks the others; ask again until it is [complete](Nodes::complete). `None` if
     /// the node has ended.
     pub async fn nodes(&self) -> Option<Nodes> {
-        let (sender, receiver) = oneshot::channel();
-        self.send(Control::Nodes(sender));
-        receiver.await.ok()
+        self.ask(Control::Nodes).await
     }
 
     /// Has the leader ask another voter to take over, and says which. `None` if the node has ended.
     pub async fn transfer_leadership(&self, to: Option<PeerId>) -> Option<Result<PeerId, NoTransfer>> {
-        let (sender, receiver) = oneshot::channel();
-        self.send(Control::Transfer { to, reply: sender });
-        receiver.await.ok()
+        self.ask(|reply| Control::Transfer { to, reply }).await
     }
 
     /// Has a server announce that it leaves for good, or take another one that is dead for good off the committee, if
@@ -248,31 +226,30 @@ impl Handle {
 
     /// Registered clients whose peer id begins with these hexadecimal digits, two at most. `None` if the node has ended.
     pub async fn clients(&self, begins: String) -> Option<Vec<PeerId>> {
-        let (sender, receiver) = oneshot::channel();
-        self.send(Control::Clients { begins, reply: sender });
-        receiver.await.ok()
+        self.ask(|reply| Control::Clients { begins, reply }).await
     }
 
     /// A record of the newest rounds with what it was made of. `None` if this node does not have it, or has ended.
     pub async fn parts(&self, round: Round) -> Option<Made> {
-        let (sender, receiver) = oneshot::channel();
-        self.send(Control::Parts { round, reply: sender });
-        receiver.await.ok().flatten()
+        self.ask(|reply| Control::Parts { round, reply }).await.flatten()
     }
 
     /// Has a node that asks for evidence judge it by another manifest or other collateral from now on, that of whoever is
     /// linked included. `None` if the node has ended.
     pub async fn judge_by(&self, gate: Arc<dyn Gate>) -> Option<Result<(), NotTaken>> {
-        let (sender, receiver) = oneshot::channel();
-        self.send(Control::JudgeBy { gate, reply: sender });
-        receiver.await.ok()
+        self.ask(|reply| Control::JudgeBy { gate, reply }).await
     }
 
     /// How the node stands. `None` if it has ended.
     pub async fn view(&self) -> Option<View> {
-        let (sender, receiver) = oneshot::channel();
-        self.send(Control::View(sender));
-        receiver.await.ok()
+        self.ask(Control::View).await
+    }
+
+    /// Sends a request and waits for the reply. `None` if the node has ended.
+    async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        self.send(request(reply));
+        answer.await.ok()
     }
 
     /// A node that has ended needs no more orders.
@@ -292,12 +269,14 @@ pub struct Exit {
 
 impl Exit {
     /// A clean stop.
-    pub(super) fn clean() -> Self {
+    #[must_use]
+    pub fn clean() -> Self {
         Self { code: ExitCode::Stopped, reason: ExitCode::Stopped.sentence().to_owned() }
     }
 
     /// Something broke, and this helps. The reason fits behind "failed to", unless an invariant broke.
-    pub(super) fn broken(fault: Fault, reason: &str) -> Self {
+    #[must_use]
+    pub fn broken(fault: Fault, reason: &str) -> Self {
         let (code, advice) = match fault {
             Fault::Core => return Self { code: ExitCode::Broken, reason: reason.to_owned() },
             Fault::Disk => (
@@ -311,85 +290,5 @@ impl Exit {
             ),
         };
         Self { code, reason: format!("failed to {reason}; {advice}") }
-    }
-}
-
-impl From<OpenError> for Exit {
-    fn from(error: OpenError) -> Self {
-        let fault = if error.is_data() { Fault::Data } else { Fault::Disk };
-        Self::broken(fault, &error.to_string())
-    }
-}
-
-impl<W: Observer, C: Checks> Node<W, C> {
-    /// Does what the node's owner asks for. Whoever asked may be gone, and then nobody waits for the answer.
-    pub(super) fn asked(&mut self, control: Control) {
-        match (control, &self.machine) {
-            (Control::Stop, _) => self.stop(),
-            (Control::ShowCheckpoint(checkpoint, signature), _) => {
-                self.show_checkpoint(&checkpoint, signature)
-            }
-            (Control::View(reply), _) => drop(reply.send(self.view())),
-            (Control::Nodes(reply), _) => drop(reply.send(self.nodes())),
-            (Control::Transfer { to, reply }, _) => _ = reply.send(self.transfer_leadership(to)),
-            (Control::Expire(request), _) => {
-                if let Machine::Client(machine) = &mut self.machine {
-                    machine.step(&self.world, client::Input::Expire { request }, &mut self.outbox);
-                }
-            }
-            (Control::JudgeBy { gate, reply }, _) => drop(reply.send(self.judge_by(gate))),
-            (Control::Publish { request, payload, reply }, Machine::Client(_)) => {
-                // Nothing of it in the log, where a refusal would tell who writes.
-                let accepted = self.publish(request, payload);
-                if let Some(Replies { accepted: answer, fate }) = reply {
-                    if accepted.is_ok() {
-                        self.waiting.insert(request, fate);
-                    }
-                    answer.send(accepted).ok();
-                }
-            }
-            (Control::Clients { begins, reply }, machine) => {
-                let clients = machine.with_server(|server| {
-                    let clients = server.committee().clients().iter().map(|(client, _)| *client);
-                    clients.filter(|client| client.to_string().starts_with(&begins)).take(2).collect()
-                });
-                drop(reply.send(clients.unwrap_or_default()));
-            }
-            (Control::Parts { round, reply }, machine) => {
-                let made = machine.with_server(|server| {
-                    let records = server.committee().records().iter();
-                    let record = records.rev().find(|kept| kept.record.round == round).cloned()?;
-                    Some(Made { record, entries: server.parts().of(round).cloned()? })
-                });
-                drop(reply.send(made.flatten()));
-            }
-            (Control::Retire, Machine::Server { member, .. }) => lock(member).handle(server::Input::Retire),
-            (Control::RetireDead(server), Machine::Server { member, .. }) => {
-                lock(member).handle(server::Input::RetireDead { server });
-            }
-            (Control::Approve(aggregator), Machine::Server { member, .. }) => {
-                lock(member).handle(server::Input::Approve { aggregator });
-            }
-            (Control::Refuse(clients), Machine::Server { member, .. }) => {
-                lock(member).handle(server::Input::Refuse { clients });
-            }
-            // Nothing for this role.
-            (
-                Control::Publish { .. }
-                | Control::Retire
-                | Control::RetireDead(_)
-                | Control::Approve(_)
-                | Control::Refuse(_),
-                _,
-            ) => {}
-        }
-    }
-
-    pub(super) fn publish(&mut self, request: RequestId, payload: Vec<u8>) -> Result<(), PublishError> {
-        let Machine::Client(machine) = &mut self.machine else { return Ok(()) };
-        machine.accepts(&payload)?;
-        let input = client::Input::Publish { request, payload };
-        machine.step(&self.world, input, &mut self.outbox);
-        Ok(())
     }
 }

@@ -8,13 +8,12 @@ use zipnet_core::evidence::Contradiction;
 use zipnet_core::id::{LogId, PeerId, RaftId, Role, StoreId};
 use zipnet_core::machine::Report;
 use zipnet_core::refused::Refused;
-use zipnet_core::step::Step;
 use zipnet_facts::{Change, ExitCode, Fact, Line, RoundEnd, Stall};
 
 use crate::consensus;
 use crate::frame::{Farewell, Refusal};
 use crate::status::Cause;
-use crate::world::{Address, World};
+use crate::transport::Address;
 
 /// Something that happened inside a node.
 #[derive(Clone, Debug)]
@@ -161,18 +160,6 @@ pub struct Holds {
     pub clients: u32,
     /// The servers of the last opened round, as far as the state tells.
     pub roster: Vec<PeerId>,
-}
-
-/// Observes what happens in a node, beside the world that it lives in.
-pub trait Observer: World {
-    /// Something worth telling happened; called in the order in which it happened. Must not block.
-    fn observe(&self, event: Event);
-
-    /// Whether [`Observer::follow`] is shown inputs, which are copied for that.
-    const FOLLOWS: bool = false;
-
-    /// Something was done with the node's machine.
-    fn follow(&self, _: Step<'_>) {}
 }
 
 impl Event {

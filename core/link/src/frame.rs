@@ -1,4 +1,4 @@
-//! What two nodes say to each other about their connection, on [`Channel::Control`](crate::world::Channel::Control).
+//! What two nodes say to each other about their connection, on [`Channel::Control`](crate::transport::Channel::Control).
 //!
 //! A frame is a version byte, a kind byte and a postcard body. The version is that of the framing alone, so that nodes of
 //! different wire versions can still tell each other so: what may differ between builds stands inside [`Hello`].
@@ -32,10 +32,9 @@ use zipnet_core::wire::is_canonical;
 pub use zipnet_facts::{Farewell, Refusal};
 
 use crate::admit::counterparts::ASKED_MAX;
-use crate::config::ADDRESS_LEN_MAX;
-use crate::consensus::codec::MEMBERS_MAX;
+use crate::consensus::MEMBERS_MAX;
 use crate::gossip::book::{DIGEST_LEN_MAX, ENTRIES_LEN_MAX, PeerEntry};
-use crate::world::Address;
+use crate::transport::{ADDRESS_LEN_MAX, Address, LinkVersion};
 
 /// The version of the framing. Never changes within a wire version.
 pub const FRAME_VERSION: u8 = 1;
@@ -292,6 +291,22 @@ impl Frame {
     /// # Errors
     /// If the bytes are not exactly one frame within all limits.
     pub fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
+        Self::parse(bytes, LinkVersion::V1)
+    }
+
+    /// Reads a frame that arrived on a connection of this version. Since `zipnet/2`, fields that a later release appends
+    /// are skipped, and a frame of an unknown kind is `None`.
+    ///
+    /// # Errors
+    /// If the part that this release knows is malformed or exceeds a limit.
+    pub fn decode_on(link: LinkVersion, bytes: &[u8]) -> Result<Option<Self>, FrameError> {
+        match Self::parse(bytes, link) {
+            Err(FrameError::Kind(_)) if link > LinkVersion::V1 => Ok(None),
+            parsed => parsed.map(Some),
+        }
+    }
+
+    fn parse(bytes: &[u8], link: LinkVersion) -> Result<Self, FrameError> {
         if bytes.len() > FRAME_BYTES_MAX {
             return Err(FrameError::TooLong);
         }
@@ -300,25 +315,25 @@ impl Frame {
             return Err(FrameError::Version(*version));
         }
         let frame = match *kind {
-            HELLO => Self::Hello(Box::new(whole(rest)?)),
-            HELLO_REFUSED => Self::HelloRefused { reason: whole(rest)? },
-            PING => Self::Ping { nonce: whole(rest)? },
-            PONG => Self::Pong { nonce: whole(rest)? },
-            GOODBYE => Self::Goodbye { reason: whole(rest)? },
-            PEERS_WANTED => Self::PeersWanted { have: whole(rest)? },
-            PEERS => Self::Peers { entries: whole(rest)? },
-            WELCOME => whole(rest).map(|()| Self::Welcome)?,
-            MEMBERS => whole(rest).map(|(log, index, voters)| Self::Members { log, index, voters })?,
-            REACH => Self::Reach { servers: whole(rest)? },
-            QUOTES_WANTED => Self::QuotesWanted { peers: whole(rest)? },
-            QUOTE => whole(rest).map(|(peer, quote)| Self::Quote { peer, quote })?,
-            CHECKPOINT => whole(rest).map(|(process, file, tree, signature)| Self::Checkpoint {
+            HELLO => Self::Hello(Box::new(fields(rest, link)?)),
+            HELLO_REFUSED => Self::HelloRefused { reason: fields(rest, link)? },
+            PING => Self::Ping { nonce: fields(rest, link)? },
+            PONG => Self::Pong { nonce: fields(rest, link)? },
+            GOODBYE => Self::Goodbye { reason: fields(rest, link)? },
+            PEERS_WANTED => Self::PeersWanted { have: fields(rest, link)? },
+            PEERS => Self::Peers { entries: fields(rest, link)? },
+            WELCOME => fields(rest, link).map(|()| Self::Welcome)?,
+            MEMBERS => fields(rest, link).map(|(log, index, voters)| Self::Members { log, index, voters })?,
+            REACH => Self::Reach { servers: fields(rest, link)? },
+            QUOTES_WANTED => Self::QuotesWanted { peers: fields(rest, link)? },
+            QUOTE => fields(rest, link).map(|(peer, quote)| Self::Quote { peer, quote })?,
+            CHECKPOINT => fields(rest, link).map(|(process, file, tree, signature)| Self::Checkpoint {
                 process,
                 file,
                 tree,
                 signature,
             })?,
-            VITALS => Self::Vitals(whole(rest)?),
+            VITALS => Self::Vitals(fields(rest, link)?),
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -396,11 +411,11 @@ fn body<T: Serialize>(kind: u8, value: &T) -> Vec<u8> {
     postcard::to_extend(value, vec![FRAME_VERSION, kind]).expect("growing a vector does not fail")
 }
 
-fn whole<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8]) -> Result<T, FrameError> {
+fn fields<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8], link: LinkVersion) -> Result<T, FrameError> {
     match postcard::take_from_bytes(bytes) {
-        Ok((value, [])) if is_canonical(&value, bytes) => Ok(value),
-        Ok((_, [])) => Err(FrameError::Body),
-        Ok(_) => Err(FrameError::Trailing),
+        Ok((_, [_, ..])) if link == LinkVersion::V1 => Err(FrameError::Trailing),
+        Ok((value, unknown)) if is_canonical(&value, &bytes[..bytes.len() - unknown.len()]) => Ok(value),
+        Ok(_) => Err(FrameError::Body),
         Err(postcard::Error::DeserializeUnexpectedEnd) => Err(FrameError::Truncated),
         Err(_) => Err(FrameError::Body),
     }

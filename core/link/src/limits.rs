@@ -4,17 +4,17 @@
 //! named; servers that have proven the committee secret and are in no log yet; registered clients; and whoever is left.
 //! Connections that this node opens itself are not counted.
 //!
-//! - [`Door`]: those of whom nothing is known yet
-//! - [`Slots`]: all of them
+//! - [`PendingHandshakes`]: those of whom nothing is known yet
+//! - [`ConnectionLimits`]: all of them
 
-use core::net::IpAddr;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::id::PeerId;
 use zipnet_core::time::Time;
 
-use crate::admit::ConnectionId;
+use crate::admit::duplicates::ConnectionId;
+pub use crate::transport::Origin;
 
 /// The most connections that others have opened.
 pub const CONNECTIONS_MAX: usize = 16_384;
@@ -56,7 +56,7 @@ pub enum Standing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Full {
     /// Too many say nothing of themselves.
-    Door,
+    PendingHandshakes,
     /// Too many strangers come from this network address.
     Address,
     /// The peer has too many connections.
@@ -74,7 +74,7 @@ impl Full {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Self::Door => "door-full",
+            Self::PendingHandshakes => "door-full",
             Self::Address => "address-full",
             Self::Peer => "peer-full",
             Self::Strangers => "strangers-full",
@@ -84,36 +84,17 @@ impl Full {
     }
 }
 
-/// A network that has one holder, as far as strangers are counted by it: an address, or the 64 bits of an IPv6 address that
-/// one subscriber gets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Origin(IpAddr);
-
-impl Origin {
-    /// Of an address.
-    #[must_use]
-    pub fn of(address: IpAddr) -> Self {
-        match address.to_canonical() {
-            IpAddr::V6(v6) => {
-                let prefix = v6.to_bits() >> 64 << 64;
-                Self(IpAddr::V6(prefix.into()))
-            }
-            v4 @ IpAddr::V4(_) => Self(v4),
-        }
-    }
-}
-
 /// Those of whom nothing is known yet, by a number that rises. Whoever stands there for long gives way when there are too
 /// many: an honest peer says at once what it has to say.
 #[derive(Clone, Debug)]
-pub struct Door {
+pub struct PendingHandshakes {
     waiting: BTreeMap<u64, (Time, Option<Origin>)>,
     origins: BTreeMap<Origin, usize>,
     most: usize,
     most_of_one: usize,
 }
 
-impl Door {
+impl PendingHandshakes {
     /// For so many in all, and so many of one origin.
     #[must_use]
     pub const fn new(most: usize, most_of_one: usize) -> Self {
@@ -132,8 +113,9 @@ impl Door {
         let mut gives_way = None;
         if self.waiting.len() >= self.most {
             let first = self.waiting.first_key_value();
-            let (number, _) =
-                first.filter(|(_, (since, _))| since.after(PATIENCE) <= now).ok_or(Full::Door)?;
+            let (number, _) = first
+                .filter(|(_, (since, _))| since.after(PATIENCE) <= now)
+                .ok_or(Full::PendingHandshakes)?;
             gives_way = Some(*number);
         }
         if let Some(number) = gives_way {
@@ -169,9 +151,9 @@ impl Door {
 
 /// The connections that others have opened.
 #[derive(Clone, Debug)]
-pub struct Slots {
+pub struct ConnectionLimits {
     strangers_max: usize,
-    door: Door,
+    door: PendingHandshakes,
     held: BTreeMap<ConnectionId, Held>,
     strangers: BTreeSet<ConnectionId>,
     newcomers: BTreeSet<ConnectionId>,
@@ -189,14 +171,14 @@ struct Held {
     standing: Option<Standing>,
 }
 
-impl Slots {
+impl ConnectionLimits {
     /// With room for so many strangers.
     #[must_use]
     pub fn new(strangers_max: u32) -> Self {
         let strangers_max = usize::try_from(strangers_max).unwrap_or(usize::MAX);
         Self {
             strangers_max,
-            door: Door::new(DOOR_MAX, DOOR_MAX / ADDRESS_SHARE),
+            door: PendingHandshakes::new(DOOR_MAX, DOOR_MAX / ADDRESS_SHARE),
             held: BTreeMap::new(),
             strangers: BTreeSet::new(),
             newcomers: BTreeSet::new(),
@@ -361,7 +343,7 @@ mod tests {
     use core::net::{Ipv4Addr, Ipv6Addr};
 
     use super::*;
-    use crate::memory::broken;
+    use crate::sample::broken;
 
     fn peer(number: usize) -> PeerId {
         let mut peer = [0; 32];
@@ -383,7 +365,7 @@ mod tests {
 
     #[test]
     fn each_clause_is_tripped_by_what_it_is_about() {
-        type Row = (&'static str, fn(&mut Slots));
+        type Row = (&'static str, fn(&mut ConnectionLimits));
         let table: [Row; 7] = [
             ("too many stand at the door", |slots| {
                 slots.door.waiting = (0..=DOOR_MAX as u64).map(|number| (number, (Time(0), None))).collect();
@@ -402,7 +384,7 @@ mod tests {
             }),
         ];
         for (sentence, change) in table {
-            let mut slots = Slots::new(10);
+            let mut slots = ConnectionLimits::new(10);
             slots.arrive(at(0), ConnectionId(1), peer(1), origin(1), Standing::Stranger).unwrap();
             slots.settle(ConnectionId(1), Standing::Stranger).unwrap();
             change(&mut slots);
@@ -412,13 +394,13 @@ mod tests {
 
     /// Connections that come one after the other, each of another peer and from another address.
     struct Crowd {
-        slots: Slots,
+        slots: ConnectionLimits,
         last: u64,
     }
 
     impl Crowd {
         fn new(strangers_max: u32) -> Self {
-            Self { slots: Slots::new(strangers_max), last: 0 }
+            Self { slots: ConnectionLimits::new(strangers_max), last: 0 }
         }
 
         fn come(&mut self, standing: Standing) -> Result<ConnectionId, Full> {
@@ -502,7 +484,7 @@ mod tests {
 
     #[test]
     fn whoever_says_nothing_gives_way_and_one_address_does_not_fill_the_door() {
-        let mut slots = Slots::new(STRANGERS_MAX);
+        let mut slots = ConnectionLimits::new(STRANGERS_MAX);
         let mut arrive = |now, number: usize, from| {
             let id = ConnectionId(u64::try_from(number).unwrap());
             slots.arrive(at(now), id, peer(number), from, Standing::Stranger)
@@ -514,7 +496,7 @@ mod tests {
         for number in DOOR_MAX / ADDRESS_SHARE..DOOR_MAX {
             assert_eq!(arrive(0, number, origin(number)), Ok(None));
         }
-        assert_eq!(arrive(999, 6000, origin(6000)), Err(Full::Door), "all have just come");
+        assert_eq!(arrive(999, 6000, origin(6000)), Err(Full::PendingHandshakes), "all have just come");
         assert_eq!(arrive(1000, 6001, origin(6001)), Ok(Some(ConnectionId(0))));
         assert_eq!(arrive(1000, 6002, origin(0)), Ok(Some(ConnectionId(1))), "one of these has gone");
         assert_eq!(slots.door.len(), DOOR_MAX);
@@ -525,7 +507,7 @@ mod tests {
 
     #[test]
     fn one_peer_has_few_connections_whoever_it_is() {
-        let mut slots = Slots::new(STRANGERS_MAX);
+        let mut slots = ConnectionLimits::new(STRANGERS_MAX);
         let mut arrive = |id| slots.arrive(at(0), ConnectionId(id), peer(1), origin(1), Standing::Client);
         for id in 0..8 {
             assert_eq!(arrive(id), Ok(None));

@@ -19,7 +19,7 @@ const KEPT: usize = 16;
 
 /// The newest rounds that a process had to do with.
 #[derive(Clone, Debug, Default)]
-pub(super) struct OwnRounds {
+pub struct OwnRounds {
     /// Those to which it has given its part.
     taken: VecDeque<Round>,
     /// Those in which it takes no part. Anybody who calls himself an aggregator can name any, so they are kept apart.
@@ -31,25 +31,31 @@ pub(super) struct OwnRounds {
     /// The newest records that a client has seen, oldest first.
     records: VecDeque<RecordView>,
     /// How many there were.
-    pub(super) finalized: u64,
+    pub(crate) finalized: u64,
 }
 
 impl OwnRounds {
     /// The process has given its part to a round.
-    pub(super) fn takes_part(&mut self, round: Round) {
+    pub(crate) fn takes_part(&mut self, round: Round) {
         remember(&mut self.taken, round);
     }
 
     /// The process was shown the header of a round and takes no part.
-    pub(super) fn declines(&mut self, round: Round) {
+    pub(crate) fn declines(&mut self, round: Round) {
         remember(&mut self.declined, round);
     }
 
-    /// A record was seen. After a restart others show old ones again: a round in which this process had no part says
-    /// nothing about how rounds go at present, unless it only reads.
-    pub(super) fn saw(&mut self, now: Time, reads: bool, round: Round, participants: u32) {
-        let is_known = self.last.is_some_and(|(seen, _)| seen.round == round);
-        if is_known || !reads && !self.has(round) {
+    /// A record was seen. It counts only if this process had a part in its round, because peers resend old records after a
+    /// restart.
+    pub fn saw(&mut self, now: Time, round: Round, participants: u32) {
+        if self.has(round) {
+            self.count(now, round, participants);
+        }
+    }
+
+    /// Counts a record as progress, unless it is the last one again.
+    pub(crate) fn count(&mut self, now: Time, round: Round, participants: u32) {
+        if self.last.is_some_and(|(seen, _)| seen.round == round) {
             return;
         }
         self.finalized = self.finalized.saturating_add(1);
@@ -60,7 +66,7 @@ impl OwnRounds {
     }
 
     /// A client has seen a record, or the rest of its signatures.
-    pub(super) fn list(&mut self, record: RecordView) {
+    pub(crate) fn list(&mut self, record: RecordView) {
         self.records.retain(|listed| listed.digest != record.digest);
         self.records.push_back(record);
         if self.records.len() > RECORDS_KEPT {
@@ -68,23 +74,23 @@ impl OwnRounds {
         }
     }
 
-    pub(super) fn records(&self) -> impl Iterator<Item = &RecordView> {
+    pub(crate) fn records(&self) -> impl Iterator<Item = &RecordView> {
         self.records.iter()
     }
 
     /// The last of them.
-    pub(super) fn last(&self, now: Time) -> Option<Finalized> {
+    pub(crate) fn last(&self, now: Time) -> Option<Finalized> {
         self.last.map(|(seen, at)| Finalized { age: now.since(at), ..seen })
     }
 
     /// How long a round may take, as whoever is not told how often the servers open one has seen it. The shorter of the last
     /// two gaps counts, as the other one may be a stall; where stalls are all there is, they are no pace.
-    pub(super) fn patience(&self, usual: Duration) -> Duration {
+    pub(crate) fn patience(&self, usual: Duration) -> Duration {
         usual.max(self.gaps[0].min(self.gaps[1]).saturating_mul(2).min(PATIENCE_MAX))
     }
 
     /// What holds between any two happenings.
-    pub(super) fn check(&self, now: Time) {
+    pub(crate) fn check(&self, now: Time) {
         assert!(self.taken.len() <= KEPT && self.declined.len() <= KEPT, "too many rounds are remembered");
         assert!(self.last.is_none_or(|(_, at)| at <= now), "a record will be seen");
         assert!((self.finalized == 0) == self.last.is_none(), "records are counted that nobody has seen");
@@ -107,7 +113,7 @@ fn remember(rounds: &mut VecDeque<Round>, round: Round) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::memory::broken;
+    use crate::sample::broken;
 
     #[test]
     fn headers_of_strangers_displace_no_round_of_its_own() {
@@ -143,13 +149,13 @@ mod tests {
     #[test]
     fn a_record_counts_once_and_only_if_the_process_had_a_part_in_it() {
         let mut rounds = OwnRounds::default();
-        rounds.saw(Time(1), false, Round(7), 3);
+        rounds.saw(Time(1), Round(7), 3);
         assert_eq!((rounds.finalized, rounds.last(Time(2))), (0, None), "it is an old one");
         rounds.takes_part(Round(8));
         for at in 3..5 {
-            rounds.saw(Time(at), false, Round(8), 3);
+            rounds.saw(Time(at), Round(8), 3);
         }
-        rounds.saw(Time(9), true, Round(10), 3);
+        rounds.count(Time(9), Round(10), 3);
         let last = Finalized { round: Round(10), participants: 3, age: Duration::from_nanos(1) };
         assert_eq!((rounds.finalized, rounds.last(Time(10))), (2, Some(last)));
         assert_eq!(rounds.gaps, [0, 6].map(Duration::from_nanos));

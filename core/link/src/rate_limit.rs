@@ -10,7 +10,7 @@ use zipnet_core::time::Time;
 
 /// What is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Deed {
+pub enum RequestKind {
     /// A ping was answered.
     Ping,
     /// A request for peer entries was answered.
@@ -36,7 +36,7 @@ pub struct Rate {
 
 /// What each peer has left of its allowance. A peer that has done nothing for a while takes no room.
 #[derive(Clone, Debug, Default)]
-pub struct Allowances(BTreeMap<(PeerId, Deed), Spent>);
+pub struct RateLimiter(BTreeMap<(PeerId, RequestKind), Spent>);
 
 /// How much was taken, as of a moment from which it is paid back.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +47,7 @@ struct Spent {
     over: Time,
 }
 
-impl Allowances {
+impl RateLimiter {
     /// Nobody has done anything yet.
     #[must_use]
     pub const fn new() -> Self {
@@ -55,9 +55,9 @@ impl Allowances {
     }
 
     /// Whether the peer may do this once more, and counts it if so.
-    pub fn take(&mut self, now: Time, peer: PeerId, deed: Deed, rate: Rate) -> bool {
+    pub fn take(&mut self, now: Time, peer: PeerId, kind: RequestKind, rate: Rate) -> bool {
         let fresh = Spent { count: 0, since: now, over: now };
-        let spent = self.0.entry((peer, deed)).or_insert(fresh);
+        let spent = self.0.entry((peer, kind)).or_insert(fresh);
         while spent.count > 0 && spent.since.after(rate.every) <= now {
             spent.count = spent.count.saturating_sub(1);
             spent.since = spent.since.after(rate.every);
@@ -96,8 +96,8 @@ mod tests {
 
     #[test]
     fn so_much_is_allowed_at_once_and_then_in_its_time() {
-        let mut allowances = Allowances::new();
-        let mut take = |now| allowances.take(now, peer(1), Deed::Ping, RATE);
+        let mut rate_limiter = RateLimiter::new();
+        let mut take = |now| rate_limiter.take(now, peer(1), RequestKind::Ping, RATE);
         assert_eq!([take(at(0)), take(at(0)), take(at(0)), take(at(0))], [true, true, true, false]);
         assert!(!take(at(999)));
         assert!(take(at(1000)) && !take(at(1000)));
@@ -111,25 +111,25 @@ mod tests {
 
     #[test]
     fn peers_and_deeds_are_counted_apart_and_a_new_connection_changes_nothing() {
-        let mut allowances = Allowances::new();
+        let mut rate_limiter = RateLimiter::new();
         for _ in 0..3 {
-            assert!(allowances.take(at(0), peer(1), Deed::Ping, RATE));
+            assert!(rate_limiter.take(at(0), peer(1), RequestKind::Ping, RATE));
         }
-        assert!(!allowances.take(at(0), peer(1), Deed::Ping, RATE));
-        assert!(allowances.take(at(0), peer(1), Deed::PeersWanted, RATE));
-        assert!(allowances.take(at(0), peer(2), Deed::Ping, RATE));
+        assert!(!rate_limiter.take(at(0), peer(1), RequestKind::Ping, RATE));
+        assert!(rate_limiter.take(at(0), peer(1), RequestKind::PeersWanted, RATE));
+        assert!(rate_limiter.take(at(0), peer(2), RequestKind::Ping, RATE));
     }
 
     #[test]
     fn who_has_done_nothing_for_a_while_is_forgotten_and_nobody_earlier() {
-        let mut allowances = Allowances::new();
+        let mut rate_limiter = RateLimiter::new();
         for number in 0..200 {
-            allowances.take(at(0), peer(number), Deed::Ping, RATE);
-            allowances.take(at(0), peer(number), Deed::Ping, RATE);
+            rate_limiter.take(at(0), peer(number), RequestKind::Ping, RATE);
+            rate_limiter.take(at(0), peer(number), RequestKind::Ping, RATE);
         }
-        allowances.expire(at(1999));
-        assert_eq!(allowances.0.len(), 200);
-        allowances.expire(at(2000));
-        assert_eq!(allowances.0.len(), 0);
+        rate_limiter.expire(at(1999));
+        assert_eq!(rate_limiter.0.len(), 200);
+        rate_limiter.expire(at(2000));
+        assert_eq!(rate_limiter.0.len(), 0);
     }
 }

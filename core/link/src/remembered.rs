@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use zipnet_core::id::PeerId;
 
 use crate::config::{PeerAddress, parse_peer_address};
-use crate::world::{Address, Disk, World, on_disk};
+use crate::host::{Files, Host, with_files};
+use crate::transport::Address;
 
 /// The file.
 pub const FILE: &str = "peers";
@@ -33,9 +34,9 @@ pub fn entry(line: &str) -> Option<(PeerId, Address)> {
 }
 
 /// What an earlier process left; nothing if there is none, or if it cannot be read.
-pub(crate) async fn load<W: World>(world: &W) -> BTreeMap<PeerId, Address> {
-    let read = on_disk::<W, _>(world.disk().clone(), |disk| disk.read(FILE)).await;
-    let text = read.ok().and_then(Result::ok).flatten().unwrap_or_default();
+pub(crate) async fn load<H: Host>(host: &H) -> BTreeMap<PeerId, Address> {
+    let read = with_files::<H::Runtime, _, _>(host.files(), |files| files.read(FILE)).await;
+    let text = read.ok().flatten().unwrap_or_default();
     peers(&text)
 }
 

@@ -1,25 +1,27 @@
 //! What the tests of the rules share.
 
-use std::sync::Arc;
+mod basics;
+mod no_link;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex};
 
 use zipnet_core::attestation::Clearance;
-use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::{Digest, LogId, PeerId, RaftId, Role, StoreId, UniqueId};
+use zipnet_core::checks::Strict;
+use zipnet_core::id::{Digest, LogId, PeerId, Role, StoreId, UniqueId};
 use zipnet_core::key::CommitteeSecret;
 use zipnet_core::params::RoundParams;
+use zipnet_core::time::Time;
 
+pub(crate) use self::basics::{Without, broken, peer};
+use self::no_link::NoLink;
 use crate::admit::evidence::Flaw;
 use crate::admit::hello::{Own, Present};
+use crate::event::Event;
 use crate::frame::Hello;
-use crate::world::Address;
-
-pub(crate) fn peer(number: u8) -> PeerId {
-    PeerId([number; 32])
-}
-
-pub(crate) fn raft(number: u8, store: u64) -> RaftId {
-    RaftId { peer: peer(number), store: StoreId(store) }
-}
+use crate::host::{Files, Host, lock};
+use crate::transport::Address;
 
 pub(crate) fn clearance() -> Clearance {
     Clearance {
@@ -28,16 +30,6 @@ pub(crate) fn clearance() -> Clearance {
         until: 1_800_000_000,
         then: Flaw::Missing.into(),
         early: None,
-    }
-}
-
-/// Lacks one rule.
-#[derive(Clone, Debug)]
-pub(crate) struct Without(pub(crate) Check);
-
-impl Checks for Without {
-    fn enforce(&self, check: Check) -> bool {
-        check != self.0
     }
 }
 
@@ -79,4 +71,73 @@ pub(crate) fn present(role: Role) -> Present {
 
 pub(crate) fn hello(role: Role) -> Hello {
     own(B, role).hello(&EXPORTER, &A, present(role))
+}
+
+/// Small files in memory.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Folder {
+    files: Arc<Mutex<BTreeMap<String, String>>>,
+    is_read_only: bool,
+}
+
+impl Folder {
+    pub(crate) fn read_only() -> Self {
+        Self { is_read_only: true, ..Self::default() }
+    }
+
+    /// Another folder with the same files.
+    pub(crate) fn copy(&self) -> Self {
+        Self { files: Arc::new(Mutex::new(lock(&self.files).clone())), ..*self }
+    }
+}
+
+impl Files for Folder {
+    fn read(&self, name: &str) -> io::Result<Option<String>> {
+        Ok(lock(&self.files).get(name).cloned())
+    }
+
+    fn write(&self, name: &str, text: &str) -> io::Result<()> {
+        if self.is_read_only {
+            return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+        }
+        lock(&self.files).insert(name.to_owned(), text.to_owned());
+        Ok(())
+    }
+}
+
+/// A host without peers or files, whose clock stands still.
+#[derive(Clone, Debug)]
+pub(crate) struct Offline;
+
+impl Host for Offline {
+    type Runtime = openraft_rt_tokio::TokioRuntime;
+    type Link = NoLink;
+    type Files = Option<Folder>;
+    type Checks = Strict;
+
+    fn link(&self) -> &NoLink {
+        &NoLink
+    }
+
+    fn files(&self) -> Option<Folder> {
+        None
+    }
+
+    fn checks(&self) -> &Strict {
+        &Strict
+    }
+
+    fn now(&self) -> Time {
+        Time(0)
+    }
+
+    fn wall_clock(&self) -> u64 {
+        0
+    }
+
+    fn entropy(&self) -> [u8; 32] {
+        [7; 32]
+    }
+
+    fn observe(&self, _: Event) {}
 }

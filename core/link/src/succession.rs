@@ -11,7 +11,7 @@ use zipnet_core::id::Digest;
 
 use crate::admit::duplicates::before;
 use crate::config::parse_peer;
-use crate::world::{Disk, World, on_disk};
+use crate::host::{Files, Host, with_files};
 
 /// The file of the state folder: how many values are left, and the last one.
 pub const FILE: &str = "succession";
@@ -20,15 +20,17 @@ pub const FILE: &str = "succession";
 const STARTS: u32 = 1000;
 
 /// The value of this process. A chain is begun with `fresh` where there is none; where it cannot be kept, that is the value.
-pub(crate) async fn next<W: World>(world: &W, fresh: Digest) -> Digest {
-    on_disk::<W, _>(world.disk().clone(), move |disk| next_on(disk, fresh)).await.unwrap_or(fresh)
+pub(crate) async fn next<H: Host>(host: &H, fresh: Digest) -> Digest {
+    with_files::<H::Runtime, _, _>(host.files(), move |files| Ok(next_on(files, fresh)))
+        .await
+        .unwrap_or(fresh)
 }
 
-fn next_on(disk: &impl Disk, fresh: Digest) -> Digest {
-    let kept = disk.read(FILE).ok().flatten().and_then(|text| from_text(&text));
+fn next_on(files: &impl Files, fresh: Digest) -> Digest {
+    let kept = files.read(FILE).ok().flatten().and_then(|text| from_text(&text));
     let (left, last) = kept.unwrap_or((STARTS, fresh));
     // Said twice, it would follow nobody.
-    if disk.write(FILE, &format!("{} {last}\n", left - 1)).is_err() {
+    if files.write(FILE, &format!("{} {last}\n", left - 1)).is_err() {
         return fresh;
     }
     (1..left).fold(last, |value, _| before(&value))
@@ -45,7 +47,7 @@ fn from_text(text: &str) -> Option<(u32, Digest)> {
 mod tests {
     use super::*;
     use crate::admit::duplicates::{BEFORE_MAX, follows};
-    use crate::memory::Folder;
+    use crate::sample::Folder;
 
     fn next(folder: &Folder, fresh: u8) -> Digest {
         next_on(folder, Digest([fresh; 32]))
@@ -96,8 +98,7 @@ mod tests {
             let first = next(&folder, 1);
             assert!(follows(&next(&folder, 2), &first), "{damaged:?}");
         }
-        let broken = Folder::default();
-        broken.with(|inner| inner.left = Some(0));
+        let broken = Folder::read_only();
         assert_eq!(next(&broken, 5), Digest([5; 32]));
     }
 }

@@ -1,44 +1,14 @@
-//! What the world supplies to a node. `prod` and `sim` each implement it once; nothing else differs between them.
+//! Authenticated connections between nodes: QUIC in production, a model of it in the simulator.
 
 use core::fmt;
 use core::future::Future;
+use core::net::IpAddr;
 
 use bytes::Bytes;
-use openraft_rt::AsyncRuntime;
 use zipnet_core::id::PeerId;
-use zipnet_core::time::Time;
 
-use crate::slots::Origin;
-
-/// Everything a node needs from outside. Cheap to clone; all clones are the same world of the same node.
-pub trait World: Clone + fmt::Debug + Send + Sync + 'static {
-    /// Tasks, sleeping and channels.
-    type Runtime: AsyncRuntime;
-    /// Authenticated connections to other nodes.
-    type Link: Link;
-    /// Durable files.
-    type Disk: Disk;
-
-    /// The network as this node reaches it.
-    fn link(&self) -> &Self::Link;
-    /// The state folder of this node.
-    fn disk(&self) -> &Self::Disk;
-    /// Monotonic time; never goes back while the node runs.
-    fn now(&self) -> Time;
-    /// Seconds since the Unix epoch by a clock that may jump or lie. Nothing is decided by it but whether evidence of what
-    /// others run on is of this time.
-    fn wall_clock(&self) -> u64;
-    /// Fresh secret randomness.
-    fn entropy(&self) -> [u8; 32];
-    /// The version and commit of this binary, for the table of nodes.
-    fn build_name(&self) -> &str {
-        ""
-    }
-    /// Over how many threads heavy work is spread. One wherever everything has to happen in the same order each time.
-    fn threads(&self) -> usize {
-        1
-    }
-}
+/// The longest address: a DNS name has at most 253 characters, but none that is used for servers comes near.
+pub const ADDRESS_LEN_MAX: usize = 200;
 
 /// Where a node can be reached: `host:port` in production.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
@@ -47,6 +17,49 @@ pub struct Address(pub String);
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
+    }
+}
+
+/// A network that has one holder, as far as strangers are counted by it: an address, or the 64 bits of an IPv6 address that
+/// one subscriber gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Origin(IpAddr);
+
+impl Origin {
+    /// Of an address.
+    #[must_use]
+    pub fn of(address: IpAddr) -> Self {
+        match address.to_canonical() {
+            IpAddr::V6(v6) => {
+                let prefix = v6.to_bits() >> 64 << 64;
+                Self(IpAddr::V6(prefix.into()))
+            }
+            v4 @ IpAddr::V4(_) => Self(v4),
+        }
+    }
+}
+
+/// The version of one connection, negotiated with ALPN. It does not affect commands, signed values or stored data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum LinkVersion {
+    /// `zipnet/1`, which release 8f9bb1c speaks. An unknown frame or field ends the connection, so it cannot be extended.
+    V1,
+    /// `zipnet/2`: the same frames, but the receiver skips unknown kinds and trailing fields.
+    V2,
+}
+
+impl LinkVersion {
+    /// Every version of this build, the preferred one first.
+    pub const ALL: [Self; 2] = [Self::V2, Self::V1];
+
+    /// Its ALPN protocol id.
+    #[must_use]
+    pub const fn alpn(self) -> &'static [u8] {
+        match self {
+            Self::V1 => b"zipnet/1",
+            Self::V2 => b"zipnet/2",
+        }
     }
 }
 
@@ -84,6 +97,11 @@ pub trait Connection: Clone + Send + Sync + 'static {
     fn exporter(&self) -> [u8; 32];
     /// Where the other end can be dialled if this end dialled it.
     fn dialled(&self) -> Option<Address>;
+
+    /// The highest version that both ends speak.
+    fn version(&self) -> LinkVersion {
+        LinkVersion::V1
+    }
 
     /// From where the other end speaks, where strangers are counted by it.
     fn origin(&self) -> Option<Origin> {
@@ -129,17 +147,22 @@ pub enum Channel {
 }
 
 /// Why a message was not sent or received.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LinkError {
     /// The queue to this peer is full; the message was dropped.
+    #[error("queue a message: the peer takes messages too slowly")]
     Full,
     /// The connection is closed; 0 where no code was given (peer vanished, idle timeout).
+    #[error("use the connection: closed with code {0}")]
     Closed(u32),
     /// Nobody answered at the address.
+    #[error("reach the peer: no answer")]
     Unreachable,
     /// The message exceeds what a channel carries.
+    #[error("send the message: it exceeds the channel's size limit")]
     TooLarge,
     /// This end closed the connection, because the other end broke its rules.
+    #[error("use the connection: the peer violated the protocol ({})", .0.name())]
     Violation(Violation),
 }
 
@@ -167,88 +190,4 @@ impl Violation {
             Self::SecondStream => "second-stream",
         }
     }
-}
-
-impl fmt::Display for LinkError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Full => f.write_str("queue a message: the peer takes messages too slowly"),
-            Self::Closed(code) => write!(f, "use the connection: closed with code {code}"),
-            Self::Unreachable => f.write_str("reach the peer: no answer"),
-            Self::TooLarge => f.write_str("send the message: it exceeds the channel's size limit"),
-            Self::Violation(violation) => {
-                write!(f, "use the connection: the peer violated the protocol ({})", violation.name())
-            }
-        }
-    }
-}
-
-impl core::error::Error for LinkError {}
-
-/// A state folder.
-pub trait Disk: Clone + Send + Sync + 'static {
-    /// What redb writes through.
-    type Backend: redb::StorageBackend;
-
-    /// Opens a database file, creating it atomically (temporary file, then rename) if it does not exist.
-    ///
-    /// # Errors
-    /// What the file system says; a second process that holds the folder is an error as well.
-    fn open(&self, name: &str) -> std::io::Result<Self::Backend>;
-
-    /// Whether the file exists.
-    ///
-    /// # Errors
-    /// What the file system says.
-    fn exists(&self, name: &str) -> std::io::Result<bool>;
-
-    /// Moves these files out of the way, in this order and as far as they exist (an archive in production, so that nothing
-    /// is lost by mistake). A crash leaves what comes later in its place.
-    ///
-    /// # Errors
-    /// What the file system says.
-    fn set_aside(&self, names: &[&str]) -> std::io::Result<()>;
-
-    /// Moves a file durably and at once. Either name may lie in a subfolder (`folder/file`), which is made if needed;
-    /// [`Disk::exists`] takes such names too.
-    ///
-    /// # Errors
-    /// What the file system says.
-    fn rename(&self, _from: &str, _to: &str) -> std::io::Result<()> {
-        Err(std::io::ErrorKind::Unsupported.into())
-    }
-
-    /// The text of a small file; `None` if it does not exist.
-    ///
-    /// # Errors
-    /// What the file system says.
-    fn read(&self, name: &str) -> std::io::Result<Option<String>>;
-
-    /// Replaces a small file durably and at once: after a crash it holds the old text or the new one.
-    ///
-    /// # Errors
-    /// What the file system says.
-    fn write(&self, name: &str, text: &str) -> std::io::Result<()>;
-
-    /// Whether the storage below was switched off under the node. A frozen node must never answer: consensus parks
-    /// the task that sees this. Always false in production.
-    fn is_frozen(&self) -> bool {
-        false
-    }
-}
-
-/// Does something with the disk, away from the loop. Whoever waits for it on a disk that was switched off waits for ever.
-///
-/// # Errors
-/// If the work was given up or broke, in words.
-pub(crate) async fn on_disk<W: World, T: Send + 'static>(
-    disk: W::Disk,
-    work: impl FnOnce(&W::Disk) -> T + Send + 'static,
-) -> Result<T, String> {
-    let frozen = disk.clone();
-    let done = W::Runtime::spawn_blocking(move || work(&disk)).await;
-    if frozen.is_frozen() {
-        core::future::pending::<()>().await;
-    }
-    done.map_err(|error| error.to_string())
 }

@@ -127,7 +127,8 @@ impl fmt::Debug for Knob {
 }
 
 /// A value that counts something in memory.
-pub(crate) fn count(value: u64) -> usize {
+#[must_use]
+pub fn count(value: u64) -> usize {
     usize::try_from(value).unwrap_or(usize::MAX)
 }
 

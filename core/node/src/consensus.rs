@@ -40,11 +40,13 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, Fatal, Initializ
 use openraft::{ChangeMembers, Config, ServerState, SnapshotPolicy, StepDownPolicy};
 use openraft_rt::{AsyncRuntime, Instant, WatchReceiver};
 use zipnet_core::checks::Checks;
-use zipnet_core::id::{Digest, RaftId};
+use zipnet_core::id::RaftId;
 use zipnet_core::random::Random;
+pub use zipnet_link::consensus::{Event, Fault};
+use zipnet_link::control::Exit;
+use zipnet_link::host::lock;
 
 use self::database::Database;
-pub(crate) use self::database::lock;
 pub use self::guard::{Believed, Refusal};
 pub use self::machine::{
     CorruptSnapshot, FILE as MACHINE_FILE, Machine, MachineStore, SnapshotBuilder, Source,
@@ -53,6 +55,7 @@ pub use self::network::Transport;
 use self::network::{Calls, Network, Raft, Taker};
 pub use self::storage::{FILE as LOG_FILE, LogStore};
 pub use self::types::{Command, Members, NodeId, Types};
+use crate::integrity;
 use crate::tuning::{Tuning, count};
 use crate::world::World;
 
@@ -61,82 +64,6 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Called with every event, in the order in which they happened. Must not block, and must not call back.
 pub type OnEvent = Arc<dyn Fn(Event) + Send + Sync>;
-
-/// What happened, for logs, metrics and checks.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the fields say what they are")]
-pub enum Event {
-    /// This node's view of who leads changed.
-    Leader {
-        term: u64,
-        /// The leader, if one is known.
-        leader: Option<RaftId>,
-        /// Whether it is this node.
-        me: bool,
-    },
-    /// This node gives its vote; not to be told to anybody before [`Event::VoteSynced`].
-    Voted {
-        term: u64,
-        /// Who gets it; perhaps this node.
-        candidate: RaftId,
-    },
-    /// The vote is on disk.
-    VoteSynced { term: u64, candidate: RaftId },
-    /// Entries are on disk and about to be acknowledged.
-    Appended { last_index: u64, term: u64 },
-    /// The end of the log was removed, because the leader's log differs.
-    Truncated {
-        /// The last entry that stays.
-        after: Option<u64>,
-    },
-    /// An entry was applied to the machine.
-    Applied {
-        index: u64,
-        term: u64,
-        /// The blake3 hash of the command, of nothing for a blank entry, of the encoded entry for a membership.
-        digest: Digest,
-    },
-    /// A change of membership was applied.
-    MembersChanged {
-        index: u64,
-        /// Who takes part from there on.
-        members: Members,
-    },
-    /// A snapshot of the machine is on disk.
-    SnapshotTaken {
-        /// The last entry it covers.
-        index: u64,
-    },
-    /// The machine was replaced by a snapshot of the leader, which is on disk.
-    SnapshotInstalled {
-        /// The last entry it covers.
-        index: u64,
-    },
-    /// A message of a peer was let in and then refused, because it does not fit what this node has.
-    Refused {
-        /// Who sent it.
-        from: RaftId,
-        refusal: Refusal,
-    },
-    /// This node cannot go on, most often because of its disk. Nothing follows.
-    Failed {
-        /// Whose fault it is.
-        fault: Fault,
-        /// What went wrong.
-        reason: String,
-    },
-}
-
-/// Why a node cannot go on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
-    /// The disk did not do what was asked for: it is full, or broken.
-    Disk,
-    /// What is stored is damaged.
-    Data,
-    /// An invariant broke.
-    Core,
-}
 
 /// What a node can be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -589,7 +516,7 @@ impl OpenError {
     /// The error of a database in this file.
     #[must_use]
     pub fn from_redb(file: &'static str, error: redb::Error) -> Self {
-        match (Fault::of(&error), error) {
+        match (integrity::fault_of(&error), error) {
             (Fault::Disk, redb::Error::Io(error)) => Self::Disk { file, error },
             (Fault::Disk, error) => Self::Disk { file, error: io::Error::other(error.to_string()) },
             (Fault::Data | Fault::Core, error) => Self::Corrupt { file, reason: error.to_string() },
@@ -597,14 +524,9 @@ impl OpenError {
     }
 }
 
-impl Fault {
-    /// Whose fault it is that a database fails.
-    pub(crate) fn of(error: &redb::Error) -> Self {
-        match error {
-            redb::Error::Io(error) if error.kind() != io::ErrorKind::InvalidData => Self::Disk,
-            redb::Error::PreviousIo | redb::Error::DatabaseAlreadyOpen => Self::Disk,
-            _ => Self::Data,
-        }
+impl From<OpenError> for Exit {
+    fn from(error: OpenError) -> Self {
+        Self::broken(if error.is_data() { Fault::Data } else { Fault::Disk }, &error.to_string())
     }
 }
 

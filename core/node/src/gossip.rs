@@ -5,15 +5,13 @@
 //!
 //! Driven like the role machines: [`Gossip::handle`] for everything that happens, [`Gossip::deadline`] for the next tick.
 
-pub mod book;
-
 use core::convert::Infallible;
 use core::fmt;
 use core::num::{NonZeroU8, NonZeroUsize};
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{Buf, BufMut};
 use foca::{
     AccumulatingRuntime, Codec as _, Foca, Header, Member, Message, NoCustomBroadcast, OwnedNotification,
     State, Timer,
@@ -21,15 +19,14 @@ use foca::{
 use zipnet_core::id::PeerId;
 use zipnet_core::random::Random;
 use zipnet_core::time::Time;
+use zipnet_link::gossip::FailureDetector;
+pub use zipnet_link::gossip::{DATAGRAM_BYTES_MAX, Effect, Input, book};
 
 use self::book::DIGEST_LEN_MAX;
 
 /// The first byte of every datagram.
 pub const GOSSIP_VERSION: u8 = 1;
 const _: () = assert!(zipnet_facts::formats::GOSSIP.version == GOSSIP_VERSION as u32);
-
-/// The longest datagram that a peer may send, version byte included.
-pub const DATAGRAM_BYTES_MAX: usize = 1200;
 
 /// The longest that this node sends. QUIC guarantees packets of 1,200 bytes, and its own headers are part of them.
 pub const SENT_BYTES_MAX: usize = 1100;
@@ -45,40 +42,6 @@ pub const PEERS_MAX: usize = 256;
 const ANNOUNCE_AGAIN: Duration = Duration::from_secs(2);
 
 const _: () = assert!(DIGEST_LEN_MAX <= PEERS_MAX, "whoever has an address can be rumoured about");
-
-/// Something that happened.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the fields say what they are")]
-pub enum Input {
-    /// A datagram came from a linked server or aggregator.
-    Received {
-        /// From whom, as the link says.
-        from: PeerId,
-        bytes: Bytes,
-    },
-    /// Time passed. Harmless at any moment.
-    Tick,
-    /// This server or aggregator is linked: say hello to it.
-    Announce { peer: PeerId },
-    /// The link with a peer is gone for good: no more announcements to it.
-    Forget { peer: PeerId },
-    /// This node stops: tell the others. Everything after this is ignored.
-    Leave,
-}
-
-/// Something that gossip wants done, or believes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the fields say what they are")]
-pub enum Effect {
-    /// Send a datagram, if the peer is linked.
-    Send { to: PeerId, bytes: Bytes },
-    /// A peer is believed to live.
-    Alive { peer: PeerId },
-    /// A peer is believed to be dead or to have left.
-    Dead { peer: PeerId },
-    /// A datagram was refused; nothing changed.
-    Rejected { from: PeerId },
-}
 
 /// Gossip of one node.
 pub struct Gossip {
@@ -96,6 +59,20 @@ pub struct Gossip {
     announce_at: Time,
     alive: BTreeSet<PeerId>,
     left: bool,
+}
+
+impl FailureDetector for Gossip {
+    fn set_members(&mut self, members: BTreeSet<PeerId>) {
+        self.set_precious(members);
+    }
+
+    fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
+        self.handle(now, input, out);
+    }
+
+    fn deadline(&self) -> Time {
+        self.deadline()
+    }
 }
 
 impl Gossip {
@@ -554,6 +531,8 @@ impl rand_core::TryRng for Rng {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     const LATENCY: Duration = Duration::from_millis(5);

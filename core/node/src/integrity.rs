@@ -14,8 +14,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 
 use redb::{BackendError, Database, StorageBackend};
-
-use crate::consensus::lock;
+use zipnet_link::consensus::Fault;
+use zipnet_link::host::lock;
 
 /// The size of redb's pages.
 const PAGE: usize = 4_096;
@@ -113,6 +113,15 @@ impl<B: StorageBackend> StorageBackend for Checked<B> {
     }
 }
 
+/// Whether a database error means a failing disk or damaged data.
+pub(crate) fn fault_of(error: &redb::Error) -> Fault {
+    match error {
+        redb::Error::Io(error) if error.kind() != io::ErrorKind::InvalidData => Fault::Disk,
+        redb::Error::PreviousIo | redb::Error::DatabaseAlreadyOpen => Fault::Disk,
+        _ => Fault::Data,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition};
@@ -167,7 +176,7 @@ mod tests {
                 match early.unwrap_or_else(|| open(file(&folder), 0)).and_then(read) {
                     Ok(found) => assert!(found == rows(), "byte {place} has changed a row"),
                     Err(error) => {
-                        assert_eq!(Fault::of(&error), Fault::Data, "byte {place}: {error}");
+                        assert_eq!(fault_of(&error), Fault::Data, "byte {place}: {error}");
                         reported += 1;
                     }
                 }

@@ -14,7 +14,7 @@ use zipnet_core::id::{GroupId, StoreId};
 
 use crate::config::parse_peer;
 use crate::consensus::{LOG_FILE, MACHINE_FILE};
-use crate::node::identity;
+use crate::server::identity;
 use crate::world::Disk;
 
 /// The list in the state folder.

@@ -6,8 +6,8 @@
 
 pub mod plan;
 pub mod reach;
-pub mod removal;
+
+pub use zipnet_link::members::{NoRemoval, Removal, WhyNot, may_retire, removal};
 
 pub use self::plan::{CAUGHT_UP_LAG, Membership, ServerState, majority, membership_plan};
 pub use self::reach::{cut_links, farther_reaching};
-pub use self::removal::{NoRemoval, Removal, WhyNot, may_retire};

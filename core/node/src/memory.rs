@@ -127,12 +127,3 @@ impl redb::StorageBackend for File {
         self.with(|file| file[start..start + data.len()].copy_from_slice(data))
     }
 }
-
-/// What an assertion says that does not hold; empty if all do.
-pub(crate) fn broken(act: impl FnOnce()) -> String {
-    let Err(panic) = std::panic::catch_unwind(std::panic::AssertUnwindSafe(act)) else {
-        return String::new();
-    };
-    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    text.or_else(|| panic.downcast_ref::<String>().cloned()).expect("a panic has a text")
-}

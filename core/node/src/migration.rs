@@ -21,7 +21,7 @@ use zipnet_core::legacy::{EntryFormat, Replay, StoredRecord};
 use crate::consensus::recording::Recorded;
 use crate::consensus::{LOG_FILE, MACHINE_FILE, OpenError, stored};
 use crate::founding::{Former, Inherited};
-pub use crate::node::identity::{FILE as NODE_FILE, owner};
+pub use crate::server::identity::{FILE as NODE_FILE, owner};
 
 /// What the databases of a server contain.
 #[derive(Debug)]

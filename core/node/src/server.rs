@@ -1,60 +1,342 @@
-//! A server's seat in its committee: with which disk, in which log, and what it has told the others of it.
+//! The driver of a server, which runs its machine under consensus.
+//!
+//! - `start`, `identity`: reading the state folder
+//! - `member`: the machine as consensus drives it
+//! - `links`: which peers are linked and trusted; `reach`: which servers reach each other
+//! - `membership`: who leads and who votes; `unjoined`: what a server without a log does
+//! - `view`: the status page
+
+pub(crate) mod identity;
+mod links;
+mod member;
+mod membership;
+mod reach;
+mod start;
+mod unjoined;
+mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use zipnet_core::id::{LogId, PeerId, RaftId, StoreId};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use zipnet_core::checkpoint::{Checkpoint, Origin};
+use zipnet_core::checks::Checks;
+use zipnet_core::id::{LogId, PeerId, RaftId, Role};
+use zipnet_core::machine::{Effect, Input};
+use zipnet_core::message::{Command, Message};
 use zipnet_core::time::Time;
+use zipnet_core::{server, wire};
+use zipnet_facts::ExitCode;
+use zipnet_link::control::{Control, Controls, Exit, Made};
+use zipnet_link::driver::Driver;
+use zipnet_link::endpoint::Mailbox;
+use zipnet_link::host::{Conn, Host, lock};
 
-use super::astray::Founding;
-use super::membership::Strangers;
-use super::reach::Reach;
-use crate::admit::YIELDS_MAX;
+use self::links::{LinkedServer, Routes};
+use self::member::Member;
+use self::membership::Strangers;
+use self::reach::Reach;
+use self::unjoined::Founding;
+use crate::admit::{ConnectionId, YIELDS_MAX};
+use crate::config::{Config, PeerAddress, ServerPart};
+use crate::consensus::{self, Consensus, Fault};
+use crate::event::{Event, Observer};
+use crate::frame::{Farewell, Frame, Refusal};
+use crate::host::{Node, NodeHost};
+use crate::survey::{self, Survey};
+use crate::world::{Channel, Connection};
+use crate::{quotes, witness};
 
-/// Of no use on other roles, which leave it as it begins.
-#[derive(Debug, Default)]
-pub(super) struct Seat {
-    /// Its disk.
-    pub(super) store: Option<StoreId>,
-    /// It was told to start a log, and yields to no other.
-    pub(super) steadfast: bool,
-    /// How many logs without records this process has given up.
-    pub(super) yields: u32,
-    /// How many voters the first round of a log waits for.
-    pub(super) first_voters: usize,
-    /// The log that it may found with others, as long as it has none.
-    pub(super) founding: Founding,
-    /// When those with whom it was founded were linked last.
-    pub(super) founders_seen: BTreeMap<RaftId, Time>,
-    /// Who leads, as the machine was told last.
-    pub(super) leader: Option<PeerId>,
-    /// Since when.
-    pub(super) led_since: Time,
-    /// A change of membership is under way.
-    pub(super) changing: bool,
-    /// The voters that linked servers were told last, and the entry that made them so.
-    pub(super) told_voters: (Option<u64>, BTreeSet<RaftId>),
-    pub(super) reach: Reach,
-    pub(super) strangers: Strangers,
-    /// What was read back from the disk was reported.
-    pub(super) restored: bool,
-    /// Voters that the operator does not allow.
-    pub(super) unlisted: BTreeSet<PeerId>,
-    /// The last server with records of another log that was met: who, which log, when.
-    pub(super) other_log: Option<(PeerId, LogId, Time)>,
+/// How long the status page shows a server with another log. The operator has to choose between the logs.
+const OTHER_LOG_SHOWN: Duration = Duration::from_secs(10 * 60);
+
+/// What the tasks of consensus tell the event loop.
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "each is moved once, through the mailbox")]
+enum ServerEvent {
+    /// The machine has effects.
+    Effects,
+    /// Consensus has another leader, or none.
+    Leader(Option<PeerId>),
+    /// Consensus cannot continue.
+    Failed { fault: Fault, reason: String },
+    /// A membership change that this server began has ended.
+    ChangeEnded,
+    /// The voters of the log have changed.
+    MembersChanged,
+    /// The commit index is synced, so this record signature may be proposed. Otherwise a restart could make the server sign
+    /// a second record for the round.
+    CommitSynced(Command),
 }
 
-impl Seat {
-    /// What holds between any two happenings.
-    pub(super) fn check(&self, now: Time, me: PeerId) {
-        assert!(self.yields <= YIELDS_MAX, "more logs were given up than may be");
-        assert!(!self.steadfast || self.yields == 0, "a server that yields to no other log has yielded");
-        assert!(self.led_since <= now, "the present leader leads from a later moment on");
-        assert!(!self.unlisted.contains(&me), "a server misses itself on its own list");
+/// Why a server starts again within its process.
+#[derive(Debug)]
+enum Restart {
+    /// To set its log aside and join this server's.
+    Join(PeerAddress),
+    /// To store the first snapshot of the log that follows a migrated one.
+    Found { voters: BTreeSet<RaftId>, retired: BTreeSet<PeerId> },
+}
+
+pub(crate) async fn run<W: Observer, C: Checks>(
+    host: &NodeHost<W, C>,
+    mut config: Config,
+    part: &ServerPart,
+    controls: &mut Controls,
+) -> Result<Exit, Exit> {
+    let mut bootstrap = config.bootstrap.clone();
+    let mut yields = 0_u32;
+    loop {
+        // The databases are closed at the end of this block.
+        let (me, restart) = {
+            let (mut node, mut driver) = start::start(host, &config, part, &bootstrap, yields).await?;
+            let exit = node.run(&mut driver, controls).await;
+            let Some(restart) = driver.restart.take() else { return Ok(exit) };
+            config.attestation.gate = node.config.attestation.gate.take();
+            (driver.me, restart)
+        };
+        match restart {
+            Restart::Join(owner) => {
+                identity::set_aside(&host.world).await?;
+                let others = config.bootstrap.iter().filter(|named| **named != owner);
+                bootstrap = [&owner].into_iter().chain(others).cloned().collect();
+                yields = yields.saturating_add(1);
+            }
+            Restart::Found { voters, retired } => identity::found(&host.world, me, voters, retired).await?,
+        }
+    }
+}
+
+/// The consensus of a server on host `H` in world `W`.
+type Raft<W, H> = Consensus<W, Member<H>, Routes<Conn<H>>>;
+
+struct ServerDriver<W: Observer, C: Checks> {
+    member: Arc<Mutex<Member<NodeHost<W, C>>>>,
+    raft: Raft<W, NodeHost<W, C>>,
+    routes: Routes<Conn<NodeHost<W, C>>>,
+    mailbox: Mailbox<NodeHost<W, C>, ServerEvent>,
+    part: ServerPart,
+    me: RaftId,
+
+    /// Forced bootstrap: the operator told it to start a log, and it yields to no other.
+    is_forced: bool,
+    /// How many logs without records this process has given up.
+    yields: u32,
+    /// How many voters the first round of a log waits for.
+    first_voters: usize,
+    /// The log that it may found with others, as long as it has none.
+    founding: Founding,
+    /// When each of the other founders was last linked.
+    founders_seen: BTreeMap<RaftId, Time>,
+    restart: Option<Restart>,
+
+    /// The linked servers.
+    servers: BTreeMap<PeerId, LinkedServer>,
+    /// The leader, as the machine was last told.
+    leader: Option<PeerId>,
+    led_since: Time,
+    /// A membership change is under way.
+    changing: bool,
+    /// The voters that the linked servers were last told, and the index of the entry that made them voters.
+    told_voters: (Option<u64>, BTreeSet<RaftId>),
+    reach: Reach,
+
+    strangers: Strangers,
+    /// The state that was read from the disk has been logged.
+    restored: bool,
+    /// Voters that are not on the operator's list.
+    unlisted: BTreeSet<PeerId>,
+    /// The last server that had records in another log: its id, that log, and when it connected.
+    other_log: Option<(PeerId, LogId, Time)>,
+    survey: Survey,
+}
+
+impl<W: Observer, C: Checks> ServerDriver<W, C> {
+    fn log(&self) -> Option<LogId> {
+        lock(&self.member).server.committee().log()
+    }
+
+    /// Ends the event loop in order to start again. A server that was asked to stop just ends.
+    fn restart(&mut self, node: &mut Node<W, C>, restart: Restart) {
+        if node.end.is_none() {
+            node.end = Some(Exit::clean());
+            self.restart = (!node.stopping).then_some(restart);
+        }
+    }
+
+    fn propose(&self, node: &Node<W, C>, command: Command) {
+        if self.raft.is_leader() {
+            self.raft.propose(wire::encode_command(&command).to_vec());
+            return;
+        }
+        let leader = lock(&self.member).server.leader();
+        if let Some(leader) = leader.filter(|leader| *leader != self.me.peer) {
+            let bytes = wire::encode(&Message::Propose(command));
+            node.links.send_to(&leader, Channel::Protocol, Bytes::from_owner(bytes));
+        }
+    }
+}
+
+impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
+    fn deadline(&self) -> Time {
+        lock(&self.member).server.deadline().at
+    }
+
+    fn step(&mut self, _: &NodeHost<W, C>, input: Input) {
+        lock(&self.member).handle(input);
+    }
+
+    fn next_effect(&mut self, node: &Node<W, C>) -> Option<Effect> {
+        loop {
+            let effect = lock(&self.member).take_effect()?;
+            match effect {
+                Effect::Propose(command @ Command::SignRecord(_)) => {
+                    let raft = self.raft.clone();
+                    // Consensus itself reports a failing disk.
+                    self.mailbox.spawn(async move {
+                        raft.sync_committed().await.ok().map(|()| ServerEvent::CommitSynced(command))
+                    });
+                }
+                Effect::Propose(command) => self.propose(node, command),
+                Effect::HandOver => _ = self.hand_over(node, None),
+                other => return Some(other),
+            }
+        }
+    }
+
+    fn effects_done(&mut self, node: &mut Node<W, C>) {
+        if lock(&self.member).barred && !node.stopping {
+            node.exit(ExitCode::Refused, node.explain_refusal(self, Refusal::Retired));
+        }
+    }
+
+    fn control(&mut self, node: &mut Node<W, C>, control: Control) -> Option<Control> {
+        match control {
+            Control::ShowCheckpoint(checkpoint, signature) => {
+                witness::send(node, &self.known_servers(), &checkpoint, signature)
+            }
+            Control::Nodes(reply) => {
+                drop(reply.send(self.survey.nodes(node, &node.view(self), self.raft.state().applied)))
+            }
+            Control::Transfer { to, reply } => _ = reply.send(self.transfer_leadership(node, to)),
+            Control::Clients { begins, reply } => {
+                let member = lock(&self.member);
+                let clients = member.server.committee().clients().iter().map(|(client, _)| *client);
+                drop(reply.send(
+                    clients.filter(|client| client.to_string().starts_with(&begins)).take(2).collect(),
+                ));
+            }
+            Control::Parts { round, reply } => {
+                let server = &lock(&self.member).server;
+                let record =
+                    server.committee().records().iter().rev().find(|kept| kept.record.round == round);
+                let made = record.cloned().zip(server.parts().of(round).cloned());
+                drop(reply.send(made.map(|(record, entries)| Made { record, entries })));
+            }
+            Control::Retire => lock(&self.member).handle(server::Input::Retire),
+            Control::RetireDead(server) => lock(&self.member).handle(server::Input::RetireDead { server }),
+            Control::Approve(aggregator) => lock(&self.member).handle(server::Input::Approve { aggregator }),
+            Control::Refuse(clients) => lock(&self.member).handle(server::Input::Refuse { clients }),
+            other => return Some(other),
+        }
+        None
+    }
+
+    fn frame(
+        &mut self,
+        node: &mut Node<W, C>,
+        id: ConnectionId,
+        peer: PeerId,
+        frame: Frame,
+    ) -> Option<Frame> {
+        if survey::is_asked(node, self, id, &frame) {
+            node.links.send(id, &Frame::Vitals(survey::vitals(node, self.raft.state().applied)));
+        }
+        self.survey.note(peer, &frame);
+        match frame {
+            Frame::Members { log, index, voters } => self.voters_named(node, peer, log, index, voters),
+            Frame::Reach { servers } if self.servers.contains_key(&peer) => {
+                self.servers.get_mut(&peer)?.reach = servers
+            }
+            // These are the quotes of clients, which identify machines. Only servers get them.
+            Frame::QuotesWanted { peers } => quotes::answer(node, id, &peers, |node, role, owner| {
+                node.counterparts.quote(owner).filter(|_| role == Role::Server).cloned()
+            }),
+            Frame::Checkpoint { process, file, tree, signature } => {
+                let origin = Origin::Audit { node: peer, process, file };
+                witness::record(node, peer, Checkpoint { origin, tree }, signature);
+            }
+            other => return Some(other),
+        }
+        None
+    }
+
+    fn consensus(&mut self, now: Time, from: RaftId, message: Bytes) -> Result<(), &'static str> {
+        let received = self.raft.receive(from, message);
+        if received == Err(consensus::Refusal::NotMember) {
+            self.strangers.speak(now);
+        }
+        received.map_err(consensus::Refusal::name)
+    }
+
+    fn mail(&mut self, node: &mut Node<W, C>) {
+        match self.mailbox.take() {
+            // The event loop carries out effects after every event.
+            None | Some(ServerEvent::Effects) => {}
+            Some(ServerEvent::Leader(leader)) => self.led(node, leader),
+            Some(ServerEvent::Failed { fault, reason }) => {
+                node.end.get_or_insert(Exit::broken(fault, &reason));
+                node.host.observe(Event::Fatal(reason));
+            }
+            Some(ServerEvent::ChangeEnded) => self.changing = false,
+            Some(ServerEvent::MembersChanged) => {
+                self.tell_voters(node);
+                self.update_trusted(node);
+            }
+            Some(ServerEvent::CommitSynced(command)) => self.propose(node, command),
+        }
+    }
+
+    fn announced(&mut self, node: &Node<W, C>, now: Time) {
+        self.report_unlisted_voters(node);
+        self.other_log.take_if(|(.., at)| now.since(*at) >= OTHER_LOG_SHOWN);
+    }
+
+    fn housekeep(&mut self, node: &mut Node<W, C>, now: Time) {
+        // The aggregator of the log sends the bundles of a thousand clients at once.
+        if let Some(link) = self.aggregator().and_then(|aggregator| node.links.link(&aggregator)) {
+            link.connection.trust();
+        }
+        self.report_unlocated(node, now);
+        self.review_founding(node, now);
+        self.review_membership(node);
+        self.review_reach(node, now);
+        self.look_for_cut_links(now);
+    }
+
+    /// The machine's deadline is not checked, because consensus steps the machine concurrently.
+    fn check(&self, node: &Node<W, C>, _: Time) {
+        let (now, me) = (node.host.now(), self.me.peer);
+        assert!(self.yields <= YIELDS_MAX, "too many logs were given up");
+        assert!(!self.is_forced || self.yields == 0, "a forced log was given up");
+        assert!(self.led_since <= now, "the leader took over in the future");
+        assert!(!self.unlisted.contains(&me), "the server reports itself as unlisted");
         assert!(
             self.other_log.is_none_or(|(peer, ..)| peer != me),
-            "a server has met its own log as another one"
+            "the server reports itself for another log"
         );
-        self.founding.check(now, self.store.map(|store| RaftId { peer: me, store }));
+        self.founding.check(now, self.me);
         self.reach.check(now, me);
+    }
+
+    fn close_reason(&self) -> Farewell {
+        if self.restart.is_some() { Farewell::Yielding } else { Farewell::Departing }
+    }
+
+    fn shut_down(&mut self) -> BoxFuture<'_, ()> {
+        lock(&self.routes.0).clear();
+        Box::pin(self.raft.shutdown())
     }
 }

@@ -9,85 +9,88 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::checks::Checks;
 use zipnet_core::id::{PeerId, Role};
 use zipnet_core::time::Time;
+use zipnet_link::driver::Peers;
+use zipnet_link::host::Host;
 
-use super::{Machine, Node};
 use crate::admit::ConnectionId;
 use crate::event::Observer;
-use crate::frame::{Frame, VITALS_WANTED, Vitals};
-use crate::status::{NodeStatus, Nodes};
+use crate::frame::{Frame, Stage, VITALS_WANTED, Vitals};
+use crate::host::{Node, NodeHost};
+use crate::status::{NodeStatus, Nodes, View};
 
 /// Answers are used for this long, so that a busy status page does not exhaust the allowance for pings.
 const FRESH: Duration = Duration::from_secs(1);
 
 /// The last time that the others were asked.
 #[derive(Debug, Default)]
-pub(super) struct Survey {
+pub(crate) struct Survey {
     asked_at: Option<Time>,
     pending: BTreeSet<PeerId>,
     answers: BTreeMap<PeerId, Vitals>,
 }
 
-impl Survey {
-    /// Takes the vitals of a peer that was asked.
-    pub(super) fn answer(&mut self, peer: PeerId, vitals: Vitals) {
-        if self.pending.remove(&peer) {
-            self.answers.insert(peer, vitals);
-        }
-    }
-
-    /// A peer has sent all that it will send.
-    pub(super) fn finish(&mut self, peer: &PeerId) {
-        self.pending.remove(peer);
-    }
+/// This node's build and uptime. `applied` is a server's last applied index.
+pub(crate) fn vitals<W: Observer, C: Checks>(node: &Node<W, C>, applied: Option<u64>) -> Vitals {
+    Vitals::new(node.host.world.build_name(), node.host.now().since(node.started).as_secs(), applied)
 }
 
-impl<W: Observer, C: Checks> Node<W, C> {
-    fn vitals(&self) -> Vitals {
-        let applied = match &self.machine {
-            Machine::Server { group, .. } => group.state().applied,
-            Machine::Aggregator(_) | Machine::Client(_) | Machine::Reader(_) => None,
-        };
-        Vitals::new(self.world.build_name(), self.world.now().since(self.started).as_secs(), applied)
-    }
+/// Whether a frame is a request for vitals by a linked peer that may have them. Clients may not.
+pub(crate) fn is_asked<W: Observer, C: Checks>(
+    node: &Node<W, C>,
+    driver: &dyn Peers<NodeHost<W, C>>,
+    id: ConnectionId,
+    frame: &Frame,
+) -> bool {
+    matches!(frame, Frame::Ping { nonce: VITALS_WANTED })
+        && node.links.get(id).is_some_and(|entry| {
+            entry.stage() == Stage::Linked
+                && entry.role().is_some_and(|role| driver.vouches(node, &entry.peer, role))
+        })
+}
 
-    /// Answers a request for vitals. Clients neither get nor give them.
-    pub(super) fn show_vitals(&self, id: ConnectionId, peer: PeerId) {
-        let is_trusted = self.links.hello(&peer).is_some_and(|hello| self.vouches(&peer, hello.role));
-        if is_trusted && self.own.role != Role::Client {
-            self.links.send(id, &Frame::Vitals(self.vitals()));
+impl Survey {
+    /// Notes a peer's answer: its vitals, or the pong that follows them.
+    pub(crate) fn note(&mut self, peer: PeerId, frame: &Frame) {
+        match frame {
+            Frame::Vitals(vitals) if self.pending.remove(&peer) => {
+                _ = self.answers.insert(peer, vitals.clone())
+            }
+            Frame::Pong { nonce: VITALS_WANTED } => _ = self.pending.remove(&peer),
+            _ => {}
         }
     }
 
     /// The table as far as answers have come. Asks again if the last ones are old.
-    pub(super) fn nodes(&mut self) -> Nodes {
-        // A client is linked with no server, and is told nothing.
-        if self.own.role == Role::Client {
-            return Nodes { nodes: Vec::new(), complete: true };
-        }
-        let (now, view) = (self.world.now(), self.view());
+    pub(crate) fn nodes<W: Observer, C: Checks>(
+        &mut self,
+        node: &Node<W, C>,
+        view: &View,
+        applied: Option<u64>,
+    ) -> Nodes {
+        let now = node.host.now();
         let own = (view.role == Role::Server).then_some(view.me);
         let servers: BTreeSet<_> = view.known_servers().chain(own).collect();
         let mut all: Vec<_> = servers.iter().map(|server| (*server, Role::Server)).collect();
         let aggregator = if view.role == Role::Aggregator { Some(view.me) } else { view.aggregator };
         all.extend(aggregator.map(|aggregator| (aggregator, Role::Aggregator)));
-        if self.survey.asked_at.is_none_or(|at| now.since(at) >= FRESH) {
-            let answers = [(view.me, self.vitals())].into();
-            self.survey = Survey { asked_at: Some(now), pending: BTreeSet::new(), answers };
+        if self.asked_at.is_none_or(|at| now.since(at) >= FRESH) {
+            let answers = [(view.me, vitals(node, applied))].into();
+            *self = Self { asked_at: Some(now), pending: BTreeSet::new(), answers };
             let is_wanted = |peer: &PeerId| all.iter().any(|(it, _)| it == peer);
-            for link in self.links.linked_entries().filter(|link| is_wanted(&link.entry.peer)) {
-                self.links.send(link.id, &Frame::Ping { nonce: VITALS_WANTED });
-                self.survey.pending.insert(link.entry.peer);
+            for link in node.links.linked_entries().filter(|link| is_wanted(&link.entry.peer)) {
+                node.links.send(link.id, &Frame::Ping { nonce: VITALS_WANTED });
+                self.pending.insert(link.entry.peer);
             }
         }
         let address = |peer: &PeerId| {
-            let said = self.links.hello(peer).and_then(|hello| hello.address.clone());
-            let known = said.or_else(|| self.book.get(peer)?.address.clone());
-            if *peer == view.me { Some(self.address()) } else { known }
+            let said = node.links.hello(peer).and_then(|hello| hello.address.clone());
+            let known = said.or_else(|| node.book.get(peer)?.address.clone());
+            if *peer == view.me { node.address().cloned() } else { known }
         };
-        let newest = self.survey.answers.values().filter_map(|vitals| vitals.applied).max();
+        let newest = self.answers.values().filter_map(|vitals| vitals.applied).max();
         let row = |(peer, role): (PeerId, Role)| {
-            NodeStatus::of(&view, peer, role, address(&peer), self.survey.answers.get(&peer), newest)
+            NodeStatus::of(view, peer, role, address(&peer), self.answers.get(&peer), newest)
         };
-        Nodes { nodes: all.into_iter().map(row).collect(), complete: self.survey.pending.is_empty() }
+        Nodes { nodes: all.into_iter().map(row).collect(), complete: self.pending.is_empty() }
     }
 }

@@ -1,44 +1,53 @@
-//! Servers witness the audit logs of the other members: whoever writes one shows them its checkpoints, and they tell of these
-//! in their own logs. Whoever rewrites its log later contradicts its own signature there.
+//! Servers witness the audit logs of the other members. Each member sends them signed checkpoints, which they record in
+//! their own logs. A member that later rewrites its log contradicts its own signature there.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use zipnet_core::checkpoint::{Checkpoint, Note, Origin};
-use zipnet_core::checks::Checks;
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::id::PeerId;
 use zipnet_core::key::Signature;
+use zipnet_link::endpoint::Endpoint;
+use zipnet_link::host::Host;
+use zipnet_link::rate_limit::{Rate, RequestKind};
 
-use super::Node;
-use crate::allowance::{Deed, Rate};
-use crate::event::{Event, Observer};
+use crate::event::Event;
 use crate::frame::Frame;
 
-/// How many checkpoints of a peer are taken, so that nobody fills another one's log. One comes every five seconds.
+/// The limit for a peer's checkpoints, so that it cannot fill this node's log. One comes every five seconds.
 const CHECKPOINTS: Rate = Rate { most: 16, every: Duration::from_secs(2) };
 
-impl<W: Observer, C: Checks> Node<W, C> {
-    /// Shows a checkpoint of this node's audit log to the servers. One that is lost is covered by the next of its file.
-    pub(super) fn show_checkpoint(&self, checkpoint: &Checkpoint, signature: Signature) {
-        let Origin::Audit { process, file, .. } = checkpoint.origin else { return };
-        let frame = Frame::Checkpoint { process, file, tree: checkpoint.tree, signature };
-        for server in self.servers() {
-            self.links.send_frame(&server, &frame);
-        }
+/// Sends a checkpoint of this node's audit log to the servers. If it is lost, the next one of its file covers it.
+pub(crate) fn send<H: Host>(
+    endpoint: &Endpoint<H>,
+    servers: &BTreeSet<PeerId>,
+    checkpoint: &Checkpoint,
+    signature: Signature,
+) {
+    let Origin::Audit { process, file, .. } = checkpoint.origin else { return };
+    let frame = Frame::Checkpoint { process, file, tree: checkpoint.tree, signature };
+    for server in servers {
+        endpoint.links.send_frame(server, &frame);
     }
+}
 
-    /// A peer shows a checkpoint of its own audit log.
-    pub(super) fn witness(&mut self, peer: PeerId, checkpoint: Checkpoint, signature: Signature) {
-        // No fault: a newcomer may know that it is a member before this node does.
-        if self.own.role != Role::Server || !self.members.contains(&peer) {
-            return;
-        }
-        if !self.allowances.take(self.world.now(), peer, Deed::Checkpoint, CHECKPOINTS) {
-            return self.rejected("checkpoint", "too-often", peer);
-        }
-        if !checkpoint.is_signed(&peer, &signature, &self.checks) {
-            return self.rejected("checkpoint", "bad-signature", peer);
-        }
-        let note = Note { checkpoint, signatures: vec![(peer, signature)] };
-        self.world.observe(Event::Witnessed { peer, checkpoint: note.to_string() });
+/// Records a checkpoint that a peer has sent of its own audit log.
+pub(crate) fn record<H: Host>(
+    endpoint: &mut Endpoint<H>,
+    peer: PeerId,
+    checkpoint: Checkpoint,
+    signature: Signature,
+) {
+    // Not a rejection: a new member may learn of its membership before this node does.
+    if !endpoint.members.contains(&peer) {
+        return;
     }
+    if !endpoint.rate_limiter.take(endpoint.host.now(), peer, RequestKind::Checkpoint, CHECKPOINTS) {
+        return endpoint.rejected("checkpoint", "too-often", peer);
+    }
+    if !checkpoint.is_signed(&peer, &signature, endpoint.host.checks()) {
+        return endpoint.rejected("checkpoint", "bad-signature", peer);
+    }
+    let note = Note { checkpoint, signatures: vec![(peer, signature)] };
+    endpoint.host.observe(Event::Witnessed { peer, checkpoint: note.to_string() });
 }

@@ -499,7 +499,8 @@ impl<C: Checks> Aggregator<C> {
     fn done(&mut self, done: Done, out: &mut Outbox) {
         match done {
             Done::BundleMade(bundle) => {
-                if self.bundle.made(bundle) {
+                let is_current = self.bundle.made(bundle);
+                if is_current {
                     // All servers are told, also those that know an earlier bundle.
                     self.servers.values_mut().for_each(|known| *known = Server::new(self.now));
                 }

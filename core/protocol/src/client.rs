@@ -545,7 +545,8 @@ impl<C: Checks> Client<C> {
             Done::Sealed { envelope, slot } => self.envelope_sealed(*envelope, slot, out),
             Done::Withheld { header, .. } => {
                 // Nothing was made, so the message is still unread. A key of its own makes the next header fit.
-                if self.current.as_ref().is_some_and(|current| current.digest == header) {
+                let is_current = self.current.as_ref().is_some_and(|current| current.digest == header);
+                if is_current {
                     self.withdraw();
                     if let Some(bundle) = self.bundle.settled() {
                         self.bundle.request(bundle.epoch.next(), true, out);

@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use zipnet_core::id::{PeerId, Role, Round, UniqueId};
 use zipnet_core::key::NodeSecret;
-use zipnet_node::config::{
+use zipnet_link::config::{
     Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
     read_files,
 };
-use zipnet_node::status::CONNECT_TIMEOUT;
-use zipnet_node::world::Address;
-use zipnet_world::environment;
+use zipnet_link::status::CONNECT_TIMEOUT;
+use zipnet_link::transport::Address;
+use zipnet_transport::environment;
 
 use crate::position::Position;
 use crate::warning::{Warn, Warning};
@@ -55,7 +55,7 @@ impl core::error::Error for Mistakes {}
 
 impl Config {
     /// Of the instance of this name, like `acme.mixer.mainnet`. Unless more is said: a fresh identity, nobody to start
-    /// from, no pinned servers, a port of the system's choice, and a state folder that is removed at the end.
+    /// from, no pinned servers, a port of the system's choice, and no state folder.
     ///
     /// # Errors
     /// If the name is not one.

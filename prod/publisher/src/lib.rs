@@ -2,7 +2,7 @@
 //!
 //! A [`Publisher`] is a client of the instance: it takes part in every round, with a message or with cover traffic, and
 //! says what became of each message. A [`Reader`] takes no part: it follows the broadcasts and checks every signature. Both
-//! run the node that the binaries run, inside the calling process, on its tokio runtime.
+//! run the driver that the binaries and the simulator run, inside the calling process, on its tokio runtime.
 //!
 //! **Keep a publisher running for as long as the program runs**, and pin the servers. Who takes part in a round is public, so
 //! a publisher that connects, sends and leaves is identified as the author.
@@ -51,8 +51,10 @@ pub use zipnet_core::message::RecordSignature;
 pub use zipnet_core::refused::Refused;
 pub use zipnet_core::tree::Tree;
 pub use zipnet_facts::ExitCode;
-pub use zipnet_node::config::{ConfigError, PeerAddress};
-pub use zipnet_node::frame::Refusal;
+pub use zipnet_link::config::{ConfigError, PeerAddress};
+pub use zipnet_link::frame::Refusal;
+pub use zipnet_transport::folder::FolderError;
+pub use zipnet_transport::startup::StartupError;
 
 pub use self::config::{Config, Mistakes};
 pub use self::position::{NoPosition, Position};

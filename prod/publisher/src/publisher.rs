@@ -1,6 +1,5 @@
 //! Sending messages.
 
-use core::fmt;
 use core::future::Future;
 use core::pin::Pin;
 use core::task::{Context, Poll};
@@ -13,9 +12,8 @@ use zipnet_core::client::PublishError;
 use zipnet_core::id::{Role, Round};
 use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_facts::ExitCode;
-use zipnet_node::event::Event;
-use zipnet_node::node;
-use zipnet_world::world::expire_after;
+use zipnet_link::control;
+use zipnet_transport::client::expire_after;
 
 use crate::config::Config;
 use crate::running::{ConnectError, Ended, Running};
@@ -53,15 +51,16 @@ impl Publisher {
         let (counting, counted_in) = watch::channel(false);
         let rounds = Arc::new(AtomicU64::new(0));
         let sealed = Arc::clone(&rounds);
-        let observe = move |event: &Event| match event {
-            Event::Core(Report::Enrolled { .. }) => _ = counting.send_replace(true),
-            Event::Core(Report::Sealed { .. }) => _ = sealed.fetch_add(1, Ordering::Relaxed),
+        let output = move |report: &Report| match report {
+            Report::Enrolled { .. } => _ = counting.send_replace(true),
+            Report::Sealed { .. } => _ = sealed.fetch_add(1, Ordering::Relaxed),
             _ => {}
         };
         let warn = config.warn.clone();
         let config = config.publisher();
         let instance = config.instance.name().to_owned();
-        let running = Running::start(config, warn.clone(), timeout, &[Role::Aggregator], observe).await?;
+        let running =
+            Running::start(config, warn.clone(), timeout, &[Role::Aggregator], Box::new(output)).await?;
         Ok(Self { running, instance, timeout, counted_in, last: AtomicU64::new(0), rounds, warn })
     }
 
@@ -156,7 +155,7 @@ impl Drop for Publisher {
 
 /// Resolves to what became of a message. Dropping it takes nothing back.
 #[derive(Debug)]
-pub struct Receipt(node::Receipt);
+pub struct Receipt(control::Receipt);
 
 impl Future for Receipt {
     type Output = Publication;
@@ -206,9 +205,10 @@ pub struct Publication {
 }
 
 /// Why a message was not taken.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
     /// It does not fit into a slot.
+    #[error("send a message: {bytes} bytes exceed the slot capacity of {payload_bytes}")]
     TooLong {
         /// Bytes of the message.
         bytes: usize,
@@ -216,26 +216,12 @@ pub enum SendError {
         payload_bytes: usize,
     },
     /// As many messages wait as may: one leaves with each round of the cadence.
+    #[error("send a message: the queue is full ({queue_max} messages)")]
     QueueFull {
         /// How many may wait.
         queue_max: usize,
     },
     /// The publisher has ended.
+    #[error("send a message: the publisher has stopped")]
     Closed,
 }
-
-impl fmt::Display for SendError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TooLong { bytes, payload_bytes } => {
-                write!(f, "send a message: {bytes} bytes exceed the slot capacity of {payload_bytes}")
-            }
-            Self::QueueFull { queue_max } => {
-                write!(f, "send a message: the queue is full ({queue_max} messages)")
-            }
-            Self::Closed => f.write_str("send a message: the publisher has stopped"),
-        }
-    }
-}
-
-impl core::error::Error for SendError {}

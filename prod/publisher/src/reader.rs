@@ -4,8 +4,7 @@ use core::fmt;
 use core::pin::Pin;
 use core::task::{Context, Poll};
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures_core::Stream;
 use tokio::sync::mpsc;
@@ -18,7 +17,6 @@ use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
 use zipnet_core::refused::Refused;
 use zipnet_core::slot::{SlotContent, read_slots, trimmed};
-use zipnet_node::event::Event;
 
 use crate::config::Config;
 use crate::position::Position;
@@ -78,20 +76,14 @@ impl Reader {
         let params = config.build.params;
         let fit = WAITING_BYTES.checked_div(params.vector_bytes()).unwrap_or(WAITING.1);
         let (sender, seen) = mpsc::channel(fit.clamp(WAITING.0, WAITING.1));
-        let (sender, lost) = (Mutex::new(Some(sender)), AtomicU64::new(0));
-        let observe = move |event: &Event| {
-            let mut sender = sender.lock().unwrap_or_else(PoisonError::into_inner);
-            if matches!(event, Event::Exiting { .. }) {
-                *sender = None;
+        let mut lost = 0_u64;
+        let output = Box::new(move |report: &Report| {
+            if let Some(sight) = Sight::of(report) {
+                lost = if sender.try_send(Seen { lost, sight }).is_ok() { 0 } else { lost.saturating_add(1) };
             }
-            let (Some(sender), Some(sight)) = (sender.as_ref(), Sight::of(event)) else { return };
-            let before = lost.swap(0, Ordering::Relaxed);
-            if sender.try_send(Seen { lost: before, sight }).is_err() {
-                lost.store(before.saturating_add(1), Ordering::Relaxed);
-            }
-        };
+        });
         let running =
-            Running::start(config, warn.clone(), timeout, &[Role::Server, Role::Aggregator], observe).await?;
+            Running::start(config, warn.clone(), timeout, &[Role::Server, Role::Aggregator], output).await?;
         Ok(Self { running, params, seen, ready: VecDeque::new(), log, warn })
     }
 
@@ -153,9 +145,8 @@ impl Stream for Reader {
 }
 
 impl Sight {
-    /// What of an event whoever reads wants to know.
-    fn of(event: &Event) -> Option<Self> {
-        let Event::Core(report) = event else { return None };
+    /// The stream item for a report, if it has one.
+    fn of(report: &Report) -> Option<Self> {
         Some(match report {
             Report::RecordSeen { record, digest, confirmed, note } => Self::Record {
                 record: Arc::clone(record),

@@ -1,38 +1,36 @@
 //! A node inside this process, from its first link to its end.
 
-use core::fmt;
 use core::time::Duration;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use zipnet_core::id::{PeerId, Role};
 use zipnet_facts::ExitCode;
-use zipnet_node::config::Config as NodeConfig;
-use zipnet_node::event::Event;
-use zipnet_node::frame::Refusal;
-use zipnet_node::node::{self, Exit, Handle};
-use zipnet_node::status;
-use zipnet_world::attestation::Trust;
-use zipnet_world::derivation;
-use zipnet_world::disk::FolderError;
-use zipnet_world::ground::{Ground, GroundError};
-use zipnet_world::network::{FAREWELL, Unanswered};
-use zipnet_world::world::{RealWorld, run};
+use zipnet_link::config::Config as NodeConfig;
+use zipnet_link::control::{Exit, Handle, Output};
+use zipnet_link::event::Event;
+use zipnet_link::frame::Refusal;
+use zipnet_link::status;
+use zipnet_transport::client::Embedded;
+use zipnet_transport::network::Unanswered;
+use zipnet_transport::startup::StartupError;
 
 use crate::config::Mistakes;
 use crate::warning::{Status, Warn, Warning};
 
 /// Why a publisher or a reader could not begin. Nothing runs any more.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     /// A value is wrong or missing.
-    Config(Mistakes),
+    #[error(transparent)]
+    Config(#[from] Mistakes),
     /// The state folder or the port cannot be had, or a peer to start from has no address.
-    Ground(GroundError),
+    #[error(transparent)]
+    Ground(StartupError),
     /// Nobody of the instance answered in time: it was retired, or never existed under this name, or the peers to start
     /// from are not reachable. Or somebody answered, and no round counted the publisher in.
+    #[error("ConnectTimeout: {}", timeout_text(.instance, .after, *.answered))]
     ConnectTimeout {
         /// The instance's name.
         instance: String,
@@ -42,6 +40,7 @@ pub enum ConnectError {
         answered: bool,
     },
     /// Whoever answered does not talk to this node, and nobody else did in time.
+    #[error("refused by {} ({}): {reason}", .peer.short(), .reason.name())]
     Refused {
         /// Who.
         peer: PeerId,
@@ -49,62 +48,31 @@ pub enum ConnectError {
         reason: Refusal,
     },
     /// The node ended before it was linked.
+    #[error(transparent)]
     Ended(Ended),
 }
 
-impl fmt::Display for ConnectError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Config(mistakes) => write!(f, "{mistakes}"),
-            Self::Ground(refusal) => write!(f, "{refusal}"),
-            Self::ConnectTimeout { instance, after, answered: false } => {
-                let after = after.as_millis();
-                write!(
-                    f,
-                    "ConnectTimeout: no node of instance {instance} answered for {after} ms; it may have \
-                     been retired"
-                )
-            }
-            Self::ConnectTimeout { instance, after, answered: true } => {
-                let after = after.as_millis();
-                write!(
-                    f,
-                    "ConnectTimeout: instance {instance} answered, but no round included this client for \
-                     {after} ms; it may have been retired, or may be waiting for servers or clients"
-                )
-            }
-            Self::Refused { peer, reason } => {
-                write!(f, "refused by {} ({}): {reason}", peer.short(), reason.name())
-            }
-            Self::Ended(ended) => write!(f, "{ended}"),
-        }
-    }
-}
-
-impl core::error::Error for ConnectError {}
-
-impl From<Mistakes> for ConnectError {
-    fn from(mistakes: Mistakes) -> Self {
-        Self::Config(mistakes)
+fn timeout_text(instance: &str, after: &Duration, answered: bool) -> String {
+    let after = after.as_millis();
+    if answered {
+        format!(
+            "instance {instance} answered, but no round included this client for {after} ms; it may have been \
+             retired, or may be waiting for servers or clients"
+        )
+    } else {
+        format!("no node of instance {instance} answered for {after} ms; it may have been retired")
     }
 }
 
 /// The node did not end in order.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the node exited with code {code}: {reason}")]
 pub struct Ended {
     /// What its process would have ended with.
     pub code: ExitCode,
     /// Why, as a sentence.
     pub reason: String,
 }
-
-impl fmt::Display for Ended {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the node exited with code {}: {}", self.code, self.reason)
-    }
-}
-
-impl core::error::Error for Ended {}
 
 /// A running node. Dropping it asks for an orderly stop, and does not wait for it.
 #[derive(Debug)]
@@ -121,27 +89,18 @@ enum News {
 }
 
 impl Running {
-    /// Starts a node and waits for its first link with a peer of one of these roles. `sink` is told everything that
-    /// happens to it, and must not block.
+    /// Starts a node and waits for its first link with a peer of one of these roles.
     pub(crate) async fn start(
         config: NodeConfig,
         warn: Warn,
         timeout: Duration,
         roles: &[Role],
-        sink: impl Fn(&Event) + Send + Sync + 'static,
+        output: Output,
     ) -> Result<Self, ConnectError> {
-        let homes = ["HOME", "XDG_STATE_HOME"].into_iter();
-        let environment: BTreeMap<_, _> =
-            homes.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect();
-        let Ground { config, folder, link, passing, criteria, derivation_warnings, .. } =
-            Ground::take(config, &environment, Trust::intel()).map_err(ConnectError::Ground)?;
-        derivation::remember(&folder, &config).map_err(|reason| {
-            let unusable = FolderError::Unusable { path: folder.path().to_owned(), reason };
-            ConnectError::Ground(GroundError::Folder(unusable))
-        })?;
-        let instance = config.instance.name().to_owned();
-        derivation_warnings.iter().for_each(|text| warn.tell(&Warning::new("config", text)));
-        let unanswered = Arc::new(Unanswered::new(link.clone(), &config.bootstrap));
+        let node = Embedded::new(config).map_err(ConnectError::Ground)?;
+        let instance = node.config.instance.name().to_owned();
+        node.warnings.iter().for_each(|text| warn.tell(&Warning::new("config", text)));
+        let unanswered = Arc::new(Unanswered::new(node.link.clone(), &node.config.bootstrap));
         let (told, mut news) = mpsc::unbounded_channel();
         let (dials, warnings) = (Arc::downgrade(&unanswered), warn.clone());
         let observe = move |event: Event| {
@@ -158,21 +117,8 @@ impl Running {
                 // Nobody listens after the first link.
                 told.send(first).ok();
             }
-            sink(&event);
         };
-        let world = RealWorld::new(link.clone(), folder, Arc::new(observe));
-        let (handle, controls) = node::control();
-        // Files that will not do change nothing, and there is nobody here to tell.
-        let watching = criteria.map(|(criteria, _)| tokio::spawn(criteria.watch(handle.clone(), |_| {})));
-        let task = tokio::spawn(async move {
-            let exit = run(world, config, controls).await;
-            if let Some(watching) = watching {
-                watching.abort();
-            }
-            link.shut_down(FAREWELL).await;
-            passing.forget();
-            exit
-        });
+        let (handle, task) = node.spawn(Arc::new(observe), output);
         let mut running = Self { handle, task: Some(task) };
         let mut refused = None;
         let linked = async {

@@ -5,7 +5,7 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use zipnet_core::id::Round;
-use zipnet_node::status::{self, Matter};
+use zipnet_link::status::{self, Matter};
 
 /// Something that puts anonymity or delivery at risk. No warning depends on whether a publisher writes.
 #[derive(Clone, Debug, PartialEq, Eq)]

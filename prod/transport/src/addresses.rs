@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use zipnet_core::id::{PeerId, UniqueId};
 use zipnet_core::key::Identity;
-use zipnet_node::config::PeerAddress;
-use zipnet_node::remembered;
-use zipnet_node::world::Address;
+use zipnet_link::config::PeerAddress;
+use zipnet_link::remembered;
+use zipnet_link::transport::Address;
 
-use crate::disk::{Folder, OWN, PORT};
+use crate::folder::{OWN, PORT, StateFolder};
 use crate::network::{Limits, QuicLink};
 
 /// Listens. Without a port, the one that this folder was given before is used again, if it is free.
@@ -19,21 +19,31 @@ use crate::network::{Limits, QuicLink};
 /// The sentence that says why the node cannot listen.
 pub fn listen(
     identity: &Identity,
-    folder: &Folder,
+    folder: &StateFolder,
+    address: &Address,
+    advertise: Option<Address>,
+    limits: Limits,
+) -> Result<QuicLink, String> {
+    listen_with(identity, Some(folder), address, advertise, limits)
+}
+
+pub(crate) fn listen_with(
+    identity: &Identity,
+    folder: Option<&StateFolder>,
     address: &Address,
     advertise: Option<Address>,
     limits: Limits,
 ) -> Result<QuicLink, String> {
     let wanted = resolve(address)?;
     let bind = |at| QuicLink::bind(identity, at, advertise.clone(), limits);
-    let saved = folder.read(PORT).ok().flatten().and_then(|port| port.trim().parse().ok());
+    let saved = folder.and_then(|folder| folder.read(PORT).ok()??.trim().parse().ok());
     let link = match saved.filter(|_| wanted.port() == 0) {
         Some(port) => bind(SocketAddr::new(wanted.ip(), port)).or_else(|_| bind(wanted)),
         None => bind(wanted),
     };
     let link = link.map_err(|reason| not_bound(wanted, &reason))?;
     let local = link.local_address().map_err(|reason| format!("failed to listen on {wanted}: {reason}"))?;
-    if wanted.port() == 0 && saved != Some(local.port()) {
+    if let Some(folder) = folder.filter(|_| wanted.port() == 0 && saved != Some(local.port())) {
         folder
             .write(PORT, &format!("{}\n", local.port()))
             .map_err(|reason| format!("failed to save the port in {}: {reason}", folder.path().display()))?;
@@ -64,7 +74,7 @@ pub fn resolve(address: &Address) -> Result<SocketAddr, String> {
 ///
 /// # Errors
 /// What the file system says.
-pub fn leave_note(folder: &Folder, peer: PeerId, address: &Address) -> std::io::Result<()> {
+pub fn leave_note(folder: &StateFolder, peer: PeerId, address: &Address) -> std::io::Result<()> {
     folder.write(OWN, &format!("{peer}@{address}\n"))
 }
 
@@ -74,7 +84,7 @@ pub fn leave_note(folder: &Folder, peer: PeerId, address: &Address) -> std::io::
 ///
 /// # Errors
 /// For a bare peer id that is found nowhere, the sentence that says what to write.
-pub fn bootstrap(folder: &Folder, asked: &[PeerAddress]) -> Result<Vec<PeerAddress>, String> {
+pub fn bootstrap(folder: &StateFolder, asked: &[PeerAddress]) -> Result<Vec<PeerAddress>, String> {
     bootstrap_from(folder.path(), asked)
 }
 
@@ -83,17 +93,25 @@ pub fn bootstrap(folder: &Folder, asked: &[PeerAddress]) -> Result<Vec<PeerAddre
 /// # Errors
 /// As [`bootstrap`].
 pub fn bootstrap_from(folder: &Path, asked: &[PeerAddress]) -> Result<Vec<PeerAddress>, String> {
-    let saved = std::fs::read_to_string(folder.join(remembered::FILE)).ok();
+    bootstrap_with(Some(folder), asked)
+}
+
+pub(crate) fn bootstrap_with(
+    folder: Option<&Path>,
+    asked: &[PeerAddress],
+) -> Result<Vec<PeerAddress>, String> {
+    let saved = folder.and_then(|folder| std::fs::read_to_string(folder.join(remembered::FILE)).ok());
     let saved = saved.map(|text| remembered::peers(&text)).unwrap_or_default();
     let mut all = Vec::new();
     for PeerAddress { peer, address } in asked {
-        let found = address.clone().or_else(|| saved.get(peer).cloned()).or_else(|| beside(folder, peer));
+        let found = address.clone().or_else(|| saved.get(peer).cloned()).or_else(|| beside(folder?, peer));
         let Some(address) = found else {
+            let searched = folder
+                .map(|folder| format!(", and found no state folder for it next to {}", folder.display()));
             return Err(format!(
-                "ZIPNET_BOOTSTRAP={peer} needs an address: this node has never connected to that peer, and \
-                 found no state folder for it next to {}; write {}…@host:port, as that node prints it \
-                 after peer= at startup",
-                folder.display(),
+                "ZIPNET_BOOTSTRAP={peer} needs an address: this node has never connected to that peer{}; write \
+                 {}…@host:port, as that node prints it after peer= at startup",
+                searched.unwrap_or_default(),
                 peer.short()
             ));
         };
@@ -175,11 +193,11 @@ mod tests {
     #[test]
     fn bare_peers_are_found_in_the_book_and_beside_or_refused_with_what_to_write() {
         let scratch = tempfile::tempdir().unwrap();
-        let folder = Folder::open(&scratch.path().join("me")).unwrap();
+        let folder = StateFolder::open(&scratch.path().join("me")).unwrap();
         let refused = bootstrap(&folder, &[asked(2, None)]).expect_err("nobody knows it");
         assert!(refused.contains("write 0202020202…@host:port"), "{refused}");
 
-        let other = Folder::open(&scratch.path().join("other")).unwrap();
+        let other = StateFolder::open(&scratch.path().join("other")).unwrap();
         leave_note(&other, peer(2), &Address("127.0.0.1:7".to_owned())).unwrap();
         let found = bootstrap(&folder, &[asked(2, None)]).unwrap();
         assert_eq!(found, [asked(2, Some("127.0.0.1:7"))]);
@@ -236,7 +254,7 @@ mod tests {
     #[test]
     fn the_port_that_the_system_chose_is_used_again() {
         let scratch = tempfile::tempdir().unwrap();
-        let folder = Folder::open(scratch.path()).unwrap();
+        let folder = StateFolder::open(scratch.path()).unwrap();
         let identity = Identity::from_secret(&zipnet_core::key::NodeSecret::from_bytes([0x11; 32]));
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let _entered = runtime.enter();

@@ -1,6 +1,6 @@
 //! What a node judges evidence by: made of the files that its operator names, and made anew when they change.
 //!
-//! What is acceptable is decided in [`zipnet_tdx`], and what follows from it in [`zipnet_node`].
+//! What is acceptable is decided in [`zipnet_tdx`], and what follows from it in [`zipnet_link`].
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -11,9 +11,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use zipnet_facts::Fact;
 use zipnet_facts::variable::{ATTESTATION, COLLATERAL, MANIFEST};
-use zipnet_node::attestation::{Platform, Shows};
-use zipnet_node::config::{Config, GateFiles};
-use zipnet_node::node::Handle;
+use zipnet_link::attestation::{Platform, Shows};
+use zipnet_link::config::{Config, GateFiles};
+use zipnet_link::control::Handle;
 use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::gate::TdxGate;

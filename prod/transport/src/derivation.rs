@@ -10,13 +10,14 @@ use std::{fs, io, mem};
 use zipnet_core::id::{GroupId, PeerId};
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_facts::variable::{COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION, SECRET, SECRET_DERIVATION};
-use zipnet_node::config::{Config, Derivation, Part};
-use zipnet_node::migration::{NODE_FILE, owner};
-use zipnet_node::remembered;
+use zipnet_link::config::{Config, Derivation, Part};
+use zipnet_link::remembered;
 
 use crate::addresses::default_folder;
-use crate::disk::{Folder, LEGACY_IDS, OWN};
-use crate::read_only;
+use crate::folder::{LEGACY_IDS, OWN, StateFolder};
+
+/// Reads the peer id and group id from a server's database in a state folder, if there is one.
+pub type ReadOwner = fn(&Path) -> Option<(PeerId, GroupId)>;
 
 /// What a state folder says about its node.
 #[derive(Debug, Default)]
@@ -31,11 +32,10 @@ struct Evidence {
 
 impl Evidence {
     /// Files that cannot be read are ignored here; the start reports them.
-    fn of(folder: &Path) -> Self {
+    fn of(folder: &Path, owner: ReadOwner) -> Self {
         let text = |name| fs::read_to_string(folder.join(name)).unwrap_or_default();
-        let database = read_only::open(folder, NODE_FILE).ok().flatten();
         Self {
-            owner: database.and_then(|database| owner(&database).ok().flatten()),
+            owner: owner(folder),
             noted: remembered::entry(&text(OWN)).map(|(peer, _)| peer),
             legacy_ids: text(LEGACY_IDS),
         }
@@ -55,7 +55,7 @@ fn peer_of(secret: &NodeSecret) -> PeerId {
 }
 
 /// Resolves every [`Derivation::Detect`] of a configuration, and returns warnings for the operator. Changes no file.
-pub fn choose(config: &mut Config, environment: &BTreeMap<String, String>) -> Vec<String> {
+pub fn choose(config: &mut Config, environment: &BTreeMap<String, String>, owner: ReadOwner) -> Vec<String> {
     let mut warnings = Vec::new();
     let instance = config.instance.name().to_owned();
     let given = config.state_dir.clone();
@@ -63,7 +63,7 @@ pub fn choose(config: &mut Config, environment: &BTreeMap<String, String>) -> Ve
         Some(folder) => Some(folder.into()),
         None => default_folder(environment, &instance, peer).ok(),
     };
-    let evidence_of = |peer| folder_of(peer).map(|folder| Evidence::of(&folder)).unwrap_or_default();
+    let evidence_of = |peer| folder_of(peer).map(|folder| Evidence::of(&folder, owner)).unwrap_or_default();
     let Some(mut me) = config.secret.as_deref().map(peer_of) else { return warnings };
 
     let mut is_detected = false;
@@ -71,7 +71,9 @@ pub fn choose(config: &mut Config, environment: &BTreeMap<String, String>) -> Ve
         let legacy_peer = peer_of(&legacy);
         let evidence = evidence_of(legacy_peer);
         // Each peer id has a default folder of its own.
-        let used = |peer| folder_of(peer).filter(|folder| given.is_none() && is_used(folder));
+        let used = |peer| {
+            folder_of(peer).filter(|folder| given.is_none() && (is_used(folder) || owner(folder).is_some()))
+        };
         is_detected = match (used(legacy_peer), used(me)) {
             (Some(old), Some(_)) if !evidence.lists(&legacy_peer) => {
                 warnings.push(format!(
@@ -124,7 +126,7 @@ fn take_alternative<S>(derivation: &mut Derivation<S>) -> Option<Arc<S>> {
 
 /// Whether a node has run in this folder. `check` alone leaves none of these files.
 fn is_used(folder: &Path) -> bool {
-    [NODE_FILE, OWN, remembered::FILE, LEGACY_IDS].iter().any(|name| folder.join(name).exists())
+    [OWN, remembered::FILE, LEGACY_IDS].iter().any(|name| folder.join(name).exists())
 }
 
 fn detected(secret: &str, setting: &str) -> String {
@@ -138,7 +140,7 @@ fn detected(secret: &str, setting: &str) -> String {
 ///
 /// # Errors
 /// What the file system says.
-pub fn remember(folder: &Folder, config: &Config) -> io::Result<()> {
+pub fn remember(folder: &StateFolder, config: &Config) -> io::Result<()> {
     let peer = config.secret.as_deref().filter(|_| matches!(config.derivations.node, Derivation::Legacy));
     let group = config.group().filter(|_| matches!(config.derivations.committee, Derivation::Legacy));
     let peer = peer.map(|secret| format!("peer {}\n", peer_of(secret)));

@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt as _;
 
 use zipnet_facts::VARIABLES;
-use zipnet_node::config::{ConfigError, is_hidden, is_plain_name};
+use zipnet_link::config::{ConfigError, is_hidden, is_plain_name};
 
 /// What the names of our variables begin with.
 const PREFIX: &str = "ZIPNET_";

@@ -25,9 +25,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use zipnet_core::id::PeerId;
 use zipnet_core::key::Identity;
 use zipnet_core::time::Time;
-use zipnet_node::gossip::DATAGRAM_BYTES_MAX;
-use zipnet_node::slots::{self, Door, Origin};
-use zipnet_node::world::{Address, Connection, Link, LinkError};
+use zipnet_link::gossip::DATAGRAM_BYTES_MAX;
+use zipnet_link::limits::{self, Origin, PendingHandshakes};
+use zipnet_link::transport::{Address, Connection, Link, LinkError};
 
 mod connection;
 pub mod framing;
@@ -52,9 +52,9 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// The most addresses of one name that are dialled.
 const ADDRESSES_MAX: usize = 8;
 const _: () = assert!(HEAD_START.as_millis() * (ADDRESSES_MAX as u128) < HANDSHAKE_TIMEOUT.as_millis() / 2);
-/// The most connections in all. Whom the node keeps is judged by [`zipnet_node::slots`]; beside those there are some that are just
+/// The most connections in all. Whom the node keeps is judged by [`zipnet_link::limits`]; beside those there are some that are just
 /// coming or going.
-const CONNECTIONS_MAX: usize = 2 * slots::CONNECTIONS_MAX;
+const CONNECTIONS_MAX: usize = 2 * limits::CONNECTIONS_MAX;
 /// From so many unfinished handshakes on, whoever dials must first show that it can be reached at its address.
 const HANDSHAKES_CALM: usize = 64;
 /// The most unfinished handshakes. One that takes long gives way to the next then.
@@ -292,7 +292,7 @@ impl Link for QuicLink {
 
 /// Unfinished handshakes, and what ends them.
 struct Handshakes {
-    door: Door,
+    door: PendingHandshakes,
     running: BTreeMap<u64, AbortHandle>,
     last: u64,
     began: Instant,
@@ -300,7 +300,7 @@ struct Handshakes {
 
 impl Handshakes {
     fn new() -> Self {
-        let door = Door::new(HANDSHAKES_MAX, HANDSHAKES_OF_ONE);
+        let door = PendingHandshakes::new(HANDSHAKES_MAX, HANDSHAKES_OF_ONE);
         Self { door, running: BTreeMap::new(), last: 0, began: Instant::now() }
     }
 

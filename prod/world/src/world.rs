@@ -2,18 +2,19 @@
 
 use core::fmt;
 use core::future::Future;
-use core::num::NonZero;
 use core::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use zipnet_core::checks::Strict;
-use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
 use zipnet_node::config::Config;
 use zipnet_node::event::{Event, Observer};
-use zipnet_node::node::{self, Controls, Exit, Handle};
+use zipnet_node::node::{self, Controls, Exit};
 use zipnet_node::world::{Disk, World};
+pub use zipnet_transport::client::expire_after;
+use zipnet_transport::system;
+pub use zipnet_transport::system::random;
 
 use crate::disk::Folder;
 use crate::network::QuicLink;
@@ -77,26 +78,6 @@ pub fn run(
     Box::pin(node::run(world, Strict, config, controls))
 }
 
-/// Sets the deadline of a message that a client has taken; see [`Handle::expire`]. Call it within a runtime.
-pub fn expire_after(handle: &Handle, request: RequestId, within: Duration) {
-    let handle = handle.clone();
-    drop(tokio::spawn(async move {
-        tokio::time::sleep(within).await;
-        handle.expire(request);
-    }));
-}
-
-/// Fresh secret randomness of the operating system.
-///
-/// # Panics
-/// If there is none: nothing that needs a secret can be done then.
-#[must_use]
-pub fn random() -> [u8; 32] {
-    let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes).expect("an operating system that cannot give random bytes runs no node");
-    bytes
-}
-
 impl<D: Disk> World for RealWorld<D> {
     type Runtime = Runtime;
     type Link = QuicLink;
@@ -111,11 +92,11 @@ impl<D: Disk> World for RealWorld<D> {
     }
 
     fn now(&self) -> Time {
-        Time(u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX))
+        system::time_since(self.started)
     }
 
     fn wall_clock(&self) -> u64 {
-        SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+        system::wall_clock()
     }
 
     fn entropy(&self) -> [u8; 32] {
@@ -127,7 +108,7 @@ impl<D: Disk> World for RealWorld<D> {
     }
 
     fn threads(&self) -> usize {
-        std::thread::available_parallelism().map_or(1, NonZero::get)
+        system::threads()
     }
 }
 

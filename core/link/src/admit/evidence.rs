@@ -1,7 +1,7 @@
 //! Whether a peer has shown what it runs on, where this node asks for it: what is judged when, and what is remembered.
 //!
 //! [`examine`] looks at what costs little: is there evidence, and has its boot key signed this very connection? The
-//! [`Question`] that is left takes a [`Gate`] about a millisecond; a [`Docket`] has those wait for it who matter least.
+//! [`Question`] that is left takes a [`Gate`] about a millisecond; a [`VerificationQueue`] has those wait for it who matter least.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::{PeerId, Role, UniqueId};
 
 use super::ConnectionId;
-use crate::slots::Standing;
+use crate::limits::Standing;
 
 /// So many verdicts are remembered for whoever comes back.
 pub const REMEMBERED_MAX: usize = 4_096;
@@ -235,14 +235,17 @@ impl Subject {
 /// Who waits for a verdict, and which ones are remembered. One is given at a time, so that a crowd of strangers takes at most
 /// one processor from the rounds, and nothing from those who belong here.
 #[derive(Clone, Debug, Default)]
-pub struct Docket {
+pub struct VerificationQueue {
     /// Whoever matters most first.
     waiting: BTreeSet<(Standing, Subject)>,
     /// By the digest of the question.
     remembered: BTreeMap<[u8; 32], Clearance>,
 }
 
-impl Docket {
+/// The earlier name of [`VerificationQueue`].
+pub type Docket = VerificationQueue;
+
+impl VerificationQueue {
     /// Nobody waits.
     #[must_use]
     pub const fn new() -> Self {
@@ -458,15 +461,16 @@ mod tests {
         let question = |byte| Question::new(quote.clone().into(), [byte; 64]);
         let judged = |byte| Judged { question: question(byte), clearance: clearance() };
         let until = clearance().until;
-        let recall = |docket: &Docket, byte, now| docket.recall(&question(byte), now, &Strict).is_some();
-        let mut docket = Docket::new();
-        docket.remember(&judged(1));
-        assert!(recall(&docket, 1, until - 1) && !recall(&docket, 1, until), "it ends");
-        assert!(!recall(&docket, 2, NOW), "the same quote speaks for one process only");
+        let recall =
+            |queue: &VerificationQueue, byte, now| queue.recall(&question(byte), now, &Strict).is_some();
+        let mut queue = VerificationQueue::new();
+        queue.remember(&judged(1));
+        assert!(recall(&queue, 1, until - 1) && !recall(&queue, 1, until), "it ends");
+        assert!(!recall(&queue, 2, NOW), "the same quote speaks for one process only");
         let careless = Weak(&[Check::VerdictsEnd]);
-        let mut remembering = docket.clone();
-        docket.forget(&Strict);
-        assert!(!recall(&docket, 1, NOW), "its release may have been withdrawn");
+        let mut remembering = queue.clone();
+        queue.forget(&Strict);
+        assert!(!recall(&queue, 1, NOW), "its release may have been withdrawn");
         remembering.forget(&careless);
         assert!(
             remembering.recall(&question(1), until, &careless).is_some(),
@@ -475,27 +479,27 @@ mod tests {
         for number in 0..=REMEMBERED_MAX {
             let mut data = [0; 64];
             data[..8].copy_from_slice(&(number as u64).to_be_bytes());
-            docket.remember(&Judged {
+            queue.remember(&Judged {
                 question: Question::new(quote.clone().into(), data),
                 clearance: clearance(),
             });
         }
-        assert!(docket.remembered.len() <= REMEMBERED_MAX);
+        assert!(queue.remembered.len() <= REMEMBERED_MAX);
     }
 
     #[test]
     fn strangers_wait_for_members_and_nobody_waits_twice() {
-        let mut docket = Docket::new();
+        let mut queue = VerificationQueue::new();
         let stranger = |id| Subject::Peer(Standing::Stranger, ConnectionId(id));
         let member = Subject::Peer(Standing::Member, ConnectionId(900));
         for id in 0..200 {
-            docket.enter(stranger(id));
-            docket.enter(stranger(id));
+            queue.enter(stranger(id));
+            queue.enter(stranger(id));
         }
-        docket.enter(member);
-        docket.enter(Subject::Own);
-        assert_eq!([docket.call(), docket.call()], [Some(Subject::Own), Some(member)]);
-        assert_eq!(core::iter::from_fn(|| docket.call()).count(), 200);
+        queue.enter(member);
+        queue.enter(Subject::Own);
+        assert_eq!([queue.call(), queue.call()], [Some(Subject::Own), Some(member)]);
+        assert_eq!(core::iter::from_fn(|| queue.call()).count(), 200);
     }
 
     #[test]

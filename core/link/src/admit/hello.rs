@@ -9,7 +9,7 @@ use zipnet_core::params::RoundParams;
 use zipnet_facts::Refusal;
 
 use crate::frame::Hello;
-use crate::world::Address;
+use crate::transport::Address;
 
 /// What a node compares a hello with, and makes its own of.
 #[derive(Clone, Debug)]

@@ -8,7 +8,7 @@ use zipnet_facts::variable::{INSTANCE, MESSAGE, SERVERS};
 use zipnet_facts::{VARIABLES, Variable};
 
 use super::plain::{is_harmless, is_path, is_plain_name};
-use crate::world::Address;
+use crate::transport::Address;
 
 /// Times below it are warned about.
 pub(super) const TIME_USUAL: Duration = Duration::from_millis(50);

@@ -19,7 +19,7 @@ use super::mistake::{ConfigError, TIME_USUAL, Warning, nearest};
 use super::plain::has_hidden;
 use super::value::{PeerAddress, is_service_link, parse_address, parse_duration, parse_peer_address};
 use super::{ClientPart, Derivation, Derivations, ServerPart};
-use crate::world::Address;
+use crate::transport::Address;
 
 /// The longest time that can be set.
 const TIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);

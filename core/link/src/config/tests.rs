@@ -65,7 +65,7 @@ fn defaults_are_those_of_the_contract() {
     assert_eq!(config.announce_interval, Duration::from_secs(15));
     assert_eq!(config.metrics, None);
     assert_eq!(config.log_filter, "info");
-    assert_eq!(config.strangers_max, slots::STRANGERS_MAX);
+    assert_eq!(config.strangers_max, limits::STRANGERS_MAX);
     let Part::Server(part) = &config.part else { panic!("a server has a server's part") };
     assert_eq!(part.floors, Floors { participants: 1, servers: None });
     assert_eq!(part.round_period, Duration::from_secs(3));

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use zipnet_core::id::PeerId;
 
-use crate::world::Address;
+use crate::transport::{ADDRESS_LEN_MAX, Address};
 
 /// A peer, and where it is reached if that was said.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,9 +96,6 @@ pub fn parse_address(text: &str) -> Option<Address> {
     let fits = text.len() <= ADDRESS_LEN_MAX && port.parse::<u16>().is_ok();
     (port_is_plain && host_is_plain && fits).then(|| Address(text.to_owned()))
 }
-
-/// The longest address: a DNS name has at most 253 characters, but none that is used for servers comes near.
-pub const ADDRESS_LEN_MAX: usize = 200;
 
 /// Whether an address means every interface of the machine.
 #[must_use]

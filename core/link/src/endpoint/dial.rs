@@ -7,7 +7,7 @@ use zipnet_core::time::Time;
 /// The wait after a first failure; doubles up to [`BACKOFF_MAX`].
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
 /// The longest wait between two dials.
-pub(super) const BACKOFF_MAX: Duration = Duration::from_secs(5);
+pub const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// So many doublings lead beyond the longest wait.
 const DOUBLINGS_MAX: u32 = 8;
 

@@ -1,29 +1,31 @@
 //! What this node shows of its platform, and what it makes of what others show.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft_rt::AsyncRuntime;
 use zipnet_core::attestation::{
-    BootKey, Clearance, Clock, Edition, Evidence, Gate, Prover, QUOTE_BYTES_MAX, Rejection,
+    BootKey, Clearance, Clock, Edition, Gate, Prover, QUOTE_BYTES_MAX, Rejection,
 };
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::{PeerId, Role};
 use zipnet_core::time::Time;
 use zipnet_facts::ExitCode;
 
-use super::control::NotTaken;
+use super::Endpoint;
+use super::inbox::LoopEvent;
 use super::written::Written;
-use super::{Exit, Happening, Node};
-use crate::admit::counterparts::Counterparts;
-use crate::admit::evidence::{Docket, Flaw, Judged, Question, Subject, examine, process};
+use crate::admit::evidence::{Flaw, Judged, Question, Subject, VerificationQueue, examine, process};
 use crate::admit::{ConnectionId, Heard, Own, edition};
 use crate::attestation::{Platform, Shows};
 use crate::config::Config;
-use crate::event::{Event, Observer};
+use crate::control::{Exit, NotTaken};
+use crate::driver::Driver;
+use crate::event::Event;
 use crate::frame::Refusal;
-use crate::world::{Disk, World, on_disk};
+use crate::host::{Files, Host, with_files};
 
 /// How long a node that starts waits for its first quote before it talks to anybody. Platforms take about a second.
 const FIRST_QUOTE: Duration = Duration::from_secs(3);
@@ -56,9 +58,7 @@ pub(super) struct Attesting {
     quoting: bool,
     /// When the next one is taken.
     quote_at: Time,
-    pub(super) docket: Docket,
-    /// What those have shown with whom pads are shared.
-    pub(super) counterparts: Counterparts,
+    pub(super) queue: VerificationQueue,
     /// The gate is at work.
     judging: bool,
     /// Rises with each gate: what the last one says is not believed.
@@ -89,18 +89,14 @@ pub(super) enum News {
     /// A gate has judged.
     Judged { subject: Subject, question: Question, gates: u64, result: Result<Judged, Rejection> },
     /// How far manifests and collateral have come is on disk, or not.
-    Kept(Result<(), String>),
+    Kept(io::Result<()>),
 }
 
 impl Attesting {
     /// Draws a boot key and takes the first quote, as far as this node shows anything; looks whether its gate is older than
     /// the one before.
-    pub(super) async fn start<W: Observer>(
-        world: &W,
-        checks: &impl Checks,
-        config: &Config,
-        own: &Own,
-    ) -> Result<Self, Exit> {
+    pub(super) async fn start<H: Host>(host: &H, config: &Config, own: &Own) -> Result<Self, Exit> {
+        let checks = host.checks();
         let failed = |reason: String| Exit { code: ExitCode::Config, reason: format!("failed to {reason}") };
         let Config { attestation: config, wanted, .. } = config;
         let lacks_quotes = wanted.quotes && !matches!(config.shows, Shows::Quotes(_));
@@ -112,18 +108,17 @@ impl Attesting {
         }
         let (mut seen, mut kept) = (Edition::default(), Written::default());
         if let Some(gate) = &config.gate {
-            seen = load(world).await;
+            seen = load(host).await;
             kept = Written::new(seen.clone());
             edition::follow(&mut seen, &gate.edition(), checks).map_err(|older| failed(older.to_string()))?;
         }
         let mut attesting = Self {
             boot: None,
             quote: None,
-            quoted_at: world.now(),
+            quoted_at: host.now(),
             quoting: false,
-            quote_at: world.now(),
-            docket: Docket::new(),
-            counterparts: Counterparts::default(),
+            quote_at: host.now(),
+            queue: VerificationQueue::new(),
             judging: false,
             gates: 0,
             seen,
@@ -137,26 +132,26 @@ impl Attesting {
         };
         match &config.shows {
             Shows::Unasked => {}
-            Shows::Nothing => world.observe(Event::Warned(NOTHING_SHOWN.to_owned())),
+            Shows::Nothing => host.observe(Event::Warned(NOTHING_SHOWN.to_owned())),
             Shows::Quotes(platform) => {
-                let boot = BootKey::from_seed(&world.entropy());
+                let boot = BootKey::from_seed(&host.entropy());
                 let data = process(&own.instance, &own.peer, &boot.public(), checks);
                 attesting.boot = Some(boot);
-                let quote = quote::<W>(&**platform, data, FIRST_QUOTE).await;
-                attesting.quoted(world, quote);
+                let quote = quote::<H>(&**platform, data, FIRST_QUOTE).await;
+                attesting.quoted(host, quote);
             }
         }
         Ok(attesting)
     }
 
     /// The platform has made a quote, or not. The last one stays in use until there is another.
-    fn quoted<W: Observer>(&mut self, world: &W, quote: Result<Vec<u8>, String>) {
+    fn quoted<H: Host>(&mut self, host: &H, quote: Result<Vec<u8>, String>) {
         self.quoting = false;
         let wait = match quote {
             Ok(quote) => {
-                (self.quote, self.quoted_at) = (Some(quote.into()), world.now());
+                (self.quote, self.quoted_at) = (Some(quote.into()), host.now());
                 self.no_quote = None;
-                self.docket.enter(Subject::Own);
+                self.queue.enter(Subject::Own);
                 QUOTE_REFRESH
             }
             Err(reason) => {
@@ -166,13 +161,13 @@ impl Attesting {
                     if self.quote.is_some() { "the previous one" } else { "none, and refuse this node" }
                 );
                 if self.no_quote.as_ref() != Some(&text) {
-                    world.observe(Event::Warned(text.clone()));
+                    host.observe(Event::Warned(text.clone()));
                 }
                 self.no_quote = Some(text);
                 QUOTE_RETRY
             }
         };
-        self.quote_at = world.now().after(wait);
+        self.quote_at = host.now().after(wait);
     }
 }
 
@@ -207,13 +202,13 @@ pub(super) const NOTHING_SHOWN: &str = "attestation none: this node presents no 
      committees that require it refuse this node";
 
 /// Has the platform make a quote, for as long as that may take.
-async fn quote<W: World>(
+async fn quote<H: Host>(
     platform: &dyn Platform,
     data: [u8; 64],
     timeout: Duration,
 ) -> Result<Vec<u8>, String> {
     let late = |_| Err(format!("get a quote: the platform has not answered for {} s", timeout.as_secs()));
-    let quote = W::Runtime::timeout(timeout, platform.quote(data)).await.unwrap_or_else(late)?;
+    let quote = H::Runtime::timeout(timeout, platform.quote(data)).await.unwrap_or_else(late)?;
     let len = quote.len();
     if (1..=QUOTE_BYTES_MAX).contains(&len) {
         Ok(quote)
@@ -223,10 +218,9 @@ async fn quote<W: World>(
 }
 
 /// How far manifests and collateral had come when an earlier process ended.
-async fn load<W: Observer>(world: &W) -> Edition {
-    let read = on_disk::<W, _>(world.disk().clone(), |disk| disk.read(edition::FILE)).await;
-    let read = read.and_then(|text| text.map_err(|error| error.to_string()));
-    let damaged = || "it is damaged".to_owned();
+async fn load<H: Host>(host: &H) -> Edition {
+    let read = with_files::<H::Runtime, _, _>(host.files(), |files| files.read(edition::FILE)).await;
+    let damaged = || io::Error::new(io::ErrorKind::InvalidData, "it is damaged");
     let read = read.and_then(|text| {
         text.map_or(Ok(Edition::default()), |text| edition::read(&text).ok_or_else(damaged))
     });
@@ -236,16 +230,16 @@ async fn load<W: Observer>(world: &W) -> Edition {
              it has seen before",
             edition::FILE
         );
-        world.observe(Event::Warned(text));
+        host.observe(Event::Warned(text));
         Edition::default()
     })
 }
 
-impl<W: Observer, C: Checks> Node<W, C> {
+impl<H: Host> Endpoint<H> {
     /// By which verdicts end, in seconds since 1970: a clock that is set back is not believed further than to the newest signed
     /// date.
     pub(super) fn wall(&self) -> u64 {
-        self.world.wall_clock().max(self.attesting.seen.newest)
+        self.host.wall_clock().max(self.attesting.seen.newest)
     }
 
     /// What this node shows on a connection.
@@ -256,36 +250,37 @@ impl<W: Observer, C: Checks> Node<W, C> {
     }
 
     /// Looks at what a peer has shown, and has it judged if it is asked for.
-    pub(super) fn examine(&mut self, id: ConnectionId, peer: PeerId, exporter: &[u8; 32], mut heard: Heard) {
+    pub(super) fn examine(
+        &mut self,
+        driver: &mut dyn Driver<H>,
+        id: ConnectionId,
+        peer: PeerId,
+        exporter: &[u8; 32],
+        mut heard: Heard,
+    ) {
         let shown = heard.take_evidence();
         let role = heard.hello().role;
         let prover = Prover { exporter, role, peer: &peer, verifier: &self.own.peer };
         let asks = self.config.attestation.asks();
-        let examined = examine(shown.as_deref(), asks, &prover, &self.own.instance, &self.checks);
-        if self.own.role == Role::Aggregator
-            && let Some(entry) = self.links.get_mut(id)
-        {
-            // Others may ask for it, whatever this node does.
-            entry.quote = match &examined {
-                Ok(Some(question)) => Some(Arc::clone(question.quote())),
-                _ => shown.and_then(|shown| Some(Evidence::decode(&shown)?.quote.into())),
-            };
+        let examined = examine(shown.as_deref(), asks, &prover, &self.own.instance, self.host.checks());
+        if let Some(entry) = self.links.get_mut(id) {
+            driver.examined(entry, shown.as_deref(), examined.as_ref().ok().and_then(Option::as_ref));
         }
         match examined {
-            Ok(None) => self.admit_peer(id, peer, heard, None),
+            Ok(None) => self.admit_peer(driver, id, peer, heard, None),
             Ok(Some(question)) => {
-                let known = self.attesting.docket.recall(&question, self.wall(), &self.checks);
+                let known = self.attesting.queue.recall(&question, self.wall(), self.host.checks());
                 if known.is_some() {
-                    return self.admit_peer(id, peer, heard, known);
+                    return self.admit_peer(driver, id, peer, heard, known);
                 }
-                let standing = self.standing(&peer, role);
+                let standing = self.standing(driver, &peer, role);
                 if let Some(entry) = self.links.get_mut(id) {
                     entry.examine(heard, question);
                 }
-                self.attesting.docket.enter(Subject::Peer(standing, id));
+                self.attesting.queue.enter(Subject::Peer(standing, id));
                 self.judge_next();
             }
-            Err(flaw) => self.reject(id, peer, role, flaw.into()),
+            Err(flaw) => self.reject(driver, id, peer, role, flaw.into()),
         }
     }
 
@@ -293,18 +288,18 @@ impl<W: Observer, C: Checks> Node<W, C> {
     pub(super) fn judge_next(&mut self) {
         let Some(gate) = self.config.attestation.gate.clone() else { return };
         while !self.attesting.judging
-            && let Some(subject) = self.attesting.docket.call()
+            && let Some(subject) = self.attesting.queue.call()
         {
             // Whoever has gone needs no verdict.
             let Some(question) = self.question(subject) else { continue };
             self.attesting.judging = true;
-            let clock = Clock { now: self.world.wall_clock(), floor: self.attesting.seen.newest };
+            let clock = Clock { now: self.host.wall_clock(), floor: self.attesting.seen.newest };
             let (gate, gates) = (Arc::clone(&gate), self.attesting.gates);
             let asked = question.clone();
-            self.meanwhile(async move {
-                let result = W::Runtime::spawn_blocking(move || question.judge(&*gate, clock)).await;
+            self.spawn(async move {
+                let result = H::Runtime::spawn_blocking(move || question.judge(&*gate, clock)).await;
                 let result = result.unwrap_or_else(|_| Err(Flaw::Unjudged.into()));
-                Happening::Evidence(News::Judged { subject, question: asked, gates, result })
+                LoopEvent::Evidence(News::Judged { subject, question: asked, gates, result })
             });
         }
     }
@@ -313,30 +308,30 @@ impl<W: Observer, C: Checks> Node<W, C> {
         match subject {
             Subject::Own => {
                 let public = self.attesting.boot.as_ref()?.public();
-                let data = process(&self.own.instance, &self.own.peer, &public, &self.checks);
+                let data = process(&self.own.instance, &self.own.peer, &public, self.host.checks());
                 Some(Question::new(self.attesting.quote.clone()?, data))
             }
             Subject::Peer(_, id) => self.links.get(id)?.question().cloned(),
-            Subject::Counterpart(peer) => self.attesting.counterparts.question(&peer),
+            Subject::Counterpart(peer) => self.counterparts.question(&peer),
         }
     }
 
-    pub(super) fn evidence_news(&mut self, news: News) {
+    pub(super) fn evidence_news(&mut self, driver: &mut dyn Driver<H>, news: News) {
         match news {
             News::Quoted(quote) => {
                 if let Ok(quote) = &quote {
                     let aggregators = self.links.of_role(Role::Aggregator);
                     aggregators.into_iter().for_each(|id| self.show_quote(id, quote));
                 }
-                self.attesting.quoted(&self.world, quote);
+                self.attesting.quoted(&self.host, quote);
             }
             News::Judged { subject, question, gates, result } => {
                 self.attesting.judging = false;
                 match subject {
-                    _ if gates != self.attesting.gates => self.attesting.docket.enter(subject),
+                    _ if gates != self.attesting.gates => self.attesting.queue.enter(subject),
                     Subject::Own => self.own_judged(result),
-                    Subject::Peer(_, id) => self.peer_judged(id, result),
-                    Subject::Counterpart(peer) => self.counterpart_judged(peer, &question, result),
+                    Subject::Peer(_, id) => self.peer_judged(driver, id, result),
+                    Subject::Counterpart(peer) => self.counterpart_judged(driver, peer, &question, result),
                 }
             }
             News::Kept(result) => {
@@ -346,7 +341,7 @@ impl<W: Observer, C: Checks> Node<W, C> {
                         "failed to save which release manifest and collateral this node has seen: \
                          {reason}; check the disk of the state folder"
                     );
-                    self.world.observe(Event::Warned(text));
+                    self.host.observe(Event::Warned(text));
                 }
             }
         }
@@ -361,79 +356,93 @@ impl<W: Observer, C: Checks> Node<W, C> {
             let text = format!(
                 "this node's own evidence is refused by its own manifest and collateral: {rejection}"
             );
-            self.world.observe(Event::Warned(text));
+            self.host.observe(Event::Warned(text));
         }
         self.attesting.own = Some(own);
     }
 
-    fn peer_judged(&mut self, id: ConnectionId, result: Result<Judged, Rejection>) {
+    fn peer_judged(
+        &mut self,
+        driver: &mut dyn Driver<H>,
+        id: ConnectionId,
+        result: Result<Judged, Rejection>,
+    ) {
         let Some(entry) = self.links.get_mut(id) else { return };
         let (peer, Some(role)) = (entry.peer, entry.role()) else { return };
         match result {
             Ok(judged) => {
-                self.attesting.docket.remember(&judged);
+                self.attesting.queue.remember(&judged);
                 let clearance = judged.clearance().clone();
                 if let Some((heard, judged)) = entry.judged(judged) {
-                    self.world.observe(Event::EvidenceAdmitted { peer, role, clearance });
-                    self.admit_peer(id, peer, heard, Some(judged));
+                    self.host.observe(Event::EvidenceAdmitted { peer, role, clearance });
+                    self.admit_peer(driver, id, peer, heard, Some(judged));
                 }
             }
-            Err(rejection) => self.reject(id, peer, role, rejection),
+            Err(rejection) => self.reject(driver, id, peer, role, rejection),
         }
     }
 
     /// What a peer has shown will not do, or will not do any more.
-    fn reject(&mut self, id: ConnectionId, peer: PeerId, role: Role, mut rejection: Rejection) {
+    fn reject(
+        &mut self,
+        driver: &mut dyn Driver<H>,
+        id: ConnectionId,
+        peer: PeerId,
+        role: Role,
+        mut rejection: Rejection,
+    ) {
         if role == Role::Client {
             rejection = rejection.of_client();
         }
-        self.world.observe(Event::EvidenceRejected { peer, rejection: rejection.clone() });
+        self.host.observe(Event::EvidenceRejected { peer, rejection: rejection.clone() });
         let rejected = &mut self.attesting.rejected;
         let has_room = rejected.len() < REJECTED_MAX || self.members.contains(&peer);
         if role == Role::Server && (has_room || rejected.contains_key(&peer)) {
-            rejected.insert(peer, (rejection, self.world.now()));
+            rejected.insert(peer, (rejection, self.host.now()));
         }
-        self.refuse(id, peer, Refusal::Attestation);
+        self.refuse(driver, id, peer, Refusal::Attestation);
     }
 
     /// Judges by another manifest or other collateral from now on, and whoever is linked anew.
-    pub(super) fn judge_by(&mut self, gate: Arc<dyn Gate>) -> Result<(), NotTaken> {
+    pub(super) fn judge_by(&mut self, driver: &dyn Driver<H>, gate: Arc<dyn Gate>) -> Result<(), NotTaken> {
         if self.config.attestation.gate.is_none() {
             return Err(NotTaken::NoGate);
         }
-        edition::follow(&mut self.attesting.seen, &gate.edition(), &self.checks).map_err(NotTaken::Older)?;
+        edition::follow(&mut self.attesting.seen, &gate.edition(), self.host.checks())
+            .map_err(NotTaken::Older)?;
         self.config.attestation.gate = Some(gate);
         self.attesting.gates = self.attesting.gates.wrapping_add(1);
-        self.attesting.docket.forget(&self.checks);
-        self.attesting.docket.enter(Subject::Own);
-        if self.checks.enforce(Check::VerdictsEnd) {
+        self.attesting.queue.forget(self.host.checks());
+        self.attesting.queue.enter(Subject::Own);
+        if self.host.checks().enforce(Check::VerdictsEnd) {
             let admitted =
                 self.links.iter().filter_map(|(id, entry)| Some((id, entry.peer, entry.hello()?.role)));
             let admitted: Vec<_> = admitted.collect();
             for (id, peer, role) in admitted {
-                self.attesting.docket.enter(Subject::Peer(self.standing(&peer, role), id));
+                self.attesting.queue.enter(Subject::Peer(self.standing(driver, &peer, role), id));
             }
-            let counterparts = self.attesting.counterparts.shown();
-            counterparts.for_each(|peer| self.attesting.docket.enter(Subject::Counterpart(peer)));
+            let counterparts = self.counterparts.shown();
+            counterparts.for_each(|peer| self.attesting.queue.enter(Subject::Counterpart(peer)));
         }
         self.judge_next();
         Ok(())
     }
 
     /// Takes quotes in time, parts from whose verdict has ended, and says so before.
-    pub(super) fn look_after_evidence(&mut self, now: Time) {
+    pub(super) fn review_evidence(&mut self, driver: &mut dyn Driver<H>, now: Time) {
         self.take_quote(now);
         if self.config.attestation.gate.is_none() {
             return;
         }
         let wall = self.wall();
         let over = self.links.iter().filter_map(|(id, entry)| {
-            let judged = entry.admitted()?.judged().filter(|judged| !judged.holds(wall, &self.checks))?;
+            let judged =
+                entry.admitted()?.judged().filter(|judged| !judged.holds(wall, self.host.checks()))?;
             Some((id, entry.peer, entry.role()?, judged.clearance().then.clone()))
         });
         let over: Vec<_> = over.collect();
         for (id, peer, role, then) in over {
-            self.reject(id, peer, role, then);
+            self.reject(driver, id, peer, role, then);
         }
         self.attesting.rejected.retain(|_, (_, at)| now.since(*at) < REJECTED_NOTED);
         self.announce_ends(wall);
@@ -449,11 +458,11 @@ impl<W: Observer, C: Checks> Node<W, C> {
         if self.attesting.quoting || now < self.attesting.quote_at {
             return;
         }
-        let data = process(&self.own.instance, &self.own.peer, &boot.public(), &self.checks);
+        let data = process(&self.own.instance, &self.own.peer, &boot.public(), self.host.checks());
         let platform = Arc::clone(platform);
         self.attesting.quoting = true;
-        self.meanwhile(async move {
-            Happening::Evidence(News::Quoted(quote::<W>(&*platform, data, QUOTE_TIMEOUT).await))
+        self.spawn(async move {
+            LoopEvent::Evidence(News::Quoted(quote::<H>(&*platform, data, QUOTE_TIMEOUT).await))
         });
     }
 
@@ -509,11 +518,11 @@ impl<W: Observer, C: Checks> Node<W, C> {
         self.attesting.announced.extend(news.keys());
         self.attesting.ending = ending;
         for text in news.into_values() {
-            self.world.observe(Event::Warned(text));
+            self.host.observe(Event::Warned(text));
         }
         if self.attesting.ending_nodes != ending_nodes {
             self.attesting.ending_nodes.clone_from(&ending_nodes);
-            self.world.observe(Event::EvidenceEnding(ending_nodes));
+            self.host.observe(Event::EvidenceEnding(ending_nodes));
         }
     }
 
@@ -522,11 +531,8 @@ impl<W: Observer, C: Checks> Node<W, C> {
         if !self.attesting.kept.begin(&self.attesting.seen) {
             return;
         }
-        let (disk, text) = (self.world.disk().clone(), edition::text(&self.attesting.seen));
-        self.meanwhile(async move {
-            let written = on_disk::<W, _>(disk, move |disk| disk.write(edition::FILE, &text)).await;
-            let result = written.and_then(|written| written.map_err(|error| error.to_string()));
-            Happening::Evidence(News::Kept(result))
+        self.save(edition::FILE, edition::text(&self.attesting.seen), |saved| {
+            LoopEvent::Evidence(News::Kept(saved))
         });
     }
 }

@@ -1,38 +1,39 @@
-//! The connections of one node: which of them are links, and where consensus finds them.
+//! The connections of one node: which of them are links.
 //!
 //! A connection becomes a *link* once both ends use it: each has accepted the other's hello, decided that this is the
 //! connection for the peer ([`crate::admit::Duplicates`]), and said so with a welcome. There is at most one link per peer.
 
 use core::mem;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use zipnet_core::id::{LogId, PeerId, RaftId, Role, StoreId};
+use zipnet_core::id::{LogId, PeerId, Role};
 use zipnet_core::time::Time;
 
 use crate::admit::evidence::{Judged, Question};
 use crate::admit::{Admitted, ConnectionId, Heard};
-use crate::consensus::Transport;
 use crate::frame::{Farewell, Frame, Hello, Stage};
-use crate::slots::Slots;
-use crate::world::{Channel, Connection, LinkError};
+use crate::limits::ConnectionLimits;
+use crate::transport::{Channel, Connection};
 
 /// How long the hellos of a connection may take.
 pub(super) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One connection.
 #[derive(Debug)]
-pub(super) struct Entry<N> {
-    pub(super) connection: N,
-    pub(super) peer: PeerId,
+pub struct Entry<N> {
+    /// The transport's handle.
+    pub connection: N,
+    /// The other end.
+    pub peer: PeerId,
     pub(super) opened: Time,
     /// The log of this end as its hello named it.
-    pub(super) said: Option<LogId>,
+    pub said: Option<LogId>,
     pub(super) farewell: Option<Farewell>,
     /// What the peer has shown an aggregator, for those with whom it shares pads.
-    pub(super) quote: Option<Arc<[u8]>>,
+    pub quote: Option<Arc<[u8]>>,
     progress: Progress,
     /// The other end uses this connection, as it has said.
     welcomed: bool,
@@ -46,28 +47,19 @@ enum Progress {
     Refused,
     Waiting(Admitted),
     Used(Admitted),
-    Linked(Admitted, Told),
-}
-
-/// What the other end of a link says of its surroundings.
-#[derive(Debug, Default)]
-pub(super) struct Told {
-    /// The voters in its log, as it named them last, and the entry since which they are.
-    pub(super) named: Option<(u64, BTreeSet<RaftId>)>,
-    /// The servers that it is linked with.
-    pub(super) reach: BTreeSet<PeerId>,
+    Linked(Admitted),
 }
 
 impl<N> Entry<N> {
     /// How far this connection is.
-    pub(super) const fn stage(&self) -> Stage {
+    pub const fn stage(&self) -> Stage {
         match self.progress {
             Progress::Fresh => Stage::Fresh,
             Progress::Examined(..) => Stage::Examined,
             Progress::Refused => Stage::Refused,
             Progress::Waiting(_) => Stage::Waiting,
             Progress::Used(_) => Stage::Used,
-            Progress::Linked(..) => Stage::Linked,
+            Progress::Linked(_) => Stage::Linked,
         }
     }
 
@@ -80,7 +72,7 @@ impl<N> Entry<N> {
     pub(super) const fn admitted(&self) -> Option<&Admitted> {
         match &self.progress {
             Progress::Fresh | Progress::Examined(..) | Progress::Refused => None,
-            Progress::Waiting(admitted) | Progress::Used(admitted) | Progress::Linked(admitted, _) => {
+            Progress::Waiting(admitted) | Progress::Used(admitted) | Progress::Linked(admitted) => {
                 Some(admitted)
             }
         }
@@ -95,22 +87,10 @@ impl<N> Entry<N> {
     }
 
     /// What the other end says that it is, once that was heard.
-    pub(super) fn role(&self) -> Option<Role> {
+    pub fn role(&self) -> Option<Role> {
         match &self.progress {
             Progress::Examined(heard, _) => Some(heard.hello().role),
             _ => self.hello().map(|hello| hello.role),
-        }
-    }
-
-    /// What the other end of a link said that it is, and where to note what it tells.
-    pub(super) const fn told_mut(&mut self) -> Option<(&Hello, &mut Told)> {
-        match &mut self.progress {
-            Progress::Linked(admitted, told) => Some((admitted.hello(), told)),
-            Progress::Fresh
-            | Progress::Examined(..)
-            | Progress::Refused
-            | Progress::Waiting(_)
-            | Progress::Used(_) => None,
         }
     }
 
@@ -125,7 +105,7 @@ impl<N> Entry<N> {
             Progress::Examined(heard, _) => return Some((heard, judged)),
             progress => self.progress = progress,
         }
-        if let Progress::Waiting(admitted) | Progress::Used(admitted) | Progress::Linked(admitted, _) =
+        if let Progress::Waiting(admitted) | Progress::Used(admitted) | Progress::Linked(admitted) =
             &mut self.progress
         {
             admitted.renew(judged);
@@ -146,7 +126,7 @@ impl<N> Entry<N> {
     /// This end uses the connection for the peer from now on.
     pub(super) fn take_up(&mut self) {
         self.progress = match mem::replace(&mut self.progress, Progress::Fresh) {
-            Progress::Waiting(admitted) if self.welcomed => Progress::Linked(admitted, Told::default()),
+            Progress::Waiting(admitted) if self.welcomed => Progress::Linked(admitted),
             Progress::Waiting(admitted) => Progress::Used(admitted),
             progress => progress,
         };
@@ -156,76 +136,47 @@ impl<N> Entry<N> {
     pub(super) fn welcome(&mut self) {
         self.welcomed = true;
         self.progress = match mem::replace(&mut self.progress, Progress::Fresh) {
-            Progress::Used(admitted) => Progress::Linked(admitted, Told::default()),
+            Progress::Used(admitted) => Progress::Linked(admitted),
             progress => progress,
         };
     }
 }
 
-/// A link, to be looked at.
-pub(super) struct Linked<'a, N> {
-    pub(super) id: ConnectionId,
-    pub(super) entry: &'a Entry<N>,
-    pub(super) hello: &'a Hello,
-    pub(super) told: &'a Told,
+/// A link, borrowed.
+#[derive(Debug)]
+#[expect(missing_docs, reason = "the types say what the fields are")]
+pub struct Linked<'a, N> {
+    pub id: ConnectionId,
+    pub entry: &'a Entry<N>,
+    pub hello: &'a Hello,
 }
 
 /// A link that is gone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Gone {
-    pub(super) peer: PeerId,
-    pub(super) role: Role,
-    /// The disk that it ran with, if it is a server.
-    pub(super) store: Option<StoreId>,
-    pub(super) farewell: Option<Farewell>,
-}
-
-/// Where consensus finds the links of servers.
-#[derive(Debug)]
-pub(super) struct Routes<N>(Arc<Mutex<BTreeMap<RaftId, N>>>);
-
-impl<N> Clone for Routes<N> {
-    fn clone(&self) -> Self {
-        Self(Arc::clone(&self.0))
-    }
-}
-
-impl<N> Routes<N> {
-    fn with<T>(&self, act: impl FnOnce(&mut BTreeMap<RaftId, N>) -> T) -> T {
-        act(&mut self.0.lock().expect("nobody panics while holding the lock"))
-    }
-}
-
-impl<N: Connection> Transport for Routes<N> {
-    fn send(&self, to: RaftId, channel: Channel, message: Bytes) -> Result<(), LinkError> {
-        self.with(|routes| routes.get(&to).ok_or(LinkError::Unreachable)?.send(channel, message))
-    }
+pub struct Gone {
+    /// The other end.
+    pub peer: PeerId,
+    /// Its role.
+    pub role: Role,
+    /// The close reason that it gave, if any.
+    pub farewell: Option<Farewell>,
+    /// See [`Entry::quote`].
+    pub quote: Option<Arc<[u8]>>,
 }
 
 /// All connections.
 #[derive(Debug)]
-pub(super) struct Links<N> {
+pub struct Links<N> {
     entries: BTreeMap<ConnectionId, Entry<N>>,
     links: BTreeMap<PeerId, ConnectionId>,
-    routes: Routes<N>,
-    /// Of peers that are linked no more, and as what they were.
-    quotes: BTreeMap<PeerId, (Role, Arc<[u8]>)>,
     /// Of the connections that others opened.
-    pub(super) slots: Slots,
+    pub(super) limits: ConnectionLimits,
     last: u64,
 }
 
 impl<N: Connection> Links<N> {
-    pub(super) fn new(slots: Slots) -> Self {
-        let routes = Routes(Arc::new(Mutex::new(BTreeMap::new())));
-        Self {
-            entries: BTreeMap::new(),
-            links: BTreeMap::new(),
-            routes,
-            quotes: BTreeMap::new(),
-            slots,
-            last: 0,
-        }
+    pub(super) fn new(limits: ConnectionLimits) -> Self {
+        Self { entries: BTreeMap::new(), links: BTreeMap::new(), limits, last: 0 }
     }
 
     /// What holds between any two happenings.
@@ -235,10 +186,6 @@ impl<N: Connection> Links<N> {
         assert!(newest <= self.last, "a number will be given twice");
     }
 
-    pub(super) fn routes(&self) -> Routes<N> {
-        self.routes.clone()
-    }
-
     /// The number of the next connection.
     pub(super) fn number(&mut self) -> ConnectionId {
         self.last = self.last.checked_add(1).expect("64 bits of connections do not run out");
@@ -246,7 +193,7 @@ impl<N: Connection> Links<N> {
     }
 
     /// Takes a connection that was just opened.
-    pub(super) fn add(&mut self, now: Time, id: ConnectionId, connection: N) {
+    pub(super) fn add(&mut self, now: Time, id: ConnectionId, connection: N, said: Option<LogId>) {
         let peer = connection.peer();
         self.entries.insert(
             id,
@@ -254,7 +201,7 @@ impl<N: Connection> Links<N> {
                 connection,
                 peer,
                 opened: now,
-                said: None,
+                said,
                 farewell: None,
                 quote: None,
                 progress: Progress::Fresh,
@@ -263,35 +210,48 @@ impl<N: Connection> Links<N> {
         );
     }
 
-    pub(super) fn get(&self, id: ConnectionId) -> Option<&Entry<N>> {
+    /// A connection by its id.
+    pub fn get(&self, id: ConnectionId) -> Option<&Entry<N>> {
         self.entries.get(&id)
     }
 
-    pub(super) fn get_mut(&mut self, id: ConnectionId) -> Option<&mut Entry<N>> {
+    /// Like [`Links::get`].
+    pub fn get_mut(&mut self, id: ConnectionId) -> Option<&mut Entry<N>> {
         self.entries.get_mut(&id)
     }
 
-    pub(super) fn is_linked(&self, peer: &PeerId) -> bool {
+    /// The link with a peer.
+    pub fn link(&self, peer: &PeerId) -> Option<&Entry<N>> {
+        self.entries.get(self.links.get(peer)?)
+    }
+
+    /// Whether there is a link with this peer.
+    pub fn is_linked(&self, peer: &PeerId) -> bool {
         self.links.contains_key(peer)
     }
 
     /// Whether any connection with this peer exists, be it a link or not yet.
-    pub(super) fn is_connected(&self, peer: &PeerId) -> bool {
+    pub fn is_connected(&self, peer: &PeerId) -> bool {
         self.entries.values().any(|entry| entry.peer == *peer)
     }
 
     /// Every linked peer with its hello, in PeerId order.
-    pub(super) fn linked(&self) -> impl Iterator<Item = (&PeerId, &Hello)> {
+    pub fn linked(&self) -> impl Iterator<Item = (&PeerId, &Hello)> {
         self.links.iter().filter_map(|(peer, id)| Some((peer, self.entries.get(id)?.hello()?)))
     }
 
     /// The hello of a linked peer.
-    pub(super) fn hello(&self, peer: &PeerId) -> Option<&Hello> {
-        self.entries.get(self.links.get(peer)?)?.hello()
+    pub fn hello(&self, peer: &PeerId) -> Option<&Hello> {
+        self.link(peer)?.hello()
+    }
+
+    /// The linked peers of a role, in PeerId order.
+    pub fn peers(&self, role: Role) -> impl Iterator<Item = PeerId> {
+        self.linked().filter(move |(_, hello)| hello.role == role).map(|(peer, _)| *peer)
     }
 
     /// The links with peers of a role.
-    pub(super) fn of_role(&self, role: Role) -> Vec<ConnectionId> {
+    pub fn of_role(&self, role: Role) -> Vec<ConnectionId> {
         let is = |id: &&ConnectionId| {
             let hello = self.entries.get(id).and_then(Entry::hello);
             hello.is_some_and(|hello| hello.role == role)
@@ -300,11 +260,11 @@ impl<N: Connection> Links<N> {
     }
 
     /// Every link, in PeerId order.
-    pub(super) fn linked_entries(&self) -> impl Iterator<Item = Linked<'_, N>> {
+    pub fn linked_entries(&self) -> impl Iterator<Item = Linked<'_, N>> {
         self.links.values().filter_map(|id| {
             let entry = self.entries.get(id)?;
-            let Progress::Linked(admitted, told) = &entry.progress else { return None };
-            Some(Linked { id: *id, entry, hello: admitted.hello(), told })
+            let Progress::Linked(admitted) = &entry.progress else { return None };
+            Some(Linked { id: *id, entry, hello: admitted.hello() })
         })
     }
 
@@ -322,13 +282,9 @@ impl<N: Connection> Links<N> {
     /// Makes a connection the link of its peer if both ends use it. Says who it is, and what.
     pub(super) fn establish(&mut self, id: ConnectionId) -> Option<(PeerId, Role)> {
         let entry = self.entries.get(&id)?;
-        let Progress::Linked(admitted, _) = &entry.progress else { return None };
+        let Progress::Linked(admitted) = &entry.progress else { return None };
         let hello = admitted.hello();
         let (peer, role) = (entry.peer, hello.role);
-        if let (Role::Server, Some(store)) = (role, hello.store) {
-            let connection = entry.connection.clone();
-            self.routes.with(|routes| routes.insert(RaftId { peer, store }, connection));
-        }
         (self.links.insert(peer, id) != Some(id)).then_some((peer, role))
     }
 
@@ -338,20 +294,14 @@ impl<N: Connection> Links<N> {
             self.send(id, &Frame::Goodbye { reason });
         }
         let entry = self.entries.remove(&id)?;
-        self.slots.leave(id);
+        self.limits.leave(id);
         entry.connection.close(0);
         if self.links.get(&entry.peer) != Some(&id) {
             return None;
         }
         self.links.remove(&entry.peer);
         let hello = entry.hello()?;
-        if let Some(quote) = &entry.quote {
-            self.quotes.insert(entry.peer, (hello.role, Arc::clone(quote)));
-        }
-        if let Some(store) = hello.store {
-            self.routes.with(|routes| routes.remove(&RaftId { peer: entry.peer, store }));
-        }
-        Some(Gone { peer: entry.peer, role: hello.role, store: hello.store, farewell: entry.farewell })
+        Some(Gone { peer: entry.peer, role: hello.role, farewell: entry.farewell, quote: entry.quote })
     }
 
     /// Closes everything with a goodbye.
@@ -363,32 +313,20 @@ impl<N: Connection> Links<N> {
     }
 
     /// Sends a frame on a connection. One that is gone or full says so through its reader, or repeats itself.
-    pub(super) fn send(&self, id: ConnectionId, frame: &Frame) {
+    pub fn send(&self, id: ConnectionId, frame: &Frame) {
         if let Some(entry) = self.entries.get(&id) {
             entry.connection.send(Channel::Control, frame.encode().into()).unwrap_or_default();
         }
     }
 
-    /// What a peer has shown this aggregator last, and as what.
-    pub(super) fn quote(&self, peer: &PeerId) -> Option<(Role, &Arc<[u8]>)> {
-        let link = self.links.get(peer).and_then(|id| self.entries.get(id));
-        let linked = link.and_then(|entry| Some((entry.role()?, entry.quote.as_ref()?)));
-        linked.or_else(|| self.quotes.get(peer).map(|(role, quote)| (*role, quote)))
-    }
-
-    /// Forgets the quotes of all others that are linked no more.
-    pub(super) fn keep_quotes(&mut self, is_kept: impl Fn(&PeerId) -> bool) {
-        self.quotes.retain(|peer, _| is_kept(peer) && !self.links.contains_key(peer));
-    }
-
     /// Sends a frame to a linked peer.
-    pub(super) fn send_frame(&self, peer: &PeerId, frame: &Frame) {
+    pub fn send_frame(&self, peer: &PeerId, frame: &Frame) {
         self.send_to(peer, Channel::Control, frame.encode().into());
     }
 
     /// Sends a message to a linked peer; what is lost is repeated by whoever wanted it sent.
-    pub(super) fn send_to(&self, peer: &PeerId, channel: Channel, message: Bytes) {
-        if let Some(entry) = self.links.get(peer).and_then(|id| self.entries.get(id)) {
+    pub fn send_to(&self, peer: &PeerId, channel: Channel, message: Bytes) {
+        if let Some(entry) = self.link(peer) {
             entry.connection.send(channel, message).unwrap_or_default();
         }
     }

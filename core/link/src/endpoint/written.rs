@@ -2,7 +2,7 @@
 
 /// What such a file holds. There is one write at a time, and only of what has changed.
 #[derive(Debug, Default)]
-pub(super) struct Written<T> {
+pub struct Written<T> {
     /// On disk, or about to be.
     value: T,
     is_under_way: bool,
@@ -10,16 +10,17 @@ pub(super) struct Written<T> {
 
 impl<T: Clone + Default + PartialEq> Written<T> {
     /// The file holds this.
-    pub(super) const fn new(value: T) -> Self {
+    pub const fn new(value: T) -> Self {
         Self { value, is_under_way: false }
     }
 
-    pub(super) const fn is_under_way(&self) -> bool {
+    /// Whether a write is running.
+    pub const fn is_under_way(&self) -> bool {
         self.is_under_way
     }
 
     /// Whether this has to be written now. Whoever is told so calls [`Self::end`] once that is over.
-    pub(super) fn begin(&mut self, value: &T) -> bool {
+    pub fn begin(&mut self, value: &T) -> bool {
         let begins = !self.is_under_way && self.value != *value;
         if begins {
             self.value = value.clone();
@@ -29,13 +30,13 @@ impl<T: Clone + Default + PartialEq> Written<T> {
     }
 
     /// A write has come to its end.
-    pub(super) fn end(&mut self) {
+    pub fn end(&mut self) {
         assert!(self.is_under_way, "a write ends that nobody has begun");
         self.is_under_way = false;
     }
 
     /// Nothing is known of what the file holds.
-    pub(super) fn forget(&mut self) {
+    pub fn forget(&mut self) {
         self.value = T::default();
     }
 }

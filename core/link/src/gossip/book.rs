@@ -19,8 +19,8 @@ use zipnet_core::id::{Digest, PeerId, Role, UniqueId};
 use zipnet_core::key::{Identity, Signature, verify};
 use zipnet_core::time::Time;
 
-use crate::config::ADDRESS_LEN_MAX;
-use crate::world::Address;
+use crate::transport::ADDRESS_LEN_MAX;
+use crate::transport::Address;
 
 /// The most entries of a book, and the most peers that a digest names: a committee is small, and there is one aggregator.
 pub const DIGEST_LEN_MAX: usize = 256;

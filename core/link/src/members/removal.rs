@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::PeerId;
 
-use super::plan::majority;
+use super::majority;
 
 /// What the operator's tool knows when it is asked to retire a server.
 #[derive(Clone, Debug, Default)]

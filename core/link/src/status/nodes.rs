@@ -8,7 +8,7 @@ use zipnet_facts::fact::Name;
 
 use super::View;
 use crate::frame::Vitals;
-use crate::world::Address;
+use crate::transport::Address;
 
 /// The table. Field names are an interface for scripts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +48,9 @@ impl NodeStatus {
     /// The headings of [`NodeStatus::cells`].
     pub const COLUMNS: [&str; 7] = ["node", "role", "address", "build", "index", "lag", "uptime"];
 
-    pub(crate) fn of(
+    /// The row of one node. `newest` is the highest applied index that any server has reported.
+    #[must_use]
+    pub fn of(
         view: &View,
         peer: PeerId,
         role: Role,

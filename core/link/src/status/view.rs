@@ -295,7 +295,7 @@ impl View {
     }
 
     /// The servers that are not retired, some of them twice: of the log, or on other nodes of the last roster.
-    pub(crate) fn known_servers(&self) -> impl Iterator<Item = PeerId> {
+    pub fn known_servers(&self) -> impl Iterator<Item = PeerId> {
         let listed = self.servers.iter().filter(|(_, state)| **state != ServerState::Retired);
         let rostered = self.roster.iter().filter(|_| self.role != Role::Server);
         let linked = self.linked.iter().filter(|_| self.role == Role::Aggregator);

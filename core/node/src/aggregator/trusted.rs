@@ -1,20 +1,20 @@
-//! Whom an aggregator believed, across its restarts: a small file in its state folder.
+//! The servers that an aggregator trusts, saved across its restarts.
 //!
-//! Losing it costs nothing but certainty: the aggregator then believes whom its operator names, or whom it meets first.
+//! If the file is lost, the aggregator trusts the servers that its operator names, or else the first ones that it meets.
+
+use std::io;
 
 use redb::{Database, ReadableDatabase, TableDefinition};
 use zipnet_core::aggregator::Believed;
-use zipnet_core::checks::Checks;
 use zipnet_core::id::{PeerId, UniqueId};
 
-use super::{Happening, Machine, Node};
 use crate::consensus::Fault;
 use crate::event::{Event, Observer};
 use crate::integrity;
-use crate::world::{Disk, on_disk};
+use crate::world::{Disk, World, on_disk};
 
 /// The file.
-pub(super) const FILE: &str = "believed.redb";
+pub(crate) const FILE: &str = "believed.redb";
 /// Lists of 32 bytes each, by name.
 const LISTS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("lists");
 /// The instance whose servers these are: a folder that serves another one is no reason to believe its servers.
@@ -24,10 +24,23 @@ const SERVERS: &str = "servers";
 /// Whom the operator had named.
 const NAMED: &str = "named";
 
-/// What an earlier process kept; nothing if there is none, or if it cannot be read.
+/// Why the file cannot be read or written.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum StoreError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("open {FILE}: {0}")]
+    Open(#[source] io::Error),
+    #[error("use {FILE}: {0}")]
+    Database(#[source] redb::Error),
+    #[error("{FILE}: {0} is truncated")]
+    Truncated(&'static str),
+}
+
+/// What the last process saved. Empty if there is nothing, or if it cannot be read.
 pub(super) async fn load<W: Observer>(world: &W, instance: UniqueId) -> Believed {
-    let read = on_disk::<W, _>(world.disk().clone(), move |disk| read(disk, instance)).await.flatten();
-    read.unwrap_or_else(|reason| {
+    let read = on_disk::<W, _>(world.disk().clone(), move |disk| read(disk, instance)).await;
+    read.unwrap_or_else(|error| Err(error.into())).unwrap_or_else(|reason| {
         let text = format!(
             "failed to read this aggregator's trusted servers: {reason}; it chooses them again as on its \
              first start"
@@ -37,8 +50,16 @@ pub(super) async fn load<W: Observer>(world: &W, instance: UniqueId) -> Believed
     })
 }
 
-fn read(disk: &impl Disk, instance: UniqueId) -> Result<Believed, String> {
-    if !disk.exists(FILE).map_err(|error| error.to_string())? {
+pub(super) async fn save<W: World>(
+    disk: W::Disk,
+    instance: UniqueId,
+    trusted: Believed,
+) -> Result<(), StoreError> {
+    on_disk::<W, _>(disk, move |disk| write(disk, instance, &trusted)).await?
+}
+
+fn read(disk: &impl Disk, instance: UniqueId) -> Result<Believed, StoreError> {
+    if !disk.exists(FILE)? {
         return Ok(Believed::default());
     }
     let database = open(disk)?;
@@ -48,72 +69,43 @@ fn read(disk: &impl Disk, instance: UniqueId) -> Result<Believed, String> {
         Err(redb::TableError::TableDoesNotExist(_)) => return Ok(Believed::default()),
         Err(error) => return Err(failed(error)),
     };
-    let list = |name: &str| -> Result<Vec<[u8; 32]>, String> {
+    let list = |name: &'static str| -> Result<Vec<[u8; 32]>, StoreError> {
         let value = lists.get(name).map_err(failed)?;
         let (list, rest) = value.as_ref().map_or(&[][..], redb::AccessGuard::value).as_chunks();
-        if rest.is_empty() { Ok(list.to_vec()) } else { Err(format!("{FILE}: {name} is truncated")) }
+        if rest.is_empty() { Ok(list.to_vec()) } else { Err(StoreError::Truncated(name)) }
     };
     if list(INSTANCE)? != [instance.0] {
         return Ok(Believed::default());
     }
-    let peers = |name| Ok::<_, String>(list(name)?.into_iter().map(PeerId).collect());
+    let peers = |name| list(name).map(|list| list.into_iter().map(PeerId).collect());
     Ok(Believed { servers: peers(SERVERS)?, named: peers(NAMED)? })
 }
 
-fn write(disk: &impl Disk, instance: UniqueId, believed: &Believed) -> Result<(), String> {
+fn write(disk: &impl Disk, instance: UniqueId, trusted: &Believed) -> Result<(), StoreError> {
     let database = open(disk)?;
     let writing = database.begin_write().map_err(failed)?;
     {
         let mut lists = writing.open_table(LISTS).map_err(failed)?;
         let bytes = |peers: &[PeerId]| peers.iter().flat_map(|peer| peer.0).collect::<Vec<u8>>();
         lists.insert(INSTANCE, instance.0.as_slice()).map_err(failed)?;
-        lists.insert(SERVERS, bytes(&believed.servers).as_slice()).map_err(failed)?;
-        lists.insert(NAMED, bytes(&believed.named).as_slice()).map_err(failed)?;
+        lists.insert(SERVERS, bytes(&trusted.servers).as_slice()).map_err(failed)?;
+        lists.insert(NAMED, bytes(&trusted.named).as_slice()).map_err(failed)?;
     }
     writing.commit().map_err(failed)
 }
 
-fn open(disk: &impl Disk) -> Result<Database, String> {
-    let backend = disk.open(FILE).map_err(|error| format!("open {FILE}: {error}"))?;
-    integrity::open(backend, 1 << 16).map_err(|error| {
-        if Fault::of(&error) == Fault::Data {
-            // Or nothing could ever be kept again. If this fails too, it is tried the next time.
+fn open(disk: &impl Disk) -> Result<Database, StoreError> {
+    integrity::open(disk.open(FILE).map_err(StoreError::Open)?, 1 << 16).map_err(|error| {
+        if integrity::fault_of(&error) == Fault::Data {
+            // Otherwise every later write would fail. If this fails too, the next write tries again.
             drop(disk.set_aside(&[FILE]));
         }
         failed(error)
     })
 }
 
-fn failed(error: impl Into<redb::Error>) -> String {
-    format!("use {FILE}: {}", error.into())
-}
-
-impl<W: Observer, C: Checks> Node<W, C> {
-    /// Keeps whom an aggregator believes, when that has changed. One write at a time, away from the loop.
-    pub(super) fn keep_believed(&mut self) {
-        let Machine::Aggregator(machine) = &self.machine else { return };
-        let believed = machine.believed();
-        if !self.believed.begin(&believed) {
-            return;
-        }
-        let (disk, instance) = (self.world.disk().clone(), self.own.instance);
-        self.meanwhile(async move {
-            let written = on_disk::<W, _>(disk, move |disk| write(disk, instance, &believed)).await;
-            Happening::Kept(written.flatten())
-        });
-    }
-
-    /// A write has come to its end.
-    pub(super) fn believed_kept(&mut self, result: Result<(), String>) {
-        self.believed.end();
-        if let Err(reason) = result {
-            let text = format!(
-                "failed to save this aggregator's trusted servers: {reason}; check the disk of the state \
-                 folder"
-            );
-            self.world.observe(Event::FileFailed(text));
-        }
-    }
+fn failed(error: impl Into<redb::Error>) -> StoreError {
+    StoreError::Database(error.into())
 }
 
 #[cfg(test)]
@@ -124,14 +116,14 @@ mod tests {
     #[test]
     fn what_was_kept_is_read_by_the_same_instance_only() {
         let (folder, instance) = (Folder::default(), UniqueId::from_text("an instance"));
-        assert_eq!(read(&folder, instance), Ok(Believed::default()));
+        assert_eq!(read(&folder, instance).unwrap(), Believed::default());
         assert!(folder.names().is_empty(), "reading makes no file");
         for servers in [1..=3, 2..=250, 9..=9] {
             let servers: Vec<PeerId> = servers.map(|number| PeerId([number; 32])).collect();
             let believed = Believed { named: servers[..1].to_vec(), servers };
             write(&folder, instance, &believed).unwrap();
-            assert_eq!(read(&folder, instance), Ok(believed));
-            assert_eq!(read(&folder, UniqueId::from_text("another")), Ok(Believed::default()));
+            assert_eq!(read(&folder, instance).unwrap(), believed);
+            assert_eq!(read(&folder, UniqueId::from_text("another")).unwrap(), Believed::default());
         }
     }
 
@@ -139,7 +131,7 @@ mod tests {
     fn a_file_that_is_none_is_said_and_believed_in_nothing() {
         let folder = Folder::default();
         folder.with(|inner| inner.files.insert(FILE.to_owned(), vec![7; 5000]));
-        let refused = read(&folder, UniqueId::from_text("an instance")).expect_err("rubbish");
+        let refused = read(&folder, UniqueId::from_text("an instance")).unwrap_err().to_string();
         assert!(refused.contains(FILE), "{refused}");
         write(&folder, UniqueId::from_text("an instance"), &Believed::default())
             .expect("it is out of the way");

@@ -13,19 +13,16 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zipnet_core::id::RaftId;
 use zipnet_core::params::VECTOR_BYTES_MAX;
 use zipnet_core::wire::{SERVERS_MAX, is_canonical};
+pub use zipnet_link::consensus::{FORMAT, MEMBERS_MAX, Malformed};
 
 use super::types::{
     Command, Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote, term,
 };
 
-/// The version of frames and of stored values. Both change together; a reader refuses every other one.
-pub const FORMAT: u8 = 1;
 /// The longest command: room for a vector of 64 MiB, the largest that the protocol allows, and what surrounds it.
 pub const COMMAND_BYTES_MAX: usize = 80 << 20;
 /// The most entries in one request.
 pub const ENTRIES_MAX: usize = 1024;
-/// The most nodes in a membership.
-pub const MEMBERS_MAX: usize = 1024;
 /// Terms and indexes stay below this, so that no sum of them overflows.
 pub const COUNTER_END: u64 = 1 << 62;
 
@@ -143,41 +140,6 @@ pub enum Reply {
     /// The node cannot answer, for example because it is shutting down.
     Failed,
 }
-
-/// Why bytes were refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Malformed {
-    /// Another version wrote them, or nothing of ours.
-    Version(Option<u8>),
-    /// They do not follow the format, in which every value has one encoding and lists are short.
-    Syntax,
-    /// Bytes follow after the end.
-    Trailing(usize),
-    /// A counter or the number of nodes above its bound.
-    Bound,
-    /// The entries are not consecutive, or their terms fall or exceed the leader's.
-    Entries,
-    /// A membership without voters or with voters that are no nodes.
-    Membership,
-}
-
-impl fmt::Display for Malformed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Version(Some(found)) => write!(f, "read version {found}, only {FORMAT} is known"),
-            Self::Version(None) => f.write_str("read an empty value"),
-            Self::Syntax => f.write_str("parse the value"),
-            Self::Trailing(count) => write!(f, "parse the value: {count} bytes follow its end"),
-            Self::Bound => f.write_str("accept the value: a number in it exceeds its bound"),
-            Self::Entries => f.write_str("accept the entries: they do not follow each other"),
-            Self::Membership => {
-                f.write_str("accept the membership: it names no voters, or voters it does not know")
-            }
-        }
-    }
-}
-
-impl std::error::Error for Malformed {}
 
 /// The bytes of a frame.
 pub fn encode_frame(frame: &Frame) -> Vec<u8> {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::future::pending;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use openraft_rt::AsyncRuntime;
 use redb::{
@@ -16,6 +16,7 @@ use super::codec::{self, FORMAT, Malformed};
 use super::{Event, Fault, OnEvent, OpenError};
 use crate::integrity;
 use crate::world::{Disk, World};
+use zipnet_link::host::lock;
 
 /// Single values by name.
 pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
@@ -123,7 +124,7 @@ impl<W: World> Database<W> {
                 None => Err(refused(format!("use {name}: it is closed"))),
                 Some(file) => work(file).map_err(|error| {
                     let (fault, reason) =
-                        cause.get_or_init(|| (Fault::of(&error), format!("use {name}: {error}")));
+                        cause.get_or_init(|| (integrity::fault_of(&error), format!("use {name}: {error}")));
                     (*fault, io::Error::other(reason.clone()))
                 }),
             }
@@ -252,11 +253,6 @@ async fn unfrozen<W: World, T: Send + 'static>(
         pending::<()>().await;
     }
     result
-}
-
-/// Locks for a moment.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("whoever panicked with the lock held took the process with it")
 }
 
 impl<W: Clone> Clone for Database<W> {

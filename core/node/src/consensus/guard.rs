@@ -30,11 +30,11 @@
 //! | `RaftStateMachine::install_snapshot`, an error ends openraft | the machine takes what is installed | `network` asks [`Machine::examine`](super::Machine::examine) when everything before it is applied |
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use zipnet_core::id::{PeerId, RaftId};
+pub use zipnet_link::consensus::Refusal;
 
-use super::codec::{COUNTER_END, Malformed, Reply, Request};
+use super::codec::{COUNTER_END, Reply, Request};
 use super::types::{Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote, term};
 
 /// The highest term and index that a peer may name: 2^48 entries would take a million years.
@@ -44,78 +44,6 @@ pub const TERM_AHEAD_MAX: u64 = 1 << 20;
 
 const _: () = assert!(COUNTER_MAX < COUNTER_END, "what a peer may name can be written");
 const _: () = assert!(TERM_AHEAD_MAX < COUNTER_MAX, "no peer brings a node to the last term at once");
-
-/// Why a message from a peer was refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
-    /// The bytes are no frame.
-    Malformed(Malformed),
-    /// The peer speaks for another node, or as a leader without being one.
-    Impersonation,
-    /// The request is meant for another node, or for one that has a vote.
-    Misdirected,
-    /// The peer is no voter that this node knows, or was pointed to, or heard of from one of these.
-    NotMember,
-    /// The peer was retired.
-    Retired,
-    /// A number that no honest peer names: too far ahead, or out of the order that it has to have.
-    Numbers,
-    /// It differs from what is committed, or from what the same leader has said before.
-    Contradiction,
-    /// The machine does not take the snapshot.
-    Snapshot,
-    /// The peer asks for too much at once. Honest ones repeat it later.
-    Busy,
-}
-
-impl Refusal {
-    /// Every reason that can be named without saying what is wrong with bytes, in declaration order.
-    pub const ALL: [Self; 9] = [
-        Self::Malformed(Malformed::Syntax),
-        Self::Impersonation,
-        Self::Misdirected,
-        Self::NotMember,
-        Self::Retired,
-        Self::Numbers,
-        Self::Contradiction,
-        Self::Snapshot,
-        Self::Busy,
-    ];
-
-    /// The stable name, as metrics spell it.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Malformed(_) => "malformed",
-            Self::Impersonation => "impersonation",
-            Self::Misdirected => "misdirected",
-            Self::NotMember => "not-member",
-            Self::Retired => "retired",
-            Self::Numbers => "numbers",
-            Self::Contradiction => "contradiction",
-            Self::Snapshot => "snapshot",
-            Self::Busy => "busy",
-        }
-    }
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Malformed(reason) => return reason.fmt(f),
-            Self::Impersonation => "accept the message: its sender speaks for another node",
-            Self::Misdirected => "accept the message: it is meant for another node",
-            Self::NotMember => "accept the message: its sender is no voter that this node knows",
-            Self::Retired => "accept the message: its sender was retired",
-            Self::Numbers => "accept the message: its numbers are impossible",
-            Self::Contradiction => "accept the message: it contradicts what is committed",
-            Self::Snapshot => "accept the snapshot: the machine does not take it",
-            Self::Busy => "accept the message: too many of this sender are waiting",
-        })
-    }
-}
-
-impl std::error::Error for Refusal {}
 
 /// Whom this node believes beside the voters in its own log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -14,10 +14,11 @@ use redb::{ReadTransaction, TableDefinition, TableError, WriteTransaction};
 use zipnet_core::id::{Digest, RaftId};
 
 use super::codec::{self, Malformed};
-use super::database::{Database, META, lock, meta};
+use super::database::{Database, META, meta};
 use super::types::{Command, LogId, Members, Payload, Snapshot, SnapshotMeta, StoredMembership, Types, term};
 use super::{Event, Fault, OnEvent, OpenError};
 use crate::world::World;
+use zipnet_link::host::lock;
 
 /// The file.
 pub const FILE: &str = "machine.redb";

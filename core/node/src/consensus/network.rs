@@ -22,7 +22,6 @@ use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::RaftId;
 
 use super::codec::{self, Ballot, Frame, Reply, Request};
-use super::database::lock;
 use super::guard::{
     Believed, Bounds, Empty, Installation, Known, Office, Refusal, Standing, check_numbers, check_reply,
     check_sender, check_transfer, judge_append, judge_snapshot, may_send, one_leader,
@@ -35,6 +34,7 @@ use super::types::{Command, Entry, LogId, NodeId, Payload, Snapshot, SnapshotMet
 use super::{Event, OnEvent, SNAPSHOT_TIMEOUT};
 use crate::tuning::{Tuning, count};
 use crate::world::{Channel, LinkError, World};
+use zipnet_link::host::lock;
 
 /// Sends messages to the other nodes. Messages may be lost, repeated and reordered.
 pub trait Transport: Clone + Send + Sync + 'static {

@@ -174,11 +174,3 @@ fn open<T>(
     let transaction = file.begin_read().map_err(|error| OpenError::from_redb(name, error.into()))?;
     read(&transaction).map(Some).map_err(|error| OpenError::from_redb(name, error))
 }
-
-impl Members {
-    /// The voters by name.
-    #[must_use]
-    pub fn peers(&self) -> BTreeSet<zipnet_core::id::PeerId> {
-        self.voters.iter().map(|RaftId { peer, .. }| *peer).collect()
-    }
-}

@@ -20,11 +20,12 @@ use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::RaftId;
 
 use super::codec;
-use super::database::{Database, META, corrupted, lock, meta};
+use super::database::{Database, META, corrupted, meta};
 use super::types::{Command, Entry, LogId, Payload, Types, Vote, term};
 use super::{Event, OnEvent, OpenError};
 use crate::tuning::{Tuning, count};
 use crate::world::World;
+use zipnet_link::host::lock;
 
 /// The file.
 pub const FILE: &str = "log.redb";

@@ -1,7 +1,6 @@
 //! openraft's types, bound to ours. None of the types that reach a disk or a wire depends on the runtime.
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -9,6 +8,7 @@ use bytes::Bytes;
 use openraft::vote::RaftLeaderId;
 use openraft_rt::AsyncRuntime;
 use zipnet_core::id::{PeerId, RaftId, StoreId};
+pub use zipnet_link::consensus::Members;
 
 /// Binds openraft to this crate's types, on the runtime `R`.
 pub struct Types<R>(PhantomData<fn() -> R>);
@@ -89,25 +89,9 @@ pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, NodeId, ()>;
 /// A snapshot with its bytes.
 pub type Snapshot = openraft::Snapshot<CommittedLeaderId, NodeId, (), Bytes>;
 
-/// Who takes part in the log.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Members {
-    /// Whose agreement counts; in a joint configuration the voters of both halves.
-    pub voters: BTreeSet<RaftId>,
-    /// Who receives the log without a vote.
-    pub learners: BTreeSet<RaftId>,
-    /// A change of voters is half done: majorities of the old and of the new voters are both needed. If the leader
-    /// that began it is gone, [`complete_change`](super::Consensus::complete_change) on the current one completes it.
-    pub joint: bool,
-}
-
-impl From<&Membership> for Members {
-    fn from(membership: &Membership) -> Self {
-        Self {
-            voters: membership.voter_ids().map(|id| id.0).collect(),
-            learners: membership.learner_ids().map(|id| id.0).collect(),
-            joint: membership.get_joint_config().len() > 1,
-        }
+impl From<NodeId> for RaftId {
+    fn from(id: NodeId) -> Self {
+        id.0
     }
 }
 

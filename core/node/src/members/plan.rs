@@ -5,19 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::{PeerId, RaftId, StoreId};
 use zipnet_facts::Change;
-
-/// What the committee machine says about a server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ServerState {
-    /// It takes part.
-    Registered,
-    /// It left for now and is expected back.
-    Departed,
-    /// It has announced that it leaves for good; it takes part until it departs or is unreachable.
-    Leaving,
-    /// It is barred for good.
-    Retired,
-}
+pub use zipnet_link::members::{ServerState, majority};
 
 /// What the leader knows when it plans the next change.
 #[derive(Clone, Debug, Default)]
@@ -157,12 +145,6 @@ impl Membership {
         let alive = voters.iter().filter(|id| self.is_linked(**id)).count();
         alive >= majority(voters.len())
     }
-}
-
-/// The smallest majority of so many voters.
-#[must_use]
-pub const fn majority(voters: usize) -> usize {
-    voters / 2 + 1
 }
 
 #[cfg(test)]

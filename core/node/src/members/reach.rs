@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::id::{PeerId, RaftId};
+pub use zipnet_link::members::cut_links;
 
 use crate::consensus::Members;
 
@@ -32,23 +33,6 @@ pub fn farther_reaching(
         (theirs.is_superset(&mine) && theirs != mine).then_some((theirs.len(), *voter))
     });
     better.max_by_key(|(len, voter)| (*len, core::cmp::Reverse(*voter))).map(|(_, voter)| voter)
-}
-
-/// Cut links, each by the lower and the higher of two voters: one of the two misses the other, and another voter reaches both.
-#[must_use]
-pub fn cut_links(
-    voters: &BTreeSet<PeerId>,
-    reach: &BTreeMap<PeerId, BTreeSet<PeerId>>,
-) -> BTreeSet<(PeerId, PeerId)> {
-    let reaches = |from: &PeerId, to: &PeerId| reach.get(from).map(|reach| reach.contains(to));
-    let is_cut = |(one, other): &(&PeerId, &PeerId)| {
-        let missed = [reaches(one, other), reaches(other, one)].contains(&Some(false));
-        let is_bridge =
-            |bridge: &PeerId| reaches(bridge, one) == Some(true) && reaches(bridge, other) == Some(true);
-        one < other && missed && voters.iter().any(is_bridge)
-    };
-    let pairs = voters.iter().flat_map(|one| voters.iter().map(move |other| (one, other)));
-    pairs.filter(is_cut).map(|(one, other)| (*one, *other)).collect()
 }
 
 #[cfg(test)]

@@ -8,13 +8,13 @@ use zipnet_core::committee::first_snapshot;
 use zipnet_core::id::{GroupId, PeerId, RaftId, StoreId};
 use zipnet_facts::ExitCode;
 
-use super::control::Exit;
 use crate::consensus::recording::{self, Voters};
 use crate::consensus::{Fault, LOG_FILE, MACHINE_FILE, OpenError, stored};
 use crate::founding::{self, Former, Inherited};
 use crate::integrity;
 use crate::kept::{Kept, OF_A_LOG, Reason};
 use crate::world::{Disk, World, on_disk};
+use zipnet_link::control::Exit;
 
 /// The file.
 pub const FILE: &str = "node.redb";
@@ -76,13 +76,13 @@ pub(super) async fn settle<W: World>(
 ) -> Result<Settled, StoreError> {
     let settled =
         on_disk::<W, _>(world.disk().clone(), move |disk| settle_on(disk, me, group, entropy, new_log));
-    settled.await.map_err(StoreError::Disk).flatten()
+    settled.await.map_err(|error| StoreError::Disk(error.to_string())).flatten()
 }
 
 /// Moves everything that belongs to a log out of the way. Nothing is deleted: a person may want it back.
 pub(super) async fn set_aside<W: World>(world: &W) -> Result<(), StoreError> {
     let aside = on_disk::<W, _>(world.disk().clone(), |disk| disk.set_aside(&OF_A_PLACE));
-    aside.await.map_err(StoreError::Disk)?.map_err(not_moved)
+    aside.await.map_err(|error| StoreError::Disk(error.to_string()))?.map_err(not_moved)
 }
 
 /// The same for `ZIPNET_NEW_LOG`; see [`replace_on`].
@@ -101,7 +101,7 @@ pub(super) async fn replace<W: World>(
         let inherited = inherited.filter(|_| has_no_log());
         replace_on(disk, me, group, undoable).map(|()| inherited)
     });
-    aside.await.map_err(StoreError::Disk).flatten()
+    aside.await.map_err(|error| StoreError::Disk(error.to_string())).flatten()
 }
 
 /// Founds the log that follows a migrated one, by storing its first snapshot. Consensus must not be running. Does nothing
@@ -114,7 +114,9 @@ pub(super) async fn found<W: World>(
 ) -> Result<(), Exit> {
     let snapshot = first_snapshot(voters.iter().map(|id| id.peer).collect(), retired);
     let store = move |disk: &W::Disk| stored::seed(disk, me, &voters, &snapshot);
-    let stored = on_disk::<W, _>(world.disk().clone(), store).await.map_err(StoreError::Disk)?;
+    let stored = on_disk::<W, _>(world.disk().clone(), store)
+        .await
+        .map_err(|error| StoreError::Disk(error.to_string()))?;
     stored.map_err(Exit::from)
 }
 
@@ -329,7 +331,7 @@ fn create(database: &Database, me: PeerId, group: GroupId, store: StoreId) -> Re
 
 fn failed(error: impl Into<redb::Error>) -> StoreError {
     let error = error.into();
-    match Fault::of(&error) {
+    match integrity::fault_of(&error) {
         Fault::Disk => StoreError::Disk(format!("use {FILE}: {error}")),
         Fault::Data | Fault::Core => damaged(error.to_string()),
     }

@@ -6,25 +6,25 @@
 
 use std::collections::VecDeque;
 
-use futures_channel::mpsc;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee::{BadSnapshot, Transition};
 use zipnet_core::id::{PeerId, Round};
 use zipnet_core::machine::{Effect, Outbox, Report};
 use zipnet_core::server::{Input, Server};
 use zipnet_core::step::Step;
+use zipnet_link::endpoint::Mailbox;
+use zipnet_link::host::Host;
+use zipnet_link::machine::Machine as _;
 
-use super::Happening;
-use super::step::Stepping as _;
+use super::ServerEvent;
 use crate::consensus::{CorruptSnapshot, Machine, Members, Source};
-use crate::event::{Event, Holds, Observer};
-use crate::world::Link;
+use crate::event::{Event, Holds};
 
 /// A server's machine with what its effects need.
-pub(super) struct Member<W: Observer, C> {
-    world: W,
+pub(super) struct Member<H: Host> {
+    host: H,
     me: PeerId,
-    pub(super) server: Server<C>,
+    pub(super) server: Server<H::Checks>,
     outbox: Outbox,
     effects: VecDeque<Effect>,
     /// The log ended here when the process started; `None` until that is known.
@@ -34,23 +34,23 @@ pub(super) struct Member<W: Observer, C> {
     term: u64,
     /// What the replicated state holds, as it was told last.
     told_state: Option<Holds>,
-    queue: mpsc::UnboundedSender<Happening<<W::Link as Link>::Connection>>,
+    mailbox: Mailbox<H, ServerEvent>,
     /// The node's loop was told that effects wait.
     told: bool,
     /// This identity was retired while it ran.
     pub(super) barred: bool,
 }
 
-impl<W: Observer, C: Checks> Member<W, C> {
+impl<H: Host> Member<H> {
     pub(super) fn new(
-        world: W,
+        host: H,
         me: PeerId,
-        server: Server<C>,
-        queue: mpsc::UnboundedSender<Happening<<W::Link as Link>::Connection>>,
+        server: Server<H::Checks>,
+        mailbox: Mailbox<H, ServerEvent>,
     ) -> Self {
         let (outbox, effects) = (Outbox::new(), VecDeque::new());
         Self {
-            world,
+            host,
             me,
             server,
             outbox,
@@ -59,7 +59,7 @@ impl<W: Observer, C: Checks> Member<W, C> {
             index: 0,
             term: 0,
             told_state: None,
-            queue,
+            mailbox,
             told: false,
             barred: false,
         }
@@ -82,7 +82,7 @@ impl<W: Observer, C: Checks> Member<W, C> {
             .is_none_or(|told| *told != holds && self.server.checks().enforce(Check::GaugesFollow))
         {
             self.told_state = Some(holds.clone());
-            self.world.observe(Event::Holds(holds));
+            self.host.observe(Event::Holds(holds));
         }
     }
 
@@ -106,7 +106,7 @@ impl<W: Observer, C: Checks> Member<W, C> {
     }
 
     pub(super) fn handle(&mut self, input: impl Into<Input>) {
-        self.server.step(&self.world, input.into(), &mut self.outbox);
+        self.server.step(&self.host, input, &mut self.outbox);
         self.drain();
     }
 
@@ -116,15 +116,14 @@ impl<W: Observer, C: Checks> Member<W, C> {
                 Effect::Report(report) => self.report(report),
                 Effect::Past(report) => {
                     self.look_whether_barred(&report);
-                    self.world.observe(Event::Past(report));
+                    self.host.observe(Event::Past(report));
                 }
                 effect => self.effects.push_back(effect),
             }
         }
         if !self.told && !self.effects.is_empty() {
             self.told = true;
-            // The node's loop is gone only if the node is, and then nobody waits for the effects.
-            drop(self.queue.unbounded_send(Happening::Effects));
+            self.mailbox.send(ServerEvent::Effects);
         }
         assert!(self.told || self.effects.is_empty(), "nobody will carry out what waits");
     }
@@ -141,19 +140,19 @@ impl<W: Observer, C: Checks> Member<W, C> {
             Report::Applied(Transition::RoundOpened { index, digest, .. })
                 if self.server.own_opening() == Some(*digest) =>
             {
-                self.world.observe(Event::OpeningRound { index: *index });
+                self.host.observe(Event::OpeningRound { index: *index });
             }
             Report::Applied(Transition::PartialApplied { index, server, .. }) if *server == self.me => {
-                self.world.observe(Event::PartialSubmitted { index: *index });
+                self.host.observe(Event::PartialSubmitted { index: *index });
             }
             _ => {}
         }
         self.look_whether_barred(&report);
         let finished = matches!(report, Report::Applied(Transition::RoundFinalized { .. }))
             .then(|| Event::Finished { report: report.clone(), term: self.term });
-        self.world.observe(Event::Core(report));
+        self.host.observe(Event::Core(report));
         if let Some(event) = finished {
-            self.world.observe(event);
+            self.host.observe(event);
         }
     }
 
@@ -169,7 +168,7 @@ impl<W: Observer, C: Checks> Member<W, C> {
     }
 }
 
-impl<W: Observer, C: Checks> Machine for Member<W, C> {
+impl<H: Host> Machine for Member<H> {
     fn apply(&mut self, index: u64, term: u64, command: &[u8]) {
         assert!((self.term, self.index) < (term, index), "the log goes back");
         (self.index, self.term) = (index, term);
@@ -183,7 +182,7 @@ impl<W: Observer, C: Checks> Machine for Member<W, C> {
 
     fn snapshot(&self) -> Vec<u8> {
         let snapshot = self.server.committee().snapshot();
-        self.world.follow(Step::Saved(&snapshot));
+        self.host.follow(Step::Saved(&snapshot));
         snapshot
     }
 
@@ -195,7 +194,7 @@ impl<W: Observer, C: Checks> Machine for Member<W, C> {
                 .install(snapshot, &mut self.outbox)
                 .map(|()| Step::Installed(snapshot, &self.outbox)),
         };
-        let restored = restored.map(|step| self.world.follow(step));
+        let restored = restored.map(|step| self.host.follow(step));
         self.drain();
         self.tell_state();
         restored.map_err(corrupt)
@@ -211,7 +210,7 @@ impl<W: Observer, C: Checks> Machine for Member<W, C> {
 
     fn follow(&mut self, followed: Option<u64>) {
         self.server.follow(followed.map(Round));
-        self.world.follow(Step::Follows(self.server.followed()));
+        self.host.follow(Step::Follows(self.server.followed()));
     }
 }
 

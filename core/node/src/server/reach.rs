@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::Checks;
-use zipnet_core::id::{PeerId, RaftId, Role};
+use zipnet_core::id::{PeerId, Role};
 use zipnet_core::time::Time;
+use zipnet_link::endpoint::BACKOFF_MAX;
+use zipnet_link::host::Host;
 
-use super::dial::BACKOFF_MAX;
-use super::{Machine, Node};
+use super::ServerDriver;
 use crate::consensus;
 use crate::event::{Event, Observer};
 use crate::frame::{FRAME_BYTES_MAX, Frame, VOTERS_LEN_MAX};
+use crate::host::Node;
 use crate::members::{CAUGHT_UP_LAG, cut_links, farther_reaching};
 
 /// How long another server has reached more voters than the leader before it is asked to lead.
@@ -68,77 +69,67 @@ impl Reach {
     }
 }
 
-impl<W: Observer, C: Checks> Node<W, C> {
+impl<W: Observer, C: Checks> ServerDriver<W, C> {
     /// Who of the servers is linked with which servers: this one as it is, the linked ones as they say.
     pub(super) fn reach(&self) -> BTreeMap<PeerId, BTreeSet<PeerId>> {
-        let servers = || self.links.linked_entries().filter(|link| link.hello.role == Role::Server);
-        let mut reach: BTreeMap<PeerId, BTreeSet<PeerId>> =
-            servers().map(|link| (link.entry.peer, link.told.reach.clone())).collect();
-        let own = servers().map(|link| link.entry.peer).take(VOTERS_LEN_MAX);
-        reach.insert(self.own.peer, own.collect());
+        let mut reach: BTreeMap<_, _> =
+            self.servers.iter().map(|(peer, it)| (*peer, it.reach.clone())).collect();
+        reach.insert(self.me.peer, self.servers.keys().copied().take(VOTERS_LEN_MAX).collect());
         reach
     }
 
     /// Tells the linked servers whom this one reaches; a leader that others outreach hands over to the one that reaches
     /// most.
-    pub(super) fn look_after_reach(&mut self, now: Time) {
-        let Machine::Server { group, .. } = &self.machine else { return };
+    pub(super) fn review_reach(&mut self, node: &Node<W, C>, now: Time) {
         let mut reach = self.reach();
-        let own = reach.remove(&self.own.peer).unwrap_or_default();
-        if own != self.seat.reach.told {
-            self.seat.reach.told.clone_from(&own);
+        let own = reach.remove(&node.own.peer).unwrap_or_default();
+        if own != self.reach.told {
+            self.reach.told.clone_from(&own);
             let frame = Frame::Reach { servers: own.clone() };
-            for id in self.links.of_role(Role::Server) {
-                self.links.send(id, &frame);
+            for id in node.links.of_role(Role::Server) {
+                node.links.send(id, &frame);
             }
         }
-        let state = group.state();
-        if state.role != consensus::Role::Leader || self.stopping {
-            self.seat.reach.outreached = None;
+        let state = self.raft.state();
+        if state.role != consensus::Role::Leader || node.stopping {
+            self.reach.outreached = None;
             return;
         }
         // Only who can take over: with the disk that has the vote, with the log, and alive.
         let committed = state.committed.unwrap_or(0);
         let can_lead = |peer: &PeerId| {
-            let store = self.links.hello(peer).and_then(|hello| hello.store);
-            let follower = store.and_then(|store| state.followers.get(&RaftId { peer: *peer, store }));
+            let follower = self.servers.get(peer).and_then(|it| state.followers.get(&it.id));
             let matched = follower
-                .filter(|follower| follower.answers(&self.config.tuning))
+                .filter(|follower| follower.answers(&node.config.tuning))
                 .and_then(|follower| follower.matched);
             matched.is_some_and(|matched| matched.saturating_add(CAUGHT_UP_LAG) >= committed)
         };
         reach.retain(|peer, _| can_lead(peer));
-        let Some(better) = farther_reaching(self.own.peer, &own, &reach, &state.members) else {
-            self.seat.reach.outreached = None;
+        let Some(better) = farther_reaching(node.own.peer, &own, &reach, &state.members) else {
+            self.reach.outreached = None;
             return;
         };
-        if self.seat.reach.is_outreached(now) {
-            self.world.observe(Event::Warned(format!(
+        if self.reach.is_outreached(now) {
+            node.host.observe(Event::Warned(format!(
                 "server {} can reach servers that this one cannot: transferring leadership to it",
                 better.peer.short()
             )));
-            let group = group.clone();
-            drop(W::Runtime::spawn(async move { drop(group.transfer_leadership(better).await) }));
+            self.transfer_to(better);
         }
     }
 
     /// Notes which links between voters are down.
     pub(super) fn look_for_cut_links(&mut self, now: Time) {
-        let Machine::Server { group, .. } = &self.machine else { return };
-        let voters = group.state().members.voters.iter().map(|voter| voter.peer).collect();
+        let voters = self.raft.state().members.voters.iter().map(|voter| voter.peer).collect();
         let cut = cut_links(&voters, &self.reach());
-        self.seat.reach.miss(now, cut);
+        self.reach.miss(now, cut);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::memory::broken;
-
-    fn peer(number: u8) -> PeerId {
-        PeerId([number; 32])
-    }
+    use crate::sample::{broken, peer};
 
     #[test]
     fn what_lasts_counts_and_is_forgotten_when_it_is_over() {

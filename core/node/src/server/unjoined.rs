@@ -4,14 +4,15 @@ use core::mem::{self, Discriminant};
 use std::collections::BTreeSet;
 
 use zipnet_core::checks::Checks;
-use zipnet_core::id::{PeerId, RaftId, Role};
+use zipnet_core::id::{PeerId, RaftId};
 use zipnet_core::time::Time;
+use zipnet_link::endpoint::BACKOFF_MAX;
+use zipnet_link::host::Host;
 
-use super::dial::BACKOFF_MAX;
-use super::links::Linked;
-use super::{End, Happening, Machine, Node};
+use super::{Restart, ServerDriver, ServerEvent};
 use crate::event::{Event, Observer};
 use crate::founding::{PATIENCE, Sight, Step, explain, step};
+use crate::host::Node;
 
 const _: () = assert!(
     BACKOFF_MAX.as_secs() < PATIENCE.as_secs(),
@@ -63,65 +64,61 @@ impl Founding {
     }
 
     /// What holds between any two happenings.
-    pub(super) fn check(&self, now: Time, me: Option<RaftId>) {
-        let is_founder = me.is_some_and(|me| self.voters.contains(&me));
-        assert!(self.voters.is_empty() || is_founder, "a server founds a log in which it has no vote");
+    pub(super) fn check(&self, now: Time, me: RaftId) {
+        assert!(
+            self.voters.is_empty() || self.voters.contains(&me),
+            "a server founds a log in which it has no vote"
+        );
         assert!(self.since <= now, "a server will have no log from a later moment on");
         assert!(self.told.is_none() || self.next.is_some(), "the operator waits for a log that is there");
     }
 }
 
-impl<W: Observer, C: Checks> Node<W, C> {
+impl<W: Observer, C: Checks> ServerDriver<W, C> {
     /// Founds a log with the others that had a vote in the one that was set aside, once that is possible.
-    pub(super) fn look_after_founding(&mut self, now: Time) {
-        let Machine::Server { group, .. } = &self.machine else { return };
-        if self.stopping || !group.voters().1.is_empty() {
-            self.seat.founding.is_over(now);
+    pub(super) fn review_founding(&mut self, node: &mut Node<W, C>, now: Time) {
+        if node.stopping || !self.raft.voters().1.is_empty() {
+            self.founding.is_over(now);
             return;
         }
-        let next = step(&self.sight(group.state().term > 0));
-        if next == Step::Found && !self.seat.changing {
-            let voters = self.seat.founding.voters.clone();
-            self.world.observe(Event::Founding { voters: voters.iter().map(|id| id.peer).collect() });
-            self.seat.changing = true;
-            if let Some(retired) = self.seat.founding.retired.clone() {
-                let me = RaftId { peer: self.own.peer, store: self.seat.store.unwrap_or_default() };
-                let gate = self.config.attestation.gate.clone();
-                self.end.get_or_insert(End::Found { me, voters, retired, gate });
+        let next = step(&self.sight(node, self.raft.state().term > 0));
+        if next == Step::Found && !self.changing {
+            let voters = self.founding.voters.clone();
+            node.host.observe(Event::Founding { voters: voters.iter().map(|id| id.peer).collect() });
+            self.changing = true;
+            if let Some(retired) = self.founding.retired.clone() {
+                self.restart(node, Restart::Found { voters, retired });
                 return;
             }
-            let group = group.clone();
-            self.meanwhile(async move {
+            let raft = self.raft.clone();
+            self.mailbox.spawn(async move {
                 // A vote may have come in between; what the disk refuses, it says elsewhere.
-                drop(group.found_group(voters).await);
-                Happening::Changed
+                drop(raft.found_group(voters).await);
+                Some(ServerEvent::ChangeEnded)
             });
         }
-        if let Some(text) = self.seat.founding.goes_on(now, next) {
-            self.world.observe(Event::Warned(text));
+        if let Some(text) = self.founding.goes_on(now, next) {
+            node.host.observe(Event::Warned(text));
         }
     }
 
     /// Whether this server takes nothing but a log before it has made the first entry of one itself. See
     /// [`Believed::holds_vote`](crate::consensus::Believed::holds_vote).
     pub(super) fn holds_vote(&self) -> bool {
-        !self.seat.founding.voters.is_empty()
-            && !matches!(self.seat.founding.next, Some(Step::Follow(_) | Step::MajorityLost(_)))
+        !self.founding.voters.is_empty()
+            && !matches!(self.founding.next, Some(Step::Follow(_) | Step::MajorityLost(_)))
     }
 
     /// What this server sees of those that may have a log, or found one with it.
-    fn sight(&self, voted: bool) -> Sight {
-        let linked = self.links.linked_entries().filter(|link| link.hello.role == Role::Server);
-        let linked = linked.filter_map(|Linked { entry, hello, told, .. }| {
-            let id = RaftId { peer: entry.peer, store: hello.store? };
-            let others = told.named.as_ref().is_some_and(|(_, voters)| *voters != self.seat.founding.voters);
-            Some((id, hello.log.is_some() || others))
+    fn sight(&self, node: &Node<W, C>, voted: bool) -> Sight {
+        let linked = self.servers.values().map(|it| {
+            let has_log = node.links.hello(&it.id.peer).is_some_and(|hello| hello.log.is_some());
+            (it.id, has_log || it.voters.as_ref().is_some_and(|(_, voters)| *voters != self.founding.voters))
         });
-        let named = self.links.linked_entries();
-        let named = named.filter_map(|link| Some((link.entry.peer, link.told.named.as_ref()?.1.clone())));
+        let named = self.servers.iter().filter_map(|(peer, it)| Some((*peer, it.voters.as_ref()?.1.clone())));
         Sight {
-            me: RaftId { peer: self.own.peer, store: self.seat.store.unwrap_or_default() },
-            founders: self.seat.founding.voters.clone(),
+            me: self.me,
+            founders: self.founding.voters.clone(),
             linked: linked.collect(),
             reach: self.reach(),
             named: named.collect(),
@@ -135,7 +132,7 @@ mod tests {
     use zipnet_core::id::{PeerId, StoreId};
 
     use super::*;
-    use crate::memory::broken;
+    use crate::sample::broken;
 
     #[test]
     fn the_operator_is_told_once_and_again_when_something_else_is_waited_for() {
@@ -162,7 +159,7 @@ mod tests {
             ),
             (Founding { told, ..Founding::default() }, "the operator waits for a log that is there"),
         ] {
-            assert_eq!(broken(|| founding.check(Time(1), Some(id(1)))), sentence);
+            assert_eq!(broken(|| founding.check(Time(1), id(1))), sentence);
         }
     }
 }

@@ -1,16 +1,15 @@
 //! A world of memory on tokio: disks that lose what was not synced, and no links.
 
 use std::collections::BTreeMap;
-use std::future::pending;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use bytes::Bytes;
 use openraft_rt_tokio::TokioRuntime;
-use zipnet_core::id::PeerId;
 use zipnet_core::time::Time;
-use zipnet_node::world::{Address, Channel, Connection, Disk, Link, LinkError, World};
+use zipnet_node::world::{Disk, World};
+
+use crate::no_link::NoLink;
 
 /// A world with an empty disk.
 #[derive(Clone, Debug, Default)]
@@ -190,56 +189,6 @@ impl redb::StorageBackend for File {
             bytes.copy_from_slice(data);
             Ok(())
         })
-    }
-}
-
-/// A network without anybody: consensus gets its transport passed in.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct NoLink;
-
-impl Link for NoLink {
-    type Connection = NoConnection;
-
-    fn address(&self) -> Address {
-        Address(String::new())
-    }
-
-    async fn dial(&self, _: &Address) -> Result<NoConnection, LinkError> {
-        Err(LinkError::Unreachable)
-    }
-
-    async fn accept(&self) -> Result<NoConnection, LinkError> {
-        pending().await
-    }
-}
-
-/// A connection that nobody has.
-#[derive(Clone, Debug)]
-pub(crate) enum NoConnection {}
-
-impl Connection for NoConnection {
-    fn peer(&self) -> PeerId {
-        match *self {}
-    }
-
-    fn exporter(&self) -> [u8; 32] {
-        match *self {}
-    }
-
-    fn dialled(&self) -> Option<Address> {
-        match *self {}
-    }
-
-    fn send(&self, _: Channel, _: Bytes) -> Result<(), LinkError> {
-        match *self {}
-    }
-
-    async fn receive(&self) -> Result<(Channel, Bytes), LinkError> {
-        match *self {}
-    }
-
-    fn close(&self, _: u32) {
-        match *self {}
     }
 }
 

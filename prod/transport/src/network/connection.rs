@@ -14,9 +14,8 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 use zipnet_core::id::PeerId;
 use zipnet_core::wire::MESSAGE_BYTES_MAX;
-use zipnet_node::frame::FRAME_BYTES_MAX;
-use zipnet_node::slots::Origin;
-use zipnet_node::world::{Address, Channel, Connection, LinkError, Violation};
+use zipnet_link::frame::FRAME_BYTES_MAX;
+use zipnet_link::transport::{Address, Channel, Connection, LinkError, LinkVersion, Origin, Violation};
 
 use super::framing::{Deframer, channel_byte, header};
 use super::{Limits, tls};
@@ -36,6 +35,7 @@ pub struct QuicConnection(Arc<Inner>);
 
 struct Inner {
     peer: PeerId,
+    version: LinkVersion,
     exporter: [u8; 32],
     dialled: Option<Address>,
     quic: quinn::Connection,
@@ -72,7 +72,7 @@ struct Outgoing {
 impl QuicConnection {
     /// Takes a connection whose handshake is done. `None` if the peer has shown no key.
     pub(super) fn new(quic: quinn::Connection, dialled: Option<Address>, limits: Limits) -> Option<Self> {
-        let peer = tls::peer(&quic)?;
+        let (peer, version) = (tls::peer(&quic)?, tls::version(&quic)?);
         let mut exporter = [0; 32];
         quic.export_keying_material(&mut exporter, b"EXPORTER-zipnet-link-v1", b"").ok()?;
         let (arrived, inbound) = mpsc::channel(INBOUND_MAX);
@@ -82,6 +82,7 @@ impl QuicConnection {
         let whom_this_node_sought_out = dialled.is_some();
         let connection = Self(Arc::new(Inner {
             peer,
+            version,
             exporter,
             dialled,
             quic,
@@ -115,6 +116,10 @@ impl Connection for QuicConnection {
 
     fn dialled(&self) -> Option<Address> {
         self.0.dialled.clone()
+    }
+
+    fn version(&self) -> LinkVersion {
+        self.0.version
     }
 
     fn origin(&self) -> Option<Origin> {

@@ -11,7 +11,7 @@
 //! ```
 
 use bytes::{Buf, Bytes, BytesMut};
-use zipnet_node::world::{Channel, Violation};
+use zipnet_link::transport::{Channel, Violation};
 
 /// The bytes of a length.
 const HEADER: usize = 4;

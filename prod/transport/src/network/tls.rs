@@ -17,9 +17,7 @@ use rustls::{
 };
 use zipnet_core::id::PeerId;
 use zipnet_core::key::Identity;
-
-/// What both ends must speak. The number rises when what follows the handshake cannot be read by older nodes.
-const ALPN: &[u8] = b"zipnet/1";
+use zipnet_link::transport::LinkVersion;
 
 /// The name that TLS wants for the other end. It says nothing: the key does.
 pub(super) const SERVER_NAME: &str = "zipnet";
@@ -42,7 +40,7 @@ fn answering(identity: &Identity) -> rustls::ServerConfig {
         .expect(SUPPORTED)
         .with_client_cert_verifier(Arc::new(AnyKey))
         .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(certified(identity))));
-    config.alpn_protocols = vec![ALPN.to_vec()];
+    config.alpn_protocols = protocols();
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     config
@@ -56,7 +54,7 @@ pub(super) fn client(identity: &Identity) -> quinn::crypto::rustls::QuicClientCo
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(AnyKey))
         .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(certified(identity))));
-    config.alpn_protocols = vec![ALPN.to_vec()];
+    config.alpn_protocols = protocols();
     config.resumption = Resumption::disabled();
     quinn::crypto::rustls::QuicClientConfig::try_from(config).expect(SUPPORTED)
 }
@@ -65,6 +63,18 @@ pub(super) fn client(identity: &Identity) -> quinn::crypto::rustls::QuicClientCo
 pub(super) fn peer(connection: &quinn::Connection) -> Option<PeerId> {
     let certificates = connection.peer_identity()?.downcast::<Vec<CertificateDer<'static>>>().ok()?;
     raw_key(certificates.first()?).map(PeerId)
+}
+
+/// The version that the handshake has negotiated.
+pub(super) fn version(connection: &quinn::Connection) -> Option<LinkVersion> {
+    let chosen =
+        connection.handshake_data()?.downcast::<quinn::crypto::rustls::HandshakeData>().ok()?.protocol?;
+    LinkVersion::ALL.into_iter().find(|version| version.alpn() == chosen)
+}
+
+/// The ALPN list. The end that answers picks the first of its own list that the dialling end offers.
+fn protocols() -> Vec<Vec<u8>> {
+    LinkVersion::ALL.map(|version| version.alpn().to_vec()).into()
 }
 
 const SUPPORTED: &str = "the provider has what TLS 1.3 and QUIC need";

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use zipnet_node::config::PeerAddress;
-use zipnet_node::event::Event;
-use zipnet_node::world::Address;
+use zipnet_link::config::PeerAddress;
+use zipnet_link::event::Event;
+use zipnet_link::transport::Address;
 
 use super::QuicLink;
 

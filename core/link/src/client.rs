@@ -1,0 +1,242 @@
+//! The driver of a client, which takes part in every round with a message or with cover traffic.
+
+use std::collections::BTreeMap;
+
+use futures_channel::oneshot;
+use zipnet_core::client::{self, Client, PublishError};
+use zipnet_core::id::{Digest, Epoch, PeerId, Role};
+use zipnet_core::machine::{Effect, Input, Outcome, Report, RequestId};
+use zipnet_core::message::RosterServer;
+use zipnet_core::pad::End;
+use zipnet_core::step::Step;
+use zipnet_core::time::Time;
+
+use crate::admit::ConnectionId;
+use crate::admit::evidence::process;
+use crate::config::{ClientPart, Config};
+use crate::control::{Control, Controls, Exit, Fate, Output, Replies};
+use crate::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
+use crate::endpoint::{Endpoint, RESEND, Startup};
+use crate::event::Event;
+use crate::host::Host;
+use crate::outbound::{Warnings, dial_targets, finds_aggregator};
+use crate::runner::Runner;
+use crate::status::{Declined, View};
+use crate::tuning::{ROUND_DEADLINE, count};
+
+/// Runs a client until it is stopped. `output` receives its machine's reports, except the outcomes of messages, which
+/// go to their receipts.
+///
+/// # Errors
+/// If the client cannot start.
+pub async fn run<H: Host>(
+    host: &H,
+    config: &Config,
+    part: &ClientPart,
+    controls: &mut Controls,
+    output: Output,
+) -> Result<Exit, Exit> {
+    let startup = Startup::new(host, config, config.bootstrap.clone()).await;
+    let settings = client::Config {
+        instance: startup.own.instance,
+        me: startup.own.peer,
+        epoch: Epoch(1),
+        queue_max: count(config.tuning.messages_max),
+        params: startup.own.params,
+        pins: part.pins.iter().copied().collect(),
+        min_servers: part.min_servers,
+        gates_servers: config.attestation.asks().servers,
+        cadence: part.cadence,
+        resend: RESEND,
+        rekey_after: config.tuning.rekey(),
+        key_age_max: config.tuning.key_age_max(ROUND_DEADLINE),
+    };
+    host.follow(Step::Client(&settings));
+    let mut endpoint = startup.finish(part.pins.iter().copied().collect()).await?;
+    let mut driver = ClientDriver {
+        runner: Runner::new(Client::new(settings, host.checks().clone())),
+        min_participants: part.min_participants,
+        is_unpinned: part.pins.is_empty(),
+        receipts: BTreeMap::new(),
+        outcomes: Vec::new(),
+        warnings: Warnings::new(endpoint.started),
+        output,
+    };
+    if part.min_participants > 1 {
+        driver.runner.step(host, client::Input::ParticipantFloor(part.min_participants));
+        endpoint.run_effects(&mut driver);
+    }
+    if let Some(message) = part.message.clone() {
+        // Its length was checked with the configuration, and the queue is empty.
+        driver.publish(host, RequestId(0), message.into_bytes()).unwrap_or_default();
+    }
+    Ok(endpoint.run(&mut driver, controls).await)
+}
+
+struct ClientDriver<H: Host> {
+    runner: Runner<Client<H::Checks>>,
+    min_participants: u32,
+    is_unpinned: bool,
+    /// Where to send each message's outcome and the size of its anonymity set.
+    receipts: BTreeMap<RequestId, oneshot::Sender<(Fate, Option<u32>)>>,
+    /// Outcomes that wait until all other effects are done. Only an author has any, so they must not delay an envelope.
+    outcomes: Vec<Report>,
+    warnings: Warnings,
+    output: Output,
+}
+
+impl<H: Host> ClientDriver<H> {
+    fn publish(&mut self, host: &H, request: RequestId, payload: Vec<u8>) -> Result<(), PublishError> {
+        self.runner.machine.accepts(&payload)?;
+        self.runner.step(host, client::Input::Publish { request, payload });
+        Ok(())
+    }
+}
+
+impl<H: Host> Driver<H> for ClientDriver<H> {
+    fn deadline(&self) -> Time {
+        self.runner.deadline()
+    }
+
+    fn step(&mut self, host: &H, input: Input) {
+        self.runner.step(host, input);
+    }
+
+    fn next_effect(&mut self, endpoint: &Endpoint<H>) -> Option<Effect> {
+        loop {
+            match self.runner.next_effect(&endpoint.host)? {
+                Effect::Report(outcome @ Report::Published { .. }) => self.outcomes.push(outcome),
+                Effect::Report(report) => {
+                    (self.output)(&report);
+                    return Some(Effect::Report(report));
+                }
+                effect => return Some(effect),
+            }
+        }
+    }
+
+    fn effects_done(&mut self, endpoint: &mut Endpoint<H>) {
+        for report in self.outcomes.drain(..) {
+            if let Report::Published { request, outcome, round } = report
+                && let Some(receipt) = self.receipts.remove(&request)
+            {
+                let is_in_record = matches!(outcome, Outcome::Landed | Outcome::Collided);
+                let record =
+                    self.runner.rounds.records().filter(|it| is_in_record && it.round == round).last();
+                receipt.send((Fate { outcome, round }, record.map(|record| record.participants))).ok();
+            }
+            endpoint.host.observe(Event::Core(report));
+        }
+    }
+
+    fn control(&mut self, endpoint: &mut Endpoint<H>, control: Control) -> Option<Control> {
+        match control {
+            Control::Publish { request, payload, reply } => {
+                // A refusal is not logged, because it would identify an author.
+                let accepted = self.publish(&endpoint.host, request, payload);
+                if let Some(Replies { accepted: answer, fate }) = reply {
+                    if accepted.is_ok() {
+                        self.receipts.insert(request, fate);
+                    }
+                    answer.send(accepted).ok();
+                }
+            }
+            Control::Expire(request) => self.runner.step(&endpoint.host, client::Input::Expire { request }),
+            other => return Some(other),
+        }
+        None
+    }
+
+    fn housekeep(&mut self, endpoint: &mut Endpoint<H>, now: Time) {
+        let answers = endpoint.links.peers(Role::Aggregator).next().is_some();
+        self.warnings.check_connection(endpoint, now, answers, self.runner.machine.is_enrolled());
+        self.warnings.check_settings(&endpoint.host, &endpoint.progress(self));
+    }
+
+    fn check(&self, endpoint: &Endpoint<H>, ticked: Time) {
+        self.runner.check(endpoint.host.now(), ticked);
+    }
+}
+
+impl<H: Host> Handshake<H> for ClientDriver<H> {
+    /// A client needs servers only to find its aggregator.
+    fn spare_links(&self, endpoint: &Endpoint<H>, role: Role) -> Vec<ConnectionId> {
+        let found = role == Role::Aggregator
+            && endpoint.links.peers(Role::Aggregator).next().is_some()
+            && self.runner.machine.wanted_aggregator().is_none();
+        if found { endpoint.links.of_role(Role::Server) } else { Vec::new() }
+    }
+}
+
+impl<H: Host> Peers<H> for ClientDriver<H> {
+    fn dial_targets(&self, endpoint: &Endpoint<H>) -> DialTargets {
+        dial_targets(endpoint, self, !finds_aggregator(endpoint, self.runner.machine.wanted_aggregator()))
+    }
+}
+
+impl<H: Host> Counterparts<H> for ClientDriver<H> {
+    fn counterpart_role(&self) -> Role {
+        Role::Server
+    }
+
+    fn follow_counterparts(&self, endpoint: &mut Endpoint<H>, now: Time) -> Vec<PeerId> {
+        if !endpoint.config.attestation.asks().servers {
+            return Vec::new();
+        }
+        let (instance, checks) = (endpoint.own.instance, endpoint.host.checks());
+        let report_data = |server: &RosterServer| {
+            Some(process(&instance, &server.peer, server.boot_key(&instance)?, checks))
+        };
+        let ends =
+            self.runner.machine.to_be_judged().map(|server| (End::from(server), || report_data(server)));
+        let [shown, sealed] = self.runner.machine.rosters();
+        let list = blake3::Hasher::new().update(&shown.0).update(&sealed.0).finalize();
+        endpoint.counterparts.follow(now, Digest(list.into()), ends)
+    }
+
+    fn unjudged(&self) -> Vec<End> {
+        self.runner.machine.unjudged()
+    }
+
+    fn quote_sources(&self, endpoint: &Endpoint<H>) -> Vec<PeerId> {
+        let aggregators = || endpoint.links.peers(Role::Aggregator);
+        let mut sources =
+            Vec::from_iter(aggregators().filter(|peer| self.vouches(endpoint, peer, Role::Aggregator)));
+        // The client may have left the servers before one of them vouched for the aggregator.
+        if sources.is_empty() {
+            sources
+                .extend(aggregators().filter(|peer| self.runner.machine.pending_aggregator() == Some(*peer)));
+        }
+        sources
+    }
+
+    fn judged(&mut self, endpoint: &mut Endpoint<H>, server: End, admitted: bool) {
+        self.runner.step(&endpoint.host, client::Input::ServerJudged { server, admitted });
+        endpoint.run_effects(self);
+    }
+}
+
+impl<H: Host> Status<H> for ClientDriver<H> {
+    fn progress(&self, now: Time, view: &mut View) {
+        self.runner.progress(now, view);
+        view.client_floors = self.runner.machine.round_floor().map(|floor| (self.min_participants, floor));
+        view.unpinned = self.is_unpinned;
+    }
+
+    fn describe(&self, _: &Endpoint<H>, now: Time, view: &mut View) {
+        let client = &self.runner.machine;
+        view.enrolled = client.is_enrolled();
+        view.aggregator = client.named_aggregator().or(view.aggregator);
+        view.barred = client.is_barred();
+        view.roster = client.last_roster().to_vec();
+        view.min_participants = client.round_floor().unwrap_or(view.min_participants);
+        view.records = self.runner.rounds.records().cloned().collect();
+        view.declined = client.untrusted().map(|untrusted| Declined {
+            reason: untrusted.reason,
+            servers: untrusted.roster.len(),
+            floor: client.roster_floor(),
+            missing: client.missed_in(&untrusted.roster),
+        });
+        view.unbonded = self.warnings.disconnected_for(now);
+    }
+}

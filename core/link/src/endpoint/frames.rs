@@ -1,0 +1,149 @@
+//! Reads connections, and dispatches each message by its channel and kind.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_channel::mpsc;
+use futures_util::SinkExt;
+use zipnet_core::id::{PeerId, RaftId, Role};
+use zipnet_core::machine::Input;
+
+use super::Endpoint;
+use super::inbox::LoopEvent;
+use super::links::Entry;
+use crate::admit::ConnectionId;
+use crate::driver::Driver;
+use crate::event::Event;
+use crate::frame::{Frame, Refusal, Stage};
+use crate::gossip;
+use crate::host::Host;
+use crate::rate_limit::{Rate, RequestKind};
+use crate::transport::{Channel, Connection};
+
+/// The limit for a peer's pings. Each second process with this node's identity causes one.
+const PINGS: Rate = Rate { most: 16, every: Duration::from_millis(250) };
+/// The limit for a peer's requests for addresses. One comes with each link and each announce interval.
+const PEERS_WANTED: Rate = Rate { most: 4, every: Duration::from_secs(1) };
+
+/// Queues everything that arrives on a connection. The bounded queue gives backpressure.
+pub(super) async fn read<N: Connection>(
+    id: ConnectionId,
+    connection: N,
+    mut arrivals: mpsc::Sender<LoopEvent<N>>,
+) {
+    loop {
+        let event = match connection.receive().await {
+            Ok((channel, message)) => LoopEvent::Received { id, channel, message },
+            Err(error) => LoopEvent::Closed(id, error),
+        };
+        let is_last = matches!(event, LoopEvent::Closed(..));
+        if arrivals.send(event).await.is_err() || is_last {
+            return;
+        }
+    }
+}
+
+impl<H: Host> Endpoint<H> {
+    /// Counts and logs something that a peer sent and this node dropped.
+    pub fn rejected(&self, kind: &'static str, reason: &'static str, peer: PeerId) {
+        self.host.observe(Event::Rejected { kind, reason, peer });
+    }
+
+    pub(super) fn received(
+        &mut self,
+        driver: &mut dyn Driver<H>,
+        id: ConnectionId,
+        channel: Channel,
+        message: Bytes,
+    ) {
+        let Some(entry) = self.links.get(id) else { return };
+        let peer = entry.peer;
+        if channel == Channel::Control {
+            return match Frame::decode_on(entry.connection.version(), &message) {
+                Ok(Some(frame)) => self.frame(driver, id, peer, frame),
+                // A frame of a later release.
+                Ok(None) => {}
+                Err(_) => self.refuse(driver, id, peer, Refusal::Malformed),
+            };
+        }
+        // The peer repeats whatever it sends before this end uses the connection.
+        let (stage @ (Stage::Used | Stage::Linked), Some(hello)) = (entry.stage(), entry.hello()) else {
+            return;
+        };
+        let (role, store) = (hello.role, hello.store);
+        if stage == Stage::Used {
+            // This message has overtaken the peer's welcome, which travels on another channel. It may never be repeated.
+            self.welcomed(driver, id);
+        }
+        match channel {
+            Channel::Protocol => self.feed(driver, Input::Received { from: peer, bytes: message }),
+            Channel::Datagram if role == Role::Client => self.rejected("gossip", "wrong-role", peer),
+            // Not counted as a rejection: an aggregator that is not approved yet may be honest.
+            Channel::Datagram if !driver.vouches(self, &peer, role) => {}
+            Channel::Datagram => self.gossip(gossip::Input::Received { from: peer, bytes: message }),
+            Channel::Consensus | Channel::Bulk => {
+                let received = match (role, store) {
+                    (Role::Server, Some(store)) => {
+                        driver.consensus(self.host.now(), RaftId { peer, store }, message)
+                    }
+                    _ => Err("wrong-role"),
+                };
+                // An honest server repeats a rejected message.
+                if let Err(reason) = received {
+                    self.rejected("consensus", reason, peer);
+                }
+            }
+            Channel::Control => unreachable!("handled above"),
+        }
+    }
+
+    fn frame(&mut self, driver: &mut dyn Driver<H>, id: ConnectionId, peer: PeerId, frame: Frame) {
+        let Some(stage) = self.links.get(id).map(Entry::stage) else { return };
+        if !frame.is_read(stage) {
+            // An honest peer may have sent it before it received this node's refusal.
+            if stage != Stage::Refused {
+                self.rejected(frame.name(), "out-of-turn", peer);
+            }
+            return;
+        }
+        let limit = match frame {
+            Frame::Ping { .. } => Some((RequestKind::Ping, PINGS)),
+            Frame::PeersWanted { .. } => Some((RequestKind::PeersWanted, PEERS_WANTED)),
+            _ => None,
+        };
+        if limit.is_some_and(|(kind, rate)| !self.rate_limiter.take(self.host.now(), peer, kind, rate)) {
+            return self.rejected(frame.name(), "too-often", peer);
+        }
+        let Some(frame) = driver.frame(self, id, peer, frame) else { return };
+        match frame {
+            Frame::Hello(hello) => self.greeted(driver, id, peer, *hello),
+            Frame::HelloRefused { reason } => self.refused_by(driver, id, peer, reason),
+            Frame::Welcome => self.welcomed(driver, id),
+            Frame::Ping { nonce } => self.links.send(id, &Frame::Pong { nonce }),
+            Frame::Pong { nonce } => {
+                let mut orders = Vec::new();
+                self.duplicates.answer(peer, id, nonce, &mut orders);
+                self.obey(driver, orders);
+            }
+            Frame::Goodbye { reason } => {
+                if let Some(entry) = self.links.get_mut(id) {
+                    entry.farewell = Some(reason);
+                }
+            }
+            Frame::PeersWanted { have } => {
+                let entries = self.book.missing(&have);
+                if !entries.is_empty() {
+                    self.links.send(id, &Frame::Peers { entries });
+                }
+            }
+            Frame::Peers { entries } => self.learn(driver, peer, entries),
+            Frame::Quote { peer: owner, quote } => self.quote_received(driver, peer, owner, quote),
+            // The rest are frames that this role does not serve, or not for this peer.
+            Frame::Reach { .. } if self.links.get(id).and_then(Entry::role) == Some(Role::Server) => {}
+            Frame::Reach { .. } | Frame::QuotesWanted { .. } => {
+                self.rejected(frame.name(), "wrong-role", peer)
+            }
+            Frame::Members { .. } | Frame::Checkpoint { .. } | Frame::Vitals(_) => {}
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Addresses that outlive their entries in the address book, and this process.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::id::PeerId;
+use zipnet_core::time::Time;
+
+use super::written::Written;
+use crate::transport::Address;
+
+/// How many addresses are kept after their entries have expired.
+const SEEN_MAX: usize = 16;
+
+/// Where others are, across restarts.
+#[derive(Debug, Default)]
+pub(super) struct Remembered {
+    /// Where they were, as an earlier process knew. They are dialled, and nothing else follows.
+    pub(super) known: BTreeMap<PeerId, Address>,
+    /// Where they were last in the address book. Entries expire during a long outage, and whom the operator
+    /// named may be gone by then.
+    seen: Vec<Sighting>,
+    /// What the next process will know.
+    pub(super) file: Written<BTreeMap<PeerId, Address>>,
+    /// When to look whether that has changed.
+    pub(super) look_at: Time,
+}
+
+impl Remembered {
+    pub(super) fn new(known: BTreeMap<PeerId, Address>) -> Self {
+        let mut remembered = Self::default();
+        remembered.see(&known, |_| false);
+        Self { known, ..remembered }
+    }
+
+    /// The address book holds these. Hearsay takes neither the room nor the address of a peer that this node has met.
+    pub(super) fn see(&mut self, listed: &BTreeMap<PeerId, Address>, is_linked: impl Fn(&PeerId) -> bool) {
+        for (peer, address) in listed {
+            let met = is_linked(peer) || self.seen.iter().any(|seen| seen.peer == *peer && seen.met);
+            self.seen.retain(|seen| seen.peer != *peer && (seen.address != *address || !is_linked(peer)));
+            let place = self.seen.partition_point(|seen| seen.met && !met);
+            self.seen.insert(place, Sighting { peer: *peer, address: address.clone(), met });
+            self.seen.truncate(SEEN_MAX);
+        }
+    }
+
+    pub(super) fn last_places(&self) -> impl Iterator<Item = (PeerId, &Address)> {
+        self.seen.iter().map(|seen| (seen.peer, &seen.address))
+    }
+}
+
+/// Where a peer was.
+#[derive(Debug)]
+struct Sighting {
+    peer: PeerId,
+    address: Address,
+    /// This node has been linked with it.
+    met: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hearsay_does_not_push_out_a_peer_that_was_met() {
+        let at = |number: u8| (PeerId([number; 32]), Address("here:1".to_owned()));
+        let peers =
+            |remembered: &Remembered| Vec::from_iter(remembered.last_places().map(|(peer, _)| peer.0[0]));
+        let mut remembered = Remembered::default();
+        remembered.see(&[at(200)].into(), |_| true);
+        remembered.see(&(0..100).map(at).collect(), |_| false);
+        assert_eq!((peers(&remembered)[0], peers(&remembered).len()), (200, SEEN_MAX));
+        remembered.see(&[at(201)].into(), |_| true);
+        assert_eq!(peers(&remembered), [201], "somebody else is really there now");
+    }
+}

@@ -1,0 +1,256 @@
+//! The driver of an aggregator. Besides running its machine, it saves which servers it trusts and relays quotes.
+
+pub(crate) mod trusted;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use zipnet_core::aggregator::{self, Aggregator, Believed};
+use zipnet_core::attestation::Evidence;
+use zipnet_core::checks::Checks;
+use zipnet_core::committee::Transition;
+use zipnet_core::id::{Epoch, PeerId, Role};
+use zipnet_core::machine::{Effect, Input, Report};
+use zipnet_core::message::Turnout;
+use zipnet_core::step::Step;
+use zipnet_core::time::Time;
+use zipnet_link::control::{Control, Controls, Exit};
+use zipnet_link::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
+use zipnet_link::endpoint::{Entry, Gone, Mailbox, RESEND, Startup, Written};
+use zipnet_link::host::{Conn, Host};
+use zipnet_link::runner::Runner;
+
+use crate::admit::ConnectionId;
+use crate::admit::evidence::Question;
+use crate::config::{AggregatorPart, Config};
+use crate::event::{Event, Observer};
+use crate::frame::{Frame, Refusal};
+use crate::gossip::Gossip;
+use crate::host::{Node, NodeHost};
+use crate::status::{Awaits, OpenRound, RecordView, View};
+use crate::survey::{self, Survey};
+use crate::{quotes, witness};
+
+pub(crate) async fn run<W: Observer, C: Checks>(
+    host: &NodeHost<W, C>,
+    config: &Config,
+    part: &AggregatorPart,
+    controls: &mut Controls,
+) -> Result<Exit, Exit> {
+    let startup = Startup::new(host, config, config.bootstrap.clone()).await;
+    let believed = trusted::load(&host.world, startup.own.instance).await;
+    let saved = Written::new(believed.clone());
+    let settings = aggregator::Config {
+        instance: startup.own.instance,
+        me: startup.own.peer,
+        epoch: Epoch(1),
+        params: startup.own.params,
+        pins: part.pins.iter().copied().collect(),
+        bootstrap: config.bootstrap.iter().map(|peer| peer.peer).collect(),
+        believed,
+        fold_deadline: part.fold_deadline,
+        resend: RESEND,
+        expire_after: config.announce_interval.saturating_mul(2),
+    };
+    host.follow(Step::Aggregator(&settings));
+    let mut driver = AggregatorDriver {
+        runner: Runner::new(Aggregator::new(settings, host.checks.clone())),
+        pins: part.pins.clone(),
+        saved,
+        writes: startup.mailbox(),
+        unlinked_quotes: BTreeMap::new(),
+        survey: Survey::default(),
+    };
+    let mut node = startup.listening(Gossip::new).finish(part.pins.iter().copied().collect()).await?;
+    Ok(node.run(&mut driver, controls).await)
+}
+
+struct AggregatorDriver<W: Observer, C: Checks> {
+    runner: Runner<Aggregator<C>>,
+    pins: BTreeSet<PeerId>,
+    /// The trusted servers, as the state folder has them.
+    saved: Written<Believed>,
+    /// The results of writing them.
+    writes: Mailbox<NodeHost<W, C>, Result<(), trusted::StoreError>>,
+    /// The roles and quotes of registered clients and trusted servers that are offline. A node that restarts asks for them.
+    unlinked_quotes: BTreeMap<PeerId, (Role, Arc<[u8]>)>,
+    survey: Survey,
+}
+
+impl<W: Observer, C: Checks> AggregatorDriver<W, C> {
+    /// A quote identifies a machine. So only trusted servers get those of clients, and untrusted servers' are not relayed.
+    fn quote(&self, node: &Node<W, C>, peer: &PeerId, is_for_server: bool) -> Option<Arc<[u8]>> {
+        let linked = node.links.link(peer).and_then(|entry| Some((entry.role()?, entry.quote.clone()?)));
+        let (role, quote) = linked.or_else(|| self.unlinked_quotes.get(peer).cloned())?;
+        if role == Role::Server { self.runner.machine.believes(peer) } else { is_for_server }.then_some(quote)
+    }
+}
+
+impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
+    fn deadline(&self) -> Time {
+        self.runner.deadline()
+    }
+
+    fn step(&mut self, host: &NodeHost<W, C>, input: Input) {
+        let now = host.now();
+        let before = self.runner.machine.registry().map(|registry| registry.version());
+        self.runner.step(host, input);
+        // The registry's size is a metric of the aggregator as well.
+        if let Some(registry) = self.runner.machine.registry()
+            && before != Some(registry.version())
+        {
+            let (version, count) = (registry.version(), registry.len());
+            self.runner.outbox.report(Report::Applied(Transition::ClientsChanged { version, count }));
+        }
+        if let Some(record) = self.runner.machine.newest() {
+            self.runner.rounds.saw(now, record.round, record.participants.count_ones());
+        }
+    }
+
+    fn next_effect(&mut self, node: &Node<W, C>) -> Option<Effect> {
+        self.runner.next_effect(&node.host)
+    }
+
+    fn control(&mut self, node: &mut Node<W, C>, control: Control) -> Option<Control> {
+        match control {
+            Control::ShowCheckpoint(checkpoint, signature) => {
+                witness::send(node, &self.members(), &checkpoint, signature)
+            }
+            Control::Nodes(reply) => drop(reply.send(self.survey.nodes(node, &node.view(self), None))),
+            other => return Some(other),
+        }
+        None
+    }
+
+    fn frame(
+        &mut self,
+        node: &mut Node<W, C>,
+        id: ConnectionId,
+        peer: PeerId,
+        frame: Frame,
+    ) -> Option<Frame> {
+        if survey::is_asked(node, self, id, &frame) {
+            node.links.send(id, &Frame::Vitals(survey::vitals(node, None)));
+        }
+        self.survey.note(peer, &frame);
+        match frame {
+            Frame::QuotesWanted { peers } => quotes::answer(node, id, &peers, |node, role, owner| {
+                self.quote(node, owner, role == Role::Server && self.runner.machine.believes(&peer))
+            }),
+            Frame::Quote { peer: owner, quote } if owner == peer && !quote.is_empty() => {
+                node.links.get_mut(id)?.quote = Some(quote.into());
+            }
+            other => return Some(other),
+        }
+        None
+    }
+
+    fn save(&mut self, node: &Node<W, C>) {
+        let trusted = self.runner.machine.believed();
+        if self.saved.begin(&trusted) {
+            let saving = trusted::save::<W>(node.host.world.disk().clone(), node.own.instance, trusted);
+            self.writes.spawn(async { Some(saving.await) });
+        }
+    }
+
+    fn mail(&mut self, node: &mut Node<W, C>) {
+        self.saved.end();
+        if let Some(Err(reason)) = self.writes.take() {
+            node.host.observe(Event::FileFailed(format!(
+                "failed to save this aggregator's trusted servers: {reason}; check the disk of the state folder"
+            )));
+        }
+    }
+
+    fn housekeep(&mut self, node: &mut Node<W, C>, _: Time) {
+        let (registry, servers) = (self.runner.machine.registry(), self.members());
+        let is_client = |peer: &PeerId| registry.is_some_and(|registry| registry.get(peer).is_some());
+        self.unlinked_quotes
+            .retain(|peer, _| (is_client(peer) || servers.contains(peer)) && !node.links.is_linked(peer));
+    }
+
+    fn check(&self, node: &Node<W, C>, ticked: Time) {
+        self.runner.check(node.host.now(), ticked);
+    }
+}
+
+impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C> {
+    /// Less is required of other roles, so a stolen server key could otherwise take the server's link.
+    fn bars(&self, peer: &PeerId, role: Role) -> Option<Refusal> {
+        (role != Role::Server && (self.pins.contains(peer) || self.members().contains(peer)))
+            .then_some(Refusal::Role)
+    }
+
+    /// Other nodes may ask for the quote even if this one does not verify it.
+    fn examined(
+        &self,
+        entry: &mut Entry<Conn<NodeHost<W, C>>>,
+        evidence: Option<&[u8]>,
+        question: Option<&Question>,
+    ) {
+        let shared = question.map(|question| Arc::clone(question.quote()));
+        entry.quote = shared.or_else(|| Some(Evidence::decode(evidence?)?.quote.into()));
+    }
+
+    fn unlinked(&mut self, _: &Node<W, C>, gone: &Gone) {
+        self.unlinked_quotes.extend(gone.quote.clone().map(|quote| (gone.peer, (gone.role, quote))));
+    }
+}
+
+impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for AggregatorDriver<W, C> {
+    fn dial_targets(&self, node: &Node<W, C>) -> DialTargets {
+        DialTargets { servers: true, expired: !node.has_trusted_server(self), aggregators: false }
+    }
+
+    fn vouches(&self, node: &Node<W, C>, peer: &PeerId, role: Role) -> bool {
+        self.runner.machine.believed().servers.contains(peer) || node.is_introduced(peer, role)
+    }
+
+    fn members(&self) -> BTreeSet<PeerId> {
+        self.runner.machine.believed().servers.into_iter().collect()
+    }
+
+    fn is_registered(&self, peer: &PeerId) -> bool {
+        self.runner.machine.registry().is_some_and(|registry| registry.get(peer).is_some())
+    }
+}
+
+impl<W: Observer, C: Checks> Counterparts<NodeHost<W, C>> for AggregatorDriver<W, C> {}
+
+impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
+    fn progress(&self, now: Time, view: &mut View) {
+        self.runner.progress(now, view);
+    }
+
+    fn describe(&self, node: &Node<W, C>, now: Time, view: &mut View) {
+        let aggregator = &self.runner.machine;
+        view.aggregator = aggregator.registry().map(|_| node.own.peer);
+        view.disapproved = aggregator.disapproved().collect();
+        view.clients = aggregator.registry().map_or(0, |registry| registry.len());
+        view.log = aggregator.log();
+        view.turnout = aggregator.turnout();
+        view.declines = aggregator.declines();
+        if let Some(header) = aggregator.header() {
+            view.min_participants = header.min_participants;
+            view.roster = header.servers.iter().map(|server| server.peer).collect();
+        }
+        if let Some(waiting) = aggregator.waiting() {
+            let lacks = |turnout: &Turnout| turnout.round == waiting.header.round;
+            let awaits = match waiting.missing {
+                Some(missing) => Some(Awaits::Servers(missing)),
+                None => view.turnout.as_ref().is_some_and(lacks).then_some(Awaits::Aggregate),
+            };
+            view.open = awaits.map(|awaits| OpenRound {
+                round: waiting.header.round,
+                age: now.since(waiting.since),
+                awaits,
+            });
+        }
+        let records = aggregator.records();
+        let records = records.map(|(record, digest, confirmed)| RecordView::of(record, digest, confirmed));
+        view.records = records.collect();
+        // Another aggregator is of no use to this one.
+        view.linked = node.links.peers(Role::Server).collect();
+        view.strangers_only = !view.linked.is_empty() && !aggregator.knows_server();
+    }
+}

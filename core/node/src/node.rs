@@ -1,0 +1,36 @@
+//! Runs a node with the driver of its role. The binaries and the simulator both call [`run`].
+
+use zipnet_core::checks::Checks;
+pub use zipnet_link::control::{Controls, Exit, Fate, Handle, Made, NoTransfer, NotTaken, Receipt, control};
+use zipnet_link::{client, reader};
+
+use crate::config::{Config, Part};
+use crate::event::{Event, Observer};
+use crate::host::NodeHost;
+pub use crate::server::identity::other_peer;
+use crate::{aggregator, consensus, server};
+
+/// Every database that a node makes on its [`Disk`](crate::world::Disk).
+pub const DATABASES: [&str; 4] =
+    [consensus::LOG_FILE, consensus::MACHINE_FILE, server::identity::FILE, aggregator::trusted::FILE];
+
+/// Runs a node until it is stopped, refused or broken.
+///
+/// The caller has validated the configuration, and the world's link is listening. `checks` is
+/// [`zipnet_core::checks::Strict`] everywhere but in the simulator.
+pub async fn run<W: Observer, C: Checks>(
+    world: W,
+    checks: C,
+    config: Config,
+    mut controls: Controls,
+) -> Exit {
+    let (host, controls) = (&NodeHost { world, checks }, &mut controls);
+    let (Ok(exit) | Err(exit)) = match &config.part {
+        Part::Server(part) => server::run(host, config.clone(), part, controls).await,
+        Part::Aggregator(part) => aggregator::run(host, &config, part, controls).await,
+        Part::Client(part) => client::run(host, &config, part, controls, Box::new(|_| {})).await,
+        Part::Reader(part) => reader::run(host, &config, part, controls, Box::new(|_| {})).await,
+    };
+    host.world.observe(Event::Exiting { code: exit.code, reason: exit.reason.clone() });
+    exit
+}

@@ -1,0 +1,247 @@
+//! Which peers a server links with and trusts, and what it keeps of each linked server.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use zipnet_core::checks::{Check, Checks};
+use zipnet_core::id::{PeerId, RaftId, Role};
+use zipnet_core::message::Bundle;
+use zipnet_core::pad::End;
+use zipnet_core::server::Input;
+use zipnet_core::time::Time;
+use zipnet_link::driver::{Counterparts, DialTargets, Handshake, Peers};
+use zipnet_link::endpoint::{Gone, Linked};
+use zipnet_link::host::{Host, lock};
+
+use super::view::unlisted_voter;
+use super::{Restart, ServerDriver};
+use crate::admit::evidence::process;
+use crate::admit::{ConnectionId, LogView, Present, Verdict, YIELDS_MAX, two_logs};
+use crate::config::PeerAddress;
+use crate::consensus::Transport;
+use crate::event::{Event, Observer};
+use crate::frame::{Frame, Hello, Refusal};
+use crate::host::{Node, NodeHost};
+use crate::world::{Channel, Connection, LinkError};
+
+/// After this much uptime, a server has learned the address of every other server that has one.
+const ADDRESSES_KNOWN: Duration = Duration::from_secs(10);
+
+/// A linked server, and its claims about the committee.
+#[derive(Debug)]
+pub(super) struct LinkedServer {
+    pub(super) id: RaftId,
+    /// The voters of its log, and the index of the entry that made them voters.
+    pub(super) voters: Option<(u64, BTreeSet<RaftId>)>,
+    /// The servers that it is linked with.
+    pub(super) reach: BTreeSet<PeerId>,
+}
+
+/// The connections of linked servers, shared with the tasks of consensus.
+#[derive(Clone, Debug)]
+pub(super) struct Routes<N>(pub(super) Arc<Mutex<BTreeMap<RaftId, N>>>);
+
+impl<N: Connection> Transport for Routes<N> {
+    fn send(&self, to: RaftId, channel: Channel, message: Bytes) -> Result<(), LinkError> {
+        lock(&self.0).get(&to).ok_or(LinkError::Unreachable)?.send(channel, message)
+    }
+}
+
+impl<W: Observer, C: Checks> ServerDriver<W, C> {
+    /// The voters, the learners and the servers of the replicated state.
+    pub(super) fn known_servers(&self) -> BTreeSet<PeerId> {
+        let members = self.raft.state().members;
+        let mut servers: BTreeSet<_> =
+            members.voters.iter().chain(&members.learners).map(|id| id.peer).collect();
+        servers.extend(lock(&self.member).server.committee().servers().keys());
+        servers
+    }
+
+    /// The aggregator of the log.
+    pub(super) fn aggregator(&self) -> Option<PeerId> {
+        lock(&self.member).server.committee().aggregator().map(|bundle| bundle.peer)
+    }
+
+    /// Whether a server is on the operator's list, or there is no list.
+    pub(super) fn is_listed(&self, peer: &PeerId) -> bool {
+        self.part.allowed.as_ref().is_none_or(|allowed| allowed.contains(peer))
+    }
+
+    /// Counts each voter that is not on the operator's list for as long as that lasts, and warns once.
+    pub(super) fn report_unlisted_voters(&mut self, node: &Node<W, C>) {
+        let mut unlisted = self.raft.state().members.peers();
+        unlisted.retain(|peer| *peer != self.me.peer && !self.is_listed(peer));
+        for peer in &unlisted {
+            node.rejected("voter", Refusal::NotListed.name(), *peer);
+            if !self.unlisted.contains(peer) {
+                node.host.observe(Event::Warned(unlisted_voter(peer)));
+            }
+        }
+        self.unlisted = unlisted;
+    }
+
+    /// Tells the machine which servers cannot be dialled, because they have withdrawn their address or never had one.
+    pub(super) fn report_unlocated(&self, node: &Node<W, C>, now: Time) {
+        if now.since(node.started) < ADDRESSES_KNOWN {
+            return;
+        }
+        let located: BTreeSet<PeerId> = node.places().map(|(peer, _)| peer).chain([self.me.peer]).collect();
+        let mut member = lock(&self.member);
+        let servers = member.server.committee().servers().keys().copied();
+        for peer in
+            Vec::from_iter(servers.filter(|peer| !located.contains(peer) && !node.links.is_connected(peer)))
+        {
+            member.handle(Input::Unlocated { peer });
+        }
+    }
+}
+
+impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
+    fn present(&self) -> Present {
+        let member = lock(&self.member);
+        let committee = member.server.committee();
+        let (log, has_records) = (committee.log(), !committee.records().is_empty());
+        Present { log, has_records, steadfast: self.is_forced, store: Some(self.me.store), address: None }
+    }
+
+    fn bars(&self, peer: &PeerId, role: Role) -> Option<Refusal> {
+        match role {
+            Role::Server if self.is_retired(peer) => Some(Refusal::Retired),
+            // A voter that is not listed here was admitted by other servers.
+            Role::Server if self.is_listed(peer) || self.raft.state().members.peers().contains(peer) => None,
+            Role::Server => Some(Refusal::NotListed),
+            // Less is required of these roles, so a stolen server key could otherwise take the server's link.
+            Role::Aggregator | Role::Client => self.known_servers().contains(peer).then_some(Refusal::Role),
+        }
+    }
+
+    fn compare_logs(&mut self, node: &mut Node<W, C>, peer: PeerId, hello: &Hello) -> Verdict {
+        let checks = &node.host.checks;
+        if hello.role != Role::Server && checks.enforce(Check::ServersHaveLogs) {
+            return Verdict::Same;
+        }
+        let Present { log, has_records, steadfast, .. } = self.present();
+        let other = LogView { log: hello.log, has_records: hello.has_records, steadfast: hello.steadfast };
+        // The only voter of a log without records is this server, which is about to give it up.
+        let is_named = self.pointers(node, &node.config.bootstrap, false).points_to(&peer);
+        let may_yield = self.yields < YIELDS_MAX && (is_named || !checks.enforce(Check::NamedJudges));
+        let verdict = two_logs(LogView { log, has_records, steadfast }, other, may_yield, checks);
+        match verdict {
+            Verdict::Yield => {
+                let (own, other) = (log.unwrap_or_default(), hello.log.unwrap_or_default());
+                node.host.observe(Event::LogYielded { own, other, store: self.me.store });
+                self.restart(node, Restart::Join(PeerAddress { peer, address: hello.address.clone() }));
+            }
+            Verdict::RefuseLink => self.other_log = hello.log.map(|log| (peer, log, node.host.now())),
+            Verdict::Same | Verdict::Keep => {}
+        }
+        verdict
+    }
+
+    fn linked(&mut self, node: &Node<W, C>, connection: ConnectionId, peer: PeerId, role: Role) {
+        self.other_log.take_if(|(other, ..)| *other == peer);
+        let (Role::Server, Some(entry)) = (role, node.links.get(connection)) else { return };
+        let Some(store) = node.links.hello(&peer).and_then(|hello| hello.store) else { return };
+        let id = RaftId { peer, store };
+        lock(&self.routes.0).insert(id, entry.connection.clone());
+        self.servers.insert(peer, LinkedServer { id, voters: None, reach: BTreeSet::new() });
+        self.name_voters(node, connection);
+        node.links.send(connection, &Frame::Reach { servers: self.reach.told.clone() });
+        self.update_trusted(node);
+    }
+
+    /// Two servers may link before they have logs, and then join different ones. A new handshake makes one of them yield.
+    fn stale_links(&self, node: &Node<W, C>) -> Vec<ConnectionId> {
+        let Some(own) = self.log() else { return Vec::new() };
+        let members = self.raft.state().members;
+        let is_stale = |Linked { entry, hello, .. }: &Linked<'_, _>| {
+            let Some(LinkedServer { id, .. }) = self.servers.get(&entry.peer) else { return false };
+            let is_member = members.voters.contains(id) || members.learners.contains(id);
+            hello.log.map_or(entry.said != Some(own) && !is_member, |log| log != own)
+        };
+        node.links.linked_entries().filter(is_stale).map(|link| link.id).collect()
+    }
+
+    fn unlinked(&mut self, node: &Node<W, C>, gone: &Gone) {
+        if let Some(LinkedServer { id, .. }) = self.servers.remove(&gone.peer) {
+            lock(&self.routes.0).remove(&id);
+            self.raft.parted(id);
+            self.update_trusted(node);
+        }
+    }
+
+    fn explain_refusal(&self, reason: Refusal) -> Option<String> {
+        let member = lock(&self.member);
+        let announced =
+            member.server.committee().farewells().iter().any(|notice| notice.server == self.me.peer);
+        let advice = "this server announced its retirement and has been removed. Make sure that nothing restarts it; \
+            to run a server here again, give it a fresh ZIPNET_SECRET and add it as a new server";
+        (announced && reason == Refusal::Retired).then(|| advice.to_owned())
+    }
+}
+
+impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for ServerDriver<W, C> {
+    fn dial_targets(&self, _: &Node<W, C>) -> DialTargets {
+        DialTargets { servers: true, expired: self.leader.is_none(), aggregators: false }
+    }
+
+    fn dial_failed(&mut self, peer: PeerId, failures: u32) {
+        lock(&self.member).handle(Input::ProbesFailed { peer, failures });
+    }
+
+    /// A server trusts every peer that has proven the committee secret, and the aggregator of its log or its settings.
+    fn vouches(&self, node: &Node<W, C>, peer: &PeerId, role: Role) -> bool {
+        match role {
+            Role::Server => true,
+            Role::Aggregator => node.is_named(peer) || self.aggregator() == Some(*peer),
+            Role::Client => false,
+        }
+    }
+
+    fn accepts_hearsay(&self) -> bool {
+        false
+    }
+
+    fn members(&self) -> BTreeSet<PeerId> {
+        self.known_servers().into_iter().chain(self.aggregator()).collect()
+    }
+
+    fn is_registered(&self, peer: &PeerId) -> bool {
+        lock(&self.member).server.committee().clients().get(peer).is_some()
+    }
+
+    fn is_retired(&self, peer: &PeerId) -> bool {
+        let server = &lock(&self.member).server;
+        server.committee().retired().contains(peer) && server.checks().enforce(Check::RetiredBarred)
+    }
+}
+
+impl<W: Observer, C: Checks> Counterparts<NodeHost<W, C>> for ServerDriver<W, C> {
+    fn follow_counterparts(&self, node: &mut Node<W, C>, now: Time) -> Vec<PeerId> {
+        if !node.config.attestation.asks().clients {
+            return Vec::new();
+        }
+        let registry = lock(&self.member).server.committee().clients().clone();
+        let report_data = |client: &Bundle| {
+            Some(process(&node.own.instance, &client.peer, client.boot_key()?, &node.host.checks))
+        };
+        let ends = registry.bundles().iter().map(|client| (End::from(client), || report_data(client)));
+        node.counterparts.follow(now, registry.set().root, ends)
+    }
+
+    fn unjudged(&self) -> Vec<End> {
+        lock(&self.member).server.unjudged()
+    }
+
+    fn quote_sources(&self, node: &Node<W, C>) -> Vec<PeerId> {
+        let aggregators =
+            node.links.peers(Role::Aggregator).filter(|peer| self.vouches(node, peer, Role::Aggregator));
+        aggregators.chain(self.servers.keys().copied()).collect()
+    }
+
+    fn judged(&mut self, _: &mut Node<W, C>, client: End, admitted: bool) {
+        lock(&self.member).handle(Input::ClientJudged { client, admitted });
+    }
+}

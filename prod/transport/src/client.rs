@@ -1,0 +1,163 @@
+//! Runs a client or a reader inside another program. It needs no state folder.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use zipnet_core::checks::Strict;
+use zipnet_core::machine::RequestId;
+use zipnet_core::time::Time;
+use zipnet_facts::ExitCode;
+use zipnet_link::config::{Config, Part};
+use zipnet_link::control::{Exit, Handle, Output};
+use zipnet_link::event::Event;
+use zipnet_link::host::Host;
+use zipnet_link::{client, reader};
+
+use crate::attestation::{Criteria, Trust};
+use crate::folder::{FolderError, StateFolder};
+use crate::network::{FAREWELL, QuicLink};
+use crate::runtime::Runtime;
+use crate::startup::{Prepared, StartupError, open_link};
+use crate::{derivation, system};
+
+/// A client or reader that has its port, and its state folder if it uses one.
+#[derive(Debug)]
+pub struct Embedded {
+    /// With a secret, and with an address for every bootstrap peer.
+    pub config: Config,
+    /// Dials only.
+    pub link: QuicLink,
+    /// What the operator should know about the settings.
+    pub warnings: Vec<String>,
+    folder: Option<StateFolder>,
+    criteria: Option<Criteria>,
+}
+
+impl Embedded {
+    /// Completes the configuration and opens the port. Call it within a runtime.
+    ///
+    /// A configured state folder must be usable. Without one, an ephemeral identity uses no folder, and a fixed identity uses
+    /// the default folder if it is writable.
+    ///
+    /// # Errors
+    /// See [`StartupError`].
+    pub fn new(config: Config) -> Result<Self, StartupError> {
+        let homes = ["HOME", "XDG_STATE_HOME"].into_iter();
+        let environment: BTreeMap<_, _> =
+            homes.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect();
+        let (is_required, is_ephemeral) = (config.state_dir.is_some(), config.secret.is_none());
+        let Prepared { mut config, identity, path, criteria, derivation_warnings: mut warnings } =
+            Prepared::new(config, &environment, Trust::intel(), |_| None)?;
+        let place = path.as_ref().ok().cloned();
+        let opened = (is_required || !is_ephemeral).then(|| Ok(open_folder(&path?, &config)?));
+        let folder = match opened.transpose() {
+            Err(error @ (StartupError::NoFolder(_) | StartupError::Folder(FolderError::Unusable { .. })))
+                if !is_required =>
+            {
+                warnings.push(format!(
+                    "running without a state folder, so peer addresses and the newest release manifest are \
+                     forgotten at a restart: {error}"
+                ));
+                None
+            }
+            opened => opened?,
+        };
+        let link = open_link(&mut config, &identity, place.as_deref(), folder.as_ref())?;
+        Ok(Self { config, link, warnings, folder, criteria: criteria.map(|(criteria, _)| criteria) })
+    }
+
+    /// Starts the node on the current runtime, and returns its handle and its task. `observe` receives every event, and must
+    /// not block.
+    pub fn spawn(
+        self,
+        observe: Arc<dyn Fn(Event) + Send + Sync>,
+        output: Output,
+    ) -> (Handle, tokio::task::JoinHandle<Exit>) {
+        let Self { config, link, folder, criteria, .. } = self;
+        let host = ClientHost { link, folder, started: Instant::now(), observe };
+        let (handle, mut controls) = zipnet_link::control::control();
+        // Files that are not acceptable leave the policy unchanged.
+        let watching = criteria.map(|criteria| tokio::spawn(criteria.watch(handle.clone(), |_| {})));
+        let task = tokio::spawn(async move {
+            let (Ok(exit) | Err(exit)) = match &config.part {
+                Part::Client(part) => client::run(&host, &config, part, &mut controls, output).await,
+                Part::Reader(part) => reader::run(&host, &config, part, &mut controls, output).await,
+                Part::Server(_) | Part::Aggregator(_) => {
+                    Err(Exit { code: ExitCode::Config, reason: "this role needs a database".to_owned() })
+                }
+            };
+            drop(controls);
+            if let Some(watching) = watching {
+                watching.abort();
+            }
+            host.link.shut_down(FAREWELL).await;
+            exit
+        });
+        (handle, task)
+    }
+}
+
+fn open_folder(path: &Path, config: &Config) -> Result<StateFolder, FolderError> {
+    let folder = StateFolder::open(path)?;
+    derivation::remember(&folder, config)
+        .map_err(|reason| FolderError::Unusable { path: path.to_owned(), reason })?;
+    Ok(folder)
+}
+
+/// Sets the deadline of a message that a client has taken; see [`Handle::expire`]. Call it within a runtime.
+pub fn expire_after(handle: &Handle, request: RequestId, within: Duration) {
+    let handle = handle.clone();
+    drop(tokio::spawn(async move {
+        tokio::time::sleep(within).await;
+        handle.expire(request);
+    }));
+}
+
+#[derive(Clone)]
+struct ClientHost {
+    link: QuicLink,
+    folder: Option<StateFolder>,
+    started: Instant,
+    observe: Arc<dyn Fn(Event) + Send + Sync>,
+}
+
+impl Host for ClientHost {
+    type Runtime = Runtime;
+    type Link = QuicLink;
+    type Files = Option<StateFolder>;
+    type Checks = Strict;
+
+    fn link(&self) -> &QuicLink {
+        &self.link
+    }
+
+    fn files(&self) -> Option<StateFolder> {
+        self.folder.clone()
+    }
+
+    fn checks(&self) -> &Strict {
+        &Strict
+    }
+
+    fn now(&self) -> Time {
+        system::time_since(self.started)
+    }
+
+    fn wall_clock(&self) -> u64 {
+        system::wall_clock()
+    }
+
+    fn entropy(&self) -> [u8; 32] {
+        system::random()
+    }
+
+    fn threads(&self) -> usize {
+        system::threads()
+    }
+
+    fn observe(&self, event: Event) {
+        (self.observe)(event);
+    }
+}

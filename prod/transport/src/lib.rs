@@ -1,0 +1,20 @@
+//! What the link layer needs from a real process, on tokio. It has no database, so it is all that a client or a reader
+//! needs. `zipnet-world` adds the storage of servers and aggregators.
+//!
+//! - [`network`]: authenticated connections over QUIC.
+//! - [`runtime`], [`system`]: tasks, clocks and randomness.
+//! - [`folder`]: the state folder's lock and small files; [`addresses`]: the port and the peers that it remembers.
+//! - [`environment`], [`derivation`], [`attestation`]: settings, secrets and the attestation policy.
+//! - [`startup`]: what any node does before it runs; [`client`]: runs a client or a reader.
+#![forbid(unsafe_code)]
+
+pub mod addresses;
+pub mod attestation;
+pub mod client;
+pub mod derivation;
+pub mod environment;
+pub mod folder;
+pub mod network;
+pub mod runtime;
+pub mod startup;
+pub mod system;

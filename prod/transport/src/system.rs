@@ -1,0 +1,35 @@
+//! The operating system's clocks, randomness and processors.
+
+use core::num::NonZero;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+use zipnet_core::time::Time;
+
+/// The monotonic time of a node that began at `start`.
+#[must_use]
+pub fn time_since(start: Instant) -> Time {
+    Time(u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX))
+}
+
+/// Seconds since the Unix epoch.
+#[must_use]
+pub fn wall_clock() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+}
+
+/// How many threads can run in parallel.
+#[must_use]
+pub fn threads() -> usize {
+    std::thread::available_parallelism().map_or(1, NonZero::get)
+}
+
+/// Fresh secret randomness of the operating system.
+///
+/// # Panics
+/// If there is none: nothing that needs a secret can be done then.
+#[must_use]
+pub fn random() -> [u8; 32] {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).expect("an operating system that cannot give random bytes runs no node");
+    bytes
+}
