@@ -102,8 +102,7 @@ fn tail(server: &Node, instance: &Instance) {
     assert_eq!(strange.stderr.matches("change --servers").count(), 1, "{}", strange.stderr);
     let mistyped = tail(&["--min-servers", "0"]);
     assert_eq!((mistyped.code, mistyped.stdout.as_str()), (78, ""), "{}", mistyped.stderr);
-    let left = fs::read_dir(home.join("zipnet").join(NAME)).unwrap().count();
-    assert_eq!(left, 0, "nobody is these readers again");
+    assert!(!home.exists(), "a reader with an ephemeral identity needs no folder");
 
     let begin = |bootstrap: &str, pins: &str, stdout: std::io::PipeWriter| {
         command("zipnet", &environment)

@@ -72,7 +72,7 @@ fn what_only_simulations_may_hold_is_in_nothing_that_ships() {
     }
     assert_eq!(found, 1, "the workspace has one simulator");
     assert!(platforms > 0, "the search does not find the simulated platform where it is");
-    for library in ["zipnet_core", "zipnet_node", "zipnet-server", "zipnet-tdx"] {
+    for library in ["zipnet_core", "zipnet_link", "zipnet_node", "zipnet-server", "zipnet-tdx"] {
         assert!(artifacts.iter().any(|(name, _)| name == library), "{library} was searched");
     }
 }

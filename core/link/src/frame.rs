@@ -491,6 +491,20 @@ mod tests {
     }
 
     #[test]
+    fn only_version_2_skips_unknown_fields_and_kinds() {
+        for frame in every_kind() {
+            let longer = [frame.encode(), vec![1, 2, 3]].concat();
+            assert_eq!(Frame::decode_on(LinkVersion::V1, &longer), Err(FrameError::Trailing));
+            assert_eq!(Frame::decode_on(LinkVersion::V2, &longer), Ok(Some(frame)));
+        }
+        let unknown = [FRAME_VERSION, 200, 7];
+        assert_eq!(Frame::decode_on(LinkVersion::V1, &unknown), Err(FrameError::Kind(200)));
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &unknown), Ok(None));
+        let padded_nonce = [FRAME_VERSION, PING, 0x80, 0, 7];
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &padded_nonce), Err(FrameError::Body));
+    }
+
+    #[test]
     fn flipped_bytes_never_panic() {
         for frame in every_kind() {
             let bytes = frame.encode();
@@ -498,7 +512,7 @@ mod tests {
                 for mask in [1, 0x80, 0xff] {
                     let mut bytes = bytes.clone();
                     bytes[position] ^= mask;
-                    drop(Frame::decode(&bytes));
+                    drop(LinkVersion::ALL.map(|link| Frame::decode_on(link, &bytes)));
                 }
             }
         }

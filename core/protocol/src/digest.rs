@@ -101,9 +101,9 @@ contexts! {
     ClientRefusal = "zipnet v1 client refusal",
     /// The disk of a voter of a log that was set aside, in the log that takes its place, which is `zipnet_node`'s.
     FounderStore = "zipnet v1 founder store",
-    /// What a process says to the one before it, which is `zipnet_node`'s.
+    /// What a process says to the one before it, which is `zipnet_link`'s.
     Succession = "zipnet v1 succession",
-    /// Where a peer is reached, signed: an entry of the address book, which is `zipnet_node`'s.
+    /// Where a peer is reached, signed: an entry of the address book, which is `zipnet_link`'s.
     PeerEntry = "zipnet v1 peer entry",
     /// What a release key signs: which images are admitted, which is `zipnet_tdx`'s.
     ReleaseManifest = "zipnet v1 release manifest",

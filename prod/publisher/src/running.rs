@@ -97,7 +97,10 @@ impl Running {
         roles: &[Role],
         output: Output,
     ) -> Result<Self, ConnectError> {
-        let node = Embedded::new(config).map_err(ConnectError::Ground)?;
+        let homes = ["HOME", "XDG_STATE_HOME"].into_iter();
+        let environment =
+            homes.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect();
+        let node = Embedded::new(config, &environment).map_err(ConnectError::Ground)?;
         let instance = node.config.instance.name().to_owned();
         node.warnings.iter().for_each(|text| warn.tell(&Warning::new("config", text)));
         let unanswered = Arc::new(Unanswered::new(node.link.clone(), &node.config.bootstrap));

@@ -139,7 +139,8 @@ async fn what_is_published_lands_and_is_read() {
     alone.close().await.unwrap();
 
     let mut one = Publisher::connect(network.config("one")).await.unwrap();
-    let mut other = Publisher::connect(network.config("other")).await.unwrap();
+    let without_folder = Config::new(INSTANCE).unwrap().bootstrap(network.nodes[0].peer.parse().unwrap());
+    let mut other = Publisher::connect(without_folder.listen("127.0.0.1:0".parse().unwrap())).await.unwrap();
     one.ready().await.unwrap();
     other.ready().await.unwrap();
     let pins = network.nodes[..3].iter().fold(network.config("reader"), |config, node| {

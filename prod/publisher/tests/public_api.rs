@@ -36,6 +36,9 @@ use zipnet_facts::exit::NoExitCode;
 use zipnet_node::world::Address;
 use zipnet_world::ground::GroundError;
 
+const _: fn(GroundError) -> zipnet::StartupError = |same| same;
+const _: fn(zipnet::FolderError) -> GroundError = GroundError::Folder;
+
 /// Compiles if each of the types has the bounds.
 macro_rules! implement {
     ($($type:ty),+ => $($bounds:tt)+) => {

@@ -117,6 +117,8 @@ fn strangers_do_not_stop_a_committee() {
             connection.send(Channel::Bulk, rubbish(100, seed)).unwrap();
             connection.send(Channel::Datagram, rubbish(100, seed)).unwrap();
         }
+        // The node skips a frame of a later release, so it still reads the next one.
+        connection.send(Channel::Control, Bytes::from_static(&[1, 200, 7])).unwrap();
         // A client may not send address book entries.
         let entry =
             PeerEntry::sign(&stranger.identity, stranger.own.instance, Role::Server, Some(to.clone()), 1);

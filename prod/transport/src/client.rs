@@ -39,17 +39,14 @@ impl Embedded {
     /// Completes the configuration and opens the port. Call it within a runtime.
     ///
     /// A configured state folder must be usable. Without one, an ephemeral identity uses no folder, and a fixed identity uses
-    /// the default folder if it is writable.
+    /// the default folder, by `HOME` and `XDG_STATE_HOME` in `environment`, if it is writable.
     ///
     /// # Errors
     /// See [`StartupError`].
-    pub fn new(config: Config) -> Result<Self, StartupError> {
-        let homes = ["HOME", "XDG_STATE_HOME"].into_iter();
-        let environment: BTreeMap<_, _> =
-            homes.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect();
+    pub fn new(config: Config, environment: &BTreeMap<String, String>) -> Result<Self, StartupError> {
         let (is_required, is_ephemeral) = (config.state_dir.is_some(), config.secret.is_none());
         let Prepared { mut config, identity, path, criteria, derivation_warnings: mut warnings } =
-            Prepared::new(config, &environment, Trust::intel(), |_| None)?;
+            Prepared::new(config, environment, Trust::intel(), |_| None)?;
         let place = path.as_ref().ok().cloned();
         let opened = (is_required || !is_ephemeral).then(|| Ok(open_folder(&path?, &config)?));
         let folder = match opened.transpose() {
@@ -159,5 +156,33 @@ impl Host for ClientHost {
 
     fn observe(&self, event: Event) {
         (self.observe)(event);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::id::Role;
+    use zipnet_link::config::Build;
+
+    use super::*;
+
+    /// Whether a client with these variables uses a folder, and how many warnings it has.
+    fn start(variables: &[(&str, &str)]) -> Result<(bool, usize), StartupError> {
+        let all = [("ZIPNET_INSTANCE", "acme"), ("ZIPNET_LISTEN", "127.0.0.1:0")].iter().chain(variables);
+        let all = all.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let (config, _) = Config::from_env(Role::Client, &all, Build::CURRENT).expect("it is valid");
+        Embedded::new(config, &all).map(|client| (client.folder.is_some(), client.warnings.len()))
+    }
+
+    #[tokio::test]
+    async fn only_a_configured_state_folder_is_required() {
+        let (scratch, key) = (tempfile::tempdir().unwrap(), "07".repeat(32));
+        let (home, secret) = (("HOME", scratch.path().to_str().unwrap()), ("ZIPNET_SECRET", key.as_str()));
+        assert_eq!(start(&[]).unwrap(), (false, 0));
+        assert_eq!(start(&[home]).unwrap(), (false, 0));
+        assert_eq!(start(&[home, secret]).unwrap(), (true, 0));
+        assert_eq!(start(&[secret]).unwrap(), (false, 1));
+        assert_eq!(start(&[("HOME", "/dev/null"), secret]).unwrap(), (false, 1));
+        assert!(matches!(start(&[("ZIPNET_STATE_DIR", "/dev/null/state")]), Err(StartupError::Folder(_))));
     }
 }

@@ -9,7 +9,7 @@ use zipnet_core::id::UniqueId;
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_core::wire::MESSAGE_BYTES_MAX;
 use zipnet_node::frame::FRAME_BYTES_MAX;
-use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, Violation};
+use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, LinkVersion, Violation};
 use zipnet_world::network::framing::{channel_byte, header};
 use zipnet_world::network::{Limits, QuicConnection, QuicLink};
 
@@ -76,6 +76,18 @@ async fn both_ends_know_whom_they_talk_to_and_share_a_secret() {
     assert_eq!(again.exporter(), accepted_again.exporter());
     assert_ne!(again.exporter(), dialled.exporter());
     assert_ne!(again.exporter(), [0; 32]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connection_has_the_highest_version_that_both_ends_speak() {
+    let (node, _other, dialled, accepted) = connected().await;
+    assert_eq!([dialled.version(), accepted.version()], [LinkVersion::V2; 2]);
+    // Like release 8f9bb1c, these two offer only `zipnet/1`.
+    let _old = Stranger::dial("old", Shows::Key, node.local_address().unwrap()).await.unwrap();
+    let accepted = soon("the old client", node.accept()).await.unwrap();
+    let (_old, address) = stranger::server("old server", Shows::Key);
+    let dialled = soon("the old server", node.dial(&Address(address.to_string()))).await.unwrap();
+    assert_eq!([dialled.version(), accepted.version()], [LinkVersion::V1; 2]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -412,6 +412,18 @@ fn the_core_depends_on_nothing_above_it() {
     }
 }
 
+#[test]
+fn the_library_depends_on_no_consensus_database_or_gossip() {
+    let tree = Command::new(env!("CARGO"))
+        .args(["tree", "--locked", "--package", "zipnet", "--edges", "normal", "--prefix", "none"])
+        .current_dir(root())
+        .output()
+        .expect("cargo runs");
+    let tree = String::from_utf8_lossy(&tree.stdout);
+    let names: BTreeSet<_> = tree.lines().filter_map(|line| line.split(' ').next()).collect();
+    assert!(names.contains("quinn") && names.is_disjoint(&["openraft", "redb", "foca"].into()), "{tree}");
+}
+
 /// The wide circles among some files of one crate.
 fn wide_circles(files: &[(&str, &str)]) -> Vec<String> {
     let texts: BTreeMap<PathBuf, &str> = files.iter().map(|(path, text)| (path.into(), *text)).collect();

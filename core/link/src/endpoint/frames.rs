@@ -61,9 +61,9 @@ impl<H: Host> Endpoint<H> {
         if channel == Channel::Control {
             return match Frame::decode_on(entry.connection.version(), &message) {
                 Ok(Some(frame)) => self.frame(driver, id, peer, frame),
-                // A frame of a later release.
-                Ok(None) => {}
-                Err(_) => self.refuse(driver, id, peer, Refusal::Malformed),
+                // A frame of a later release. None may come before the hello.
+                Ok(None) if entry.stage() != Stage::Fresh => {}
+                Ok(None) | Err(_) => self.refuse(driver, id, peer, Refusal::Malformed),
             };
         }
         // The peer repeats whatever it sends before this end uses the connection.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use zipnet_core::id::PeerId;
-use zipnet_node::world::{Address, Channel, Connection, Link, LinkError};
+use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, LinkVersion};
 
 use super::Network;
 use super::state::Side;
@@ -143,6 +143,10 @@ impl Connection for SimConnection {
 
     fn dialled(&self) -> Option<Address> {
         self.0.dialled.clone()
+    }
+
+    fn version(&self) -> LinkVersion {
+        LinkVersion::V2
     }
 
     fn send(&self, channel: Channel, message: Bytes) -> Result<(), LinkError> {
