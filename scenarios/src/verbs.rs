@@ -218,7 +218,7 @@ verbs! {
         }
         /// Suspends processes for a while, as SIGSTOP does, and then resumes them.
         Pause = "pause" {
-            /// The id of the fault.
+            /// The nodes.
             node: Nodes,
             /// For how long.
             r#for: Draw<Span>,
@@ -299,7 +299,7 @@ verbs! {
         Disk = "disk" {
             /// The nodes, up or down.
             node: Nodes,
-            /// The new condition of the platform.
+            /// The new condition of the disk.
             state: Disk,
         }
         /// Declares a server dead on one other server only, and does not wait for the result.
@@ -351,7 +351,7 @@ verbs! {
         }
         /// Skips idle days by moving all wall clocks forward together.
         SkipDays = "skip-days" {
-            /// The number of leaders.
+            /// The number of days.
             count: Draw<Int<1, 1000>>,
         }
         /// Makes nodes Byzantine: they deviate from the protocol from now on.
@@ -389,7 +389,7 @@ verbs! {
         Leader = "leader" {}
         /// The committee has this many voters, and the change is committed.
         Voters = "voters" {
-            /// The number of leaders.
+            /// The number of voters.
             count: Int<1, 64>,
             /// Servers that must be among them.
             includes: Option<Nodes>,
@@ -435,7 +435,7 @@ verbs! {
         Outcome = "outcome" {
             /// Each of these clients.
             node: Nodes,
-            /// The id of the fault.
+            /// The expected outcome.
             equals: Outcome,
         }
         /// A metric has a value.
@@ -481,7 +481,7 @@ verbs! {
         }
         /// The committee has this many voters.
         Voters = "voters" {
-            /// The number of leaders.
+            /// The number of voters.
             exactly: Int<1, 64>,
             /// Servers that are among them.
             includes: Option<Nodes>,
@@ -605,12 +605,12 @@ verbs! {
         }
         /// Nothing is left of the state and the secrets of nodes.
         Wiped = "wiped" {
-            /// The id of the fault.
+            /// The nodes.
             node: Nodes,
         }
         /// No pad of a past round can be computed from anything that is or was on the disks of these nodes.
         OpensNoPastRound = "opens-no-past-round" {
-            /// The id of the fault.
+            /// The nodes.
             node: Nodes,
         }
         /// The first round opened in this step continues the numbering of the previous round.
