@@ -6,11 +6,13 @@
 #![expect(clippy::print_stdout, reason = "prints what it measured")]
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it is the world, and has a clock")]
 
+#[path = "../src/memory.rs"]
+mod memory;
+
 use std::collections::BTreeSet;
 use std::hint::black_box;
-use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -39,7 +41,9 @@ use zipnet_node::event::{Event, Observer};
 use zipnet_node::frame::Frame;
 use zipnet_node::node::{control, run};
 use zipnet_node::tuning::Tuning;
-use zipnet_node::world::{Address, Channel, Connection, Disk, Link, LinkError, World};
+use zipnet_node::world::{self, Address, Channel, Connection, Link, LinkError, World};
+
+use self::memory::Folder;
 
 /// How many rounds are timed; the fastest counts, since whatever else runs on the machine can only slow one down.
 const ROUNDS: u64 = 12;
@@ -141,11 +145,7 @@ async fn play(clients: usize, rounds: u64) -> Took {
     };
     let world = Memory::new();
     let (said, mut heard) = mpsc::unbounded();
-    let (to_server, connection) = Wire::new(server.peer(), Some(said), &world);
-    for frame in [hello(Role::Server, server.peer()), Frame::Welcome] {
-        to_server.unbounded_send((Channel::Control, frame.encode().into())).expect("the node is there");
-    }
-    world.arrive(connection);
+    let to_server = world.connect(server.peer(), hello(Role::Server, server.peer()), Some(said));
 
     let bundles = registry(clients, &config);
     let (handle, controls) = control();
@@ -155,15 +155,8 @@ async fn play(clients: usize, rounds: u64) -> Took {
     });
 
     let start = Instant::now();
-    let mut wires = Vec::new();
-    for (peer, _) in bundles.iter() {
-        let (wire, connection) = Wire::new(*peer, None, &world);
-        for frame in [hello(Role::Client, *peer), Frame::Welcome] {
-            wire.unbounded_send((Channel::Control, frame.encode().into())).expect("the node is there");
-        }
-        world.arrive(connection);
-        wires.push(wire);
-    }
+    let connect = |peer: PeerId| world.connect(peer, hello(Role::Client, peer), None);
+    let wires: Vec<_> = bundles.iter().map(|(peer, _)| connect(*peer)).collect();
     until(|| world.linked() == clients as u64 + 1).await;
     let links = start.elapsed();
     let log = LogId([3; 32]);
@@ -292,7 +285,7 @@ fn live(
     LiveHeader { header, signatures: vec![signed] }
 }
 
-fn say(wire: &mpsc::UnboundedSender<(Channel, Bytes)>, message: &Message) {
+fn say(wire: &ToNode, message: &Message) {
     let bytes = wire::encode(message).to_vec().into();
     wire.unbounded_send((Channel::Protocol, bytes)).expect("the node is there");
 }
@@ -310,27 +303,33 @@ struct Memory(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    link: Doors,
-    disk: File,
+    connecting: mpsc::UnboundedSender<Wire>,
+    accepting: tokio::sync::Mutex<mpsc::UnboundedReceiver<Wire>>,
+    disk: Folder,
     started: Instant,
     drawn: AtomicU64,
     linked: AtomicU64,
+    shown: Arc<AtomicU64>,
 }
 
 impl Memory {
     fn new() -> Self {
-        let (sender, receiver) = mpsc::unbounded();
-        let link = Doors {
-            sender,
-            receiver: Arc::new(tokio::sync::Mutex::new(receiver)),
-            shown: Arc::new(AtomicU64::new(0)),
-        };
-        let (disk, started) = (File::default(), Instant::now());
-        Self(Arc::new(Inner { link, disk, started, drawn: AtomicU64::new(0), linked: AtomicU64::new(0) }))
+        let (connecting, accepting) = mpsc::unbounded();
+        let (accepting, started) = (tokio::sync::Mutex::new(accepting), Instant::now());
+        let (disk, drawn, linked, shown) = Default::default();
+        Self(Arc::new(Inner { connecting, accepting, disk, started, drawn, linked, shown }))
     }
 
-    fn arrive(&self, connection: Wire) {
-        self.0.link.sender.unbounded_send(connection).expect("the node listens");
+    /// Connects a peer to the node, with its side of the handshake already sent.
+    fn connect(&self, peer: PeerId, hello: Frame, said: Option<mpsc::UnboundedSender<Message>>) -> ToNode {
+        let (sender, receiver) = mpsc::unbounded();
+        for frame in [hello, Frame::Welcome] {
+            sender.unbounded_send((Channel::Control, frame.encode().into())).expect("the node is there");
+        }
+        let arriving = Arc::new(tokio::sync::Mutex::new(receiver));
+        let wire = Wire { peer, arriving, said, shown: Arc::clone(&self.0.shown) };
+        self.0.connecting.unbounded_send(wire).expect("the node listens");
+        sender
     }
 
     /// How many peers were linked.
@@ -340,20 +339,20 @@ impl Memory {
 
     /// How many messages of the protocol clients were sent.
     fn shown(&self) -> u64 {
-        self.0.link.shown.load(Ordering::Relaxed)
+        self.0.shown.load(Ordering::Relaxed)
     }
 }
 
 impl World for Memory {
     type Runtime = TokioRuntime;
-    type Link = Doors;
-    type Disk = File;
+    type Link = Self;
+    type Disk = Folder;
 
-    fn link(&self) -> &Doors {
-        &self.0.link
+    fn link(&self) -> &Self {
+        self
     }
 
-    fn disk(&self) -> &File {
+    fn disk(&self) -> &Folder {
         &self.0.disk
     }
 
@@ -381,15 +380,7 @@ impl Observer for Memory {
     }
 }
 
-/// Where connections come in.
-#[derive(Clone, Debug)]
-struct Doors {
-    sender: mpsc::UnboundedSender<Wire>,
-    receiver: Arc<tokio::sync::Mutex<mpsc::UnboundedReceiver<Wire>>>,
-    shown: Arc<AtomicU64>,
-}
-
-impl Link for Doors {
+impl Link for Memory {
     type Connection = Wire;
 
     fn address(&self) -> Address {
@@ -401,10 +392,11 @@ impl Link for Doors {
     }
 
     async fn accept(&self) -> Result<Wire, LinkError> {
-        self.receiver.lock().await.next().await.ok_or(LinkError::Unreachable)
+        self.0.accepting.lock().await.next().await.ok_or(LinkError::Unreachable)
     }
 }
 
+type ToNode = mpsc::UnboundedSender<(Channel, Bytes)>;
 type Arriving = mpsc::UnboundedReceiver<(Channel, Bytes)>;
 
 /// A connection with a peer that is played.
@@ -415,18 +407,6 @@ struct Wire {
     /// Where messages of the protocol go; those for clients are counted.
     said: Option<mpsc::UnboundedSender<Message>>,
     shown: Arc<AtomicU64>,
-}
-
-impl Wire {
-    fn new(
-        peer: PeerId,
-        said: Option<mpsc::UnboundedSender<Message>>,
-        world: &Memory,
-    ) -> (mpsc::UnboundedSender<(Channel, Bytes)>, Self) {
-        let (sender, receiver) = mpsc::unbounded();
-        let arriving = Arc::new(tokio::sync::Mutex::new(receiver));
-        (sender, Self { peer, arriving, said, shown: Arc::clone(&world.0.link.shown) })
-    }
 }
 
 impl Connection for Wire {
@@ -461,66 +441,4 @@ impl Connection for Wire {
     }
 
     fn close(&self, _: u32) {}
-}
-
-/// The only database of an aggregator. What else it keeps, it does not need again.
-#[derive(Clone, Debug, Default)]
-struct File(Arc<Mutex<Vec<u8>>>);
-
-impl File {
-    fn lock(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.0.lock().expect("nobody panics while holding the lock")
-    }
-}
-
-impl Disk for File {
-    type Backend = Self;
-
-    fn open(&self, _: &str) -> io::Result<Self> {
-        Ok(self.clone())
-    }
-
-    fn exists(&self, _: &str) -> io::Result<bool> {
-        Ok(!self.lock().is_empty())
-    }
-
-    fn set_aside(&self, _: &[&str]) -> io::Result<()> {
-        self.lock().clear();
-        Ok(())
-    }
-
-    fn read(&self, _: &str) -> io::Result<Option<String>> {
-        Ok(None)
-    }
-
-    fn write(&self, _: &str, _: &str) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl redb::StorageBackend for File {
-    fn len(&self) -> io::Result<u64> {
-        Ok(self.lock().len() as u64)
-    }
-
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let start = usize::try_from(offset).map_err(io::Error::other)?;
-        out.copy_from_slice(&self.lock()[start..start + out.len()]);
-        Ok(())
-    }
-
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.lock().resize(usize::try_from(len).map_err(io::Error::other)?, 0);
-        Ok(())
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let start = usize::try_from(offset).map_err(io::Error::other)?;
-        self.lock()[start..start + data.len()].copy_from_slice(data);
-        Ok(())
-    }
 }

@@ -15,6 +15,7 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use openraft_rt_tokio::TokioRuntime;
 use zipnet_core::checks::{Check, Checks, Strict};
 use zipnet_core::id::{PeerId, RaftId, StoreId};
+use zipnet_link::host::lock;
 use zipnet_node::consensus::codec::{Ballot, Frame, Reply, Request, encode_frame};
 use zipnet_node::consensus::recording::Voters;
 use zipnet_node::consensus::types::{Entry, LogId, Membership, Payload, Vote};
@@ -25,7 +26,8 @@ use zipnet_node::consensus::{
 use zipnet_node::tuning::Tuning;
 use zipnet_node::world::{Channel, LinkError};
 
-use self::world::{Memory, lock};
+use self::world::Memory;
+use crate::memory::Folder;
 
 type C = Types<TokioRuntime>;
 
@@ -631,7 +633,7 @@ impl Group {
         self.member(number).consensus.expect("the node is up")
     }
 
-    fn disk(&self, number: u64) -> world::Files {
+    fn disk(&self, number: u64) -> Folder {
         self.member(number).world.disk
     }
 

@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn a_file_that_is_none_is_said_and_believed_in_nothing() {
         let folder = Folder::default();
-        folder.with(|inner| inner.files.insert(FILE.to_owned(), vec![7; 5000]));
+        folder.overwrite(FILE, &[7; 5000]);
         let refused = read(&folder, UniqueId::from_text("an instance")).unwrap_err().to_string();
         assert!(refused.contains(FILE), "{refused}");
         write(&folder, UniqueId::from_text("an instance"), &Believed::default())

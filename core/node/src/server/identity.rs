@@ -421,7 +421,7 @@ mod tests {
 
         // Whoever has lost what it promised is somebody else.
         let lost = folder.copy();
-        lost.with(|inner| inner.files.retain(|name, _| name == founding::FILE));
+        lost.retain(|name| name == founding::FILE);
         assert_eq!(settled(&lost, group(2), 10).unwrap().store, StoreId(u64::from_le_bytes([10; 8])));
 
         // Nothing has happened in that group: the voters are still those of the first. Once it has voted, they are not.
@@ -440,12 +440,12 @@ mod tests {
         for changes in 0.. {
             let (folder, store, voters) = used();
             let expected = Former { group: group(2), voters, taken: true, inherited: None };
-            folder.with(|inner| inner.left = Some(changes));
+            folder.fail_after(Some(changes));
             if settled(&folder, group(2), 9).is_ok() {
                 break;
             }
             crashes += 1;
-            folder.with(|inner| inner.left = None);
+            folder.fail_after(None);
             let other_way = folder.copy();
             let found = settled(&folder, group(2), 10).unwrap();
             assert_eq!(Some(found.store), expected.store_of(&ME), "{changes}");
@@ -482,9 +482,9 @@ mod tests {
         for (number, mistake) in mistakes.into_iter().enumerate() {
             for changes in 0.. {
                 let (folder, store, voters) = used();
-                folder.with(|inner| inner.left = Some(changes));
+                folder.fail_after(Some(changes));
                 let survived = mistake(&folder).and_then(|()| settled(&folder, group(1), 10)).is_ok();
-                folder.with(|inner| inner.left = None);
+                folder.fail_after(None);
                 assert_eq!(settled(&folder, group(1), 11).unwrap().store, store, "{number} {changes}");
                 assert_eq!(recording::voters(&folder).unwrap(), Voters::Known(voters), "{number} {changes}");
                 if survived {
@@ -513,7 +513,7 @@ mod tests {
             let founder = settled(&folder, group(2), 8).unwrap().store;
             write_log(&folder, RaftId { peer: ME, store: founder }, &voters);
             assert!(settled(&folder, group(1), 9).unwrap().taken_back);
-            folder.with(|inner| inner.files.retain(|name, _| !name.ends_with(&format!("/{deleted}"))));
+            folder.retain(|name| !name.ends_with(&format!("/{deleted}")));
             let again = settled(&folder, group(2), 10).unwrap();
             assert_eq!((again.store, again.taken_back), (StoreId(u64::from_le_bytes([10; 8])), false));
         }
@@ -557,7 +557,7 @@ mod tests {
     #[test]
     fn a_log_that_can_not_be_read_names_nobody_and_that_is_said() {
         let (folder, ..) = used();
-        folder.with(|inner| inner.files.insert(LOG_FILE.to_owned(), vec![7; 5000]));
+        folder.overwrite(LOG_FILE, &[7; 5000]);
         let found = settled(&folder, group(2), 9).unwrap();
         assert!(found.moved.expect("it was set aside").expect_err("rubbish").contains(LOG_FILE));
         assert_eq!(found.former.map(|former| former.voters), Some(BTreeSet::new()));

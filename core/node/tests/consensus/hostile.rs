@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::select;
 use openraft::entry::RaftEntry;
+use zipnet_link::host::lock;
 use zipnet_node::consensus::codec::{Ballot, Frame, Reply, Request, decode_frame, encode_frame};
 use zipnet_node::consensus::guard::{COUNTER_MAX, TERM_AHEAD_MAX};
 use zipnet_node::consensus::types::{
@@ -15,7 +16,7 @@ use zipnet_node::consensus::types::{
 };
 use zipnet_node::consensus::{Believed, ChangeError, Command, Consensus, Event, NodeId, Refusal, Role};
 
-use super::world::{Memory, lock};
+use super::world::Memory;
 use super::{FOLLOW, Group, Journal, Wire, block_on, change, eventually, id};
 
 type Node = Consensus<Memory, Journal, Wire>;
