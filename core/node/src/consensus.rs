@@ -476,30 +476,35 @@ async fn forward<W: World, M: Machine>(raft: Raft<W, M>, mut proposals: mpsc::Re
 }
 
 /// Why consensus cannot start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the names of the fields say what they are")]
 pub enum OpenError {
     /// The disk failed.
+    #[error("open {file}: {error}")]
     Disk {
         file: &'static str,
         /// What it said.
         error: io::Error,
     },
     /// The file is none that this node wrote.
+    #[error("open {file}: expected this node's own, found {found}")]
     Foreign {
         file: &'static str,
         /// What it is instead.
         found: String,
     },
     /// The file is damaged.
+    #[error("read {file}: {reason}")]
     Corrupt {
         file: &'static str,
         /// What is wrong with it.
         reason: String,
     },
     /// The files do not fit each other.
+    #[error("resume from {LOG_FILE} and {MACHINE_FILE}: {0}")]
     Inconsistent(String),
     /// Values of the tuning contradict each other.
+    #[error("accept the consensus settings: {0}")]
     Tuning(String),
 }
 
@@ -530,40 +535,32 @@ impl From<OpenError> for Exit {
     }
 }
 
-impl fmt::Display for OpenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Disk { file, error } => write!(f, "open {file}: {error}"),
-            Self::Foreign { file, found } => {
-                write!(f, "open {file}: expected this node's own, found {found}")
-            }
-            Self::Corrupt { file, reason } => write!(f, "read {file}: {reason}"),
-            Self::Inconsistent(reason) => write!(f, "resume from {LOG_FILE} and {MACHINE_FILE}: {reason}"),
-            Self::Tuning(reason) => write!(f, "accept the consensus settings: {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for OpenError {}
-
 /// Why the group was not changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     /// This node does not lead; perhaps that one does.
+    #[error("change the group: {}", .0.map_or("this node is not the leader".into(), |id| format!("{id} leads")))]
     NotLeader(Option<RaftId>),
     /// An earlier change, or the first entry of the leader's term, is not committed yet.
+    #[error("change the group: an earlier change is not committed yet")]
     InProgress,
     /// A voter has to be a learner first.
+    #[error("change the group: {0} is not a learner")]
     UnknownLearner(RaftId),
     /// No voters would remain.
+    #[error("change the group: no voters would remain")]
     NoVoters,
     /// This node has been part of a group.
+    #[error("change the group: this node has already been part of a group")]
     AlreadyStarted,
     /// This node lost the lead meanwhile; whether the change happens is decided by the log.
+    #[error("change the group: this node lost leadership before the change was committed")]
     Unknown,
     /// Consensus is stopped.
+    #[error("change the group: consensus is stopped")]
     Stopped,
     /// openraft refuses for a reason of its own.
+    #[error("change the group: {0}")]
     Refused(String),
 }
 
@@ -593,25 +590,6 @@ where
         }
     }
 }
-
-impl fmt::Display for ChangeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("change the group: ")?;
-        match self {
-            Self::NotLeader(Some(leader)) => write!(f, "{leader} leads"),
-            Self::NotLeader(None) => f.write_str("this node is not the leader"),
-            Self::InProgress => f.write_str("an earlier change is not committed yet"),
-            Self::UnknownLearner(id) => write!(f, "{id} is not a learner"),
-            Self::NoVoters => f.write_str("no voters would remain"),
-            Self::AlreadyStarted => f.write_str("this node has already been part of a group"),
-            Self::Unknown => f.write_str("this node lost leadership before the change was committed"),
-            Self::Stopped => f.write_str("consensus is stopped"),
-            Self::Refused(reason) => f.write_str(reason),
-        }
-    }
-}
-
-impl std::error::Error for ChangeError {}
 
 impl From<ServerState> for Role {
     fn from(state: ServerState) -> Self {

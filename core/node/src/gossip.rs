@@ -366,16 +366,9 @@ impl foca::Identity for Rumoured {
 struct Codec;
 
 /// A datagram is not what it should be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("read a rumour: it is malformed")]
 struct Malformed;
-
-impl fmt::Display for Malformed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("read a rumour: it is malformed")
-    }
-}
-
-impl core::error::Error for Malformed {}
 
 const PEER_BYTES: usize = 32 + 8;
 

@@ -12,7 +12,6 @@
 //! This module only reads databases. The driver moves the files.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use redb::Database;
 use zipnet_core::id::{GroupId, PeerId, RaftId};
@@ -42,21 +41,14 @@ pub struct Legacy {
 }
 
 /// Why the databases cannot be read.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{error}")]
 pub struct Unreadable {
     /// The cause.
     pub error: OpenError,
     /// Whether the part that could be read is of format 1.
     pub is_legacy: bool,
 }
-
-impl fmt::Display for Unreadable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.error.fmt(f)
-    }
-}
-
-impl std::error::Error for Unreadable {}
 
 /// Opens a database of a state folder by name; `None` if there is no such file.
 pub type Open<'a> = &'a dyn Fn(&'static str) -> Result<Option<Database>, OpenError>;

@@ -75,16 +75,9 @@ pub trait Machine: Send + 'static {
 }
 
 /// The bytes of a snapshot cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("read the snapshot: {0}")]
 pub struct CorruptSnapshot(pub String);
-
-impl fmt::Display for CorruptSnapshot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "read the snapshot: {}", self.0)
-    }
-}
-
-impl std::error::Error for CorruptSnapshot {}
 
 /// The machine and its snapshots, as openraft wants them.
 pub struct MachineStore<W, M> {
