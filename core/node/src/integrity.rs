@@ -13,7 +13,7 @@ use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 
-use redb::{BackendError, Database, StorageBackend};
+use redb::{BackendError, Database, ReadOnlyTable, ReadTransaction, StorageBackend, TableDefinition};
 use zipnet_link::consensus::Fault;
 use zipnet_link::host::lock;
 
@@ -46,6 +46,17 @@ pub fn open(file: impl StorageBackend, cache_bytes: usize) -> Result<Database, r
     }));
     VERIFYING.set(false);
     opened.unwrap_or_else(|_| Err(redb::Error::Corrupted("its first pages are invalid".to_owned())))
+}
+
+/// Opens a table for reading; `None` if it was never created.
+pub(crate) fn existing_table<K: redb::Key + 'static, V: redb::Value + 'static>(
+    transaction: &ReadTransaction,
+    table: TableDefinition<'_, K, V>,
+) -> Result<Option<ReadOnlyTable<K, V>>, redb::Error> {
+    match transaction.open_table(table) {
+        Err(redb::TableError::TableDoesNotExist(_)) => Ok(None),
+        table => Ok(Some(table?)),
+    }
 }
 
 /// A file, and the checksums of the pages that this process has seen, by their offsets.
@@ -124,7 +135,7 @@ pub(crate) fn fault_of(error: &redb::Error) -> Fault {
 
 #[cfg(test)]
 mod tests {
-    use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition};
+    use redb::{ReadableDatabase as _, ReadableTable as _};
 
     use super::*;
     use crate::consensus::Fault;

@@ -10,7 +10,7 @@ use zipnet_core::id::{PeerId, UniqueId};
 
 use crate::consensus::Fault;
 use crate::event::{Event, Observer};
-use crate::integrity;
+use crate::integrity::{self, existing_table};
 use crate::world::{Disk, World, on_disk};
 
 /// The file.
@@ -64,10 +64,8 @@ fn read(disk: &impl Disk, instance: UniqueId) -> Result<Believed, StoreError> {
     }
     let database = open(disk)?;
     let reading = database.begin_read().map_err(failed)?;
-    let lists = match reading.open_table(LISTS) {
-        Ok(lists) => lists,
-        Err(redb::TableError::TableDoesNotExist(_)) => return Ok(Believed::default()),
-        Err(error) => return Err(failed(error)),
+    let Some(lists) = existing_table(&reading, LISTS).map_err(failed)? else {
+        return Ok(Believed::default());
     };
     let list = |name: &'static str| -> Result<Vec<[u8; 32]>, StoreError> {
         let value = lists.get(name).map_err(failed)?;

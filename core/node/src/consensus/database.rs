@@ -13,6 +13,7 @@ use redb::{
 use zipnet_core::id::RaftId;
 
 use super::codec::{self, FORMAT, Malformed};
+use super::types::Entry;
 use super::{Event, Fault, OnEvent, OpenError};
 use crate::integrity;
 use crate::world::{Disk, World};
@@ -28,6 +29,7 @@ const OWNER: &str = "owner";
 const CACHE_BYTES: usize = 1 << 20;
 
 /// An open file. Clones are the same file.
+#[derive(Clone)]
 pub(super) struct Database<W> {
     world: W,
     name: &'static str,
@@ -55,9 +57,7 @@ impl<W: World> Database<W> {
         let opening = Name(name);
         let (file, loaded) = unfrozen(world, move || {
             let name = opening.get();
-            let backend = disk.open(name).map_err(|error| OpenError::Disk { file: name, error })?;
-            let file =
-                integrity::open(backend, CACHE_BYTES).map_err(|error| OpenError::from_redb(name, error))?;
+            let file = open_file(&disk, name, CACHE_BYTES)?;
             check(&file, name, owner)?;
             let loaded = file
                 .begin_read()
@@ -164,6 +164,16 @@ impl Name {
     }
 }
 
+/// Opens or creates a database file and verifies its checksums.
+pub(super) fn open_file(
+    disk: &impl Disk,
+    name: &'static str,
+    cache_bytes: usize,
+) -> Result<redb::Database, OpenError> {
+    let backend = disk.open(name).map_err(|error| OpenError::Disk { file: name, error })?;
+    integrity::open(backend, cache_bytes).map_err(|error| OpenError::from_redb(name, error))
+}
+
 /// Refuses a file of another kind, format or node; marks a fresh one.
 pub(super) fn check(file: &redb::Database, name: &'static str, owner: RaftId) -> Result<(), OpenError> {
     let failed = |error| OpenError::from_redb(name, error);
@@ -237,8 +247,13 @@ pub(super) fn meta<T>(
     meta.get(key)?.map(|value| decode(value.value()).map_err(|reason| corrupted(key, reason))).transpose()
 }
 
+/// Decodes a row of the log table.
+pub(super) fn stored_entry(index: u64, bytes: &[u8]) -> Result<Entry, redb::Error> {
+    codec::decode_entry(bytes).map_err(|reason| corrupted(format_args!("entry {index}"), reason))
+}
+
 /// A stored value that cannot be read.
-pub(super) fn corrupted(what: impl fmt::Display, reason: Malformed) -> redb::Error {
+fn corrupted(what: impl fmt::Display, reason: Malformed) -> redb::Error {
     redb::Error::Corrupted(format!("{what}: failed to {reason}"))
 }
 
@@ -253,17 +268,4 @@ async fn unfrozen<W: World, T: Send + 'static>(
         pending::<()>().await;
     }
     result
-}
-
-impl<W: Clone> Clone for Database<W> {
-    fn clone(&self) -> Self {
-        Self {
-            world: self.world.clone(),
-            name: self.name,
-            file: Arc::clone(&self.file),
-            failure: Arc::clone(&self.failure),
-            cause: Arc::clone(&self.cause),
-            on_event: Arc::clone(&self.on_event),
-        }
-    }
 }

@@ -10,13 +10,14 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
-use redb::{ReadTransaction, TableDefinition, TableError, WriteTransaction};
+use redb::{ReadTransaction, TableDefinition, WriteTransaction};
 use zipnet_core::id::{Digest, RaftId};
 
 use super::codec::{self, Malformed};
 use super::database::{Database, META, meta};
 use super::types::{Command, LogId, Members, Payload, Snapshot, SnapshotMeta, StoredMembership, Types, term};
 use super::{Event, Fault, OnEvent, OpenError};
+use crate::integrity::existing_table;
 use crate::world::World;
 use zipnet_link::host::lock;
 
@@ -314,11 +315,7 @@ fn load(transaction: &ReadTransaction) -> Result<(Option<Snapshot>, Option<u64>)
 pub(super) fn newest(transaction: &ReadTransaction) -> Result<Option<Snapshot>, redb::Error> {
     let Some(meta) = covered(transaction)? else { return Ok(None) };
     let missing = || redb::Error::Corrupted("the bytes of the snapshot are missing".to_owned());
-    let snapshots = match transaction.open_table(SNAPSHOT) {
-        Ok(snapshots) => snapshots,
-        Err(TableError::TableDoesNotExist(_)) => return Err(missing()),
-        Err(error) => return Err(error.into()),
-    };
+    let snapshots = existing_table(transaction, SNAPSHOT)?.ok_or_else(missing)?;
     let bytes = snapshots.get(NEWEST)?.map(|value| Bytes::copy_from_slice(value.value()));
     Ok(Some(Snapshot { meta, snapshot: bytes.ok_or_else(missing)? }))
 }

@@ -30,7 +30,7 @@ use super::machine::{Machine, MachineStore};
 use super::pace::{self, Pace};
 use super::storage::LogStore;
 use super::timing;
-use super::types::{Command, Entry, LogId, NodeId, Payload, Snapshot, SnapshotMeta, Types, Vote};
+use super::types::{Entry, LogId, NodeId, Snapshot, SnapshotMeta, Types, Vote, command_len};
 use super::{Event, OnEvent, SNAPSHOT_TIMEOUT};
 use crate::tuning::{Tuning, count};
 use crate::world::{Channel, LinkError, World};
@@ -207,26 +207,22 @@ impl<T: Transport> Calls<T> {
                     self.reply(from, Channel::Consensus, number, Reply::Conflict);
                     return Ok(());
                 };
+                let channel = channel(&request);
                 // Without an answer, the leader would take the path for narrow, and wait for minutes.
-                let has_entries = matches!(&request, Request::Append { entries, .. } if !entries.is_empty());
                 let busy = || {
-                    if has_entries {
-                        self.reply(from, Channel::Bulk, number, Reply::Failed);
+                    if has_entries(&request) {
+                        self.reply(from, channel, number, Reply::Failed);
                     }
                     Refusal::Busy
                 };
                 let installing = match &request {
                     Request::Snapshot(..) => Some(Installing::begin(self).ok_or(Refusal::Busy)?),
-                    Request::Append { .. } if has_entries && self.is_installing() => return Err(busy()),
-                    Request::Append { .. }
-                    | Request::Vote(_)
-                    | Request::PreVote(_)
-                    | Request::Transfer { .. } => None,
+                    _ if has_entries(&request) && self.is_installing() => return Err(busy()),
+                    _ => None,
                 };
                 let serving = Serving::begin(self, from).ok_or_else(busy)?;
                 let taker = taker.clone();
                 drop(W::Runtime::spawn(async move {
-                    let channel = channel(&request);
                     let answer = serving.calls.answer(&taker, request).await;
                     drop(installing);
                     match answer {
@@ -393,13 +389,12 @@ impl<T> Calls<T> {
 
 /// Snapshots and entries travel apart, so that they do not hold up heartbeats.
 fn channel(request: &Request) -> Channel {
-    match request {
-        Request::Snapshot(..) => Channel::Bulk,
-        Request::Append { entries, .. } if !entries.is_empty() => Channel::Bulk,
-        Request::Append { .. } | Request::Vote(_) | Request::PreVote(_) | Request::Transfer { .. } => {
-            Channel::Consensus
-        }
-    }
+    let is_bulk = matches!(request, Request::Snapshot(..)) || has_entries(request);
+    if is_bulk { Channel::Bulk } else { Channel::Consensus }
+}
+
+fn has_entries(request: &Request) -> bool {
+    matches!(request, Request::Append { entries, .. } if !entries.is_empty())
 }
 
 /// The term that a request names.
@@ -711,9 +706,9 @@ impl<T: Transport> Client<T> {
     ) -> Result<AppendEntriesResponse<Types<R>>, RPCError<Types<R>>> {
         let commit = commit.max(self.calls.0.committed_before);
         let asked = entries.len();
-        entries.truncate(self.pace.fits(entries.iter().map(len)));
+        entries.truncate(self.pace.fits(entries.iter().map(command_len)));
         let ids: Vec<LogId> = entries.iter().map(|entry| entry.log_id).collect();
-        let (bytes, is_heartbeat) = (entries.iter().map(len).sum(), entries.is_empty());
+        let (bytes, is_heartbeat) = (entries.iter().map(command_len).sum(), entries.is_empty());
         let usual = self.calls.patience(self.to.0).min(self.calls.0.reply_max);
         let patience = if is_heartbeat { usual } else { self.pace.patience(usual) };
         let begun = R::Instant::now();
@@ -772,7 +767,7 @@ impl<T: Transport, R: AsyncRuntime> RaftNetworkV2<Types<R>> for Client<T> {
     ) -> Result<AppendEntriesResponse<Types<R>>, RPCError<Types<R>>> {
         let AppendEntriesRequest { vote, prev_log_id: prev, entries, leader_commit: commit } = request;
         let is_guess = prev.is_some_and(|prev| !self.calls.has_acknowledged(self.to.0, vote, &prev));
-        if is_guess && pace::is_heavy(entries.iter().map(len)) {
+        if is_guess && pace::is_heavy(entries.iter().map(command_len)) {
             // openraft looks for the end of the peer's log with requests that carry entries. Where it guesses wrong, they
             // would cross the path for nothing.
             match self.append(vote, prev, Vec::new(), commit).await? {
@@ -846,14 +841,6 @@ impl<T: Transport, R: AsyncRuntime> RaftNetworkV2<Types<R>> for Client<T> {
             }
             other => Err(unexpected(&other)),
         }
-    }
-}
-
-/// The bytes of an entry that count.
-fn len(entry: &Entry) -> usize {
-    match &entry.payload {
-        Payload::Normal(Command(bytes)) => bytes.len(),
-        Payload::Blank | Payload::Membership(_) => 0,
     }
 }
 

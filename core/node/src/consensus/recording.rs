@@ -4,16 +4,16 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use redb::{ReadOnlyDatabase, ReadTransaction, ReadableDatabase, TableError};
+use redb::{ReadOnlyDatabase, ReadTransaction, ReadableDatabase};
 use zipnet_core::id::RaftId;
 
 use super::OpenError;
 use super::codec;
-use super::database::{META, corrupted, is_kind, meta};
+use super::database::{META, is_kind, meta, open_file, stored_entry};
 use super::machine::{FILE as MACHINE_FILE, covered, newest};
 use super::storage::{COMMITTED, FILE as LOG_FILE, LOG, VOTE};
 use super::types::{Command, Members, Membership, Payload};
-use crate::integrity;
+use crate::integrity::existing_table;
 use crate::world::Disk;
 
 /// A committed entry.
@@ -59,11 +59,7 @@ fn entries(log: &ReadOnlyDatabase, covered: Option<u64>) -> Result<Vec<Recorded>
     let transaction = log.begin_read()?;
     let committed = meta(&transaction.open_table(META)?, COMMITTED, codec::decode_log_id)?;
     let Some(committed) = committed else { return Ok(Vec::new()) };
-    let table = match transaction.open_table(LOG) {
-        Ok(table) => table,
-        Err(TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
-        Err(error) => return Err(error.into()),
-    };
+    let Some(table) = existing_table(&transaction, LOG)? else { return Ok(Vec::new()) };
     let first = covered.map_or(0, |covered| covered.saturating_add(1));
     let mut entries = Vec::new();
     let mut expected = None;
@@ -74,9 +70,7 @@ fn entries(log: &ReadOnlyDatabase, covered: Option<u64>) -> Result<Vec<Recorded>
             return Err(redb::Error::Corrupted(format!("entry {index} does not follow the one before it")));
         }
         expected = index.checked_add(1);
-        let entry = codec::decode_entry(value.value())
-            .map_err(|reason| corrupted(format_args!("entry {index}"), reason))?;
-        match entry.payload {
+        match stored_entry(index, value.value())?.payload {
             Payload::Normal(Command(command)) => entries.push(Recorded::Command { index, command }),
             Payload::Membership(membership) => entries.push(Recorded::Members(Members::from(&membership))),
             Payload::Blank => {}
@@ -125,17 +119,12 @@ fn last_voters(disk: &impl Disk) -> Result<(Voters, u64), OpenError> {
     let log = open(disk, LOG_FILE, |transaction| {
         let table = transaction.open_table(META)?;
         let voted = meta(&table, VOTE, codec::decode_vote)?.is_some();
-        let log = match transaction.open_table(LOG) {
-            Ok(log) => log,
-            Err(TableError::TableDoesNotExist(_)) => return Ok((None, voted)),
-            Err(error) => return Err(error.into()),
-        };
+        let Some(log) = existing_table(transaction, LOG)? else { return Ok((None, voted)) };
         let mut wrote = voted;
         for row in log.range(first..)?.rev() {
             let (index, value) = row?;
             wrote = true;
-            let entry = codec::decode_entry(value.value())
-                .map_err(|reason| corrupted(format_args!("entry {}", index.value()), reason))?;
+            let entry = stored_entry(index.value(), value.value())?;
             if let Payload::Membership(membership) = entry.payload {
                 return Ok((Some((membership, index.value())), wrote));
             }
@@ -161,13 +150,10 @@ fn open<T>(
     name: &'static str,
     read: impl FnOnce(&ReadTransaction) -> Result<T, redb::Error>,
 ) -> Result<Option<T>, OpenError> {
-    let failed = |error| OpenError::Disk { file: name, error };
-    if !disk.exists(name).map_err(failed)? {
+    if !disk.exists(name).map_err(|error| OpenError::Disk { file: name, error })? {
         return Ok(None);
     }
-    let backend = disk.open(name).map_err(failed)?;
-    let file = integrity::open(backend, 1 << 16);
-    let file = file.map_err(|error| OpenError::from_redb(name, error))?;
+    let file = open_file(disk, name, 1 << 16)?;
     if !is_kind(&file, name)? {
         return Ok(None);
     }

@@ -15,14 +15,15 @@ use futures_channel::{mpsc, oneshot};
 use futures_util::StreamExt;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft_rt::AsyncRuntime;
-use redb::{ReadableTable, TableDefinition, TableError, WriteTransaction};
+use redb::{ReadableTable, TableDefinition, WriteTransaction};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::RaftId;
 
 use super::codec;
-use super::database::{Database, META, corrupted, meta};
-use super::types::{Command, Entry, LogId, Payload, Types, Vote, term};
+use super::database::{Database, META, meta, stored_entry};
+use super::types::{Entry, LogId, Payload, Types, Vote, command_len, term};
 use super::{Event, OnEvent, OpenError};
+use crate::integrity::existing_table;
 use crate::tuning::{Tuning, count};
 use crate::world::World;
 use zipnet_link::host::lock;
@@ -38,6 +39,7 @@ pub(super) const COMMITTED: &str = "committed";
 const ENTRY_BYTES: usize = 128;
 
 /// The log of one node, as openraft wants it. Clones are the same log.
+#[derive(Clone)]
 pub struct LogStore<W: World> {
     inner: Arc<Inner<W>>,
     writer: mpsc::UnboundedSender<Operation<W>>,
@@ -192,11 +194,7 @@ impl<W: World> LogStore<W> {
                 .inner
                 .database
                 .read(move |transaction| {
-                    let log = match transaction.open_table(LOG) {
-                        Ok(log) => log,
-                        Err(TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
-                        Err(error) => return Err(error.into()),
-                    };
+                    let Some(log) = existing_table(transaction, LOG)? else { return Ok(Vec::new()) };
                     let mut entries: Vec<Entry> = Vec::new();
                     let mut left = bytes;
                     for row in log.range(start..end)? {
@@ -206,8 +204,7 @@ impl<W: World> LogStore<W> {
                         if index.value() != wanted {
                             return Err(redb::Error::Corrupted(format!("entry {wanted} is missing")));
                         }
-                        let entry = codec::decode_entry(value.value())
-                            .map_err(|reason| corrupted(format_args!("entry {}", index.value()), reason))?;
+                        let entry = stored_entry(index.value(), value.value())?;
                         let size = size(&entry);
                         if !entries.is_empty() && size > left {
                             break;
@@ -518,17 +515,10 @@ fn acknowledge<W: World>(inner: &Inner<W>, operation: Operation<W>, result: &io:
 fn load(transaction: &redb::ReadTransaction) -> Result<Memory, redb::Error> {
     let table = transaction.open_table(META)?;
     let purged = meta(&table, PURGED, codec::decode_log_id)?;
-    let last = match transaction.open_table(LOG) {
-        Ok(log) => match log.last()? {
-            Some((index, value)) => Some(
-                codec::decode_entry(value.value())
-                    .map_err(|reason| corrupted(format_args!("entry {}", index.value()), reason))?
-                    .log_id,
-            ),
-            None => None,
-        },
-        Err(TableError::TableDoesNotExist(_)) => None,
-        Err(error) => return Err(error.into()),
+    let log = existing_table(transaction, LOG)?;
+    let last = match log.as_ref().map(ReadableTable::last).transpose()?.flatten() {
+        Some((index, value)) => Some(stored_entry(index.value(), value.value())?.log_id),
+        None => None,
     };
     let committed = meta(&table, COMMITTED, codec::decode_log_id)?;
     let committed = committed.max(settled(transaction, committed)?);
@@ -552,17 +542,12 @@ fn settled(
     transaction: &redb::ReadTransaction,
     committed: Option<LogId>,
 ) -> Result<Option<LogId>, redb::Error> {
-    let log = match transaction.open_table(LOG) {
-        Ok(log) => log,
-        Err(TableError::TableDoesNotExist(_)) => return Ok(None),
-        Err(error) => return Err(error.into()),
-    };
+    let Some(log) = existing_table(transaction, LOG)? else { return Ok(None) };
     let first = committed.map_or(0, |committed| committed.index.saturating_add(1));
     let mut memberships = 0;
     for row in log.range(first..)?.rev() {
         let (index, value) = row?;
-        let entry = codec::decode_entry(value.value())
-            .map_err(|reason| corrupted(format_args!("entry {}", index.value()), reason))?;
+        let entry = stored_entry(index.value(), value.value())?;
         if matches!(entry.payload, Payload::Membership(_)) {
             memberships += 1;
             if memberships == 2 {
@@ -574,17 +559,7 @@ fn settled(
 }
 
 fn size(entry: &Entry) -> usize {
-    ENTRY_BYTES
-        + match &entry.payload {
-            Payload::Normal(Command(bytes)) => bytes.len(),
-            Payload::Blank | Payload::Membership(_) => 0,
-        }
-}
-
-impl<W: World> Clone for LogStore<W> {
-    fn clone(&self) -> Self {
-        Self { inner: Arc::clone(&self.inner), writer: self.writer.clone() }
-    }
+    ENTRY_BYTES + command_len(entry)
 }
 
 impl<W: World> fmt::Debug for LogStore<W> {

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use redb::{Database, ReadableDatabase, TableError};
+use redb::{Database, ReadableDatabase};
 use zipnet_core::id::RaftId;
 
-use super::database::{META, check, corrupted, is_kind};
+use super::database::{META, check, is_kind, open_file, stored_entry};
 use super::machine::{FOLLOWED, newest, write_snapshot};
 use super::recording::{Recorded, Voters, voters};
 use super::storage::{LOG, VOTE};
 use super::types::{Command, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership};
-use super::{LOG_FILE, MACHINE_FILE, OpenError, codec};
-use crate::integrity;
+use super::{LOG_FILE, MACHINE_FILE, OpenError};
+use crate::integrity::existing_table;
 use crate::world::Disk;
 
 /// The contents of the machine's file.
@@ -61,10 +61,7 @@ pub(crate) fn log(file: &Database, machine: &StoredMachine) -> Result<StoredLog,
     let read = move || -> Result<_, redb::Error> {
         let transaction = file.begin_read()?;
         log.is_empty = transaction.open_table(META)?.get(VOTE)?.is_none();
-        let table = match transaction.open_table(LOG) {
-            Err(TableError::TableDoesNotExist(_)) => return Ok(log),
-            table => table?,
-        };
+        let Some(table) = existing_table(&transaction, LOG)? else { return Ok(log) };
         let mut next = machine.covers.last_log_id.map_or(0, |last| last.index.saturating_add(1));
         for row in table.range(next..)? {
             let (index, value) = row?;
@@ -74,9 +71,7 @@ pub(crate) fn log(file: &Database, machine: &StoredMachine) -> Result<StoredLog,
                 log.missing.get_or_insert(next);
             }
             next = index.saturating_add(1);
-            let entry = codec::decode_entry(value.value())
-                .map_err(|reason| corrupted(format_args!("entry {index}"), reason))?;
-            match entry.payload {
+            match stored_entry(index, value.value())?.payload {
                 Payload::Normal(Command(command)) => log.entries.push(Recorded::Command { index, command }),
                 Payload::Membership(membership) => {
                     log.voters = last_voters(&membership);
@@ -103,11 +98,9 @@ pub(crate) fn seed(
     if voters(disk)? != Voters::Pristine {
         return Ok(());
     }
-    let backend = disk.open(MACHINE_FILE).map_err(|error| OpenError::Disk { file: MACHINE_FILE, error })?;
-    let failed = |error| OpenError::from_redb(MACHINE_FILE, error);
-    let file = integrity::open(backend, 1 << 16).map_err(failed)?;
+    let file = open_file(disk, MACHINE_FILE, 1 << 16)?;
     check(&file, MACHINE_FILE, me)?;
-    write_seed(&file, founders, snapshot).map_err(failed)
+    write_seed(&file, founders, snapshot).map_err(|error| OpenError::from_redb(MACHINE_FILE, error))
 }
 
 fn write_seed(file: &Database, founders: &BTreeSet<RaftId>, snapshot: &[u8]) -> Result<(), redb::Error> {

@@ -100,6 +100,14 @@ pub(super) fn term(id: &LogId) -> u64 {
     id.committed_leader_id().term
 }
 
+/// The length of an entry's command; 0 if it has none.
+pub(super) fn command_len(entry: &Entry) -> usize {
+    match &entry.payload {
+        Payload::Normal(Command(bytes)) => bytes.len(),
+        Payload::Blank | Payload::Membership(_) => 0,
+    }
+}
+
 // By hand, because deriving would ask the runtime for the same traits.
 impl<R> Clone for Types<R> {
     fn clone(&self) -> Self {

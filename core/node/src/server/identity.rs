@@ -11,7 +11,7 @@ use zipnet_facts::ExitCode;
 use crate::consensus::recording::{self, Voters};
 use crate::consensus::{Fault, LOG_FILE, MACHINE_FILE, OpenError, stored};
 use crate::founding::{self, Former, Inherited};
-use crate::integrity;
+use crate::integrity::{self, existing_table};
 use crate::kept::{Kept, OF_A_LOG, Reason};
 use crate::world::{Disk, World, on_disk};
 use zipnet_link::control::Exit;
@@ -127,10 +127,7 @@ pub(super) async fn found<W: World>(
 pub fn owner(database: &Database) -> Result<Option<(PeerId, GroupId)>, OpenError> {
     let read = || -> Result<_, redb::Error> {
         let reading = database.begin_read()?;
-        let numbers = match reading.open_table(NUMBERS) {
-            Err(redb::TableError::TableDoesNotExist(_)) => return Ok(None),
-            numbers => numbers?,
-        };
+        let Some(numbers) = existing_table(&reading, NUMBERS)? else { return Ok(None) };
         if numbers.get("format")?.map(|format| format.value()) != Some(FORMAT) {
             return Err(redb::Error::Corrupted("its format is unknown".to_owned()));
         }
@@ -287,11 +284,7 @@ fn open(disk: &impl Disk) -> Result<Database, StoreError> {
 fn read_owner(disk: &impl Disk, me: PeerId) -> Result<Option<(GroupId, StoreId)>, StoreError> {
     let database = open(disk)?;
     let reading = database.begin_read().map_err(failed)?;
-    let numbers = match reading.open_table(NUMBERS) {
-        Ok(numbers) => numbers,
-        Err(redb::TableError::TableDoesNotExist(_)) => return Ok(None),
-        Err(error) => return Err(failed(error)),
-    };
+    let Some(numbers) = existing_table(&reading, NUMBERS).map_err(failed)? else { return Ok(None) };
     let number = |name| -> Result<Option<u64>, StoreError> {
         Ok(numbers.get(name).map_err(failed)?.map(|value| value.value()))
     };
