@@ -1,4 +1,4 @@
-//! What a state folder says about itself: its store id, and whom it belonged to before.
+//! The identity of a state folder: its peer, group and store id, and the changes of group that set a log aside.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,7 +16,7 @@ use crate::kept::{Kept, OF_A_LOG, Reason};
 use crate::world::{Disk, World, on_disk};
 use zipnet_link::control::Exit;
 
-/// The file.
+/// The database that holds the identity.
 pub const FILE: &str = "node.redb";
 /// The version of this file's format.
 const FORMAT: u64 = 1;
@@ -26,24 +26,38 @@ const NUMBERS: TableDefinition<'_, &str, u64> = TableDefinition::new("numbers");
 const BYTES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("bytes");
 
 /// Why a state folder cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(super) enum StoreError {
-    /// The disk failed.
-    Disk(String),
-    /// It is of another version, or damaged.
-    Damaged(String),
-    /// The folder belongs to another node.
-    OtherPeer(String),
+    /// The blocking task failed.
+    #[error(transparent)]
+    Task(io::Error),
+    #[error("set the old state aside: {0}")]
+    SetAside(#[from] io::Error),
+    #[error("open {FILE}: {0}")]
+    Open(#[source] io::Error),
+    #[error("use {FILE}: {0}")]
+    Disk(#[source] redb::Error),
+    #[error("read {FILE}: {0}")]
+    Corrupt(#[source] redb::Error),
+    #[error("read {FILE}: expected format {FORMAT}, found format {}", .0.map_or("none".into(), |it| it.to_string()))]
+    Format(Option<u64>),
+    #[error("read {FILE}: the {0} is missing")]
+    Missing(&'static str),
+    #[error("read {FILE}: the group id is invalid")]
+    InvalidGroup,
+    #[error("{}", other_peer(*.0))]
+    OtherPeer(PeerId),
 }
 
 impl From<StoreError> for Exit {
     fn from(error: StoreError) -> Self {
+        use StoreError::{Corrupt, Disk, Format, InvalidGroup, Missing, Open, OtherPeer, SetAside, Task};
         match error {
-            StoreError::Disk(reason) => Self::broken(Fault::Disk, &reason),
-            StoreError::Damaged(reason) => Self::broken(Fault::Data, &reason),
-            StoreError::OtherPeer(reason) => {
-                Self { code: ExitCode::Data, reason: format!("failed to {reason}") }
+            Task(_) | SetAside(_) | Open(_) | Disk(_) => Self::broken(Fault::Disk, &error.to_string()),
+            Corrupt(_) | Format(_) | Missing(_) | InvalidGroup => {
+                Self::broken(Fault::Data, &error.to_string())
             }
+            OtherPeer(_) => Self { code: ExitCode::Data, reason: format!("failed to {error}") },
         }
     }
 }
@@ -53,20 +67,20 @@ impl From<StoreError> for Exit {
 pub(super) struct Settled {
     /// Its store id.
     pub(super) store: StoreId,
-    /// Whose votes counted in the log that was set aside for this group.
+    /// The voters of the previous log, who may found this group's log.
     pub(super) former: Option<Former>,
-    /// Of another group, and set aside just now; if its log could not be read, why.
+    /// Set if another group's log was just set aside. The error says why its voters could not be read.
     pub(super) moved: Option<Result<(), String>>,
-    /// The log is one that an earlier start had set aside.
+    /// A log that an earlier start had set aside was restored.
     pub(super) taken_back: bool,
 }
 
-/// The files of a log, and the place that the server had in it. The store id goes before the log: what is left without one
-/// was left by a crash.
-const OF_A_PLACE: [&str; 4] = [founding::FILE, FILE, LOG_FILE, MACHINE_FILE];
+/// The files of a log and its founding record, in the order in which they are set aside. The store id goes before the log,
+/// so a log without a store id is the remainder of a crash.
+const MEMBER_FILES: [&str; 4] = [founding::FILE, FILE, LOG_FILE, MACHINE_FILE];
 
-/// Reads the store id of the state folder, or draws one from `entropy` and keeps it. A folder of another group is set aside
-/// before, and a log that was [kept](crate::kept) for this group is taken back. `new_log`: [`replace`] was just called.
+/// Reads the folder's store id, or creates one from `entropy`. Before that, it sets another group's log aside and restores
+/// a log that was [kept](crate::kept) for this group. `new_log` means that [`replace`] was just called.
 pub(super) async fn settle<W: World>(
     world: &W,
     me: PeerId,
@@ -74,34 +88,31 @@ pub(super) async fn settle<W: World>(
     entropy: [u8; 32],
     new_log: bool,
 ) -> Result<Settled, StoreError> {
-    let settled =
-        on_disk::<W, _>(world.disk().clone(), move |disk| settle_on(disk, me, group, entropy, new_log));
-    settled.await.map_err(|error| StoreError::Disk(error.to_string())).flatten()
+    run(world, move |disk| settle_on(disk, me, group, entropy, new_log)).await?
 }
 
-/// Moves everything that belongs to a log out of the way. Nothing is deleted: a person may want it back.
+/// Sets the log aside. Nothing is deleted, because the operator may want it back.
 pub(super) async fn set_aside<W: World>(world: &W) -> Result<(), StoreError> {
-    let aside = on_disk::<W, _>(world.disk().clone(), |disk| disk.set_aside(&OF_A_PLACE));
-    aside.await.map_err(|error| StoreError::Disk(error.to_string()))?.map_err(not_moved)
+    Ok(run(world, |disk| disk.set_aside(&MEMBER_FILES)).await??)
 }
 
-/// The same for `ZIPNET_NEW_LOG`; see [`replace_on`].
+/// Sets the log aside for `ZIPNET_NEW_LOG`; see [`replace_on`].
 ///
-/// Returns what a migration has left for the next log, if this server has not been part of a log since.
+/// Returns the state inherited from a migration, unless this server has been part of a log since.
 pub(super) async fn replace<W: World>(
     world: &W,
     me: PeerId,
     group: GroupId,
     undoable: bool,
 ) -> Result<Option<Inherited>, StoreError> {
-    let aside = on_disk::<W, _>(world.disk().clone(), move |disk| {
-        let noted = disk.read(founding::FILE).ok().flatten();
-        let inherited = noted.as_deref().and_then(Former::from_text).and_then(|former| former.inherited);
+    let replace = move |disk: &W::Disk| {
+        let recorded = disk.read(founding::FILE).ok().flatten();
+        let inherited = recorded.as_deref().and_then(Former::from_text).and_then(|former| former.inherited);
         let has_no_log = || matches!(recording::voters(disk), Ok(Voters::Pristine | Voters::Unknown));
         let inherited = inherited.filter(|_| has_no_log());
         replace_on(disk, me, group, undoable).map(|()| inherited)
-    });
-    aside.await.map_err(|error| StoreError::Disk(error.to_string())).flatten()
+    };
+    run(world, replace).await?
 }
 
 /// Founds the log that follows a migrated one, by storing its first snapshot. Consensus must not be running. Does nothing
@@ -113,11 +124,15 @@ pub(super) async fn found<W: World>(
     retired: BTreeSet<PeerId>,
 ) -> Result<(), Exit> {
     let snapshot = first_snapshot(voters.iter().map(|id| id.peer).collect(), retired);
-    let store = move |disk: &W::Disk| stored::seed(disk, me, &voters, &snapshot);
-    let stored = on_disk::<W, _>(world.disk().clone(), store)
-        .await
-        .map_err(|error| StoreError::Disk(error.to_string()))?;
-    stored.map_err(Exit::from)
+    Ok(run(world, move |disk| stored::seed(disk, me, &voters, &snapshot)).await??)
+}
+
+/// Runs blocking work on the state folder.
+async fn run<W: World, T: Send + 'static>(
+    world: &W,
+    work: impl FnOnce(&W::Disk) -> T + Send + 'static,
+) -> Result<T, StoreError> {
+    on_disk::<W, _>(world.disk().clone(), work).await.map_err(StoreError::Task)
 }
 
 /// The peer and the group that a state folder belongs to; `None` if its database is still empty.
@@ -141,37 +156,33 @@ pub fn owner(database: &Database) -> Result<Option<(PeerId, GroupId)>, OpenError
     read().map_err(|error| OpenError::from_redb(FILE, error))
 }
 
-fn not_moved(error: io::Error) -> StoreError {
-    StoreError::Disk(format!("set the old state aside: {error}"))
-}
-
-/// Makes room for the log of `ZIPNET_NEW_LOG`. If `undoable`, the old log comes back at a start without that variable, as
-/// long as no other server has joined the new one.
+/// Sets the log aside for `ZIPNET_NEW_LOG`. If `undoable`, a start without that variable restores it, as long as no other
+/// server has joined the new log.
 fn replace_on(disk: &impl Disk, me: PeerId, group: GroupId, undoable: bool) -> Result<(), StoreError> {
-    let mut kept = Kept::open(disk).map_err(not_moved)?;
-    // A folder that cannot be read, or is another peer's, is set aside like any other.
+    let mut kept = Kept::open(disk)?;
+    // A folder that is unreadable or belongs to another peer is set aside too.
     let identify =
         || disk.exists(FILE).unwrap_or(false).then(|| read_owner(disk, me).ok().flatten()).flatten();
     let is_shared = || recording::was_never_joined(disk).is_ok_and(|alone| !alone);
     if let Some((other, store)) = identify().filter(|(other, _)| *other != group && is_shared()) {
-        kept.keep(disk, other, store, Reason::OtherGroup).map_err(not_moved)?;
+        kept.keep(disk, other, store, Reason::OtherGroup)?;
     }
     if identify().is_none_or(|(other, _)| other != group) {
-        disk.set_aside(&OF_A_LOG).map_err(not_moved)?;
-        kept.take_back(disk, group, Reason::OtherGroup).map_err(not_moved)?;
+        disk.set_aside(&OF_A_LOG)?;
+        kept.take_back(disk, group, Reason::OtherGroup)?;
     }
-    kept.forget(disk, group, Reason::OtherGroup).map_err(not_moved)?;
+    kept.forget(disk, group, Reason::OtherGroup)?;
     if !undoable {
-        kept.forget(disk, group, Reason::NewLog).map_err(not_moved)?;
+        kept.forget(disk, group, Reason::NewLog)?;
     } else if let Some((_, store)) = identify().filter(|_| is_shared()) {
-        kept.keep(disk, group, store, Reason::NewLog).map_err(not_moved)?;
+        kept.keep(disk, group, store, Reason::NewLog)?;
     }
-    disk.set_aside(&OF_A_PLACE).map_err(not_moved)
+    Ok(disk.set_aside(&MEMBER_FILES)?)
 }
 
-/// Takes back the log that `ZIPNET_NEW_LOG` has replaced, unless another server has joined the new one.
+/// Restores the log that `ZIPNET_NEW_LOG` replaced, unless another server has joined the new one.
 fn undo_new_log(disk: &impl Disk, kept: &mut Kept, group: GroupId) -> io::Result<bool> {
-    // What cannot be read is reported when consensus opens it.
+    // An unreadable log is reported when consensus opens it.
     if kept.has(disk, group, Reason::NewLog)? && recording::was_never_joined(disk).unwrap_or(false) {
         disk.set_aside(&OF_A_LOG)?;
         return kept.take_back(disk, group, Reason::NewLog);
@@ -179,9 +190,9 @@ fn undo_new_log(disk: &impl Disk, kept: &mut Kept, group: GroupId) -> io::Result
     kept.forget(disk, group, Reason::NewLog).map(|()| false)
 }
 
-/// Sets the log of another group aside. Unless this server has a log of `group` to return to, `former` becomes the voters
-/// with whom it founds one. The inner error says why they are unknown.
-fn leave(
+/// Sets another group's log aside. Unless a log of `group` can be restored, `former` is set to the voters that will found
+/// one. The inner error says why the voters could not be read.
+fn leave_group(
     disk: &impl Disk,
     kept: &mut Kept,
     (other, store): (GroupId, StoreId),
@@ -189,23 +200,23 @@ fn leave(
     former: &mut Option<Former>,
 ) -> io::Result<Result<(), String>> {
     let voters = recording::voters(disk);
-    // What was noted for this group before a crash is whole.
-    let is_noted = former.as_ref().is_some_and(|former| former.group == group);
-    if !is_noted && !kept.has(disk, group, Reason::OtherGroup)? {
+    // A founding record for this group that was written before a crash is complete.
+    let is_recorded = former.as_ref().is_some_and(|former| former.group == group);
+    if !is_recorded && !kept.has(disk, group, Reason::OtherGroup)? {
         let mut inherited = None;
         let voters = match &voters {
             Ok(Voters::Known(voters)) => Some(voters.clone()),
-            // Nothing has happened here since those voters were noted, or since the folder was new.
+            // The log is still empty, so the recorded voters, if any, carry over.
             Ok(Voters::Pristine) => {
                 inherited = former.as_mut().and_then(|former| former.inherited.take());
                 former.take().map(|former| former.voters)
             }
             Ok(Voters::Unknown) | Err(_) => Some(BTreeSet::new()),
         };
-        // A founder's store id follows from the voters, and this server may have used it in the log that it no longer has.
+        // A founder's store id is derived from the voters, so this server may have used it in a log that it no longer has.
         *former = voters.map(|voters| Former { group, voters, taken: kept.was_used(group), inherited });
-        if let Some(noted) = former {
-            disk.write(founding::FILE, &noted.text())?;
+        if let Some(recorded) = former {
+            disk.write(founding::FILE, &recorded.text())?;
         }
     }
     match &voters {
@@ -222,49 +233,49 @@ fn settle_on(
     entropy: [u8; 32],
     new_log: bool,
 ) -> Result<Settled, StoreError> {
-    let mut kept = Kept::open(disk).map_err(not_moved)?;
-    let read = disk.read(founding::FILE).map_err(not_moved)?;
+    let mut kept = Kept::open(disk)?;
+    let read = disk.read(founding::FILE)?;
     let mut former = read.as_deref().and_then(Former::from_text);
-    let present = if disk.exists(FILE).map_err(not_moved)? { read_owner(disk, me)? } else { None };
+    let present = if disk.exists(FILE)? { read_owner(disk, me)? } else { None };
     let (mut moved, mut taken_back) = (None, false);
     match present {
         Some((own, _)) if own == group => {}
-        Some(other) => moved = Some(leave(disk, &mut kept, other, group, &mut former).map_err(not_moved)?),
-        None => disk.set_aside(&OF_A_LOG).map_err(not_moved)?,
+        Some(other) => moved = Some(leave_group(disk, &mut kept, other, group, &mut former)?),
+        None => disk.set_aside(&OF_A_LOG)?,
     }
     if present.is_none_or(|(own, _)| own != group) {
-        taken_back = kept.take_back(disk, group, Reason::OtherGroup).map_err(not_moved)?;
+        taken_back = kept.take_back(disk, group, Reason::OtherGroup)?;
     }
-    kept.forget(disk, group, Reason::OtherGroup).map_err(not_moved)?;
+    kept.forget(disk, group, Reason::OtherGroup)?;
     if !new_log {
-        taken_back |= undo_new_log(disk, &mut kept, group).map_err(not_moved)?;
+        taken_back |= undo_new_log(disk, &mut kept, group)?;
     }
     if former.as_ref().is_some_and(|former| former.group != group) {
-        // A rotation was begun and taken back. The log goes on, perhaps with other voters.
-        disk.set_aside(&[founding::FILE]).map_err(not_moved)?;
+        // A rotation was reverted. The record would go stale, because the log's voters may change.
+        disk.set_aside(&[founding::FILE])?;
     }
-    let drawn = StoreId(u64::from_le_bytes(*entropy.first_chunk().expect("32 bytes contain 8")));
+    let random = StoreId(u64::from_le_bytes(*entropy.first_chunk().expect("32 bytes contain 8")));
     let of_group = former.as_ref().filter(|former| former.group == group && !former.taken);
-    let fresh = of_group.and_then(|former| former.store_of(&me)).unwrap_or(drawn);
+    let fresh = of_group.and_then(|former| former.store_of(&me)).unwrap_or(random);
     let store = match read_owner(disk, me)? {
         Some((_, store)) => store,
-        None => create(&open(disk)?, me, group, fresh)?,
+        None => create(&open(disk)?, me, group, fresh).map_err(failed)?,
     };
     let mut former = former.filter(|former| former.group == group);
     if let Some(former) = &mut former
         && !former.taken
         && former.store_of(&me) == Some(store)
     {
-        // Before anything is promised under this id.
+        // Mark the id as used before any vote or entry is stored under it.
         former.taken = true;
-        disk.write(founding::FILE, &former.text()).map_err(not_moved)?;
+        disk.write(founding::FILE, &former.text())?;
     }
     let taken = |former: &Former| former.taken || former.store_of(&me) != Some(store);
     assert!(former.as_ref().is_none_or(taken), "a place would be taken twice");
     Ok(Settled { store, former, moved, taken_back })
 }
 
-/// Why a node does not start in the folder of another one. It fits behind "failed to".
+/// The error for a state folder that belongs to another peer. It reads as a continuation of "failed to".
 #[must_use]
 pub fn other_peer(me: PeerId) -> String {
     format!(
@@ -275,9 +286,7 @@ pub fn other_peer(me: PeerId) -> String {
 }
 
 fn open(disk: &impl Disk) -> Result<Database, StoreError> {
-    let backend =
-        disk.open(FILE).map_err(|error: io::Error| StoreError::Disk(format!("open {FILE}: {error}")))?;
-    integrity::open(backend, 1 << 16).map_err(failed)
+    integrity::open(disk.open(FILE).map_err(StoreError::Open)?, 1 << 16).map_err(failed)
 }
 
 /// The group and the store id of this peer's folder; `None` if it has none yet.
@@ -288,50 +297,43 @@ fn read_owner(disk: &impl Disk, me: PeerId) -> Result<Option<(GroupId, StoreId)>
     let number = |name| -> Result<Option<u64>, StoreError> {
         Ok(numbers.get(name).map_err(failed)?.map(|value| value.value()))
     };
-    match number("format")? {
-        Some(FORMAT) => {}
-        found => {
-            let found = found.map_or_else(|| "none".to_owned(), |found| found.to_string());
-            return Err(damaged(format!("expected format {FORMAT}, found format {found}")));
-        }
+    let format = number("format")?;
+    if format != Some(FORMAT) {
+        return Err(StoreError::Format(format));
     }
     let bytes = reading.open_table(BYTES).map_err(failed)?;
-    let read = |name: &str| -> Result<Vec<u8>, StoreError> {
+    let read = |name: &'static str| -> Result<Vec<u8>, StoreError> {
         let value = bytes.get(name).map_err(failed)?.map(|value| value.value().to_vec());
-        value.ok_or_else(|| damaged(format!("the {name} is missing")))
+        value.ok_or(StoreError::Missing(name))
     };
     if read("peer")? != me.0 {
-        return Err(StoreError::OtherPeer(other_peer(me)));
+        return Err(StoreError::OtherPeer(me));
     }
-    let group = read("group")?.try_into().map_err(|_| damaged("the group id is invalid".to_owned()))?;
-    let store = number("store")?.ok_or_else(|| damaged("the store id is missing".to_owned()))?;
+    let group = read("group")?.try_into().map_err(|_| StoreError::InvalidGroup)?;
+    let store = number("store")?.ok_or(StoreError::Missing("store id"))?;
     Ok(Some((GroupId(group), StoreId(store))))
 }
 
-fn create(database: &Database, me: PeerId, group: GroupId, store: StoreId) -> Result<StoreId, StoreError> {
-    let writing = database.begin_write().map_err(failed)?;
+fn create(database: &Database, me: PeerId, group: GroupId, store: StoreId) -> Result<StoreId, redb::Error> {
+    let writing = database.begin_write()?;
     {
-        let mut numbers = writing.open_table(NUMBERS).map_err(failed)?;
-        numbers.insert("format", FORMAT).map_err(failed)?;
-        numbers.insert("store", store.0).map_err(failed)?;
-        let mut bytes = writing.open_table(BYTES).map_err(failed)?;
-        bytes.insert("peer", me.0.as_slice()).map_err(failed)?;
-        bytes.insert("group", group.0.as_slice()).map_err(failed)?;
+        let mut numbers = writing.open_table(NUMBERS)?;
+        numbers.insert("format", FORMAT)?;
+        numbers.insert("store", store.0)?;
+        let mut bytes = writing.open_table(BYTES)?;
+        bytes.insert("peer", me.0.as_slice())?;
+        bytes.insert("group", group.0.as_slice())?;
     }
-    writing.commit().map_err(failed)?;
+    writing.commit()?;
     Ok(store)
 }
 
 fn failed(error: impl Into<redb::Error>) -> StoreError {
     let error = error.into();
     match integrity::fault_of(&error) {
-        Fault::Disk => StoreError::Disk(format!("use {FILE}: {error}")),
-        Fault::Data | Fault::Core => damaged(error.to_string()),
+        Fault::Disk => StoreError::Disk(error),
+        Fault::Data | Fault::Core => StoreError::Corrupt(error),
     }
-}
-
-fn damaged(reason: String) -> StoreError {
-    StoreError::Damaged(format!("read {FILE}: {reason}"))
 }
 
 #[cfg(test)]
@@ -342,6 +344,7 @@ mod tests {
     use crate::consensus::codec::{FORMAT as LOG_FORMAT, encode_entry, encode_node};
     use crate::consensus::types::{Entry, LogId, Membership, NodeId, Payload};
     use crate::memory::Folder;
+    use crate::sample::{peer, raft};
 
     const ME: PeerId = PeerId([1; 32]);
 
@@ -349,7 +352,7 @@ mod tests {
         GroupId([number; 32])
     }
 
-    /// Settles in a folder, with a fresh number each time.
+    /// Calls [`settle_on`]. Each start should pass different entropy.
     fn settled(folder: &Folder, group: GroupId, entropy: u8) -> Result<Settled, StoreError> {
         settle_on(folder, ME, group, [entropy; 32], false)
     }
@@ -377,8 +380,7 @@ mod tests {
     fn used() -> (Folder, StoreId, BTreeSet<RaftId>) {
         let folder = Folder::default();
         let store = settled(&folder, group(1), 7).unwrap().store;
-        let others = [2, 3].map(|number| RaftId { peer: PeerId([number; 32]), store: StoreId(9) });
-        let voters = [RaftId { peer: ME, store }].into_iter().chain(others).collect();
+        let voters = [raft(1, store.0), raft(2, 9), raft(3, 9)].into();
         write_log(&folder, RaftId { peer: ME, store }, &voters);
         (folder, store, voters)
     }
@@ -386,14 +388,13 @@ mod tests {
     #[test]
     fn a_rotation_that_was_taken_back_is_forgotten() {
         let (folder, store, voters) = used();
-        // It was begun, and the process died before the log was set aside.
+        // The process died during the rotation, before the log was set aside.
         let note = Former { group: group(2), voters, taken: false, inherited: None };
         folder.write(founding::FILE, &note.text()).unwrap();
         let back = settled(&folder, group(1), 8).unwrap();
         assert_eq!((back.store, back.former), (store, None));
-        // The log goes on with other voters. At the next rotation to that secret those count.
-        let more = [4, 5].map(|number| RaftId { peer: PeerId([number; 32]), store: StoreId(9) });
-        let grown: BTreeSet<_> = [RaftId { peer: ME, store }].into_iter().chain(more).collect();
+        // The voters change. The next rotation to that secret must use the new ones.
+        let grown = BTreeSet::from([raft(1, store.0), raft(4, 9), raft(5, 9)]);
         write_log(&folder, RaftId { peer: ME, store }, &grown);
         assert_eq!(settled(&folder, group(2), 9).unwrap().former.map(|former| former.voters), Some(grown));
     }
@@ -412,12 +413,12 @@ mod tests {
         let again = settled(&folder, group(2), 10).unwrap();
         assert_eq!((again.store, again.former, again.moved), (moved.store, Some(former.clone()), None));
 
-        // Whoever has lost what it promised is somebody else.
+        // A server that has lost its votes gets a new store id.
         let lost = folder.copy();
         lost.retain(|name| name == founding::FILE);
         assert_eq!(settled(&lost, group(2), 10).unwrap().store, StoreId(u64::from_le_bytes([10; 8])));
 
-        // Nothing has happened in that group: the voters are still those of the first. Once it has voted, they are not.
+        // While the second group's log is empty, the first group's voters carry over. Once it has entries, they do not.
         let carried = settled(&folder, group(3), 11).unwrap();
         let carried_on = Former { group: group(3), ..former };
         assert_eq!((Some(carried.store), carried.former), (carried_on.store_of(&ME), Some(carried_on)));
@@ -515,14 +516,14 @@ mod tests {
     #[test]
     fn a_start_with_the_wrong_committee_secret_keeps_what_a_migration_has_left() {
         let voters: BTreeSet<_> = [RaftId { peer: ME, store: StoreId(9) }].into();
-        let inherited = Some(Inherited { retired: [PeerId([4; 32])].into(), aggregator: None });
-        let noted = Former { group: group(1), voters, taken: false, inherited };
+        let inherited = Some(Inherited { retired: [peer(4)].into(), aggregator: None });
+        let recorded = Former { group: group(1), voters, taken: false, inherited };
         let folder = Folder::default();
-        folder.write(founding::FILE, &noted.text()).unwrap();
+        folder.write(founding::FILE, &recorded.text()).unwrap();
         let first = settled(&folder, group(1), 7).unwrap();
         settled(&folder, group(2), 8).unwrap();
         let back = settled(&folder, group(1), 9).unwrap();
-        assert_eq!((back.store, back.former), (first.store, Some(Former { taken: true, ..noted })));
+        assert_eq!((back.store, back.former), (first.store, Some(Former { taken: true, ..recorded })));
     }
 
     #[test]
