@@ -18,10 +18,10 @@ use crate::frame::{Frame, Stage, VITALS_WANTED, Vitals};
 use crate::host::{Node, NodeHost};
 use crate::status::{NodeStatus, Nodes, View};
 
-/// Answers are used for this long, so that a busy status page does not exhaust the allowance for pings.
-const FRESH: Duration = Duration::from_secs(1);
+/// Answers are cached for this long, so that a busy status page does not exceed the rate limit for pings.
+const CACHED_FOR: Duration = Duration::from_secs(1);
 
-/// The last time that the others were asked.
+/// The most recent survey.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
     asked_at: Option<Time>,
@@ -34,7 +34,7 @@ pub(crate) fn vitals<W: Observer, C: Checks>(node: &Node<W, C>, applied: Option<
     Vitals::new(node.host.world.build_name(), node.host.now().since(node.started).as_secs(), applied)
 }
 
-/// Whether a frame is a request for vitals by a linked peer that may have them. Clients may not.
+/// Whether a frame is a request for vitals from a linked peer that is entitled to them. Clients are not.
 pub(crate) fn is_asked<W: Observer, C: Checks>(
     node: &Node<W, C>,
     driver: &dyn Peers<NodeHost<W, C>>,
@@ -49,7 +49,7 @@ pub(crate) fn is_asked<W: Observer, C: Checks>(
 }
 
 impl Survey {
-    /// Notes a peer's answer: its vitals, or the pong that follows them.
+    /// Records a peer's answer: its vitals, or the pong that follows them.
     pub(crate) fn note(&mut self, peer: PeerId, frame: &Frame) {
         match frame {
             Frame::Vitals(vitals) if self.pending.remove(&peer) => {
@@ -60,7 +60,7 @@ impl Survey {
         }
     }
 
-    /// The table as far as answers have come. Asks again if the last ones are old.
+    /// The table with the answers received so far. Starts a new survey if the last one has expired.
     pub(crate) fn nodes<W: Observer, C: Checks>(
         &mut self,
         node: &Node<W, C>,
@@ -73,7 +73,7 @@ impl Survey {
         let mut all: Vec<_> = servers.iter().map(|server| (*server, Role::Server)).collect();
         let aggregator = if view.role == Role::Aggregator { Some(view.me) } else { view.aggregator };
         all.extend(aggregator.map(|aggregator| (aggregator, Role::Aggregator)));
-        if self.asked_at.is_none_or(|at| now.since(at) >= FRESH) {
+        if self.asked_at.is_none_or(|at| now.since(at) >= CACHED_FOR) {
             let answers = [(view.me, vitals(node, applied))].into();
             *self = Self { asked_at: Some(now), pending: BTreeSet::new(), answers };
             let is_wanted = |peer: &PeerId| all.iter().any(|(it, _)| it == peer);

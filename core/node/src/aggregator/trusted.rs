@@ -13,15 +13,15 @@ use crate::event::{Event, Observer};
 use crate::integrity::{self, existing_table};
 use crate::world::{Disk, World, on_disk};
 
-/// The file.
+/// The database in the state folder.
 pub(crate) const FILE: &str = "believed.redb";
-/// Lists of 32 bytes each, by name.
+/// Lists of 32-byte ids, by name.
 const LISTS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("lists");
-/// The instance whose servers these are: a folder that serves another one is no reason to believe its servers.
+/// The instance of the saved servers. They are not trusted if the folder is reused for another instance.
 const INSTANCE: &str = "instance";
-/// The servers.
+/// The trusted servers.
 const SERVERS: &str = "servers";
-/// Whom the operator had named.
+/// The servers that the operator had configured.
 const NAMED: &str = "named";
 
 /// Why the file cannot be read or written.
@@ -37,7 +37,7 @@ pub(super) enum StoreError {
     Truncated(&'static str),
 }
 
-/// What the last process saved. Empty if there is nothing, or if it cannot be read.
+/// Loads the saved servers. Empty if the file is missing or unreadable.
 pub(super) async fn load<W: Observer>(world: &W, instance: UniqueId) -> Believed {
     let read = on_disk::<W, _>(world.disk().clone(), move |disk| read(disk, instance)).await;
     read.unwrap_or_else(|error| Err(error.into())).unwrap_or_else(|reason| {
@@ -110,6 +110,7 @@ fn failed(error: impl Into<redb::Error>) -> StoreError {
 mod tests {
     use super::*;
     use crate::memory::Folder;
+    use crate::sample::peer;
 
     #[test]
     fn what_was_kept_is_read_by_the_same_instance_only() {
@@ -117,7 +118,7 @@ mod tests {
         assert_eq!(read(&folder, instance).unwrap(), Believed::default());
         assert!(folder.names().is_empty(), "reading makes no file");
         for servers in [1..=3, 2..=250, 9..=9] {
-            let servers: Vec<PeerId> = servers.map(|number| PeerId([number; 32])).collect();
+            let servers: Vec<PeerId> = servers.map(peer).collect();
             let believed = Believed { named: servers[..1].to_vec(), servers };
             write(&folder, instance, &believed).unwrap();
             assert_eq!(read(&folder, instance).unwrap(), believed);

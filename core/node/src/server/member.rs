@@ -1,8 +1,8 @@
-//! A server's machine as consensus drives it.
+//! A server's state machine, as consensus drives it.
 //!
-//! Consensus applies commands on its own task; the node's loop feeds everything else. Both go through one lock, so the
-//! machine sees one sequence of inputs. Reports leave at once, so that what an observer sees is in the order in which
-//! it happened; other effects wait for the node's loop.
+//! Consensus applies commands on its own task, and the event loop supplies all other inputs. Both take one lock, so the
+//! machine sees a single sequence. Reports are emitted at once, which keeps them in order for observers; other effects are
+//! queued for the event loop.
 
 use std::collections::VecDeque;
 
@@ -20,24 +20,24 @@ use super::ServerEvent;
 use crate::consensus::{CorruptSnapshot, Machine, Members, Source};
 use crate::event::{Event, Holds};
 
-/// A server's machine with what its effects need.
+/// A server's state machine and its queued effects.
 pub(super) struct Member<H: Host> {
     host: H,
     me: PeerId,
     pub(super) server: Server<H::Checks>,
     outbox: Outbox,
     effects: VecDeque<Effect>,
-    /// The log ended here when the process started; `None` until that is known.
+    /// The last log index at startup; `None` until the log is open.
     started_at: Option<u64>,
-    /// The entry that is applied, and its term.
+    /// The index and term of the last applied entry.
     index: u64,
     term: u64,
-    /// What the replicated state holds, as it was told last.
-    told_state: Option<Holds>,
+    /// The last summary of the replicated state that was reported.
+    reported: Option<Holds>,
     mailbox: Mailbox<H, ServerEvent>,
-    /// The node's loop was told that effects wait.
-    told: bool,
-    /// This identity was retired while it ran.
+    /// The event loop has been woken for the queued effects.
+    is_notified: bool,
+    /// This server was retired while it was running, and must exit.
     pub(super) barred: bool,
 }
 
@@ -58,30 +58,30 @@ impl<H: Host> Member<H> {
             started_at: None,
             index: 0,
             term: 0,
-            told_state: None,
+            reported: None,
             mailbox,
-            told: false,
+            is_notified: false,
             barred: false,
         }
     }
 
-    /// The log ended here when the process started.
+    /// Records the last log index at startup.
     pub(super) fn opened(&mut self, last_log: u64) {
         assert_eq!(self.started_at, None, "a disk is opened once");
         self.started_at = Some(last_log);
-        self.tell_state();
+        self.report_state();
     }
 
-    /// Tells what the replicated state holds if that has changed, whatever changed it: the numbers of operators are of
-    /// the state, and not of the entries of which a process happens to hear.
-    fn tell_state(&mut self) {
+    /// Reports a summary of the replicated state if it has changed. Gauges follow the state itself, because a process does
+    /// not see every entry.
+    fn report_state(&mut self) {
         let holds = self.holds();
         if self
-            .told_state
+            .reported
             .as_ref()
-            .is_none_or(|told| *told != holds && self.server.checks().enforce(Check::GaugesFollow))
+            .is_none_or(|last| *last != holds && self.server.checks().enforce(Check::GaugesFollow))
         {
-            self.told_state = Some(holds.clone());
+            self.reported = Some(holds.clone());
             self.host.observe(Event::Holds(holds));
         }
     }
@@ -89,10 +89,10 @@ impl<H: Host> Member<H> {
     fn holds(&self) -> Holds {
         let committee = self.server.committee();
         let servers = committee.servers().values().filter(|entry| entry.takes_part()).count();
-        let last = self.told_state.as_ref().map(|told| told.roster.clone());
+        let last = self.reported.as_ref().map(|last| last.roster.clone());
         let roster = match (committee.open(), last) {
             (Some(open), _) => open.header.servers.iter().map(|server| server.peer).collect(),
-            // Nothing has replaced the roster of a round that is over.
+            // Between rounds, the last roster still applies.
             (None, Some(last)) if !last.is_empty() => last,
             (None, _) => {
                 committee.records().back().map(|kept| kept.record.servers.clone()).unwrap_or_default()
@@ -115,23 +115,23 @@ impl<H: Host> Member<H> {
             match effect {
                 Effect::Report(report) => self.report(report),
                 Effect::Past(report) => {
-                    self.look_whether_barred(&report);
+                    self.note_retirement(&report);
                     self.host.observe(Event::Past(report));
                 }
                 effect => self.effects.push_back(effect),
             }
         }
-        if !self.told && !self.effects.is_empty() {
-            self.told = true;
+        if !self.is_notified && !self.effects.is_empty() {
+            self.is_notified = true;
             self.mailbox.send(ServerEvent::Effects);
         }
-        assert!(self.told || self.effects.is_empty(), "nobody will carry out what waits");
+        assert!(self.is_notified || self.effects.is_empty(), "nobody will carry out what waits");
     }
 
-    /// The oldest effect that waits.
+    /// Removes the oldest queued effect.
     pub(super) fn take_effect(&mut self) -> Option<Effect> {
         let effect = self.effects.pop_front();
-        self.told = effect.is_some();
+        self.is_notified = effect.is_some();
         effect
     }
 
@@ -147,7 +147,7 @@ impl<H: Host> Member<H> {
             }
             _ => {}
         }
-        self.look_whether_barred(&report);
+        self.note_retirement(&report);
         let finished = matches!(report, Report::Applied(Transition::RoundFinalized { .. }))
             .then(|| Event::Finished { report: report.clone(), term: self.term });
         self.host.observe(Event::Core(report));
@@ -156,9 +156,10 @@ impl<H: Host> Member<H> {
         }
     }
 
-    /// One that was retired before it was started again is told so by the others. One that was told to leave waits until it is
-    /// stopped, also if it could go before: somebody is about to do that.
-    fn look_whether_barred(&mut self, report: &Report) {
+    /// Sets `barred` if this server was retired while running. A retirement from before this start is left to the other
+    /// servers, which refuse the link. A server that retires on request keeps running even if it could exit, because its
+    /// operator is about to stop it.
+    fn note_retirement(&mut self, report: &Report) {
         if let Report::Applied(Transition::ServerRetired { server, forced }) = report
             && (*forced || !self.server.is_retiring())
         {
@@ -173,7 +174,7 @@ impl<H: Host> Machine for Member<H> {
         assert!((self.term, self.index) < (term, index), "the log goes back");
         (self.index, self.term) = (index, term);
         self.handle(Input::Committed { index, command: command.to_vec() });
-        self.tell_state();
+        self.report_state();
     }
 
     fn members(&mut self, _: u64, members: &Members) {
@@ -196,7 +197,7 @@ impl<H: Host> Machine for Member<H> {
         };
         let restored = restored.map(|step| self.host.follow(step));
         self.drain();
-        self.tell_state();
+        self.report_state();
         restored.map_err(corrupt)
     }
 

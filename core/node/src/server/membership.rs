@@ -1,4 +1,4 @@
-//! A server's part in its group: who leads, who votes, and whose Raft messages are accepted.
+//! Raft membership: the leader, the voters, and the servers whose Raft messages are accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,42 +17,44 @@ use super::{ServerDriver, ServerEvent, view};
 use crate::admit::ConnectionId;
 use crate::believed::{Pointers, named};
 use crate::config::PeerAddress;
-use crate::consensus::{self, Believed};
+use crate::consensus::{self, Believed, State};
 use crate::event::{Event, Observer};
 use crate::frame::Frame;
 use crate::host::Node;
 use crate::members::{Membership, membership_plan};
 
-/// After how long without a majority a leader says that nobody leads: the others may have elected another one.
-const DESERTED: Duration = Duration::from_secs(6);
+/// A leader that has not heard from a majority for this long reports no leader, because the others may have elected a new
+/// one.
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(6);
 
-const _: () = assert!(HOUSEKEEPING.as_millis() < DESERTED.as_millis(), "somebody notices");
+const _: () =
+    assert!(HOUSEKEEPING.as_millis() < CONTACT_TIMEOUT.as_millis(), "the timeout is checked in time");
 
-/// Servers that speak as members and that this one does not know.
+/// Tracks Raft messages from servers that this one does not know as members.
 #[derive(Debug, Default)]
 pub(super) struct Strangers {
-    /// When one did last.
-    spoke_at: Option<Time>,
-    /// The operator was told.
-    told: bool,
+    /// When the last such message arrived.
+    last_seen: Option<Time>,
+    /// The warning has been logged.
+    warned: bool,
 }
 
 impl Strangers {
-    /// One speaks.
+    /// Records such a message.
     pub(super) const fn speak(&mut self, now: Time) {
-        self.spoke_at = Some(now);
+        self.last_seen = Some(now);
     }
 
-    /// Whether the operator has to be told, once, because nobody leads whom this server knows.
-    fn alarm(&mut self, now: Time) -> bool {
-        let is_recent = self.spoke_at.is_some_and(|at| now.since(at) <= DESERTED);
-        is_recent && !std::mem::replace(&mut self.told, true)
+    /// Whether such a message arrived recently. Returns true only once. Called while no known server leads.
+    fn should_warn(&mut self, now: Time) -> bool {
+        let is_recent = self.last_seen.is_some_and(|at| now.since(at) <= CONTACT_TIMEOUT);
+        is_recent && !std::mem::replace(&mut self.warned, true)
     }
 }
 
 impl<W: Observer, C: Checks> ServerDriver<W, C> {
-    /// Asks a linked voter to take over, and returns it: `to`, or if possible one that answers and has not departed, and of
-    /// these the furthest.
+    /// Transfers leadership to a linked voter and returns it. Without `to`, it prefers a voter that responds, then one that
+    /// has not departed, then the one with the longest log.
     pub(super) fn hand_over(&self, node: &Node<W, C>, to: Option<PeerId>) -> Option<PeerId> {
         let present = lock(&self.member).server.committee().roster();
         let state = self.raft.state();
@@ -76,7 +78,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         drop(W::Runtime::spawn(async move { drop(raft.transfer_leadership(voter).await) }));
     }
 
-    /// Hands over at an operator's request.
+    /// Transfers leadership at an operator's request.
     pub(super) fn transfer_leadership(
         &self,
         node: &Node<W, C>,
@@ -103,14 +105,14 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         member.handle(server::Input::Led { leader });
     }
 
-    /// Tells one linked server whose votes count here.
+    /// Sends this server's voter set to one linked server.
     pub(super) fn name_voters(&self, node: &Node<W, C>, id: ConnectionId) {
         if let (Some(index), voters) = self.raft.voters() {
             node.links.send(id, &Frame::Members { log: self.log(), index, voters });
         }
     }
 
-    /// Tells every linked server whose votes count here, if that has changed.
+    /// Sends the voter set to all linked servers if it has changed.
     pub(super) fn tell_voters(&mut self, node: &Node<W, C>) {
         let voters = self.raft.voters();
         if voters != self.told_voters {
@@ -121,7 +123,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         }
     }
 
-    /// Notes the voters that a linked server names, unless they are of another log or older than the last ones.
+    /// Records the voter set that a linked server sent, unless it is from another log or older than its previous one.
     pub(super) fn voters_named(
         &mut self,
         node: &Node<W, C>,
@@ -140,7 +142,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         self.update_trusted(node);
     }
 
-    /// What points this server to others, given these bootstrap peers.
+    /// The settings that decide which servers are trusted, given these bootstrap peers.
     pub(super) fn pointers(&self, node: &Node<W, C>, named: &[PeerAddress], has_voters: bool) -> Pointers {
         let role = |peer: &PeerId| {
             let said = node.links.hello(peer).map(|hello| hello.role);
@@ -152,7 +154,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         Pointers { bootstrap, no_servers, has_voters, allowed: self.part.allowed.clone() }
     }
 
-    /// Tells consensus whose messages to accept, besides those of the voters in the log.
+    /// Sets the servers whose Raft messages are accepted in addition to those of the log's voters.
     pub(super) fn update_trusted(&self, node: &Node<W, C>) {
         let (_, voters) = self.raft.voters();
         let linked: BTreeMap<_, _> =
@@ -173,37 +175,54 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         self.raft.believe(Believed { pointed, named, retired, holds_vote: is_fresh && self.holds_vote() });
     }
 
-    /// Tells the machine how consensus stands; the leader also looks after the membership.
+    /// Passes the state of consensus to the machine. The leader also changes the membership.
     pub(super) fn review_membership(&mut self, node: &mut Node<W, C>) {
         let now = node.host.now();
         self.tell_voters(node);
         self.update_trusted(node);
         let state = self.raft.state();
-        // A leader keeps its office until another one is elected, and its followers remember it as long. Without a
-        // majority there is none, whoever that was.
+        self.review_leader(node, &state, now);
+        self.report_caught_up(node, &state);
+        if !self.changing
+            && !node.stopping
+            && state.role == consensus::Role::Leader
+            && state.members_committed
+        {
+            let membership = self.membership(&state, now);
+            self.change_membership(node, state, &membership);
+        }
+    }
+
+    /// Updates the leader that the machine knows, and warns if there is none while unknown servers claim membership.
+    fn review_leader(&mut self, node: &mut Node<W, C>, state: &State, now: Time) {
+        // In Raft, a leader and its followers keep the leader until a new one is elected. Without a majority, report none.
         let leads = state.role == consensus::Role::Leader;
         let leader = state.leader.filter(|leader| {
             if leads {
-                state.quorum_acked.is_none_or(|ago| ago <= DESERTED)
+                state.quorum_acked.is_none_or(|ago| ago <= CONTACT_TIMEOUT)
             } else {
-                // One that came back with another disk leads nothing.
+                // A leader that has returned with another store is no longer the leader.
                 node.links.hello(&leader.peer).is_some_and(|hello| hello.store == Some(leader.store))
             }
         });
         if leader.map(|leader| leader.peer) != self.leader {
-            let told = consensus::Event::Leader { term: state.term, leader, me: leads && leader.is_some() };
-            node.host.observe(Event::Consensus(told));
+            let event = consensus::Event::Leader { term: state.term, leader, me: leads && leader.is_some() };
+            node.host.observe(Event::Consensus(event));
             self.led(node, leader.map(|leader| leader.peer));
         }
         if self.leader.is_some() {
             self.strangers = Strangers::default();
-        } else if now.since(node.started) >= DESERTED && self.strangers.alarm(now) {
+        } else if now.since(node.started) >= CONTACT_TIMEOUT && self.strangers.should_warn(now) {
             // The whole committee may have been replaced while this server was away.
             let text = "no known server is the leader, but unknown servers claim to be members: if the \
                  committee was replaced while this server was down, restart it with ZIPNET_BOOTSTRAP \
                  set to a current server";
             node.host.observe(Event::Warned(text.to_owned()));
         }
+    }
+
+    /// Passes to the machine whether it has applied all committed entries, and logs the first time that it has.
+    fn report_caught_up(&mut self, node: &Node<W, C>, state: &State) {
         let caught_up = state.leader.is_some() && state.applied.is_some() && state.applied >= state.committed;
         let mut member = lock(&self.member);
         member.handle(server::Input::CaughtUp(caught_up));
@@ -217,34 +236,37 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
                 servers: present.map(|(peer, _)| *peer).collect(),
             });
         }
-        if self.changing || node.stopping || state.role != consensus::Role::Leader || !state.members_committed
-        {
-            return;
-        }
-        let committee = member.server.committee();
+    }
+
+    /// Collects the input of [`membership_plan`], and records which founders are linked.
+    fn membership(&mut self, state: &State, now: Time) -> Membership {
         let linked: BTreeMap<PeerId, StoreId> =
             self.servers.values().map(|it| (it.id.peer, it.id.store)).collect();
         let founders = &self.founding.voters;
         let here = founders.iter().filter(|id| linked.get(&id.peer) == Some(&id.store));
         self.founders_seen.extend(here.map(|id| (*id, now)));
-        let deserted = |since: Time| now.since(since) >= DESERTED;
+        let timed_out = |since: Time| now.since(since) >= CONTACT_TIMEOUT;
         let seen = |id: &RaftId| self.founders_seen.get(id).copied();
-        let absent = founders.iter().copied().filter(|id| seen(id).is_none_or(deserted));
+        let absent = founders.iter().copied().filter(|id| seen(id).is_none_or(timed_out));
         let matched = state.followers.iter().filter_map(|(id, follower)| Some((*id, follower.matched?)));
-        let membership = Membership {
+        Membership {
             leader: self.me,
             voters: state.members.voters.clone(),
             learners: state.members.learners.clone(),
-            servers: view::server_states(committee),
+            servers: view::server_states(lock(&self.member).server.committee()),
             linked,
             matched: matched.collect(),
             committed: state.committed.unwrap_or(0),
             allowed: self.part.allowed.clone(),
             members_at: self.raft.voters().0.unwrap_or(0),
-            founders: absent.filter(|_| deserted(self.led_since)).collect(),
-        };
-        // A change of voters that another leader left half done comes first.
-        let change = if state.members.joint { None } else { membership_plan(&membership, &node.host.checks) };
+            founders: absent.filter(|_| timed_out(self.led_since)).collect(),
+        }
+    }
+
+    /// Starts the next membership change, if one is due.
+    fn change_membership(&mut self, node: &Node<W, C>, state: State, membership: &Membership) {
+        // A joint configuration that a previous leader left behind is completed first.
+        let change = if state.members.joint { None } else { membership_plan(membership, &node.host.checks) };
         if !state.members.joint && change.is_none() {
             return;
         }
@@ -254,9 +276,8 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         }
         self.changing = true;
         let (raft, voters) = (self.raft.clone(), state.members.voters);
-        drop(member);
         self.mailbox.spawn(async move {
-            // Whatever was not done is planned again.
+            // A change that fails is planned again.
             match change {
                 Some(Change::AddLearner(id)) => drop(raft.add_learner(id).await),
                 Some(Change::RemoveLearner(id)) => drop(raft.remove_learners(BTreeSet::from([id])).await),

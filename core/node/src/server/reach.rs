@@ -1,4 +1,4 @@
-//! Which servers reach which others: who should lead, and which links are cut.
+//! Connectivity between servers: which links are cut, and whether a better connected server should lead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,61 +16,62 @@ use crate::frame::{FRAME_BYTES_MAX, Frame, VOTERS_LEN_MAX};
 use crate::host::Node;
 use crate::members::{CAUGHT_UP_LAG, cut_links, farther_reaching};
 
-/// How long another server has reached more voters than the leader before it is asked to lead.
-const LASTS: Duration = Duration::from_secs(5);
+/// Leadership is transferred to a server that has reached more voters than the leader for this long.
+const TRANSFER_AFTER: Duration = Duration::from_secs(5);
 
-/// After how long a link that is down counts as cut. The server that says it reaches both ends may have died since, and its
-/// own link outlives it by ten seconds.
+/// A link counts as cut after being down for this long. The server that reports reaching both ends may have died, and its
+/// own link takes ten seconds to time out.
 const CUT_AFTER: Duration = Duration::from_secs(11);
 
-const _: () = assert!(VOTERS_LEN_MAX * (32 + 10) < FRAME_BYTES_MAX, "voters with their disks fit a frame");
-const _: () =
-    assert!(BACKOFF_MAX.as_millis() <= LASTS.as_millis(), "whoever can be reached was dialled again");
+const _: () = assert!(VOTERS_LEN_MAX * (32 + 10) < FRAME_BYTES_MAX, "voters with store ids fit a frame");
+const _: () = assert!(BACKOFF_MAX.as_millis() <= TRANSFER_AFTER.as_millis(), "a redial comes first");
 
-/// What this server knows of it, and has told.
+/// This server's view of the connectivity.
 #[derive(Debug, Default)]
 pub(super) struct Reach {
-    /// The servers that linked servers were told last that this one is linked with.
+    /// The set of linked servers that was last sent to them.
     pub(super) told: BTreeSet<PeerId>,
-    /// Since when another server reaches more of the voters than this one, which leads.
-    outreached: Option<Time>,
-    /// Links between voters that are cut, each by the lower and the higher of the two, and since when.
+    /// On a leader: since when another server has reached more voters.
+    outreached_since: Option<Time>,
+    /// When each link between voters went down. The lower peer id comes first.
     cut: BTreeMap<(PeerId, PeerId), Time>,
 }
 
 impl Reach {
-    /// Another server reaches more of the voters than this one, which leads. Whether that has lasted; if so, it is asked
-    /// again after as long.
-    fn is_outreached(&mut self, now: Time) -> bool {
-        let since = *self.outreached.get_or_insert(now);
-        self.outreached.take_if(|_| now.since(since) >= LASTS).is_some()
+    /// Called on a leader while another server reaches more voters. Returns true once per [`TRANSFER_AFTER`].
+    fn is_transfer_due(&mut self, now: Time) -> bool {
+        let since = *self.outreached_since.get_or_insert(now);
+        self.outreached_since.take_if(|_| now.since(since) >= TRANSFER_AFTER).is_some()
     }
 
-    /// Takes note of the links that are down.
-    fn miss(&mut self, now: Time, cut: BTreeSet<(PeerId, PeerId)>) {
+    /// Replaces the set of links that are down. Those that stay down keep their time.
+    fn set_down(&mut self, now: Time, cut: BTreeSet<(PeerId, PeerId)>) {
         self.cut.retain(|link, _| cut.contains(link));
         for link in cut {
             self.cut.entry(link).or_insert(now);
         }
     }
 
-    /// The links that are cut.
+    /// The links that have been down for [`CUT_AFTER`].
     pub(super) fn cut(&self, now: Time) -> BTreeSet<(PeerId, PeerId)> {
-        let lasts = self.cut.iter().filter(|(_, since)| now.since(**since) >= CUT_AFTER);
-        lasts.map(|(link, _)| *link).collect()
+        let expired = self.cut.iter().filter(|(_, since)| now.since(**since) >= CUT_AFTER);
+        expired.map(|(link, _)| *link).collect()
     }
 
-    /// What holds between any two happenings.
+    /// Asserts the invariants that hold between events.
     pub(super) fn check(&self, now: Time, me: PeerId) {
         assert!(!self.told.contains(&me), "a server is said to be linked with itself");
         assert!(self.told.len() <= VOTERS_LEN_MAX, "more servers are reached than can be told");
-        assert!(self.outreached.is_none_or(|since| since <= now), "another server will reach more voters");
+        assert!(
+            self.outreached_since.is_none_or(|since| since <= now),
+            "another server will reach more voters"
+        );
         assert!(self.cut.keys().all(|(low, high)| low < high), "a cut link is known by another name");
     }
 }
 
 impl<W: Observer, C: Checks> ServerDriver<W, C> {
-    /// Who of the servers is linked with which servers: this one as it is, the linked ones as they say.
+    /// The servers that each server is linked with: this one's own links, and those that its peers report.
     pub(super) fn reach(&self) -> BTreeMap<PeerId, BTreeSet<PeerId>> {
         let mut reach: BTreeMap<_, _> =
             self.servers.iter().map(|(peer, it)| (*peer, it.reach.clone())).collect();
@@ -78,8 +79,8 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         reach
     }
 
-    /// Tells the linked servers whom this one reaches; a leader that others outreach hands over to the one that reaches
-    /// most.
+    /// Sends this server's links to the linked servers if they have changed. A leader transfers leadership to the best
+    /// connected server if that one reaches more voters.
     pub(super) fn review_reach(&mut self, node: &Node<W, C>, now: Time) {
         let mut reach = self.reach();
         let own = reach.remove(&node.own.peer).unwrap_or_default();
@@ -92,10 +93,10 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         }
         let state = self.raft.state();
         if state.role != consensus::Role::Leader || node.stopping {
-            self.reach.outreached = None;
+            self.reach.outreached_since = None;
             return;
         }
-        // Only who can take over: with the disk that has the vote, with the log, and alive.
+        // A candidate must have the store that holds its vote, be caught up, and respond.
         let committed = state.committed.unwrap_or(0);
         let can_lead = |peer: &PeerId| {
             let follower = self.servers.get(peer).and_then(|it| state.followers.get(&it.id));
@@ -106,10 +107,10 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         };
         reach.retain(|peer, _| can_lead(peer));
         let Some(better) = farther_reaching(node.own.peer, &own, &reach, &state.members) else {
-            self.reach.outreached = None;
+            self.reach.outreached_since = None;
             return;
         };
-        if self.reach.is_outreached(now) {
+        if self.reach.is_transfer_due(now) {
             node.host.observe(Event::Warned(format!(
                 "server {} can reach servers that this one cannot: transferring leadership to it",
                 better.peer.short()
@@ -118,11 +119,11 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         }
     }
 
-    /// Notes which links between voters are down.
+    /// Records which links between voters are down.
     pub(super) fn look_for_cut_links(&mut self, now: Time) {
         let voters = self.raft.state().members.voters.iter().map(|voter| voter.peer).collect();
         let cut = cut_links(&voters, &self.reach());
-        self.reach.miss(now, cut);
+        self.reach.set_down(now, cut);
     }
 }
 
@@ -134,14 +135,14 @@ mod tests {
     #[test]
     fn what_lasts_counts_and_is_forgotten_when_it_is_over() {
         let mut reach = Reach::default();
-        let (now, later) = (Time(1), Time(1).after(LASTS));
+        let (now, later) = (Time(1), Time(1).after(TRANSFER_AFTER));
         let link = (peer(1), peer(2));
-        reach.miss(now, [link].into());
+        reach.set_down(now, [link].into());
         assert_eq!((reach.cut(later), reach.cut(now.after(CUT_AFTER))), (BTreeSet::new(), [link].into()));
-        reach.miss(later, BTreeSet::new());
+        reach.set_down(later, BTreeSet::new());
         assert_eq!(reach.cut(later.after(CUT_AFTER)), BTreeSet::new());
-        assert!(!reach.is_outreached(now) && reach.is_outreached(later));
-        assert!(!reach.is_outreached(later), "it is asked again after as long");
+        assert!(!reach.is_transfer_due(now) && reach.is_transfer_due(later));
+        assert!(!reach.is_transfer_due(later), "it is asked again after as long");
     }
 
     #[test]
@@ -160,7 +161,7 @@ mod tests {
             ),
             (Reach { told: many.collect(), ..Reach::default() }, "more servers are reached than can be told"),
             (
-                Reach { outreached: Some(Time(2)), ..Reach::default() },
+                Reach { outreached_since: Some(Time(2)), ..Reach::default() },
                 "another server will reach more voters",
             ),
             (Reach { cut, ..Reach::default() }, "a cut link is known by another name"),

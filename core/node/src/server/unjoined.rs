@@ -1,4 +1,4 @@
-//! A server without a log: whether it founds one, and what its operator should know.
+//! A server without a log: when it founds one, and the warnings while it waits.
 
 use core::mem::{self, Discriminant};
 use std::collections::BTreeSet;
@@ -14,71 +14,67 @@ use crate::event::{Event, Observer};
 use crate::founding::{PATIENCE, Sight, Step, explain, step};
 use crate::host::Node;
 
-const _: () = assert!(
-    BACKOFF_MAX.as_secs() < PATIENCE.as_secs(),
-    "whoever can be reached was dialled before that is told"
-);
+const _: () = assert!(BACKOFF_MAX.as_secs() < PATIENCE.as_secs(), "a redial comes before the warning");
 
-/// The log that a server may found with others, as long as it has none; see [`crate::founding`].
+/// The state of founding a log with other servers; see [`crate::founding`].
 #[derive(Debug, Default)]
 pub(super) struct Founding {
-    /// Its voters, this server among them. None if that had no vote in the log that was set aside.
+    /// The founders, including this server. Empty if it had no vote in the log that was set aside.
     pub(super) voters: BTreeSet<RaftId>,
     /// If the old log was migrated: the retired servers that the new one starts with.
     retired: Option<BTreeSet<PeerId>>,
     /// Since when this server has had no log.
     since: Time,
-    /// What it does about that.
+    /// The current step.
     next: Option<Step>,
-    /// The operator was told what it waits for.
-    told: Option<Discriminant<Step>>,
+    /// The kind of step for which the last warning was logged.
+    warned: Option<Discriminant<Step>>,
 }
 
 impl Founding {
     pub(super) const fn new(voters: BTreeSet<RaftId>, retired: Option<BTreeSet<PeerId>>, now: Time) -> Self {
-        Self { voters, retired, since: now, next: None, told: None }
+        Self { voters, retired, since: now, next: None, warned: None }
     }
 
-    /// There is a log, or nobody wants one any more.
-    fn is_over(&mut self, now: Time) {
-        (self.next, self.told, self.since) = (None, None, now);
+    /// Called when the server has a log or is stopping.
+    fn reset(&mut self, now: Time) {
+        (self.next, self.warned, self.since) = (None, None, now);
     }
 
-    /// There is none yet, and this is what the server does about it. Returns what the operator should know, once for each
-    /// kind of it.
-    fn goes_on(&mut self, now: Time, next: Step) -> Option<String> {
+    /// Records the current step. After [`PATIENCE`] without a log, returns a warning whenever the kind of step changes.
+    fn advance(&mut self, now: Time, next: Step) -> Option<String> {
         let kind = mem::discriminant(&next);
-        let is_news = now.since(self.since) >= PATIENCE && self.told != Some(kind);
-        let text = explain(&next).filter(|_| is_news);
+        let is_due = now.since(self.since) >= PATIENCE && self.warned != Some(kind);
+        let text = explain(&next).filter(|_| is_due);
         if text.is_some() {
-            self.told = Some(kind);
+            self.warned = Some(kind);
         }
         self.next = Some(next);
         text
     }
 
-    /// What a server that has had no log for some time waits for.
+    /// The step that this server is blocked on, after [`PATIENCE`] without a log.
     pub(super) fn awaits(&self, now: Time) -> Option<Step> {
         let lasts = now.since(self.since) >= PATIENCE;
         self.next.clone().filter(|step| lasts && *step != Step::Found)
     }
 
-    /// What holds between any two happenings.
+    /// Asserts the invariants that hold between events.
     pub(super) fn check(&self, now: Time, me: RaftId) {
         assert!(
             self.voters.is_empty() || self.voters.contains(&me),
             "a server founds a log in which it has no vote"
         );
         assert!(self.since <= now, "a server will have no log from a later moment on");
-        assert!(self.told.is_none() || self.next.is_some(), "the operator waits for a log that is there");
+        assert!(self.warned.is_none() || self.next.is_some(), "the operator waits for a log that is there");
     }
 }
 
 impl<W: Observer, C: Checks> ServerDriver<W, C> {
-    /// Founds a log with the others that had a vote in the one that was set aside, once that is possible.
+    /// Founds a log with the other voters of the log that was set aside, as soon as that is possible.
     pub(super) fn review_founding(&mut self, node: &mut Node<W, C>, now: Time) {
         if node.stopping || !self.raft.voters().1.is_empty() {
-            self.founding.is_over(now);
+            self.founding.reset(now);
             return;
         }
         let next = step(&self.sight(node, self.raft.state().term > 0));
@@ -92,24 +88,24 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             }
             let raft = self.raft.clone();
             self.mailbox.spawn(async move {
-                // A vote may have come in between; what the disk refuses, it says elsewhere.
+                // This fails if the server has voted meanwhile. Consensus itself reports a failing disk.
                 drop(raft.found_group(voters).await);
                 Some(ServerEvent::ChangeEnded)
             });
         }
-        if let Some(text) = self.founding.goes_on(now, next) {
+        if let Some(text) = self.founding.advance(now, next) {
             node.host.observe(Event::Warned(text));
         }
     }
 
-    /// Whether this server takes nothing but a log before it has made the first entry of one itself. See
+    /// Whether this server withholds its vote and accepts only a log until it has written a first entry itself. See
     /// [`Believed::holds_vote`](crate::consensus::Believed::holds_vote).
     pub(super) fn holds_vote(&self) -> bool {
         !self.founding.voters.is_empty()
             && !matches!(self.founding.next, Some(Step::Follow(_) | Step::MajorityLost(_)))
     }
 
-    /// What this server sees of those that may have a log, or found one with it.
+    /// The input of [`step`]: which linked servers have a log, and which may found one.
     fn sight(&self, node: &Node<W, C>, voted: bool) -> Sight {
         let linked = self.servers.values().map(|it| {
             let has_log = node.links.hello(&it.id.peer).is_some_and(|hello| hello.log.is_some());
@@ -129,27 +125,25 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::{PeerId, StoreId};
-
     use super::*;
-    use crate::sample::broken;
+    use crate::sample::{broken, raft};
 
     #[test]
     fn the_operator_is_told_once_and_again_when_something_else_is_waited_for() {
         let (mut founding, now) = (Founding::default(), Time(0).after(PATIENCE));
-        assert_eq!(founding.goes_on(Time(1), Step::Ask), None, "it has not lasted");
-        assert!(founding.goes_on(now, Step::Ask).is_some() && founding.goes_on(now, Step::Ask).is_none());
-        assert!(founding.goes_on(now, Step::Chose).is_some());
+        assert_eq!(founding.advance(Time(1), Step::Ask), None, "it has not lasted");
+        assert!(founding.advance(now, Step::Ask).is_some() && founding.advance(now, Step::Ask).is_none());
+        assert!(founding.advance(now, Step::Chose).is_some());
         assert_eq!(founding.awaits(now), Some(Step::Chose));
-        founding.is_over(now);
+        founding.reset(now);
         assert_eq!(founding.awaits(now.after(PATIENCE)), None);
     }
 
     #[test]
     fn each_clause_is_tripped_by_what_it_is_about() {
-        let id = |number| RaftId { peer: PeerId([number; 32]), store: StoreId(1) };
+        let id = |number| raft(number, 1);
         let voters = |numbers: &[u8]| Founding::new(numbers.iter().copied().map(id).collect(), None, Time(0));
-        let told = Some(mem::discriminant(&Step::Ask));
+        let warned = Some(mem::discriminant(&Step::Ask));
         for (founding, sentence) in [
             (voters(&[1, 2]), ""),
             (voters(&[2, 3]), "a server founds a log in which it has no vote"),
@@ -157,7 +151,7 @@ mod tests {
                 Founding::new(BTreeSet::new(), None, Time(2)),
                 "a server will have no log from a later moment on",
             ),
-            (Founding { told, ..Founding::default() }, "the operator waits for a log that is there"),
+            (Founding { warned, ..Founding::default() }, "the operator waits for a log that is there"),
         ] {
             assert_eq!(broken(|| founding.check(Time(1), id(1))), sentence);
         }

@@ -7,6 +7,7 @@ use zipnet_core::committee;
 use zipnet_core::id::{PeerId, RaftId, StoreId};
 use zipnet_core::machine::Abandonment;
 use zipnet_core::message::{Standing, Turnout};
+use zipnet_core::server::Server;
 use zipnet_core::time::Time;
 use zipnet_link::driver::Status;
 use zipnet_link::host::lock;
@@ -40,8 +41,24 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
                 log.short()
             ));
         }
-        let member = lock(&self.member);
-        view.leader = member.server.leader();
+        let server = &lock(&self.member).server;
+        view.leader = server.leader();
+        self.describe_voters(node, view);
+        describe_registry(node, server, view);
+        describe_rounds(node, server, now, view);
+        describe_clients(server, view);
+        self.describe_floors(server.committee(), view);
+        view.cut = self.reach.cut(now);
+        view.unexplained = now.since(node.stalls.explained_at);
+        view.configured = self.part.aggregator;
+        view.new_log = self.part.new_log;
+        view.first_voters = u32::try_from(self.first_voters).unwrap_or(u32::MAX).min(self.part.first_voters);
+        view.astray = self.founding.awaits(now);
+    }
+}
+
+impl<W: Observer, C: Checks> ServerDriver<W, C> {
+    fn describe_voters(&self, node: &Node<W, C>, view: &mut View) {
         let state = self.raft.state();
         let is_agreed = state.members_committed && !state.members.joint;
         view.members_settled = is_agreed && !self.changing;
@@ -52,77 +69,89 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
         view.old_disks = old_disks(&state.members.voters, linked.chain([self.me]));
         view.votes =
             is_agreed && state.members.voters.contains(&self.me) && !view.old_disks.contains(&node.own.peer);
-        let committee = member.server.committee();
-        view.group = node.config.group();
-        view.log = committee.log();
-        let records = committee.records().iter();
-        let records = records.map(|kept| RecordView::of(&kept.record, kept.digest, kept.confirmed()));
-        view.records = records.collect();
-        view.servers = server_states(committee);
-        // What stands in the registry of this server is of an earlier process as long as its own is not there.
-        if !member.server.is_registered()
-            && view.servers.get(&node.own.peer) == Some(&ServerState::Registered)
-        {
-            view.servers.remove(&node.own.peer);
-        }
-        view.aggregator = committee.aggregator().map(|bundle| bundle.peer);
-        view.appointed = member.server.appointed();
-        view.declines_aggregator = view.aggregator.is_some_and(|it| !member.server.accepts_aggregator(it));
-        let newest = committee.records().iter().rev().take(2).map(|kept| &kept.record.participants);
-        let missed = newest.map(|participants| participants.len().saturating_sub(participants.count_ones()));
-        view.missed_clients = missed.min().filter(|_| committee.records().len() > 1).unwrap_or(0);
-        view.roster = match (committee.open(), committee.records().back()) {
-            (Some(open), _) => open.header.servers.iter().map(|server| server.peer).collect(),
-            (None, Some(kept)) => kept.record.servers.clone(),
-            (None, None) => Vec::new(),
-        };
-        view.open = committee.open().map(|open| {
-            let (lacks, mut missing) = open.awaited();
-            if lacks == Abandonment::NoAggregate && member.server.holds_aggregate() {
-                missing.extend(view.leader);
-            }
-            OpenRound {
-                round: open.header.round,
-                age: now.since(member.server.waits_since().max(node.stalls.unagreed_at)),
-                awaits: awaits(lacks, missing),
-            }
-        });
-        view.abandoned = member.server.abandoned().map(|abandoned| OpenRound {
-            round: abandoned.round,
-            age: now.since(abandoned.at),
-            awaits: awaits(abandoned.reason, abandoned.missing.clone()),
-        });
-        // Enough have come after all where there is an aggregate.
-        let folded = view.open.as_ref().filter(|_| member.server.holds_aggregate()).map(|open| open.round);
-        let told = |turnout: &&Turnout| {
-            Some(turnout.round) != folded && node.host.checks.enforce(Check::TurnoutTold)
-        };
-        view.turnout = member.server.turnout().filter(told).cloned();
+    }
+
+    fn describe_floors(&self, committee: &committee::Committee<C>, view: &mut View) {
         view.roster_floor = committee.roster_floor();
-        view.cut = self.reach.cut(now);
-        view.unexplained = now.since(node.stalls.explained_at);
-        view.clients = committee.clients().len();
-        let mut refusals: BTreeMap<PeerId, BTreeSet<PeerId>> = BTreeMap::new();
-        for (client, servers) in committee.refusals() {
-            for server in servers {
-                refusals.entry(*server).or_default().insert(*client);
-            }
-        }
-        view.refusals = refusals;
-        let registered = |client: &&PeerId| committee.clients().get(client).is_some();
-        view.unrefused = member.server.unwanted().iter().filter(registered).copied().collect();
-        view.unfit_clients = member.server.unfit_clients();
-        view.refused_max = committee::refused_max(committee.clients().len());
         view.min_participants = committee.participant_floor(committee.servers().keys());
         let floors = committee.servers().values().filter_map(|entry| entry.bundle.floors);
         let set = floors.into_iter().any(|floors| floors.servers.is_some());
         view.min_servers = u32::try_from(committee.roster_floor()).ok().filter(|_| set);
-        view.configured = self.part.aggregator;
-        view.new_log = self.part.new_log;
-        view.first_voters = u32::try_from(self.first_voters).unwrap_or(u32::MAX).min(self.part.first_voters);
-        view.astray = self.founding.awaits(now);
         view.min_participants = view.min_participants.max(self.part.floors.participants);
     }
+}
+
+/// The log with its records, and the registered servers and aggregator.
+fn describe_registry<W: Observer, C: Checks>(node: &Node<W, C>, server: &Server<C>, view: &mut View) {
+    let committee = server.committee();
+    view.group = node.config.group();
+    view.log = committee.log();
+    let records = committee.records().iter();
+    let records = records.map(|kept| RecordView::of(&kept.record, kept.digest, kept.confirmed()));
+    view.records = records.collect();
+    view.servers = server_states(committee);
+    // Until this process has registered, the registry's entry for this server is that of an earlier process.
+    if !server.is_registered() && view.servers.get(&node.own.peer) == Some(&ServerState::Registered) {
+        view.servers.remove(&node.own.peer);
+    }
+    view.aggregator = committee.aggregator().map(|bundle| bundle.peer);
+    view.appointed = server.appointed();
+    view.declines_aggregator = view.aggregator.is_some_and(|it| !server.accepts_aggregator(it));
+}
+
+/// The open round and the last ones. `view.leader` must be set.
+fn describe_rounds<W: Observer, C: Checks>(
+    node: &Node<W, C>,
+    server: &Server<C>,
+    now: Time,
+    view: &mut View,
+) {
+    let committee = server.committee();
+    let newest = committee.records().iter().rev().take(2).map(|kept| &kept.record.participants);
+    let missed = newest.map(|participants| participants.len().saturating_sub(participants.count_ones()));
+    view.missed_clients = missed.min().filter(|_| committee.records().len() > 1).unwrap_or(0);
+    view.roster = match (committee.open(), committee.records().back()) {
+        (Some(open), _) => open.header.servers.iter().map(|server| server.peer).collect(),
+        (None, Some(kept)) => kept.record.servers.clone(),
+        (None, None) => Vec::new(),
+    };
+    view.open = committee.open().map(|open| {
+        let (lacks, mut missing) = open.awaited();
+        if lacks == Abandonment::NoAggregate && server.holds_aggregate() {
+            missing.extend(view.leader);
+        }
+        OpenRound {
+            round: open.header.round,
+            age: now.since(server.waits_since().max(node.stalls.unagreed_at)),
+            awaits: awaits(lacks, missing),
+        }
+    });
+    view.abandoned = server.abandoned().map(|abandoned| OpenRound {
+        round: abandoned.round,
+        age: now.since(abandoned.at),
+        awaits: awaits(abandoned.reason, abandoned.missing.clone()),
+    });
+    // An aggregate for the round shows that the turnout was sufficient after all.
+    let folded = view.open.as_ref().filter(|_| server.holds_aggregate()).map(|open| open.round);
+    let is_shown =
+        |turnout: &&Turnout| Some(turnout.round) != folded && node.host.checks.enforce(Check::TurnoutTold);
+    view.turnout = server.turnout().filter(is_shown).cloned();
+}
+
+fn describe_clients<C: Checks>(server: &Server<C>, view: &mut View) {
+    let committee = server.committee();
+    view.clients = committee.clients().len();
+    let mut refusals: BTreeMap<PeerId, BTreeSet<PeerId>> = BTreeMap::new();
+    for (client, servers) in committee.refusals() {
+        for server in servers {
+            refusals.entry(*server).or_default().insert(*client);
+        }
+    }
+    view.refusals = refusals;
+    let registered = |client: &&PeerId| committee.clients().get(client).is_some();
+    view.unrefused = server.unwanted().iter().filter(registered).copied().collect();
+    view.unfit_clients = server.unfit_clients();
+    view.refused_max = committee::refused_max(committee.clients().len());
 }
 
 /// The warning about a voter that is not on the operator's list.
@@ -134,25 +163,25 @@ pub(super) fn unlisted_voter(peer: &PeerId) -> String {
     )
 }
 
-/// What a round waits for that has come as far as this.
+/// What a round is waiting for, given the reason for which it would be abandoned now.
 fn awaits(lacks: Abandonment, missing: Vec<PeerId>) -> Awaits {
     match lacks {
         Abandonment::Unsigned => Awaits::HeaderSignatures(missing),
-        // The aggregator has done its part.
+        // The aggregate exists, but these servers have not proposed it.
         Abandonment::NoAggregate if !missing.is_empty() => Awaits::Servers(missing),
         Abandonment::NoAggregate | Abandonment::TooFewEnvelopes => Awaits::Aggregate,
         Abandonment::MissingPartial => Awaits::Partials(missing),
     }
 }
 
-/// Servers whose vote is that of another disk than the one with which they are here.
+/// The servers that are present with a different store than the one that holds their vote.
 fn old_disks(voters: &BTreeSet<RaftId>, present: impl Iterator<Item = RaftId>) -> BTreeSet<PeerId> {
     let present: BTreeMap<PeerId, StoreId> = present.map(|id| (id.peer, id.store)).collect();
     let is_old = |voter: &&RaftId| present.get(&voter.peer).is_some_and(|store| *store != voter.store);
     voters.iter().filter(is_old).map(|voter| voter.peer).collect()
 }
 
-/// What the committee machine says about each server it has heard of.
+/// The state of every server that the committee knows.
 pub(super) fn server_states<C: Checks>(committee: &committee::Committee<C>) -> BTreeMap<PeerId, ServerState> {
     let standing = |entry: &committee::Server| match entry.standing {
         Standing::Registered => ServerState::Registered,
@@ -167,18 +196,18 @@ pub(super) fn server_states<C: Checks>(committee: &committee::Committee<C>) -> B
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sample::{peer, raft};
 
     #[test]
     fn a_vote_is_that_of_a_disk() {
-        let id = |peer, store| RaftId { peer: PeerId([peer; 32]), store: StoreId(store) };
-        let voters: BTreeSet<_> = [id(1, 10), id(2, 20), id(3, 30)].into();
+        let voters: BTreeSet<_> = [raft(1, 10), raft(2, 20), raft(3, 30)].into();
         let old = |voters, present: &[RaftId]| old_disks(voters, present.iter().copied());
-        assert!(old(&voters, &[id(1, 10), id(2, 20)]).is_empty(), "who is not here has the disk that it had");
-        assert_eq!(old(&voters, &[id(1, 10), id(2, 21)]), [PeerId([2; 32])].into());
-        // While the vote moves, both disks have it.
-        let both: BTreeSet<_> = voters.iter().copied().chain([id(2, 21)]).collect();
-        assert_eq!(old(&both, &[id(2, 21)]), [PeerId([2; 32])].into());
-        let moved: BTreeSet<_> = [id(1, 10), id(2, 21), id(3, 30)].into();
-        assert!(old(&moved, &[id(2, 21)]).is_empty());
+        assert!(old(&voters, &[raft(1, 10), raft(2, 20)]).is_empty(), "an absent server keeps its store");
+        assert_eq!(old(&voters, &[raft(1, 10), raft(2, 21)]), [peer(2)].into());
+        // During the change, both stores are voters.
+        let both: BTreeSet<_> = voters.iter().copied().chain([raft(2, 21)]).collect();
+        assert_eq!(old(&both, &[raft(2, 21)]), [peer(2)].into());
+        let moved: BTreeSet<_> = [raft(1, 10), raft(2, 21), raft(3, 30)].into();
+        assert!(old(&moved, &[raft(2, 21)]).is_empty());
     }
 }
