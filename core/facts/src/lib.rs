@@ -1,5 +1,5 @@
-//! What a node may tell: typed, serialisable, and without a field for a payload, a key, a pad or a client's network address.
-//! Lines of logs are made of it; only [`Fact::line`] makes sentences.
+//! The facts that a node may log: typed, serialisable, and without a field for a payload, a key, a pad or a client's
+//! network address. [`Fact::line`] alone renders them as text.
 
 #![no_std]
 

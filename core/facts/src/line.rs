@@ -23,9 +23,9 @@ pub enum Level {
     Warn,
     /// What a healthy node says.
     Info,
-    /// For whoever looks for a cause.
+    /// For troubleshooting.
     Debug,
-    /// For programs that judge what consensus does: several for each round.
+    /// For programs that check consensus: several lines per round.
     Trace,
 }
 
@@ -193,7 +193,7 @@ impl Fact {
             Self::Enrolled { .. } => (Info, target::CLIENT_ROLE),
             Self::Sealed { .. } => (Debug, target::CLIENT_ROLE),
             Self::HeaderUntrusted { .. } => (Warn, target::CLIENT_ROLE),
-            // It tells who writes in which round: nothing of the kind is printed unless somebody asks for it.
+            // This reveals who writes in which round, so it is printed only on request.
             Self::Published { .. } => (Debug, target::CLIENT_ROLE),
             Self::RecordSeen { .. } => (Debug, target::CLIENT_ROLE),
             Self::RecordsMissing { .. } => (Warn, target::CLIENT_ROLE),
@@ -452,7 +452,7 @@ const fn client_is_debug(role: Role) -> Level {
     }
 }
 
-/// Whoever meets itself by an accident of addresses need not tell anybody.
+/// A node that dials itself by accident logs that at debug level only.
 const fn myself_is_debug(reason: Refusal) -> Level {
     if matches!(reason, Refusal::Myself) { Level::Debug } else { Level::Warn }
 }

@@ -92,7 +92,7 @@ impl Refusal {
         Self::Full,
     ];
 
-    /// The stable name, as metrics and scenarios spell it.
+    /// The stable name used in metrics and scenarios.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -124,8 +124,8 @@ impl Refusal {
             | Self::GroupProof
             | Self::Retired
             | Self::DuplicateIdentity => Some(ExitCode::Refused),
-            // Somebody else's network, an accident, decided by the node itself, or over once whoever judges has changed a
-            // list, or what it judges evidence by, or once others have gone.
+            // Not fatal: another network, an accident, this node's own decision, or a refusal that ends once the peer
+            // changes a list, its manifest or collateral, or has free capacity.
             Self::Malformed
             | Self::Universe
             | Self::Instance

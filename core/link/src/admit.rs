@@ -1,15 +1,15 @@
-//! Whom a node talks to: the decisions between a hello and a link, without the doing.
+//! Peer admission: the sans-IO decisions between a hello and a link.
 //!
-//! [`hear`] judges what can be judged at once, and [`admit`] makes the [`Admitted`] without which no connection becomes a
-//! link. Between them a [`Gate`](zipnet_core::attestation::Gate) is asked, where one is needed.
+//! [`hear`] runs the synchronous checks, and [`admit`] returns the [`Admitted`] that every link requires. In between, a
+//! [`Gate`](zipnet_core::attestation::Gate) verifies the peer's evidence if necessary.
 //!
-//! - [`hello`]: whether two nodes have something to say to each other
-//! - [`logs`]: two servers of one group have different logs
+//! - [`hello`]: hello validation
+//! - [`logs`]: conflicts between two logs in one group
 //! - [`duplicates`]: a second connection with one identity
-//! - [`evidence`]: whether a peer has shown what it runs on
-//! - [`counterparts`]: whether those have with whom pads are shared
-//! - [`edition`]: how far release manifests and collateral have come
-//! - [`admission`]: the other way round: whether the committee has refused this node
+//! - [`evidence`]: attestation of linked peers
+//! - [`counterparts`]: attestation of the nodes that share pads with this one
+//! - [`edition`]: rollback protection for release manifests and collateral
+//! - [`admission`]: whether the committee has refused this node
 
 pub mod admission;
 pub mod counterparts;
@@ -30,26 +30,25 @@ pub use self::hello::{Own, Present, judge_hello};
 pub use self::logs::{LogView, Verdict, YIELDS_MAX, two_logs};
 use crate::frame::Hello;
 
-/// A hello that keeps every rule by which it can be judged at once. Only [`hear`] makes one.
+/// A hello that has passed the synchronous checks. Only [`hear`] creates one.
 #[derive(Debug)]
 #[must_use]
 pub struct Heard(Hello);
 
 impl Heard {
-    /// What was said.
+    /// The validated hello.
     #[must_use]
     pub const fn hello(&self) -> &Hello {
         &self.0
     }
 
-    /// What was shown with it. It is long, so it is not kept with the rest.
+    /// Removes the evidence, which is too large to keep with the hello.
     pub const fn take_evidence(&mut self) -> Option<Vec<u8>> {
         self.0.attestation.take()
     }
 }
 
-/// Proof that a peer was judged by everything that this node asks of its role. Only [`admit`] makes one, and it cannot be
-/// copied.
+/// Proof that a peer passed every check for its role. Only [`admit`] creates one, and it cannot be cloned.
 #[derive(Debug)]
 #[must_use]
 pub struct Admitted {
@@ -58,28 +57,28 @@ pub struct Admitted {
 }
 
 impl Admitted {
-    /// What the peer said that it is.
+    /// The peer's hello.
     #[must_use]
     pub const fn hello(&self) -> &Hello {
         &self.hello
     }
 
-    /// The verdict on what it has shown of its platform. There always is one where evidence is asked for.
+    /// The peer's verified evidence. Always present if evidence is required.
     #[must_use]
     pub const fn judged(&self) -> Option<&Judged> {
         self.judged.as_ref()
     }
 
-    /// The same evidence was judged again.
+    /// Stores the result of verifying the same evidence again.
     pub fn renew(&mut self, judged: Judged) {
         self.judged = Some(judged);
     }
 }
 
-/// Judges a hello by itself, and whether its peer is `barred` from its role.
+/// Validates a hello, and checks whether the peer is `barred` from its role.
 ///
 /// # Errors
-/// The first reason not to talk to the peer.
+/// The first reason to refuse the peer.
 pub fn hear(
     own: &Own,
     hello: Hello,
@@ -92,11 +91,11 @@ pub fn hear(
     barred(hello.role).map_or(Ok(Heard(hello)), Err)
 }
 
-/// Admits a peer for whose connection there is room, if it has the verdict that its role needs and the logs of the two nodes
-/// allow it.
+/// Admits a peer that is within the connection limits, if it has the evidence that its role requires and the logs do not
+/// conflict.
 ///
 /// # Errors
-/// If it lacks the verdict, or one of the logs has to go first.
+/// If verified evidence is missing, or the logs conflict.
 pub fn admit(
     heard: Heard,
     asks: Asks,

@@ -1,6 +1,6 @@
-//! How a node attests what it runs on, and of whom it wants the same: what its driver supplies.
+//! The attestation platform and verifier that a node's owner supplies.
 //!
-//! `docs/operating/attestation.md` says what that is good for. The rules are in [`crate::admit::evidence`].
+//! `docs/operating/attestation.md` explains their purpose. The rules are in [`crate::admit::evidence`].
 
 use core::fmt;
 use core::future::Future;
@@ -11,45 +11,44 @@ pub use zipnet_core::attestation::{Clearance, Clock, Edition, Gate, Rejection};
 
 use crate::admit::evidence::Asks;
 
-/// What only the driver can make of the configuration, because it takes files and a platform.
+/// The attestation settings that need files and a platform, and so cannot come from the configuration alone.
 #[derive(Clone, Debug, Default)]
 pub struct Attestation {
-    /// What this node shows of itself.
+    /// The evidence that this node presents.
     pub shows: Shows,
-    /// What evidence is judged by, if any is wanted. [`Handle::judge_by`](crate::control::Handle::judge_by) replaces it while
-    /// the node runs.
+    /// The verifier, if evidence is required. [`Handle::judge_by`](crate::control::Handle::judge_by) replaces it at run
+    /// time.
     pub gate: Option<Arc<dyn Gate>>,
-    /// Whether clients and readers have to show evidence as well. Without a gate it means nothing.
+    /// Whether clients and readers must present evidence too. Ignored without a gate.
     pub gates_clients: bool,
 }
 
-/// What a node shows of the platform that it runs on.
+/// The evidence that a node presents about its platform.
 #[derive(Clone, Debug, Default)]
 pub enum Shows {
-    /// Nothing, and nobody has asked for it: the committee is not gated.
+    /// None, by default: the committee does not require any.
     #[default]
     Unasked,
-    /// Nothing, and the operator has said so. The node says it as a warning, and in its status.
+    /// None, by the operator's explicit choice. The node logs a warning and shows it in its status.
     Nothing,
     /// Quotes of this platform.
     Quotes(Arc<dyn Platform>),
 }
 
-/// Where quotes come from.
+/// A source of quotes.
 pub trait Platform: fmt::Debug + Send + Sync {
-    /// Has the platform make a quote that carries these 64 bytes. May take seconds, must not block, and is given up after a
-    /// minute.
+    /// Requests a quote that carries these 64 bytes. It may take seconds, must not block, and times out after a minute.
     ///
     /// # Errors
-    /// Why there is none, as a sentence that fits behind "failed to".
+    /// The reason, phrased to follow "failed to".
     fn quote(&self, report_data: [u8; 64]) -> Quoting;
 }
 
-/// A quote that is being made.
+/// A pending quote request.
 pub type Quoting = Pin<Box<dyn Future<Output = Result<Vec<u8>, String>> + Send>>;
 
 impl Attestation {
-    /// Of whom evidence is wanted.
+    /// The roles that must present evidence.
     #[must_use]
     pub const fn asks(&self) -> Asks {
         let gated = self.gate.is_some();

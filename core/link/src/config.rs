@@ -1,17 +1,16 @@
-//! What an operator set: every variable of the operator contract, read from a map and checked.
+//! A node's configuration, parsed and validated from a map of variables.
 //!
-//! Nothing here touches the process: the driver collects flags, variables and files into one map (flag over variable over
-//! file), calls [`read_files`] for the `…_FILE` variables, then [`Config::from_env`]. The shape of a round and the
-//! versions are no variables: they are compiled in and passed as [`Build`], so that committees of mixed versions can be
-//! simulated.
+//! This module does no I/O. The caller merges flags, variables and files into one map (in that order of precedence), calls
+//! [`read_files`] for the `…_FILE` variables, then [`Config::from_env`]. Round parameters and versions are compiled in and
+//! passed as [`Build`], so that mixed-version committees can be simulated.
 //!
-//! - `reader`: reads the values of variables
-//! - `attesting`: what belongs together to ask for evidence
+//! - `reader`: parses variables and collects errors
+//! - `attesting`: the attestation settings
 //! - `derivation`: how text secrets become keys
-//! - `value`: durations, peers and addresses as operators write them
-//! - `plain`: which texts are what they look like, and may be repeated
+//! - `value`: parsers for durations, peers and addresses
+//! - `plain`: which texts are unambiguous and safe to echo
 //! - `secret_file`: files that hold a secret
-//! - `mistake`: what is wrong, in words
+//! - `mistake`: errors and warnings
 
 mod attesting;
 mod derivation;
@@ -53,7 +52,7 @@ pub use crate::transport::ADDRESS_LEN_MAX;
 use crate::transport::Address;
 use crate::tuning::Tuning;
 
-/// What a binary was built as. Equal for every node of a committee, or the nodes refuse each other by name.
+/// The compiled-in parameters. Nodes whose builds differ refuse each other and name the difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Build {
     /// The shape of a round.
@@ -65,14 +64,14 @@ pub struct Build {
 }
 
 impl Build {
-    /// What this source is built as, with the default shape of a round.
+    /// This source's build, with the default round parameters.
     pub const CURRENT: Self = Self {
         params: RoundParams::DEFAULT,
         wire_version: zipnet_core::wire::WIRE_VERSION,
         machine_version: zipnet_core::committee::MACHINE_VERSION,
     };
 
-    /// What tells apart committee machines that do not understand each other.
+    /// The digest that distinguishes incompatible committee machines.
     #[must_use]
     pub fn signature(&self) -> Digest {
         machine_signature(self.wire_version, self.machine_version, &self.params)
@@ -82,7 +81,7 @@ impl Build {
 /// Everything that an operator can set for one node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// What the binary was built as.
+    /// The compiled-in parameters.
     pub build: Build,
     /// `ZIPNET_INSTANCE`.
     pub instance: Instance,
@@ -114,13 +113,13 @@ pub struct Config {
     pub log_filter: String,
     /// `ZIPNET_FORMAT`: how lines are printed.
     pub format: Format,
-    /// What this node shows of its platform, and of whom it wants the same. What is `wanted` is missing in it.
+    /// The attestation settings. The caller must still add what `wanted` lists.
     pub attestation: Attestation,
-    /// What the driver completes `attestation` with, because it takes files and a platform.
+    /// The parts of `attestation` that need files or a platform, which the caller supplies.
     pub wanted: Wanted,
-    /// What no operator sets. The driver may fill it in.
+    /// Internal values that operators cannot set. The caller may override them.
     pub tuning: Tuning,
-    /// What only this role has.
+    /// The role's own settings.
     pub part: Part,
 }
 
@@ -137,14 +136,14 @@ pub enum Part {
     Reader(ReaderPart),
 }
 
-/// What only a committee server has.
+/// The settings of a committee server.
 #[derive(Clone, Debug)]
 pub struct ServerPart {
     /// `ZIPNET_COMMITTEE_SECRET`.
     pub committee_secret: Arc<CommitteeSecret>,
     /// `ZIPNET_MIN_PARTICIPANTS` and `ZIPNET_MIN_SERVERS`.
     pub floors: Floors,
-    /// `ZIPNET_ALLOWED_SERVERS`: who may be a server of this committee; `None`: whoever knows its secret.
+    /// `ZIPNET_ALLOWED_SERVERS`: the permitted servers; `None`: any that knows the committee secret.
     pub allowed: Option<BTreeSet<PeerId>>,
     /// `ZIPNET_AGGREGATOR`: the only aggregator this server approves; `None`: the first one seen.
     pub aggregator: Option<PeerId>,
@@ -158,16 +157,16 @@ pub struct ServerPart {
     pub new_log: bool,
 }
 
-/// What only the aggregator has.
+/// The settings of the aggregator.
 #[derive(Clone, Debug)]
 pub struct AggregatorPart {
     /// `ZIPNET_FOLD_DEADLINE`.
     pub fold_deadline: Duration,
-    /// `ZIPNET_SERVERS`: servers that are believed.
+    /// `ZIPNET_SERVERS`: trusted servers.
     pub pins: BTreeSet<PeerId>,
 }
 
-/// What only a client has.
+/// The settings of a client.
 #[derive(Clone, Debug)]
 pub struct ClientPart {
     /// `ZIPNET_SERVERS`: servers that must be in every roster.
@@ -182,16 +181,16 @@ pub struct ClientPart {
     pub cadence: u32,
 }
 
-/// What only a reader has: a client that follows the broadcasts, is in no registry and sends no envelopes.
+/// The settings of a reader: a client that follows the broadcasts, but does not register or send envelopes.
 #[derive(Clone, Debug)]
 pub struct ReaderPart {
     /// `ZIPNET_SERVERS`: servers that must be in every roster.
     pub pins: BTreeSet<PeerId>,
     /// `ZIPNET_MIN_SERVERS`: the smallest roster; `None`: every pin.
     pub min_servers: Option<u32>,
-    /// The first round wanted; `None`: the oldest that can be had. No variable: whoever reads says so each time.
+    /// The first round to read; `None`: the oldest available. Set by the caller, not by a variable.
     pub from: Option<Round>,
-    /// The last record that an earlier reader has shown, with its log and digest. It overrides `from`.
+    /// The last record that an earlier reader delivered, with its log and digest. It overrides `from`.
     pub after: Option<(LogId, Round, Digest)>,
 }
 
@@ -323,7 +322,7 @@ impl Config {
         }
     }
 
-    /// The same for a reader, which reads the variables of a client except `ZIPNET_MESSAGE` and `ZIPNET_CADENCE`.
+    /// Like [`Self::from_env`] for a reader, which uses a client's variables except `ZIPNET_MESSAGE` and `ZIPNET_CADENCE`.
     ///
     /// # Errors
     /// Every mistake.
@@ -343,7 +342,7 @@ impl Config {
         Ok((config.into_reader(None), warnings))
     }
 
-    /// A client's configuration as that of a reader. Whatever else it was stays as it is.
+    /// Turns a client's configuration into a reader's. Other roles are unchanged.
     #[must_use]
     pub fn into_reader(mut self, from: Option<Round>) -> Self {
         if let Part::Client(ClientPart { pins, min_servers, .. }) = self.part {
@@ -359,7 +358,7 @@ impl Config {
         Some(part.committee_secret.group_id(&self.instance, &self.build.signature()))
     }
 
-    /// For how many servers at least a client seals, if its operator has said so or has named them.
+    /// The smallest roster that a client accepts, if it is configured or follows from pins.
     #[must_use]
     pub fn server_floor(&self) -> Option<usize> {
         let Part::Client(part) = &self.part else { return None };
@@ -367,7 +366,7 @@ impl Config {
         floor.max(Some(part.pins.len()).filter(|pins| *pins > 0))
     }
 
-    /// What this node is to others: a reader is a client.
+    /// The role on the wire, where a reader is a client.
     #[must_use]
     pub const fn role(&self) -> Role {
         match self.part {

@@ -9,11 +9,11 @@ pub const FORMAT: u8 = 1;
 /// The most nodes in a membership.
 pub const MEMBERS_MAX: usize = 1024;
 
-/// What happened, for logs, metrics and checks.
+/// A consensus event, for logs, metrics and checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names of the fields say what they are")]
 pub enum Event {
-    /// This node's view of who leads changed.
+    /// This node's view of the leader changed.
     Leader {
         term: u64,
         /// The leader, if one is known.
@@ -21,10 +21,10 @@ pub enum Event {
         /// Whether it is this node.
         me: bool,
     },
-    /// This node gives its vote; not to be told to anybody before [`Event::VoteSynced`].
+    /// This node cast a vote. It must not be sent before [`Event::VoteSynced`].
     Voted {
         term: u64,
-        /// Who gets it; perhaps this node.
+        /// The recipient, possibly this node.
         candidate: RaftId,
     },
     /// The vote is on disk.
@@ -46,7 +46,7 @@ pub enum Event {
     /// A change of membership was applied.
     MembersChanged {
         index: u64,
-        /// Who takes part from there on.
+        /// The membership from this index on.
         members: Members,
     },
     /// A snapshot of the machine is on disk.
@@ -59,46 +59,46 @@ pub enum Event {
         /// The last entry it covers.
         index: u64,
     },
-    /// A message of a peer was let in and then refused, because it does not fit what this node has.
+    /// A peer's message passed the first checks, but conflicts with this node's state.
     Refused {
-        /// Who sent it.
+        /// The sender.
         from: RaftId,
         refusal: Refusal,
     },
-    /// This node cannot go on, most often because of its disk. Nothing follows.
+    /// This node cannot continue, usually because of its disk. No event follows.
     Failed {
-        /// Whose fault it is.
+        /// The kind of failure.
         fault: Fault,
         /// What went wrong.
         reason: String,
     },
 }
 
-/// Why a node cannot go on.
+/// Why a node cannot continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The disk did not do what was asked for: it is full, or broken.
+    /// A disk operation failed: the disk is full or broken.
     Disk,
-    /// What is stored is damaged.
+    /// Stored data is corrupt.
     Data,
     /// An invariant broke.
     Core,
 }
 
-/// Who takes part in the log.
+/// The Raft membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
-    /// Whose agreement counts; in a joint configuration the voters of both halves.
+    /// The voters; in a joint configuration, those of both halves.
     pub voters: BTreeSet<RaftId>,
-    /// Who receives the log without a vote.
+    /// The nodes that receive the log without a vote.
     pub learners: BTreeSet<RaftId>,
-    /// A change of voters is half done: majorities of the old and of the new voters are both needed. If the leader
-    /// that began it is gone, the current one completes it.
+    /// Whether a change of voters is in progress, so that majorities of both the old and the new voters are needed. A new
+    /// leader completes the change.
     pub joint: bool,
 }
 
 impl Members {
-    /// The voters by name.
+    /// The voters' peer ids.
     #[must_use]
     pub fn peers(&self) -> BTreeSet<PeerId> {
         self.voters.iter().map(|RaftId { peer, .. }| *peer).collect()
@@ -119,37 +119,37 @@ impl<Id: openraft::NodeId + Into<RaftId>> From<&openraft::Membership<Id, ()>> fo
 /// Why a message from a peer was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The bytes are no frame.
+    /// The bytes are not a valid frame.
     #[error(transparent)]
     Malformed(Malformed),
-    /// The peer speaks for another node, or as a leader without being one.
+    /// The peer claims to be another node, or a leader that it is not.
     #[error("accept the message: its sender speaks for another node")]
     Impersonation,
     /// The request is meant for another node, or for one that has a vote.
     #[error("accept the message: it is meant for another node")]
     Misdirected,
-    /// The peer is no voter that this node knows, or was pointed to, or heard of from one of these.
+    /// The peer is not a voter that this node knows, was configured with, or learned of from one of those.
     #[error("accept the message: its sender is no voter that this node knows")]
     NotMember,
     /// The peer was retired.
     #[error("accept the message: its sender was retired")]
     Retired,
-    /// A number that no honest peer names: too far ahead, or out of the order that it has to have.
+    /// A number that no honest peer sends: too far ahead, or out of order.
     #[error("accept the message: its numbers are impossible")]
     Numbers,
-    /// It differs from what is committed, or from what the same leader has said before.
+    /// The message contradicts committed entries, or an earlier message of the same leader.
     #[error("accept the message: it contradicts what is committed")]
     Contradiction,
-    /// The machine does not take the snapshot.
+    /// The state machine rejects the snapshot.
     #[error("accept the snapshot: the machine does not take it")]
     Snapshot,
-    /// The peer asks for too much at once. Honest ones repeat it later.
+    /// The peer has too many requests in flight. An honest peer retries.
     #[error("accept the message: too many of this sender are waiting")]
     Busy,
 }
 
 impl Refusal {
-    /// Every reason that can be named without saying what is wrong with bytes, in declaration order.
+    /// Every variant, in declaration order. `Malformed` appears once.
     pub const ALL: [Self; 9] = [
         Self::Malformed(Malformed::Syntax),
         Self::Impersonation,
@@ -162,7 +162,7 @@ impl Refusal {
         Self::Busy,
     ];
 
-    /// The stable name, as metrics spell it.
+    /// The stable name used in metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -182,10 +182,10 @@ impl Refusal {
 /// Why bytes were refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    /// Another version wrote them, or nothing of ours.
+    /// The version byte is unknown or missing.
     #[error("{}", .0.map_or("read an empty value".to_owned(), |found| format!("read version {found}, only {FORMAT} is known")))]
     Version(Option<u8>),
-    /// They do not follow the format, in which every value has one encoding and lists are short.
+    /// The encoding is invalid or not canonical, or a list is too long.
     #[error("parse the value")]
     Syntax,
     /// Bytes follow after the end.
@@ -197,7 +197,7 @@ pub enum Malformed {
     /// The entries are not consecutive, or their terms fall or exceed the leader's.
     #[error("accept the entries: they do not follow each other")]
     Entries,
-    /// A membership without voters or with voters that are no nodes.
+    /// A membership has no voters, or voters that are not among its nodes.
     #[error("accept the membership: it names no voters, or voters it does not know")]
     Membership,
 }

@@ -1,4 +1,4 @@
-//! How whoever runs a node talks to it.
+//! The control interface of a running node.
 
 use core::future::Future;
 use core::pin::Pin;
@@ -24,7 +24,7 @@ use crate::consensus::Fault;
 use crate::members::{NoRemoval, may_retire};
 use crate::status::{Nodes, View};
 
-/// What a node is asked to do.
+/// A request to a node.
 #[derive(Debug)]
 #[expect(missing_docs, reason = "the methods of `Handle` describe them")]
 pub enum Control {
@@ -47,19 +47,19 @@ pub enum Control {
 /// Receives the reports of a client's or reader's state machine, in order. Must not block.
 pub type Output = Box<dyn FnMut(&Report) + Send>;
 
-/// Who waits for what becomes of a message.
+/// The reply channels of a submitted message.
 #[derive(Debug)]
 pub struct Replies {
-    /// Whether the client takes it.
+    /// Whether the client accepts the message.
     pub(crate) accepted: oneshot::Sender<Result<(), PublishError>>,
-    /// What became of it, and among how many participants.
+    /// The outcome, and the number of participants in its round.
     pub(crate) fate: oneshot::Sender<(Fate, Option<u32>)>,
 }
 
-/// What became of a message.
+/// The outcome of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fate {
-    /// Whether it landed, and if not, what is known.
+    /// Whether it was published, and otherwise what is known.
     pub outcome: Outcome,
     /// The last round that it was sealed for; round 0 if it [expired](Handle::expire) in the queue.
     pub round: Round,
@@ -73,13 +73,13 @@ impl Fate {
     }
 }
 
-/// Why a node goes on judging evidence as it did.
+/// Why a node did not switch to a new gate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotTaken {
-    /// It was started without a gate, and whoever it is linked with has shown nothing.
+    /// The node was started without a gate, so its linked peers have presented no evidence.
     #[error("verify evidence: this node was started without a release manifest")]
     NoGate,
-    /// What it judges by is newer.
+    /// The new manifest or collateral is older than one seen before.
     #[error("{0}")]
     Older(Older),
 }
@@ -87,13 +87,13 @@ pub enum NotTaken {
 /// Why leadership is not transferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoTransfer {
-    /// This node does not lead; this server does.
+    /// This node is not the leader. Holds the leader, if known.
     #[error("transfer leadership: {}", match .0 {
         Some(leader) => format!("run this command on the leader, server {}", leader.short()),
         None => "this node knows of no leader: ask a server that does".to_owned(),
     })]
     NotLeader(Option<PeerId>),
-    /// The server that was asked for, or any other, is not a linked voter.
+    /// The requested server is not a linked voter, or no other voter is linked.
     #[error("transfer leadership: {}", match .0 {
         Some(to) => format!("server {} is not a linked voter", to.short()),
         None => "no other voter is linked".to_owned(),
@@ -101,8 +101,8 @@ pub enum NoTransfer {
     NoCandidate(Option<PeerId>),
 }
 
-/// Resolves to what became of a message that a client has taken, and to nothing if the node ends before that is known.
-/// Dropping it takes nothing back.
+/// Resolves to the outcome of an accepted message, or to `None` if the node ends first. Dropping it does not cancel the
+/// message.
 #[derive(Debug)]
 pub struct Receipt(oneshot::Receiver<(Fate, Option<u32>)>);
 
@@ -121,16 +121,16 @@ impl Future for Receipt {
     }
 }
 
-/// A record that a server holds, and what it was made of.
+/// A record that a server holds, with the log entries that produced it.
 #[derive(Clone, Debug)]
 pub struct Made {
-    /// The record with the signatures that it has.
+    /// The record with the signatures collected so far.
     pub record: SignedRecord,
-    /// All commands of the log since the record before, with their positions.
+    /// All log commands since the previous record, with their positions.
     pub entries: Entries,
 }
 
-/// Talks to a running node. Clones talk to the same one; all calls return at once.
+/// Controls a running node. Clones share the node, and no call blocks.
 #[derive(Clone, Debug)]
 pub struct Handle(mpsc::UnboundedSender<Control>);
 
@@ -151,13 +151,13 @@ impl Handle {
         self.send(Control::Stop);
     }
 
-    /// Has a client publish a message, for whoever does not wait for what becomes of it, not even whether the client takes
-    /// it. The caller chooses `request` and does not repeat it. Other roles ignore it.
+    /// Publishes a message without reporting its acceptance or outcome. `request` must be unique. Only clients act on it.
     pub fn publish(&self, request: RequestId, payload: Vec<u8>) {
         self.send(Control::Publish { request, payload, reply: None });
     }
 
-    /// The same, and says whether the client takes the message. `None` if the node has ended or is no client.
+    /// Like [`Self::publish`], but reports whether the client accepts the message. `None` if the node has ended or is not a
+    /// client.
     pub async fn submit(
         &self,
         request: RequestId,
@@ -180,16 +180,16 @@ impl Handle {
         self.ask(Control::Nodes).await
     }
 
-    /// Has the leader ask another voter to take over, and says which. `None` if the node has ended.
+    /// Asks the leader to hand over to another voter, and returns that voter. `None` if the node has ended.
     pub async fn transfer_leadership(&self, to: Option<PeerId>) -> Option<Result<PeerId, NoTransfer>> {
         self.ask(|reply| Control::Transfer { to, reply }).await
     }
 
-    /// Has a server announce that it leaves for good, or take another one that is dead for good off the committee, if
-    /// that is safe. One that leaves is stopped one gossip cycle later. `None` if the node has ended.
+    /// Retires this server, or removes the permanently `dead` one from the committee, if that is safe. A retiring server
+    /// stops one gossip cycle later. `None` if the node has ended.
     ///
-    /// A link to a server that died lasts for a while. So whoever is to be counted on is looked at twice, with `pause` in
-    /// between, which has to last longer.
+    /// A link outlives a dead server for a while, so safety is checked twice. `pause` runs in between and must outlast such
+    /// a link.
     pub async fn retire(
         &self,
         dead: Option<PeerId>,
@@ -209,17 +209,18 @@ impl Handle {
         Some(second)
     }
 
-    /// Tells a server that its operator approves an aggregator, for as long as this process runs.
+    /// Approves an aggregator on this server, for the lifetime of the process.
     pub fn approve(&self, aggregator: PeerId) {
         self.send(Control::Approve(aggregator));
     }
 
-    /// Tells a server all clients that its operator refuses. Whoever is not among them is refused no more.
+    /// Replaces the set of clients that this server's operator refuses.
     pub fn refuse(&self, clients: BTreeSet<PeerId>) {
         self.send(Control::Refuse(clients));
     }
 
-    /// Has the servers witness a checkpoint of this node's audit log. What it covers must be written already.
+    /// Asks the servers to witness a checkpoint of this node's audit log. The entries that it covers must already be
+    /// written.
     pub fn show_checkpoint(&self, checkpoint: Checkpoint, signature: Signature) {
         self.send(Control::ShowCheckpoint(checkpoint, signature));
     }
@@ -229,18 +230,18 @@ impl Handle {
         self.ask(|reply| Control::Clients { begins, reply }).await
     }
 
-    /// A record of the newest rounds with what it was made of. `None` if this node does not have it, or has ended.
+    /// A recent record with its log entries. `None` if this node does not have it, or has ended.
     pub async fn parts(&self, round: Round) -> Option<Made> {
         self.ask(|reply| Control::Parts { round, reply }).await.flatten()
     }
 
-    /// Has a node that asks for evidence judge it by another manifest or other collateral from now on, that of whoever is
-    /// linked included. `None` if the node has ended.
+    /// Switches evidence verification to another manifest or other collateral, also for linked peers. `None` if the node
+    /// has ended.
     pub async fn judge_by(&self, gate: Arc<dyn Gate>) -> Option<Result<(), NotTaken>> {
         self.ask(|reply| Control::JudgeBy { gate, reply }).await
     }
 
-    /// How the node stands. `None` if it has ended.
+    /// A snapshot of the node's state. `None` if it has ended.
     pub async fn view(&self) -> Option<View> {
         self.ask(Control::View).await
     }
@@ -252,7 +253,7 @@ impl Handle {
         answer.await.ok()
     }
 
-    /// A node that has ended needs no more orders.
+    /// Requests to a node that has ended are dropped.
     fn send(&self, control: Control) {
         drop(self.0.unbounded_send(control));
     }
@@ -261,7 +262,7 @@ impl Handle {
 /// How a node ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exit {
-    /// Of the process.
+    /// The exit code of the process.
     pub code: ExitCode,
     /// Why, as a sentence without a full stop.
     pub reason: String,
@@ -274,7 +275,7 @@ impl Exit {
         Self { code: ExitCode::Stopped, reason: ExitCode::Stopped.sentence().to_owned() }
     }
 
-    /// Something broke, and this helps. The reason fits behind "failed to", unless an invariant broke.
+    /// An exit after a fault, with advice for the operator. `reason` follows "failed to", except for a broken invariant.
     #[must_use]
     pub fn broken(fault: Fault, reason: &str) -> Self {
         let (code, advice) = match fault {

@@ -1,4 +1,4 @@
-//! What happens in a node, for whoever observes it. [`Event::fact`] is what may be told of it.
+//! The events that a node reports to its observer. [`Event::fact`] gives the part that may be logged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,7 @@ pub enum Event {
         /// The instance's name.
         instance: String,
         peer: PeerId,
-        /// Where others dial it; none of a client, which nobody dials.
+        /// Its dialable address; `None` for a client.
         address: Option<Address>,
         role: Role,
     },
@@ -100,16 +100,16 @@ pub enum Event {
     Challenged { peer: PeerId },
     /// A member has shown a checkpoint of its audit log: this signed note.
     Witnessed { peer: PeerId, checkpoint: String },
-    /// Nobody answered where a peer was expected.
+    /// A dial did not reach the expected peer.
     DialFailed {
-        /// Whom, if that is known.
+        /// That peer, if known.
         peer: Option<PeerId>,
         /// Where. Only servers and the aggregator are ever dialled.
         address: Address,
     },
-    /// Gossip believes that a peer lives.
+    /// Gossip considers a peer alive.
     GossipAlive { peer: PeerId },
-    /// Gossip believes that a peer is dead or has left.
+    /// Gossip considers a peer dead or departed.
     GossipDead { peer: PeerId },
     /// This leader asks for a change of the Raft membership.
     MembershipChange(Change),
@@ -169,7 +169,7 @@ impl Event {
         self.fact().map(|fact| fact.line())
     }
 
-    /// What may be told of it; `None` for what only metrics and checks are interested in.
+    /// The fact to log; `None` for events that only metrics and checks use.
     #[must_use]
     pub fn fact(&self) -> Option<Fact> {
         Some(match self {
@@ -188,7 +188,7 @@ impl Event {
             Self::Restored { index, clients, servers } => {
                 Fact::Restored { index: *index, servers: servers.clone(), clients: *clients }
             }
-            // Told with its term.
+            // Logged with its term.
             Self::Core(Report::Applied(Transition::RoundFinalized { .. })) => return None,
             Self::Core(report) => report_fact(report, None),
             Self::Finished { report, term } => {
@@ -254,7 +254,7 @@ impl Event {
     }
 }
 
-/// What may be told of a report. The term is that of the entry behind it, where that is known.
+/// The fact to log for a report, with the term of its log entry if known.
 fn report_fact(report: &Report, term: Option<u64>) -> Fact {
     match report {
         Report::Applied(transition) => transition_fact(transition, term),
@@ -434,7 +434,7 @@ fn consensus_fact(event: &consensus::Event) -> Option<Fact> {
         consensus::Event::SnapshotTaken { index } => Fact::SnapshotTaken { index: *index },
         consensus::Event::SnapshotInstalled { index } => Fact::SnapshotInstalled { index: *index },
         consensus::Event::Failed { reason, .. } => Fact::ConsensusFailed { reason: reason.clone() },
-        // Told by what they lead to.
+        // Only their consequences are logged.
         consensus::Event::Voted { .. } | consensus::Event::Refused { .. } => return None,
     })
 }

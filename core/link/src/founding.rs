@@ -4,25 +4,25 @@ use zipnet_core::id::PeerId;
 
 use crate::members::majority;
 
-/// What a server without a log does about it.
+/// The next step of a server without a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// It founds one.
+    /// Create a log.
     Found,
-    /// It waits for the log that this server has.
+    /// Wait for this server's log.
     Follow(PeerId),
-    /// It waits for the log that this server has, in vain: too many of its voters have lost their disks.
+    /// Wait for this server's log, which cannot continue because too many of its voters have lost their disks.
     MajorityLost(PeerId),
-    /// It has given a vote, and waits for the log of whom it chose.
+    /// Wait for the log of the server that it voted for.
     Chose,
-    /// It waits for former voters: so many are needed, and these are not reached.
+    /// Wait for a majority of the former voters.
     Wait {
-        /// Itself included.
+        /// The size of that majority, including this server.
         needed: usize,
-        /// In order.
+        /// The unreachable voters, in order.
         missing: Vec<PeerId>,
     },
-    /// It founds none by itself.
+    /// Wait for the operator; do not create a log.
     Ask,
 }
 
@@ -32,12 +32,12 @@ pub const fn is_majority_lost(voters: usize, lost: usize) -> bool {
     lost > 0 && voters.saturating_sub(lost) < majority(voters)
 }
 
-/// What an operator can do about that.
+/// The operator's advice for a lost majority.
 pub const MAJORITY_LOST: &str = "the majority is lost: too many voters are running without the disks that hold their votes. \
     If those disks still exist, start the servers on them (check ZIPNET_STATE_DIR). Otherwise the log cannot continue: start \
     a new one with ZIPNET_NEW_LOG=true, as docs/procedures/recover-from-losing-most-disks.md describes";
 
-/// What an operator should know of a server that has been without a log for some time.
+/// The status text for a server that has been without a log for some time.
 #[must_use]
 pub fn explain(step: &Step) -> Option<String> {
     let decide =

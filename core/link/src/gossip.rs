@@ -11,7 +11,7 @@ use zipnet_core::time::Time;
 /// The longest datagram that a peer may send, version byte included.
 pub const DATAGRAM_BYTES_MAX: usize = 1200;
 
-/// A sans-IO gossip protocol that suspects peers. Its verdicts are only logged.
+/// A sans-IO gossip protocol that detects failed peers. Its findings are only logged.
 pub trait FailureDetector: Send {
     /// Sets the peers that are tracked no matter how many others are mentioned.
     fn set_members(&mut self, members: BTreeSet<PeerId>);
@@ -21,35 +21,35 @@ pub trait FailureDetector: Send {
     fn deadline(&self) -> Time;
 }
 
-/// Something that happened.
+/// An input to the failure detector.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names of the fields say what they are")]
 pub enum Input {
     /// A datagram came from a linked server or aggregator.
     Received {
-        /// From whom, as the link says.
+        /// The sender, authenticated by the link.
         from: PeerId,
         bytes: Bytes,
     },
-    /// Time passed. Harmless at any moment.
+    /// Time passed. Safe to send at any time.
     Tick,
-    /// This server or aggregator is linked: say hello to it.
+    /// A server or aggregator was linked: announce this node to it.
     Announce { peer: PeerId },
     /// The link with a peer is gone for good: no more announcements to it.
     Forget { peer: PeerId },
-    /// This node stops: tell the others. Everything after this is ignored.
+    /// This node is stopping: notify the others. Later inputs are ignored.
     Leave,
 }
 
-/// Something that gossip wants done, or believes.
+/// An output of the failure detector.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names of the fields say what they are")]
 pub enum Effect {
     /// Send a datagram, if the peer is linked.
     Send { to: PeerId, bytes: Bytes },
-    /// A peer is believed to live.
+    /// A peer is considered alive.
     Alive { peer: PeerId },
-    /// A peer is believed to be dead or to have left.
+    /// A peer is considered dead, or has left.
     Dead { peer: PeerId },
     /// A datagram was refused; nothing changed.
     Rejected { from: PeerId },

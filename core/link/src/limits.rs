@@ -1,11 +1,10 @@
-//! Which of the connections that others open are kept when there is not room for all.
+//! Limits on inbound connections.
 //!
-//! Room is kept for those who belong to the instance, in this order: members of the committee and whom the operator
-//! named; servers that have proven the committee secret and are in no log yet; registered clients; and whoever is left.
-//! Connections that this node opens itself are not counted.
+//! Capacity is reserved in this order: committee members and configured peers; servers that have proven the committee
+//! secret but are in no log yet; registered clients; unregistered peers. Outbound connections are not counted.
 //!
-//! - [`PendingHandshakes`]: those of whom nothing is known yet
-//! - [`ConnectionLimits`]: all of them
+//! - [`PendingHandshakes`]: connections whose peer has not identified itself yet
+//! - [`ConnectionLimits`]: all inbound connections
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,30 +15,30 @@ use zipnet_core::time::Time;
 use crate::admit::duplicates::ConnectionId;
 pub use crate::transport::Origin;
 
-/// The most connections that others have opened.
+/// The limit on inbound connections.
 pub const CONNECTIONS_MAX: usize = 16_384;
-/// Of these, so many are kept for members of the committee.
+/// The share reserved for committee members.
 pub const MEMBERS_KEPT: usize = 512;
-/// The most servers that have proven the committee secret and are in no log.
+/// The limit on servers that have proven the committee secret but are in no log.
 pub const NEWCOMERS_MAX: usize = 256;
-/// The most connections whose other end has said nothing of itself yet.
+/// The limit on pending handshakes.
 pub const DOOR_MAX: usize = 1_024;
-/// The most clients and strangers together.
+/// The limit on clients and unregistered peers together.
 pub const OUTSIDERS_MAX: usize = CONNECTIONS_MAX - MEMBERS_KEPT - NEWCOMERS_MAX - DOOR_MAX;
-/// The most strangers unless the operator says otherwise: whoever is in no registry, and all who only read.
+/// The default limit on unregistered peers, which include readers.
 pub const STRANGERS_MAX: u32 = 4_096;
-/// What an operator can set at the most. The rest is for registered clients.
+/// The highest configurable limit on unregistered peers. The rest is reserved for registered clients.
 pub const STRANGERS_MOST: u32 = zipnet_facts::variable::STRANGERS_MOST;
-/// The most connections of one peer: two that crossed, and those that its last processes have left behind.
+/// The limit per peer: two crossed connections, plus stale ones from its previous processes.
 pub const PEER_MAX: usize = 8;
-/// At most one part in so many of the strangers comes from one network address.
+/// One origin may use at most `1 / ADDRESS_SHARE` of the capacity for unregistered peers.
 const ADDRESS_SHARE: usize = 4;
-/// How long a connection may stand at a door that is full.
+/// The age at which a pending handshake may be evicted for a new one.
 pub const PATIENCE: Duration = Duration::from_secs(1);
 
 const _: () = assert!(STRANGERS_MOST as usize <= OUTSIDERS_MAX, "registered clients have room of their own");
 
-/// What a node knows of the other end of a connection.
+/// The priority class of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Standing {
     /// A member of the committee, its aggregator, or named by the operator.
@@ -48,20 +47,20 @@ pub enum Standing {
     Newcomer,
     /// A registered client.
     Client,
-    /// Anybody else.
+    /// An unregistered peer.
     Stranger,
 }
 
-/// Why there is no room for a connection.
+/// The limit that a connection exceeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Full {
-    /// Too many say nothing of themselves.
+    /// Too many handshakes are pending.
     PendingHandshakes,
-    /// Too many strangers come from this network address.
+    /// Too many unregistered peers come from this origin.
     Address,
     /// The peer has too many connections.
     Peer,
-    /// There are too many strangers.
+    /// There are too many unregistered peers.
     Strangers,
     /// There are too many clients.
     Clients,
@@ -70,7 +69,7 @@ pub enum Full {
 }
 
 impl Full {
-    /// The stable name, as metrics spell it.
+    /// The stable name used in metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -84,8 +83,8 @@ impl Full {
     }
 }
 
-/// Those of whom nothing is known yet, by a number that rises. Whoever stands there for long gives way when there are too
-/// many: an honest peer says at once what it has to say.
+/// Connections whose peer has not identified itself, keyed by an increasing number. When the set is full, the oldest is
+/// evicted after [`PATIENCE`], since an honest peer sends its hello at once.
 #[derive(Clone, Debug)]
 pub struct PendingHandshakes {
     waiting: BTreeMap<u64, (Time, Option<Origin>)>,
@@ -95,13 +94,13 @@ pub struct PendingHandshakes {
 }
 
 impl PendingHandshakes {
-    /// For so many in all, and so many of one origin.
+    /// Sets the total limit and the limit per origin.
     #[must_use]
     pub const fn new(most: usize, most_of_one: usize) -> Self {
         Self { waiting: BTreeMap::new(), origins: BTreeMap::new(), most, most_of_one }
     }
 
-    /// Somebody comes. Returns who has to give way, if it is the first one: it is forgotten already.
+    /// Adds a handshake. Returns the number of the one that was evicted for it, if any.
     ///
     /// # Errors
     /// If there is no room.
@@ -129,27 +128,27 @@ impl PendingHandshakes {
         Ok(gives_way)
     }
 
-    /// Somebody has come in, or has gone. Returns whether it stood there.
+    /// Removes a handshake. Returns whether it was pending.
     pub fn leave(&mut self, number: u64) -> bool {
         let Some((_, origin)) = self.waiting.remove(&number) else { return false };
         less_of(&mut self.origins, origin);
         true
     }
 
-    /// How many stand there.
+    /// The number of pending handshakes.
     #[must_use]
     pub fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    /// Whether nobody does.
+    /// Whether no handshake is pending.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 }
 
-/// The connections that others have opened.
+/// The accounting of inbound connections.
 #[derive(Clone, Debug)]
 pub struct ConnectionLimits {
     strangers_max: usize,
@@ -159,7 +158,7 @@ pub struct ConnectionLimits {
     newcomers: BTreeSet<ConnectionId>,
     clients: usize,
     peers: BTreeMap<PeerId, usize>,
-    /// Of strangers.
+    /// Counts unregistered peers only.
     origins: BTreeMap<Origin, usize>,
 }
 
@@ -167,12 +166,12 @@ pub struct ConnectionLimits {
 struct Held {
     peer: PeerId,
     origin: Option<Origin>,
-    /// `None`: it stands at the door.
+    /// `None` while the handshake is pending.
     standing: Option<Standing>,
 }
 
 impl ConnectionLimits {
-    /// With room for so many strangers.
+    /// Sets the limit on unregistered peers.
     #[must_use]
     pub fn new(strangers_max: u32) -> Self {
         let strangers_max = usize::try_from(strangers_max).unwrap_or(usize::MAX);
@@ -188,12 +187,11 @@ impl ConnectionLimits {
         }
     }
 
-    /// A connection was opened by a peer of this standing. Members and registered clients have their place at once, the
-    /// others stand at the door until they have said who they are. Returns which
-    /// connection has to be closed instead, if one has.
+    /// Counts a new inbound connection. Members and registered clients are placed at once; other peers are pending until
+    /// their hello. Returns the connection that was evicted and must be closed, if any.
     ///
     /// # Errors
-    /// If there is no room; nothing has changed then.
+    /// If there is no room. The state is then unchanged.
     pub fn arrive(
         &mut self,
         now: Time,
@@ -226,11 +224,10 @@ impl ConnectionLimits {
         Ok(gives_way)
     }
 
-    /// The other end has said who it is. Changes nothing for connections that this node opened, and for those that have
-    /// their place.
+    /// Places a pending connection after its hello. Does nothing for outbound or already placed connections.
     ///
     /// # Errors
-    /// If there is no room. It stays at the door until it is closed.
+    /// If there is no room. The connection stays pending until it is closed.
     pub fn settle(&mut self, id: ConnectionId, standing: Standing) -> Result<(), Full> {
         let Some(held) = self.held.get(&id).copied().filter(|held| held.standing.is_none()) else {
             return Ok(());
@@ -242,7 +239,7 @@ impl ConnectionLimits {
         Ok(())
     }
 
-    /// Gives those who have come to belong here the place of those who do, which makes room for others.
+    /// Reclassifies peers that have become members or registered clients, which frees their previous capacity.
     pub fn promote(&mut self, standing: impl Fn(&PeerId) -> Standing) {
         let waiting: Vec<_> = self.strangers.iter().chain(&self.newcomers).copied().collect();
         for id in waiting {
@@ -257,7 +254,7 @@ impl ConnectionLimits {
         self.check();
     }
 
-    /// A connection is gone.
+    /// Removes a closed connection.
     pub fn leave(&mut self, id: ConnectionId) {
         let Some(held) = self.held.remove(&id) else { return };
         self.displace(id, held);
@@ -270,7 +267,7 @@ impl ConnectionLimits {
         self.check();
     }
 
-    /// What holds after every change.
+    /// Asserts the invariants that hold after every change.
     fn check(&self) {
         let (strangers, newcomers) = (self.strangers.len(), self.newcomers.len());
         assert!(self.door.len() <= DOOR_MAX, "too many stand at the door");
@@ -284,11 +281,11 @@ impl ConnectionLimits {
         assert!(self.origins.len() <= strangers, "a network is counted that no stranger is on");
     }
 
-    /// Takes a place, if there is one.
+    /// Counts a connection in its class, if there is room.
     fn place(&mut self, id: ConnectionId, origin: Option<Origin>, standing: Standing) -> Result<(), Full> {
         let is_full = self.clients.saturating_add(self.strangers.len()) >= OUTSIDERS_MAX;
         match standing {
-            // The log and the operator say who these are, so they are few.
+            // The log and the configuration bound the number of members.
             Standing::Member => {}
             Standing::Newcomer if self.newcomers.len() >= NEWCOMERS_MAX => return Err(Full::Newcomers),
             Standing::Newcomer => drop(self.newcomers.insert(id)),
@@ -312,7 +309,7 @@ impl ConnectionLimits {
         Ok(())
     }
 
-    /// Gives up the place of a connection.
+    /// Removes a connection from the count of its class.
     fn displace(&mut self, id: ConnectionId, held: Held) {
         match held.standing {
             None => drop(self.door.leave(id.0)),
@@ -327,7 +324,7 @@ impl ConnectionLimits {
     }
 }
 
-/// Counts one less of an origin.
+/// Decrements a count, and removes its key at zero.
 fn less_of(origins: &mut BTreeMap<Origin, usize>, origin: Option<Origin>) {
     let Some(origin) = origin else { return };
     if let Some(count) = origins.get_mut(&origin) {
@@ -392,7 +389,7 @@ mod tests {
         }
     }
 
-    /// Connections that come one after the other, each of another peer and from another address.
+    /// Opens connections in sequence, each with a new peer and origin.
     struct Crowd {
         slots: ConnectionLimits,
         last: u64,
@@ -416,7 +413,7 @@ mod tests {
             self.slots.settle(id, standing).map(|()| id).inspect_err(|_| self.slots.leave(id))
         }
 
-        /// How many of a standing find a place until there is none, and why then.
+        /// Opens connections of one class until one is refused. Returns their number and the reason.
         fn fill(&mut self, standing: Standing) -> (usize, Full) {
             for count in 0.. {
                 if let Err(full) = self.come(standing) {

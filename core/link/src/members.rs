@@ -8,26 +8,26 @@ use zipnet_core::id::PeerId;
 
 pub use self::removal::{NoRemoval, Removal, WhyNot, may_retire};
 
-/// What the committee machine says about a server.
+/// A server's state in the committee machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ServerState {
     /// It takes part.
     Registered,
     /// It left for now and is expected back.
     Departed,
-    /// It has announced that it leaves for good; it takes part until it departs or is unreachable.
+    /// It has announced its retirement, and takes part until it departs or is unreachable.
     Leaving,
-    /// It is barred for good.
+    /// It is permanently barred.
     Retired,
 }
 
-/// The smallest majority of so many voters.
+/// The smallest majority of `voters`.
 #[must_use]
 pub const fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// Cut links, each by the lower and the higher of two voters: one of the two misses the other, and another voter reaches both.
+/// The cut links between voters, as ordered pairs: one of the two cannot reach the other, while a third voter reaches both.
 #[must_use]
 pub fn cut_links(
     voters: &BTreeSet<PeerId>,

@@ -1,4 +1,4 @@
-//! Which rounds concern this process: old records that others show after a restart say nothing about how rounds go now.
+//! The rounds that this process was involved in. Old records that peers resend after a restart do not count as progress.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,30 +17,30 @@ const _: () = assert!(KEPT >= RECORDS_KEPT, "a record that servers still show is
 /// How many rounds a record may lag behind what the aggregator or a client has done since.
 const KEPT: usize = 16;
 
-/// The newest rounds that a process had to do with.
+/// The most recent rounds of this process.
 #[derive(Clone, Debug, Default)]
 pub struct OwnRounds {
-    /// Those to which it has given its part.
+    /// Rounds that it contributed to.
     taken: VecDeque<Round>,
-    /// Those in which it takes no part. Anybody who calls himself an aggregator can name any, so they are kept apart.
+    /// Rounds that it declined. Kept separately, because any self-declared aggregator can name arbitrary rounds.
     declined: VecDeque<Round>,
-    /// The newest record of any of them that this node has seen, and when; of any round if it only reads.
+    /// The newest record seen of these rounds, or of any round for a reader, and when it arrived.
     last: Option<(Finalized, Time)>,
-    /// How long it took from each of the last two to the next one.
+    /// The last two intervals between records.
     gaps: [Duration; 2],
     /// The newest records that a client has seen, oldest first.
     records: VecDeque<RecordView>,
-    /// How many there were.
+    /// The number of records counted.
     pub(crate) finalized: u64,
 }
 
 impl OwnRounds {
-    /// The process has given its part to a round.
+    /// Notes that the process contributed to a round.
     pub(crate) fn takes_part(&mut self, round: Round) {
         remember(&mut self.taken, round);
     }
 
-    /// The process was shown the header of a round and takes no part.
+    /// Notes that the process declined a round's header.
     pub(crate) fn declines(&mut self, round: Round) {
         remember(&mut self.declined, round);
     }
@@ -65,7 +65,7 @@ impl OwnRounds {
         }
     }
 
-    /// A client has seen a record, or the rest of its signatures.
+    /// Lists a record that a client has seen, or updates its signatures.
     pub(crate) fn list(&mut self, record: RecordView) {
         self.records.retain(|listed| listed.digest != record.digest);
         self.records.push_back(record);
@@ -78,31 +78,31 @@ impl OwnRounds {
         self.records.iter()
     }
 
-    /// The last of them.
+    /// The last record counted.
     pub(crate) fn last(&self, now: Time) -> Option<Finalized> {
         self.last.map(|(seen, at)| Finalized { age: now.since(at), ..seen })
     }
 
-    /// How long a round may take, as whoever is not told how often the servers open one has seen it. The shorter of the last
-    /// two gaps counts, as the other one may be a stall; where stalls are all there is, they are no pace.
+    /// How long a round may take, estimated by a node that does not know the round period. Uses the shorter of the last two
+    /// gaps, since the other may be a stall, and is capped in case both are.
     pub(crate) fn patience(&self, usual: Duration) -> Duration {
         usual.max(self.gaps[0].min(self.gaps[1]).saturating_mul(2).min(PATIENCE_MAX))
     }
 
-    /// What holds between any two happenings.
+    /// Asserts the invariants that hold between loop events.
     pub(crate) fn check(&self, now: Time) {
         assert!(self.taken.len() <= KEPT && self.declined.len() <= KEPT, "too many rounds are remembered");
         assert!(self.last.is_none_or(|(_, at)| at <= now), "a record will be seen");
         assert!((self.finalized == 0) == self.last.is_none(), "records are counted that nobody has seen");
     }
 
-    /// Whether a round is one of them.
+    /// Whether the process contributed to or declined a round.
     fn has(&self, round: Round) -> bool {
         self.taken.contains(&round) || self.declined.contains(&round)
     }
 }
 
-/// Takes note of a round, and forgets the oldest one of too many.
+/// Appends a round, dropping the oldest beyond [`KEPT`].
 fn remember(rounds: &mut VecDeque<Round>, round: Round) {
     rounds.push_back(round);
     if rounds.len() > KEPT {
@@ -137,7 +137,7 @@ mod tests {
             ([0, 0], usual),
             ([3, 3], usual),
             ([60, 62], seconds(120)),
-            // A stall is no pace.
+            // A single stall does not raise the estimate.
             ([3, 600], usual),
             ([600, 3], usual),
         ] {

@@ -1,6 +1,6 @@
-//! How much of one peer a node takes and answers in a while, whatever the peer sends.
+//! Per-peer token buckets for incoming requests.
 //!
-//! Honest nodes stay far below; what is beyond is dropped, and asked or told again by whoever was honest.
+//! Honest nodes stay far below the limits. Excess requests are dropped, and an honest sender retries them.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -8,53 +8,53 @@ use std::collections::BTreeMap;
 use zipnet_core::id::PeerId;
 use zipnet_core::time::Time;
 
-/// What is counted.
+/// The kinds of request, each with its own bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RequestKind {
-    /// A ping was answered.
+    /// A ping.
     Ping,
-    /// A request for peer entries was answered.
+    /// A request for peer entries.
     PeersWanted,
-    /// A request for quotes was answered.
+    /// A request for quotes.
     QuotesWanted,
-    /// A checkpoint of an audit log was looked at.
+    /// A checkpoint of an audit log.
     Checkpoint,
-    /// The peer told of itself, or of one that matters.
+    /// An address entry of the sender itself or of a member.
     Member,
-    /// The peer told of another one.
+    /// An address entry of any other peer.
     Stranger,
 }
 
-/// So much at once, and one more after each interval.
+/// The size and refill rate of a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
-    /// At once. At least one.
+    /// The burst size. Zero counts as one.
     pub most: u32,
-    /// Until one more is allowed.
+    /// The time to refill one token.
     pub every: Duration,
 }
 
-/// What each peer has left of its allowance. A peer that has done nothing for a while takes no room.
+/// The buckets of all peers. An idle peer uses no memory.
 #[derive(Clone, Debug, Default)]
 pub struct RateLimiter(BTreeMap<(PeerId, RequestKind), Spent>);
 
-/// How much was taken, as of a moment from which it is paid back.
+/// The tokens in use, which are refilled starting at `since`.
 #[derive(Clone, Copy, Debug)]
 struct Spent {
     count: u32,
     since: Time,
-    /// When nothing of it is left.
+    /// When the bucket is full again.
     over: Time,
 }
 
 impl RateLimiter {
-    /// Nobody has done anything yet.
+    /// Starts with all buckets full.
     #[must_use]
     pub const fn new() -> Self {
         Self(BTreeMap::new())
     }
 
-    /// Whether the peer may do this once more, and counts it if so.
+    /// Takes a token. Returns `false` if none is left.
     pub fn take(&mut self, now: Time, peer: PeerId, kind: RequestKind, rate: Rate) -> bool {
         let fresh = Spent { count: 0, since: now, over: now };
         let spent = self.0.entry((peer, kind)).or_insert(fresh);
@@ -74,7 +74,7 @@ impl RateLimiter {
         true
     }
 
-    /// Forgets peers whose allowance is whole again.
+    /// Drops the buckets that are full again.
     pub fn expire(&mut self, now: Time) {
         self.0.retain(|_, spent| spent.over > now);
     }
@@ -101,7 +101,7 @@ mod tests {
         assert_eq!([take(at(0)), take(at(0)), take(at(0)), take(at(0))], [true, true, true, false]);
         assert!(!take(at(999)));
         assert!(take(at(1000)) && !take(at(1000)));
-        // Two intervals have gone by, not more.
+        // Only two intervals have passed.
         assert!(take(at(3500)) && take(at(3500)) && !take(at(3500)));
         assert_eq!(
             [take(at(60_000)), take(at(60_000)), take(at(60_000)), take(at(60_000))],

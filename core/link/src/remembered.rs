@@ -1,7 +1,6 @@
-//! Where the others were last, as a small file of the state folder tells the next process: a line for each peer, as it is
-//! written behind `--bootstrap`.
+//! The file of last known peer addresses in the state folder: one line per peer, in the syntax of `--bootstrap`.
 //!
-//! It is a hint. Whoever is remembered is dialled, and nothing follows from that.
+//! The addresses are hints: they are dialled, but imply no trust.
 
 use std::collections::BTreeMap;
 
@@ -11,29 +10,29 @@ use crate::config::{PeerAddress, parse_peer_address};
 use crate::host::{Files, Host, with_files};
 use crate::transport::Address;
 
-/// The file.
+/// The file's name in the state folder.
 pub const FILE: &str = "peers";
 
-/// The text of the file.
+/// Formats the file.
 #[must_use]
 pub fn text(peers: &BTreeMap<PeerId, Address>) -> String {
     peers.iter().map(|(peer, address)| format!("{peer}@{address}\n")).collect()
 }
 
-/// What a text says. Lines that cannot be read are left out.
+/// Parses the file, skipping malformed lines.
 #[must_use]
 pub fn peers(text: &str) -> BTreeMap<PeerId, Address> {
     text.lines().filter_map(entry).collect()
 }
 
-/// A line of the file.
+/// Parses one line.
 #[must_use]
 pub fn entry(line: &str) -> Option<(PeerId, Address)> {
     let PeerAddress { peer, address } = parse_peer_address(line.trim()).ok()?;
     Some((peer, address?))
 }
 
-/// What an earlier process left; nothing if there is none, or if it cannot be read.
+/// Loads the file. A missing or unreadable one counts as empty.
 pub(crate) async fn load<H: Host>(host: &H) -> BTreeMap<PeerId, Address> {
     let read = with_files::<H::Runtime, _, _>(host.files(), |files| files.read(FILE)).await;
     let text = read.ok().flatten().unwrap_or_default();

@@ -1,11 +1,10 @@
-//! What a node says when it is asked how things are: a table for people, the same as data, and the cause in words when
-//! rounds do not finish.
+//! A node's status, as a table and as data, with the causes of stalled rounds.
 //!
-//! [`Status::of`] is a function of a [`View`], which the node fills in; nothing is remembered here.
+//! [`Status::of`] is a pure function of a [`View`], which the node fills in.
 //!
-//! - `view`: what a node knows
-//! - `cause`: why rounds do not finish; `notes`: what else an operator should know
-//! - `table`: the same for people
+//! - `view`: the node's state
+//! - `cause`: why rounds do not finish; `notes`: other warnings
+//! - `table`: the text rendering
 //! - `nodes`: the table of all nodes
 
 mod cause;
@@ -32,15 +31,15 @@ use self::notes::{awaited, notes};
 pub use self::view::{Awaits, Declined, Finalized, OpenRound, RecordView, View};
 use crate::members::ServerState;
 
-/// Something that an operator should know.
+/// A cause or a note.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Matter {
-    /// What it is: a stable name.
+    /// Its stable name.
     pub name: Name,
-    /// Whom it is about, in full.
+    /// The full ids of the peers concerned.
     pub peers: Vec<String>,
-    /// A sentence, which also says what helps.
+    /// A description, with the remedy.
     pub text: String,
 }
 
@@ -61,8 +60,7 @@ impl fmt::Display for Matter {
     }
 }
 
-/// How a node stands, as it is told and as whoever asks reads it. Field names are an interface for scripts. What a node of
-/// another build does not tell is read as nothing.
+/// A node's status. Field names are an interface for scripts. Fields that another build omits take their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Status {
@@ -70,7 +68,7 @@ pub struct Status {
     pub instance: String,
     /// This node, in full.
     pub peer: String,
-    /// What it is.
+    /// Its role.
     pub role: Name,
     /// Whether rounds finish and hide their participants, as far as this node can tell.
     pub ready: bool,
@@ -88,11 +86,11 @@ pub struct Status {
     pub members_settled: bool,
     /// Whether the disk of this server has a vote, agreed upon, and no other disk of it has one.
     pub votes: bool,
-    /// Who leads.
+    /// The leader.
     pub leader: Option<String>,
     /// One line per server.
     pub servers: Vec<ServerStatus>,
-    /// What came of the evidence of this node and of servers, where it is asked for; this node first.
+    /// The attestation results for this node, then for servers, if evidence is required.
     pub evidence: Vec<EvidenceStatus>,
     /// The aggregator.
     pub aggregator: Option<String>,
@@ -118,7 +116,7 @@ pub struct Status {
     pub finalized_age_s: Option<u64>,
 }
 
-/// How one server stands.
+/// The status of one server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ServerStatus {
@@ -128,8 +126,8 @@ pub struct ServerStatus {
     pub peer: String,
     /// Whether it leads.
     pub leader: bool,
-    /// `voter`, `learner` or `none`; `old-disk` if the vote is that of a disk which the server no longer has.
-    /// Only servers are told; on other nodes it is `unknown`.
+    /// `voter`, `learner` or `none`; `old-disk` if the vote belongs to a disk that the server no longer has. `unknown` on
+    /// nodes other than servers.
     pub vote: Name,
     /// `registered`, `departed`, `leaving`, `retired` or `unknown`.
     pub standing: Name,
@@ -139,7 +137,7 @@ pub struct ServerStatus {
     pub in_roster: bool,
 }
 
-/// What came of the evidence of one node.
+/// The attestation result for one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EvidenceStatus {
@@ -172,7 +170,7 @@ impl EvidenceStatus {
 }
 
 impl Status {
-    /// Makes a status of what a node knows.
+    /// Derives the status from a view.
     #[must_use]
     pub fn of(view: &View) -> Self {
         let causes = causes(view);
@@ -246,11 +244,11 @@ impl Status {
     }
 }
 
-/// After how long without an aggregator, or in no round's registry, a client gives its publisher a `ConnectTimeout`.
+/// How long a client may be without an aggregator, or unregistered, before its publisher gets a `ConnectTimeout`.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a publisher sees whose instance does not answer: it was retired, or never existed under this name. An aggregator
-/// that has no server any more still answers.
+/// The error text for an instance that does not answer, because it was retired or never existed. An aggregator without
+/// servers still answers.
 #[must_use]
 pub fn connect_timeout(instance: &str, answers: bool) -> String {
     let seconds = CONNECT_TIMEOUT.as_secs();

@@ -1,11 +1,12 @@
-//! How a process shows that it follows another one of the same state folder, so that nobody waits for that one.
+//! Proof that a process succeeds another one in the same state folder, so that peers need not wait for the old one to time
+//! out.
 //!
-//! Only one process can use a state folder. So the next one that does knows that those before it are gone, while the others
-//! may still have connections with them. Each process says one value of a hash chain that the folder begins: the digest of
-//! what its successor will say, as in Lamport's one-time passwords (Communications of the ACM 24/11, 1981). Whoever has heard
-//! an earlier one can check that; nobody can tell the next one without the folder, not even with the node's secret.
+//! Only one process can use a state folder, so its predecessors are gone, although peers may still hold connections to
+//! them. Each process reveals one value of a hash chain seeded in the folder: the digest of its successor's value, as in
+//! Lamport's one-time passwords (Communications of the ACM 24/11, 1981). A peer that saw an earlier value can verify a
+//! later one. The next value cannot be predicted without the folder, even with the node's secret.
 //!
-//! A folder that was restored or copied says a value that was said before. That one follows nobody, and is nobody's harm.
+//! A restored or copied folder repeats an earlier value, which proves nothing and is harmless.
 
 use zipnet_core::id::Digest;
 
@@ -13,13 +14,14 @@ use crate::admit::duplicates::before;
 use crate::config::parse_peer;
 use crate::host::{Files, Host, with_files};
 
-/// The file of the state folder: how many values are left, and the last one.
+/// The file in the state folder that holds the number of values left and the chain's last value.
 pub const FILE: &str = "succession";
 
-/// How many processes say values of one chain. The one after them begins another, and follows nobody.
+/// The length of a chain. The next process starts a new chain and cannot prove succession.
 const STARTS: u32 = 1000;
 
-/// The value of this process. A chain is begun with `fresh` where there is none; where it cannot be kept, that is the value.
+/// The value for this process. `fresh` seeds a new chain if there is none, and is itself the value if the file cannot be
+/// written.
 pub(crate) async fn next<H: Host>(host: &H, fresh: Digest) -> Digest {
     with_files::<H::Runtime, _, _>(host.files(), move |files| Ok(next_on(files, fresh)))
         .await
@@ -29,14 +31,14 @@ pub(crate) async fn next<H: Host>(host: &H, fresh: Digest) -> Digest {
 fn next_on(files: &impl Files, fresh: Digest) -> Digest {
     let kept = files.read(FILE).ok().flatten().and_then(|text| from_text(&text));
     let (left, last) = kept.unwrap_or((STARTS, fresh));
-    // Said twice, it would follow nobody.
+    // Save first: a repeated value proves nothing.
     if files.write(FILE, &format!("{} {last}\n", left - 1)).is_err() {
         return fresh;
     }
     (1..left).fold(last, |value, _| before(&value))
 }
 
-/// What a file says; none if it is no such text, or the chain is at its end.
+/// Parses the file. Returns `None` if it is malformed or the chain is used up.
 fn from_text(text: &str) -> Option<(u32, Digest)> {
     let (left, last) = text.trim_end().split_once(' ')?;
     let left = left.parse().ok().filter(|left| (1..=STARTS).contains(left))?;

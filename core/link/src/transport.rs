@@ -7,7 +7,7 @@ use core::net::IpAddr;
 use bytes::Bytes;
 use zipnet_core::id::PeerId;
 
-/// The longest address: a DNS name has at most 253 characters, but none that is used for servers comes near.
+/// The longest address. A DNS name may have 253 characters, but server names are far shorter.
 pub const ADDRESS_LEN_MAX: usize = 200;
 
 /// Where a node can be reached: `host:port` in production.
@@ -20,13 +20,12 @@ impl fmt::Display for Address {
     }
 }
 
-/// A network that has one holder, as far as strangers are counted by it: an address, or the 64 bits of an IPv6 address that
-/// one subscriber gets.
+/// The source network for connection limits: an IPv4 address, or the /64 prefix that one IPv6 subscriber gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Origin(IpAddr);
 
 impl Origin {
-    /// Of an address.
+    /// The origin of an IP address.
     #[must_use]
     pub fn of(address: IpAddr) -> Self {
         match address.to_canonical() {
@@ -63,7 +62,7 @@ impl LinkVersion {
     }
 }
 
-/// Dials and accepts connections whose peers have proven to hold the key that their [`PeerId`] is.
+/// Dials and accepts connections whose peers have proven possession of the key in their [`PeerId`].
 pub trait Link: Clone + Send + Sync + 'static {
     /// An established connection.
     type Connection: Connection;
@@ -73,7 +72,7 @@ pub trait Link: Clone + Send + Sync + 'static {
 
     /// Opens a connection to the peer that listens at `address`.
     ///
-    /// Whoever needs a certain peer compares [`Connection::peer`] afterwards.
+    /// A caller that needs a specific peer checks [`Connection::peer`] afterwards.
     fn dial(&self, address: &Address) -> impl Future<Output = Result<Self::Connection, LinkError>> + Send;
 
     /// Like [`Link::dial`]. Where a name has several addresses, prefers one at which one of the `wanted` peers answers.
@@ -91,11 +90,11 @@ pub trait Link: Clone + Send + Sync + 'static {
 
 /// A connection between two nodes. Clones are the same connection; it is closed when the last clone is dropped.
 pub trait Connection: Clone + Send + Sync + 'static {
-    /// Who is at the other end, proven by the handshake.
+    /// The remote peer, authenticated by the handshake.
     fn peer(&self) -> PeerId;
-    /// A secret of exactly this connection that both ends know (RFC 5705); equal at both ends, different elsewhere.
+    /// The TLS exporter value (RFC 5705): a secret that both ends share, unique to this connection.
     fn exporter(&self) -> [u8; 32];
-    /// Where the other end can be dialled if this end dialled it.
+    /// The dialled address, for an outbound connection.
     fn dialled(&self) -> Option<Address>;
 
     /// The highest version that both ends speak.
@@ -103,25 +102,24 @@ pub trait Connection: Clone + Send + Sync + 'static {
         LinkVersion::V1
     }
 
-    /// From where the other end speaks, where strangers are counted by it.
+    /// The peer's source network, if the transport limits connections by origin.
     fn origin(&self) -> Option<Origin> {
         None
     }
 
-    /// The peer belongs to the instance, as it has proven or the log says: the limits that keep strangers small no longer hold. Whom
-    /// this node dialled is no stranger. Harmless when repeated; does
-    /// nothing where there are no such limits.
+    /// Lifts the limits on unregistered peers, once a proof or the log shows that the peer belongs to the instance.
+    /// Outbound connections are never limited. Idempotent, and a no-op if the transport has no such limits.
     fn trust(&self) {}
 
     /// Queues a message. Messages on one channel arrive in order, or the connection breaks; messages on different
     /// channels may overtake each other. [`Channel::Datagram`] may lose, repeat and reorder.
     ///
     /// # Errors
-    /// [`LinkError::Full`] if the peer takes messages too slowly (this message is dropped), [`LinkError::Closed`] if the
-    /// connection is gone. All protocol messages are repeated or refetched, so neither loses more than time.
+    /// [`LinkError::Full`] if the peer reads too slowly (this message is dropped), [`LinkError::Closed`] if the connection
+    /// is gone. All protocol messages are resent or refetched, so both only cause delay.
     fn send(&self, channel: Channel, message: Bytes) -> Result<(), LinkError>;
 
-    /// The next message on any channel. One task at a time may wait here; dropping the future loses no message.
+    /// The next message on any channel. Cancel-safe. Only one task at a time may wait here.
     ///
     /// # Errors
     /// [`LinkError::Closed`] once the connection is gone, with the code that the other end gave.
@@ -134,7 +132,7 @@ pub trait Connection: Clone + Send + Sync + 'static {
 /// Streams of one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Channel {
-    /// Hello, pings, and what else concerns the connection itself.
+    /// Hellos, pings and other connection management.
     Control,
     /// Raft votes and heartbeats.
     Consensus,
@@ -155,32 +153,32 @@ pub enum LinkError {
     /// The connection is closed; 0 where no code was given (peer vanished, idle timeout).
     #[error("use the connection: closed with code {0}")]
     Closed(u32),
-    /// Nobody answered at the address.
+    /// The dial got no answer.
     #[error("reach the peer: no answer")]
     Unreachable,
     /// The message exceeds what a channel carries.
     #[error("send the message: it exceeds the channel's size limit")]
     TooLarge,
-    /// This end closed the connection, because the other end broke its rules.
+    /// This end closed the connection after a protocol violation by the peer.
     #[error("use the connection: the peer violated the protocol ({})", .0.name())]
     Violation(Violation),
 }
 
-/// How the other end of a connection broke its rules. Honest nodes never do.
+/// A transport protocol violation. Honest nodes never commit one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Violation {
-    /// A message is longer than its channel or its sender may have it.
+    /// A message exceeds the size limit of its channel or sender.
     TooLong,
-    /// A stream is of no known channel.
+    /// A stream names an unknown channel.
     NoChannel,
     /// A stream ends within a message.
     CutOff,
-    /// A channel has a stream already.
+    /// A second stream was opened for a channel.
     SecondStream,
 }
 
 impl Violation {
-    /// The stable name, as metrics spell it.
+    /// The stable name used in metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

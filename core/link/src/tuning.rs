@@ -1,38 +1,37 @@
-//! How often a node does things, how much of them at once, and how long its queues are.
+//! Internal intervals, batch sizes and queue lengths.
 //!
-//! No promise depends on these values, as long as each is in its range. Nodes run with the defaults. A simulation also draws
-//! others, small ones above all: what goes wrong at a limit is never seen far below it.
+//! No guarantee depends on these values as long as each is in range. Nodes use the defaults. The simulator also draws
+//! others, especially small ones, to expose bugs at the limits.
 
 use core::fmt;
 use core::time::Duration;
 
-/// After what time a client takes a round for given up, for it does not know the servers' deadline: by default, they give it up
-/// then.
+/// When a client considers a round abandoned. It does not know the servers' deadline, so it uses their default.
 pub const ROUND_DEADLINE: Duration = Duration::from_secs(15);
 
-/// How much longer than `rekey_s` a round key lives at the most if there is no pause between rounds.
+/// How far a round key may outlive `rekey_s` if there is no pause between rounds.
 const REKEY_GRACE: Duration = Duration::from_secs(60 * 60);
 
-/// The values of one node.
+/// The tuning values of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tuning {
-    /// How often a leader reports to its followers, in milliseconds. All other times of elections are multiples of it, or
-    /// follow the paths. Equal on all servers of a committee.
+    /// The leader's heartbeat interval in milliseconds. Election timeouts derive from it or from path latency. Equal on all
+    /// servers of a committee.
     pub heartbeat_ms: u64,
-    /// A snapshot is taken every so many entries.
+    /// The number of entries between snapshots.
     pub snapshot_every: u64,
-    /// So many entries that the snapshot covers stay in the log, for followers that are only a little behind.
+    /// The number of entries kept in the log behind a snapshot, for slightly lagging followers.
     pub keep_after_snapshot: u64,
     /// The most entries in one request to a follower.
     pub entries_per_request: u64,
     /// About how many bytes of entries are read for one request. It carries at least one entry.
     pub request_bytes: u64,
-    /// Entries that are on disk stay in memory as well up to this many bytes. Above `request_bytes`, a follower that keeps up
-    /// costs no disk.
+    /// The size of the in-memory cache of written entries, in bytes. Above `request_bytes`, an up-to-date follower causes
+    /// no disk reads.
     pub tail_bytes: u64,
-    /// Proposals that wait for openraft to take them. Further ones are lost, and made again.
+    /// The most proposals queued for openraft. Further ones are dropped and retried.
     pub proposals_max: u64,
-    /// Requests of one server that are worked on at the same time. An honest one has a handful.
+    /// The most concurrent requests of one server. An honest one has a handful.
     pub requests_per_peer: u64,
     /// Arrivals that wait for the loop, besides one of each connection.
     pub arrivals_max: u64,
@@ -43,7 +42,7 @@ pub struct Tuning {
 }
 
 impl Default for Tuning {
-    /// A leader that is lost is replaced after 4.5 to 6 s, or later where servers are far from each other.
+    /// With the defaults, a lost leader is replaced after 4.5 to 6 s, or later over high-latency paths.
     fn default() -> Self {
         Self {
             heartbeat_ms: 500,
@@ -68,27 +67,27 @@ impl Tuning {
         Duration::from_secs(self.rekey_s)
     }
 
-    /// How long it lives at the most, where a round is given up after `round_deadline`. No round of an honest committee is
-    /// lost to it.
+    /// The maximum age of a round key, given the `round_deadline`. Long enough that an honest committee never loses a round
+    /// to it.
     #[must_use]
     pub fn key_age_max(&self, round_deadline: Duration) -> Duration {
         self.rekey() + REKEY_GRACE.min(self.rekey()).max(round_deadline.saturating_mul(4))
     }
 }
 
-/// One of the values: its name and its range.
+/// The name and range of one tuning value.
 #[derive(Clone, Copy)]
 pub struct Knob {
-    /// As the field is called.
+    /// The field name.
     pub name: &'static str,
-    /// The least value with which a node keeps its promises.
+    /// The smallest value that keeps the node's guarantees.
     pub least: u64,
-    /// The greatest one.
+    /// The largest value.
     pub most: u64,
     field: fn(&mut Tuning) -> &mut u64,
 }
 
-/// All of them, in the order of the fields, but the heartbeat: how far apart servers may be depends on it.
+/// All values in field order, except the heartbeat, which limits the distance between servers.
 pub const KNOBS: [Knob; 10] = [
     knob("snapshot_every", 20, 100_000, |tuning| &mut tuning.snapshot_every),
     knob("keep_after_snapshot", 0, 100_000, |tuning| &mut tuning.keep_after_snapshot),
@@ -107,14 +106,14 @@ const fn knob(name: &'static str, least: u64, most: u64, field: fn(&mut Tuning) 
 }
 
 impl Knob {
-    /// What a node has.
+    /// Reads the value.
     #[must_use]
     pub fn get(&self, tuning: &Tuning) -> u64 {
         let mut tuning = *tuning;
         *(self.field)(&mut tuning)
     }
 
-    /// Gives it a value; one that is out of range becomes the nearest in it.
+    /// Sets the value, clamped to its range.
     pub fn set(&self, tuning: &mut Tuning, value: u64) {
         *(self.field)(tuning) = value.clamp(self.least, self.most);
     }
@@ -126,7 +125,7 @@ impl fmt::Debug for Knob {
     }
 }
 
-/// A value that counts something in memory.
+/// Converts a value to `usize`, saturating.
 #[must_use]
 pub fn count(value: u64) -> usize {
     usize::try_from(value).unwrap_or(usize::MAX)

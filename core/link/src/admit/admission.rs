@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use zipnet_core::id::PeerId;
 use zipnet_facts::{ExitCode, Refusal};
 
-/// Whether the committee has refused this node: some peer that its operator named did, for a reason of the committee, and
-/// no server accepted it.
+/// The committee has refused this node if a configured peer refused it for a committee-wide reason and no server accepted
+/// it.
 ///
-/// One server alone must not be able to stop another that the rest accepts, and whoever was met by rumour stops nobody.
+/// A single server must not be able to stop a node that the others accept, and a peer learned from gossip cannot stop it at
+/// all.
 #[derive(Clone, Debug, Default)]
 pub struct Admission {
     accepted: bool,
@@ -16,7 +17,7 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Nobody has said anything yet.
+    /// Starts with no answers.
     #[must_use]
     pub const fn new() -> Self {
         Self { accepted: false, refused: BTreeMap::new() }
@@ -33,7 +34,7 @@ impl Admission {
         self.refused.insert(peer, reason);
     }
 
-    /// The reason to stop for, with its exit code.
+    /// The refusal that must stop the node, with its exit code.
     #[must_use]
     pub fn verdict(&self) -> Option<(Refusal, ExitCode)> {
         if self.accepted {

@@ -1,10 +1,10 @@
-//! What those run with whom this node shares pads: to a server, the registered clients; to a client, the servers of the
-//! roster.
+//! Attestation of the nodes that share pads with this one: the registered clients for a server, the roster's servers for a
+//! client.
 //!
-//! They are linked with the aggregator, which admits whom it likes, and shows what it likes. So a node that asks for evidence
-//! asks for the quote of each of its counterparts, the aggregator first and then the servers that it is linked with, and has
-//! it judged like those of its own links. The quote names the counterpart's boot key, and that key has signed the round key
-//! that pads are agreed on with: what is admitted is the process that makes the other half of the pads.
+//! Counterparts connect through the aggregator, which is untrusted. A node that requires evidence therefore fetches each
+//! counterpart's quote, from the aggregator first and then from linked servers, and verifies it like that of a link. The
+//! quote names the boot key that signed the counterpart's round key, so it attests the process that derives the other half
+//! of the pads.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,23 +19,23 @@ use zipnet_core::time::Time;
 
 use super::evidence::{Judged, Question};
 
-/// For so many counterparts one node is asked at a time.
+/// The most quotes in one request.
 pub const ASKED_MAX: usize = 64;
 
-/// After so long without an answer, another node is asked.
+/// The timeout after which another node is asked.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
-/// The longest wait is so many times as long.
+/// The largest backoff, as a multiple of [`ASK_AGAIN`].
 const WAITS_MAX: u32 = 64;
-/// A counterpart whose quote was asked for so often in vain has shown nothing.
+/// After this many failed requests, a counterpart counts as having no evidence.
 const ASKED_MIN: u32 = 3;
 
-/// What a node knows of the platforms of its counterparts.
+/// The attestation state of a node's counterparts.
 #[derive(Debug, Default)]
 pub struct Counterparts {
-    /// Names the list that was followed last.
+    /// The digest of the current list of counterparts.
     followed: Digest,
     known: BTreeMap<PeerId, Counterpart>,
-    /// Who was asked last, and for whom no answer has come.
+    /// The node that was asked last, and the quotes that it still owes.
     asked: Option<(PeerId, BTreeSet<PeerId>)>,
     asked_at: Time,
 }
@@ -43,13 +43,13 @@ pub struct Counterparts {
 #[derive(Debug)]
 struct Counterpart {
     end: End,
-    /// What its quote has to say; `None` if no boot key vouches for its round key.
+    /// The expected report data; `None` if no boot key signed the round key.
     process: Option<[u8; 64]>,
     quote: Option<Arc<[u8]>>,
     verdict: Verdict,
-    /// Who was asked for its quote and has not answered: an answer may take longer than the patience with it.
+    /// The nodes that were asked for this quote and have not answered. An answer may arrive after its timeout.
     asked: BTreeSet<PeerId>,
-    /// How often its quote was asked for.
+    /// The number of requests for this quote.
     attempts: u32,
     ask_at: Time,
 }
@@ -87,8 +87,8 @@ impl Counterpart {
 }
 
 impl Counterparts {
-    /// Follows the list of counterparts, which this digest names: each with what its quote has to say, if a boot key vouches for
-    /// it. Returns those that are new, or have a new round key.
+    /// Updates the counterparts from the list with this digest. Each comes with its expected report data, if a boot key
+    /// signed its round key. Returns those that are new or have a new round key.
     pub fn follow<P: FnOnce() -> Option<[u8; 64]>>(
         &mut self,
         now: Time,
@@ -125,25 +125,25 @@ impl Counterparts {
         fresh
     }
 
-    /// What is to be judged for a counterpart, if its quote is here.
+    /// The input for verifying a counterpart, if its quote has arrived.
     #[must_use]
     pub fn question(&self, peer: &PeerId) -> Option<Question> {
         self.known.get(peer)?.question()
     }
 
-    /// Those whose quotes are here.
+    /// The counterparts whose quotes have arrived.
     pub fn shown(&self) -> impl Iterator<Item = PeerId> {
         self.known.iter().filter(|(_, known)| known.quote.is_some()).map(|(peer, _)| *peer)
     }
 
-    /// The quote of one that is admitted, for another server.
+    /// The quote of an admitted counterpart, for relaying to another server.
     #[must_use]
     pub fn quote(&self, peer: &PeerId) -> Option<&Arc<[u8]>> {
         self.known.get(peer).filter(|known| known.is_admitted())?.quote.as_ref()
     }
 
-    /// For whose quotes a node should be asked now, and how often that was done before. At most [`ASKED_MAX`]; none as long as
-    /// an answer is awaited.
+    /// The number of earlier attempts, and up to [`ASKED_MAX`] counterparts whose quotes are due to be requested. `None`
+    /// while an answer is awaited.
     #[must_use]
     pub fn missing(&self, now: Time) -> Option<(u32, BTreeSet<PeerId>)> {
         let is_answered = self.asked.as_ref().is_none_or(|(_, peers)| peers.is_empty());
@@ -156,7 +156,7 @@ impl Counterparts {
         Some((first.attempts, peers.map(|(peer, _)| *peer).collect()))
     }
 
-    /// This node was asked for these quotes.
+    /// Records that `node` was asked for these quotes.
     pub fn ask(&mut self, now: Time, node: PeerId, peers: BTreeSet<PeerId>) {
         assert!(peers.len() <= ASKED_MAX, "a node is asked for more than it answers");
         for peer in &peers {
@@ -169,14 +169,14 @@ impl Counterparts {
         (self.asked, self.asked_at) = (Some((node, peers)), now);
     }
 
-    /// There is another node to ask: whoever lacks a quote is asked for at once.
+    /// Resets the backoff of all missing quotes, because a new node can be asked.
     pub fn ask_again(&mut self, now: Time) {
         for known in self.known.values_mut().filter(|known| known.wants_quote()) {
             (known.attempts, known.ask_at) = (0, now);
         }
     }
 
-    /// What came of the evidence of this end, if that is decided.
+    /// Whether this end's evidence was admitted, once that is decided.
     #[must_use]
     pub fn verdict(&self, end: &End) -> Option<bool> {
         match &self.known.get(&end.peer).filter(|known| known.end == *end)?.verdict {
@@ -186,15 +186,15 @@ impl Counterparts {
         }
     }
 
-    /// A node has answered; an empty quote says that it has none. Returns whether there is something to judge; `None` if it was
-    /// not asked.
+    /// Handles an answer; an empty quote means that `node` has none. Returns whether there is a quote to verify, or `None`
+    /// if the answer was unsolicited.
     pub fn answered(&mut self, node: &PeerId, peer: &PeerId, quote: Vec<u8>) -> Option<bool> {
         if let Some((_, peers)) = self.asked.as_mut().filter(|(asked, _)| asked == node) {
             peers.remove(peer);
         }
         let known = self.known.get_mut(peer).filter(|known| known.asked.contains(node))?;
         known.asked.remove(node);
-        // One that was refused is judged again: a clock may have been wrong.
+        // A rejected quote is verified again, since the clock may have been wrong.
         let helps = !quote.is_empty() && known.wants_quote();
         if helps {
             known.quote = Some(quote.into());
@@ -202,7 +202,7 @@ impl Counterparts {
         Some(helps)
     }
 
-    /// A quote was judged. Returns what is new: whose pads count from here on, or count no more.
+    /// Records a verification result. If the counterpart's status changed, returns it and whether its pads now count.
     pub fn judged(
         &mut self,
         now: Time,
@@ -210,7 +210,7 @@ impl Counterparts {
         question: &Question,
         result: Result<Judged, ()>,
     ) -> Option<(End, bool)> {
-        // It may have another boot key by now.
+        // The boot key may have changed in the meantime.
         let known = self.known.get_mut(peer).filter(|known| known.question().as_ref() == Some(question))?;
         match result {
             Ok(judged) => {
@@ -226,7 +226,8 @@ impl Counterparts {
         }
     }
 
-    /// Those that have shown nothing: no boot key vouches for them, or nobody has their quote.
+    /// Refuses and returns the counterparts without evidence: no boot key signed their round key, or no node has their
+    /// quote.
     pub fn silent(&mut self, now: Time) -> Vec<End> {
         let silent = |known: &&mut Counterpart| {
             let is_awaited = matches!(known.verdict, Verdict::Awaited) && known.quote.is_none();
@@ -236,7 +237,7 @@ impl Counterparts {
         self.known.values_mut().filter(silent).map(|known| known.refuse(now)).collect()
     }
 
-    /// Those whose verdict has ended by this time, in seconds since 1970, and why.
+    /// Refuses and returns the counterparts whose evidence has expired at Unix time `wall`, with the reason.
     pub fn ended(&mut self, now: Time, wall: u64, checks: &impl Checks) -> Vec<(End, Rejection)> {
         let end = |known: &mut Counterpart| {
             let Verdict::Admitted(judged) = &known.verdict else { return None };
@@ -257,7 +258,7 @@ mod tests {
     use super::*;
     use crate::sample::{A, B, clearance, peer};
 
-    /// Admits whoever shows its own report data.
+    /// A gate whose valid quotes equal the report data.
     #[derive(Debug)]
     struct Mirror;
 
@@ -271,8 +272,8 @@ mod tests {
         }
     }
 
-    /// Follows a list of peers, each with the first byte of its round key. There are ten keys of each process, and the first ten
-    /// are of no known one.
+    /// Sets the counterparts, as pairs of peer and round key byte. Each process has ten keys, and keys 0 to 9 have no known
+    /// process.
     fn follow(counterparts: &mut Counterparts, list: u8, peers: &[(u8, u8)]) -> Vec<PeerId> {
         let process = |key: u8| move || (key >= 10).then_some([key / 10; 64]);
         let ends = peers.iter().map(|(peer, key)| (end(*peer, *key), process(*key)));
@@ -329,7 +330,7 @@ mod tests {
             [Some(true), Some(false)]
         );
 
-        // Whoever judges may have had the wrong time: the same quote is judged again.
+        // The verifier's clock may have been wrong, so the same quote is verified again.
         let later = Time(0).after(SECOND);
         clients.ask_again(later);
         assert_eq!(clients.missing(later), Some((0, [peer(2)].into())));

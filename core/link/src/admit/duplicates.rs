@@ -10,14 +10,14 @@ use zipnet_core::time::Time;
 
 /// How long the older of two connections with one identity has to answer.
 pub const CHALLENGE: Duration = Duration::from_secs(2);
-/// How many processes before it a process is known to follow.
+/// How many predecessors a process can prove to succeed.
 pub const BEFORE_MAX: usize = 64;
 
-/// The number that the caller gave a connection.
+/// A connection's id, assigned by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConnectionId(pub u64);
 
-/// What to do with connections. In the order given.
+/// An action on a connection. The caller executes them in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     /// Use this connection for the peer.
@@ -26,22 +26,21 @@ pub enum Order {
     Challenge(ConnectionId, u64),
     /// Close: another connection of the same two processes is kept.
     CloseSpare(ConnectionId),
-    /// Close: its process is gone, and a newer one of this identity is here.
+    /// Close: a newer process of this identity has replaced the connection's process.
     CloseGhost(ConnectionId),
     /// Refuse with [`Refusal::DuplicateIdentity`](crate::frame::Refusal::DuplicateIdentity) and close.
     Refuse(ConnectionId),
 }
 
-/// Keeps one connection per peer, and decides between two nodes of one identity: the newcomer waits until the older one
-/// has answered a challenge or [`CHALLENGE`] has passed. Whoever shows that it [follows](crate::succession) the older one
-/// does not wait.
+/// Keeps one connection per peer. If two processes share an identity, the newcomer waits until the older one answers a
+/// challenge or [`CHALLENGE`] passes. A newcomer that proves [succession](crate::succession) does not wait.
 #[derive(Clone, Debug)]
 pub struct Duplicates {
     own: PeerId,
     peers: BTreeMap<PeerId, Kept>,
-    /// The peers with a challenge, by when it ends.
+    /// The peers with a running challenge, by deadline.
     challenged: BTreeSet<(Time, PeerId)>,
-    /// Of the last challenge; rises.
+    /// The nonce of the last challenge.
     nonce: u64,
 }
 
@@ -59,21 +58,21 @@ struct Challenge {
     until: Time,
 }
 
-/// A connection whose hello was accepted otherwise.
+/// A connection whose hello passed all other checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arrival {
     /// The connection.
     pub connection: ConnectionId,
-    /// Of the hello.
+    /// The incarnation in its hello.
     pub incarnation: [u8; 16],
-    /// Of the hello.
+    /// The succession value in its hello.
     pub succession: Digest,
     /// Whether this node opened it.
     pub dialled: bool,
 }
 
 impl Duplicates {
-    /// Without connections. Nonces count on from `seed`, so that they are not guessed.
+    /// Starts without connections. Nonces count up from `seed`, so that peers cannot guess them.
     #[must_use]
     pub const fn new(own: PeerId, seed: u64) -> Self {
         Self { own, peers: BTreeMap::new(), challenged: BTreeSet::new(), nonce: seed }
@@ -104,7 +103,7 @@ impl Duplicates {
             out.push(if is_same { Order::CloseSpare(former) } else { Order::CloseGhost(former) });
             kept.current = arrival;
             out.push(Order::Use(arrival.connection));
-            // What was queued while this node stood still may be of a process that is dead by now: it is no answer.
+            // A connection that was queued while this node was paused may belong to a dead process, so challenge it again.
             if let Some(challenge) = &mut kept.challenge {
                 self.challenged.remove(&(challenge.until, peer));
                 self.nonce = self.nonce.wrapping_add(1);
@@ -135,7 +134,7 @@ impl Duplicates {
                     challenge.newcomer = arrival;
                 }
             }
-            // The last to come is the most likely to live.
+            // The latest newcomer is the most likely to be alive.
             Some(challenge) => {
                 out.push(Order::CloseGhost(challenge.newcomer.connection));
                 challenge.newcomer = arrival;
@@ -143,7 +142,7 @@ impl Duplicates {
         }
     }
 
-    /// A pong came over a connection.
+    /// Handles a pong.
     pub fn answer(&mut self, peer: PeerId, connection: ConnectionId, nonce: u64, out: &mut Vec<Order>) {
         let Some(kept) = self.peers.get_mut(&peer) else { return };
         let Some(challenge) = kept.challenge else { return };
@@ -173,7 +172,7 @@ impl Duplicates {
         false
     }
 
-    /// Time passed. Harmless at any moment.
+    /// Ends the challenges that have timed out. Safe to call at any time.
     pub fn tick(&mut self, now: Time, out: &mut Vec<Order>) {
         while let Some((until, peer)) = self.challenged.first().copied().filter(|(until, _)| *until <= now) {
             self.challenged.remove(&(until, peer));
@@ -185,7 +184,7 @@ impl Duplicates {
         }
     }
 
-    /// When to call [`Duplicates::tick`]. Asked after everything that happens to a node, so it walks through nothing.
+    /// When to call [`Duplicates::tick`]. Called after every loop event, so it must not scan the peers.
     #[must_use]
     pub fn deadline(&self) -> Time {
         self.challenged.first().map_or(Time::NEVER, |(until, _)| *until)
@@ -198,7 +197,7 @@ impl Duplicates {
     }
 }
 
-/// Whether the process that says `later` comes after the one that has said `earlier`, with the same state folder.
+/// Whether the process that sent `later` succeeds the one that sent `earlier` in the same state folder.
 #[must_use]
 pub fn follows(later: &Digest, earlier: &Digest) -> bool {
     core::iter::successors(Some(before(later)), |value| Some(before(value)))
@@ -206,13 +205,13 @@ pub fn follows(later: &Digest, earlier: &Digest) -> bool {
         .any(|value| value == *earlier)
 }
 
-/// What the process before the one that says this has said.
+/// The succession value of the preceding process.
 #[must_use]
 pub fn before(value: &Digest) -> Digest {
     Fields::new(Context::Succession).bytes(&value.0).digest()
 }
 
-/// Whether the later of two connections between the same two processes goes.
+/// Whether to close the later of two connections between the same two processes.
 ///
 /// Both dialled at once, or one side has lost a connection and the other does not know yet. Both sides keep the one that
 /// the lower peer dialled, and among equals the later one.
@@ -275,7 +274,7 @@ mod tests {
         let older = Arrival { succession: before(&Digest([9; 32])), ..arrival(3, 1, false) };
         duplicates.arrive(Time(1), peer(7), older, &Strict, &mut out);
         out.clear();
-        // The one that waits since before is a stranger to both, and goes on waiting.
+        // The waiting newcomer is unrelated to both, and keeps waiting.
         duplicates.arrive(Time(2), peer(7), arrival(4, 9, false), &Strict, &mut out);
         let replaced = [
             Order::CloseGhost(ConnectionId(3)),
@@ -285,7 +284,7 @@ mod tests {
         assert_eq!(core::mem::take(&mut out), replaced);
         duplicates.answer(peer(7), ConnectionId(4), 103, &mut out);
         assert_eq!(core::mem::take(&mut out), [Order::Refuse(ConnectionId(2))]);
-        // Late news of the one before do not count.
+        // A late connection of the predecessor does not replace it.
         duplicates.arrive(Time(3), peer(7), older, &Strict, &mut out);
         assert_eq!(out, [Order::Challenge(ConnectionId(4), 104)]);
     }

@@ -1,19 +1,19 @@
-//! How far release manifests and collateral have come. Whoever controls a node's host can give it old ones again, in which a
-//! retired image is admitted or a revoked machine is not revoked yet: none with a lower number is taken.
+//! Rollback protection for release manifests and collateral. An attacker who controls the host could supply old ones that
+//! still admit a retired image or a revoked machine, so a lower version number is never accepted.
 //!
-//! It is a small file of the state folder, a line for each number.
+//! The numbers are kept in a small file in the state folder, one per line.
 
 use core::fmt;
 
 use zipnet_core::attestation::Edition;
 use zipnet_core::checks::{Check, Checks};
 
-/// The file.
+/// The file's name in the state folder.
 pub const FILE: &str = "attestation";
-/// Its first line names the newest date that was seen signed.
+/// The key of the first line, which holds the newest signed date seen.
 const NEWEST: &str = "newest";
 
-/// What is older than it was.
+/// A version number that is lower than one seen before.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Older {
     name: String,
@@ -34,10 +34,10 @@ impl fmt::Display for Older {
 
 impl core::error::Error for Older {}
 
-/// Takes the next edition, and keeps the highest of all numbers in `seen`.
+/// Merges the next edition into `seen`, keeping the highest of each number.
 ///
 /// # Errors
-/// If a number has gone back; nothing has changed then.
+/// If a number has decreased. `seen` is then unchanged.
 pub fn follow(seen: &mut Edition, next: &Edition, checks: &impl Checks) -> Result<(), Older> {
     let older = next.numbers.iter().find_map(|(name, have)| {
         let seen = seen.numbers.get(name).filter(|seen| *seen > have)?;
@@ -51,14 +51,14 @@ pub fn follow(seen: &mut Edition, next: &Edition, checks: &impl Checks) -> Resul
     Ok(())
 }
 
-/// The text of the file.
+/// Formats the file.
 #[must_use]
 pub fn text(seen: &Edition) -> String {
     let numbers = seen.numbers.iter().map(|(name, number)| format!("{name} {number}\n"));
     [format!("{NEWEST} {}\n", seen.newest)].into_iter().chain(numbers).collect()
 }
 
-/// What a text says. `None`: it is not one of these files, or a part of one.
+/// Parses the file. Returns `None` if it is malformed.
 #[must_use]
 pub fn read(text: &str) -> Option<Edition> {
     let mut lines = text.lines().map(|line| {
@@ -85,7 +85,7 @@ mod tests {
     fn no_number_goes_back_and_all_of_them_are_remembered() {
         let mut seen = Edition::default();
         assert_eq!(follow(&mut seen, &edition(70, &[("manifest:a", 5), ("b", 60)]), &Strict), Ok(()));
-        // Another key counts anew, and what is not there any more is not forgotten.
+        // A new key has its own counter, and absent keys are remembered.
         assert_eq!(follow(&mut seen, &edition(50, &[("manifest:c", 1), ("b", 60)]), &Strict), Ok(()));
         let known = edition(70, &[("manifest:a", 5), ("manifest:c", 1), ("b", 60)]);
         assert_eq!(seen, known);

@@ -1,7 +1,7 @@
-//! Whether a peer has shown what it runs on, where this node asks for it: what is judged when, and what is remembered.
+//! Verification of peers' attestation evidence, with a priority queue and a result cache.
 //!
-//! [`examine`] looks at what costs little: is there evidence, and has its boot key signed this very connection? The
-//! [`Question`] that is left takes a [`Gate`] about a millisecond; a [`VerificationQueue`] has those wait for it who matter least.
+//! [`examine`] runs the cheap checks: evidence is present, and its boot key signed this connection. The remaining
+//! [`Question`] takes a [`Gate`] about a millisecond, so a [`VerificationQueue`] orders those by priority.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,20 +13,20 @@ use zipnet_core::id::{PeerId, Role, UniqueId};
 use super::ConnectionId;
 use crate::limits::Standing;
 
-/// So many verdicts are remembered for whoever comes back.
+/// The capacity of the cache of verified quotes, which serves reconnecting peers.
 pub const REMEMBERED_MAX: usize = 4_096;
 
-/// Of whom evidence is wanted.
+/// The roles that must present evidence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Asks {
-    /// Of servers.
+    /// Servers.
     pub servers: bool,
-    /// Of clients and readers.
+    /// Clients and readers.
     pub clients: bool,
 }
 
 impl Asks {
-    /// Whether it is wanted of this role. The aggregator is trusted with nothing that evidence could prove.
+    /// Whether this role must present evidence. The aggregator never does, because it is untrusted.
     #[must_use]
     pub const fn of(self, role: Role) -> bool {
         match role {
@@ -37,10 +37,10 @@ impl Asks {
     }
 }
 
-/// What is wrong with evidence before its quote is looked at. The other reasons are the [`Gate`]'s.
+/// A defect of evidence that does not depend on its quote's content. The [`Gate`] reports all others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
-    /// There is none.
+    /// The peer presented no evidence.
     Missing,
     /// It is too short or too long.
     Unreadable,
@@ -48,16 +48,16 @@ pub enum Flaw {
     OtherLink,
     /// The platform has not made a quote yet.
     Pending,
-    /// Whoever judges it broke off.
+    /// The verifier crashed.
     Unjudged,
 }
 
 impl Flaw {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 5] =
         [Self::Missing, Self::Unreadable, Self::OtherLink, Self::Pending, Self::Unjudged];
 
-    /// The stable name, as metrics and `docs/reference/attestation.md` spell it.
+    /// The stable name used in metrics and in `docs/reference/attestation.md`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -103,7 +103,7 @@ impl From<Flaw> for Rejection {
     }
 }
 
-/// A quote, and for whom it has to speak.
+/// A quote to verify, with the report data that it must contain.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Question {
     quote: Arc<[u8]>,
@@ -111,27 +111,27 @@ pub struct Question {
 }
 
 impl Question {
-    /// Whether this quote speaks for the process that has these report data.
+    /// Pairs a quote with the expected report data.
     #[must_use]
     pub const fn new(quote: Arc<[u8]>, report_data: [u8; 64]) -> Self {
         Self { quote, report_data }
     }
 
-    /// What was shown.
+    /// The presented quote.
     #[must_use]
     pub const fn quote(&self) -> &Arc<[u8]> {
         &self.quote
     }
 
-    /// Names it in 32 bytes.
+    /// The cache key.
     fn digest(&self) -> [u8; 32] {
         *blake3::Hasher::new().update(&self.report_data).update(&self.quote).finalize().as_bytes()
     }
 
-    /// Answers it. Takes about a millisecond.
+    /// Verifies the quote. Takes about a millisecond.
     ///
     /// # Errors
-    /// If the quote does not admit its process.
+    /// If the gate rejects the quote.
     pub fn judge(self, gate: &dyn Gate, clock: Clock) -> Result<Judged, Rejection> {
         let clearance = gate.judge(&self.quote, &self.report_data, clock)?;
         Ok(Judged { question: self, clearance })
@@ -144,7 +144,7 @@ impl core::fmt::Debug for Question {
     }
 }
 
-/// Evidence that a [`Gate`] has admitted, and what it said. Only [`Question::judge`] makes one.
+/// Evidence that a [`Gate`] has verified. Only [`Question::judge`] creates one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judged {
     question: Question,
@@ -152,30 +152,30 @@ pub struct Judged {
 }
 
 impl Judged {
-    /// What was asked, to ask it again.
+    /// The input, for verifying it again.
     #[must_use]
     pub const fn question(&self) -> &Question {
         &self.question
     }
 
-    /// What was said.
+    /// The gate's result.
     #[must_use]
     pub const fn clearance(&self) -> &Clearance {
         &self.clearance
     }
 
-    /// Whether it holds at a time, in seconds since 1970.
+    /// Whether the result is still valid at this Unix time.
     #[must_use]
     pub fn holds(&self, now: u64, checks: &impl Checks) -> bool {
         now < self.clearance.until || !checks.enforce(Check::VerdictsEnd)
     }
 }
 
-/// Looks at what was shown for a connection, as far as that costs little. Returns what is left to be judged, if this node
-/// asks for evidence.
+/// Runs the cheap checks on a connection's evidence. Returns the quote that remains to be verified, if evidence is
+/// required.
 ///
 /// # Errors
-/// What is wrong with it.
+/// The first flaw found.
 pub fn examine(
     shown: Option<&[u8]>,
     asks: Asks,
@@ -200,7 +200,7 @@ pub fn examine(
     Ok(Some(Question::new(evidence.quote.into(), process)))
 }
 
-/// What a quote has to say of the process that it speaks for.
+/// The report data that binds a quote to a process.
 #[must_use]
 pub fn process(instance: &UniqueId, peer: &PeerId, boot_key: &[u8; 32], checks: &impl Checks) -> [u8; 64] {
     if checks.enforce(Check::QuoteBound) {
@@ -210,19 +210,19 @@ pub fn process(instance: &UniqueId, peer: &PeerId, boot_key: &[u8; 32], checks: 
     }
 }
 
-/// Whose evidence is to be judged.
+/// The owner of evidence that awaits verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
-    /// This node's own: how others will see it.
+    /// This node, to predict how its peers will treat it.
     Own,
-    /// That of a connection's other end.
+    /// The peer of a connection.
     Peer(Standing, ConnectionId),
-    /// That of somebody with whom this node shares pads, whoever it is linked with.
+    /// A node that shares pads with this one, linked or not.
     Counterpart(PeerId),
 }
 
 impl Subject {
-    /// How much the subject matters.
+    /// The subject's priority.
     const fn standing(self) -> Standing {
         match self {
             Self::Own => Standing::Member,
@@ -232,11 +232,11 @@ impl Subject {
     }
 }
 
-/// Who waits for a verdict, and which ones are remembered. One is given at a time, so that a crowd of strangers takes at most
-/// one processor from the rounds, and nothing from those who belong here.
+/// Pending verifications and cached results. One verification runs at a time, so a flood of unregistered peers takes at
+/// most one core from the rounds and never overtakes members.
 #[derive(Clone, Debug, Default)]
 pub struct VerificationQueue {
-    /// Whoever matters most first.
+    /// Highest priority first.
     waiting: BTreeSet<(Standing, Subject)>,
     /// By the digest of the question.
     remembered: BTreeMap<[u8; 32], Clearance>,
@@ -246,23 +246,23 @@ pub struct VerificationQueue {
 pub type Docket = VerificationQueue;
 
 impl VerificationQueue {
-    /// Nobody waits.
+    /// An empty queue.
     #[must_use]
     pub const fn new() -> Self {
         Self { waiting: BTreeSet::new(), remembered: BTreeMap::new() }
     }
 
-    /// Has somebody wait. Harmless when repeated.
+    /// Queues a subject. Idempotent.
     pub fn enter(&mut self, subject: Subject) {
         self.waiting.insert((subject.standing(), subject));
     }
 
-    /// Whose turn it is. It waits no more.
+    /// Removes the subject with the highest priority.
     pub fn call(&mut self) -> Option<Subject> {
         self.waiting.pop_first().map(|(_, subject)| subject)
     }
 
-    /// Keeps a verdict for whoever comes back with the same quote.
+    /// Caches a result for a peer that reconnects with the same quote.
     pub fn remember(&mut self, judged: &Judged) {
         if self.remembered.len() >= REMEMBERED_MAX {
             self.remembered.clear();
@@ -271,14 +271,14 @@ impl VerificationQueue {
         assert!(self.remembered.len() <= REMEMBERED_MAX, "verdicts pile up");
     }
 
-    /// A verdict that was given before, if it still holds.
+    /// A cached result, if it is still valid.
     #[must_use]
     pub fn recall(&self, question: &Question, now: u64, checks: &impl Checks) -> Option<Judged> {
         let clearance = self.remembered.get(&question.digest())?.clone();
         Some(Judged { question: question.clone(), clearance }).filter(|judged| judged.holds(now, checks))
     }
 
-    /// Another gate judges from now on, and what the last one said is worth nothing.
+    /// Clears the cache after the gate was replaced.
     pub fn forget(&mut self, checks: &impl Checks) {
         if checks.enforce(Check::VerdictsEnd) {
             self.remembered.clear();
@@ -298,10 +298,10 @@ mod tests {
     const GATED: Asks = Asks { servers: true, clients: false };
     const NOW: u64 = 1_700_000_000;
 
-    /// A server says hello to this node.
+    /// A server's connection to this node.
     const LINK: Prover<'_> = Prover { exporter: &EXPORTER, role: Role::Server, peer: &B, verifier: &A };
 
-    /// Takes what a platform has signed, which here is a word in front of the report data.
+    /// A gate whose valid quotes are [`SEAL`] followed by the report data.
     #[derive(Debug)]
     struct Sealed;
 
@@ -318,7 +318,7 @@ mod tests {
         }
     }
 
-    /// Some rules are not enforced.
+    /// Disables the listed checks.
     #[derive(Clone, Debug)]
     struct Weak(&'static [Check]);
 
@@ -328,14 +328,14 @@ mod tests {
         }
     }
 
-    /// A process in a trust domain: its boot key, and the quote that its platform has made.
+    /// The boot key and quote of a process in a trust domain.
     fn guest(peer: &PeerId, checks: &impl Checks) -> (BootKey, Vec<u8>) {
         let boot = BootKey::from_seed(&[peer.0[0]; 32]);
         let data = process(&INSTANCE, peer, &boot.public(), checks);
         (boot, [SEAL, &data].concat())
     }
 
-    /// Whether this node links with whoever shows this on [`LINK`].
+    /// Whether this node admits a peer that presents this evidence on [`LINK`].
     fn admits(shown: Option<Evidence>, checks: &impl Checks) -> bool {
         let shown = shown.map(|evidence| evidence.encode());
         match examine(shown.as_deref(), GATED, &LINK, &INSTANCE, checks) {
@@ -345,8 +345,8 @@ mod tests {
         }
     }
 
-    /// An attack: what the attacker shows, who holds the secret of peer B and stands at the other end of the connection; and the
-    /// rules that keep him out, which have to be missing all at once.
+    /// A description, the evidence presented by an attacker who holds peer B's secret, and the checks that must all be
+    /// disabled for the attack to succeed.
     type Attack = (&'static str, fn(&Weak) -> Option<Evidence>, &'static [Check]);
 
     const ATTACKS: &[Attack] = &[

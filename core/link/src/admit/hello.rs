@@ -1,4 +1,4 @@
-//! Whether to talk to whoever says this hello.
+//! Building and validating hellos.
 
 use std::sync::Arc;
 
@@ -11,18 +11,18 @@ use zipnet_facts::Refusal;
 use crate::frame::Hello;
 use crate::transport::Address;
 
-/// What a node compares a hello with, and makes its own of.
+/// The fixed values that a node sends in its hello and compares with a peer's.
 #[derive(Clone, Debug)]
 pub struct Own {
     /// This node.
     pub peer: PeerId,
-    /// As what it takes part.
+    /// Its role.
     pub role: Role,
-    /// In which instance.
+    /// Its instance.
     pub instance: UniqueId,
-    /// In which universe.
+    /// Its universe.
     pub universe: UniqueId,
-    /// How it encodes messages.
+    /// The version of its message encoding.
     pub wire_version: u8,
     /// The shape of its rounds.
     pub params: RoundParams,
@@ -32,7 +32,7 @@ pub struct Own {
     pub committee_secret: Option<Arc<CommitteeSecret>>,
     /// Drawn at process start.
     pub incarnation: [u8; 16],
-    /// Shows which processes this one follows.
+    /// Proves which earlier processes this one succeeds.
     pub succession: Digest,
 }
 
@@ -45,14 +45,14 @@ pub struct Present {
     pub has_records: bool,
     /// Whether this node yields to no other log.
     pub steadfast: bool,
-    /// A server's disk.
+    /// The id of a server's store.
     pub store: Option<StoreId>,
     /// Where this node can be dialled.
     pub address: Option<Address>,
 }
 
 impl Own {
-    /// The hello for the connection with `peer` whose exporter this is.
+    /// Builds the hello for the connection with `peer` that has this exporter.
     #[must_use]
     pub fn hello(&self, exporter: &[u8; 32], peer: &PeerId, present: Present) -> Hello {
         let proof = |secret: &Arc<CommitteeSecret>| secret.group_proof(exporter, self.role, &self.peer, peer);
@@ -76,11 +76,11 @@ impl Own {
     }
 }
 
-/// Whether to talk to `peer`, which sent `hello` over the connection with this exporter.
+/// Validates the `hello` that `peer` sent on the connection with this exporter.
 ///
-/// The order is part of the contract: whose network it is, then which compatibility boundary was crossed, then what the
-/// sender must prove. So a mistake in a configuration is named as what it is, although it makes every proof fail as well.
-/// Retired and duplicate identities and second logs are judged afterwards, by [`crate::admit`].
+/// The order is part of the contract: network, compatibility, then proofs. A configuration mistake is therefore reported as
+/// such, although it also breaks every proof. [`crate::admit`] checks retired identities, duplicates and conflicting logs
+/// afterwards.
 ///
 /// # Errors
 /// The first reason that applies.
@@ -126,8 +126,8 @@ pub fn judge_hello(
     if !is_becoming(hello) && checks.enforce(Check::ServersHaveLogs) {
         return Err(Refusal::Malformed);
     }
-    // Whoever does not hold the secret cannot check the proof: clients and the aggregator learn who the servers are
-    // from headers that every one of them signed.
+    // Clients and the aggregator lack the secret and cannot verify the proof. They learn the servers from headers that all
+    // servers signed.
     if hello.role == Role::Server
         && let Some(secret) = &own.committee_secret
         && checks.enforce(Check::GroupProof)
@@ -142,8 +142,8 @@ pub fn judge_hello(
     Ok(())
 }
 
-/// Whether a hello says nothing that its role has not: only a server has a disk, a log and a proof, and what it says of
-/// its log it says of one that it names. A client has no address.
+/// Whether a hello sets only the fields of its role. Only a server has a store, a log and a proof; records require a log; a
+/// client has no address.
 const fn is_becoming(hello: &Hello) -> bool {
     let Hello { log, has_records, steadfast, store, address, group_proof, .. } = hello;
     match hello.role {
@@ -183,7 +183,7 @@ mod tests {
             (Hello { universe: UniqueId([9; 32]), ..good.clone() }, Refusal::Universe),
             (Hello { instance: UniqueId([9; 32]), ..good.clone() }, Refusal::Instance),
             (Hello { wire_version: 2, ..good.clone() }, Refusal::WireVersion),
-            // Other versions and parameters change the signature as well; the cause is what is named.
+            // Other versions and parameters also change the signature. The refusal names the root cause.
             (
                 Hello { wire_version: 2, machine_signature: Digest([9; 32]), ..good.clone() },
                 Refusal::WireVersion,

@@ -1,37 +1,36 @@
-//! Two servers of one group have different logs.
+//! Conflict resolution between two servers of one group that have different logs.
 
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::LogId;
 
-/// What one side of a meeting knows about its log.
+/// One server's description of its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogView {
     /// The log, if the server has one.
     pub log: Option<LogId>,
     /// Whether it holds a finalized round.
     pub has_records: bool,
-    /// Whether the server was told to start a log and to yield to no other.
+    /// Whether the server was force-bootstrapped, and so yields to no other log.
     pub steadfast: bool,
 }
 
-/// What becomes of a meeting of two logs, for the side that asks.
+/// The result of comparing two logs, for the local side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
-    /// The logs are the same, or one side has none: talk.
+    /// The logs are the same, or one side has none: link.
     Same,
     /// This side sets its log aside, draws a new store id and joins the other.
     Yield,
-    /// The other side has to yield; do not talk until it has.
+    /// The other side must yield; do not link until it has.
     Keep,
-    /// Both go on with their own; do not talk.
+    /// Both sides keep their logs; do not link.
     RefuseLink,
 }
 
-/// What to do when a server meets another one of its group.
+/// Decides what a server does when it meets another server of its group.
 ///
-/// Both sides decide for themselves, and never both to yield. What the other says of its log is its word alone, so it
-/// never ends this server: the most that it can bring about is that a log without records is given up, and that only if
-/// `may_yield` says that the other is one to which this server's operator pointed it.
+/// Each side decides independently, and at most one yields. The peer's claims are unverified, so they never stop this
+/// server. At worst it gives up a log without records, and only if `may_yield` says that its operator configured the peer.
 #[must_use]
 pub fn two_logs(own: LogView, other: LogView, may_yield: bool, checks: &impl Checks) -> Verdict {
     let (Some(own_log), Some(other_log)) = (own.log, other.log) else { return Verdict::Same };
@@ -41,8 +40,8 @@ pub fn two_logs(own: LogView, other: LogView, may_yield: bool, checks: &impl Che
     match (own.steadfast, other.steadfast) {
         (true, true) => return Verdict::RefuseLink,
         (true, false) => return Verdict::Keep,
-        // The other side was told to begin anew, because a majority of the stores was lost. Whoever still has records
-        // is joined to it by its operator's hand, never by itself.
+        // The peer was force-bootstrapped after a majority of the stores was lost. A server that still has records joins it
+        // only by operator action.
         (false, true) if own.has_records => return Verdict::RefuseLink,
         (false, true | false) => {}
     }
@@ -55,8 +54,8 @@ pub fn two_logs(own: LogView, other: LogView, may_yield: bool, checks: &impl Che
     if yields && may_yield && checks.enforce(Check::LogYields) { Verdict::Yield } else { Verdict::Keep }
 }
 
-/// How often a server gives up a log without records in the life of its process. Servers that were started as the first
-/// by mistake need one or two; each leaves a folder behind.
+/// How often one process may give up a log without records. Servers that were bootstrapped by mistake need one or two
+/// yields, and each leaves a folder behind.
 pub const YIELDS_MAX: u32 = 3;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What an operator says about evidence, and what of it belongs together.
+//! The attestation settings and their consistency checks.
 
 use zipnet_core::id::Role;
 use zipnet_facts::Variable;
@@ -9,28 +9,28 @@ use super::reader::Reader;
 use super::value::parse_key;
 use crate::attestation::{Attestation, Shows};
 
-/// What the driver supplies: a node does not start without it.
+/// What the caller must supply before the node can start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wanted {
     /// `ZIPNET_ATTESTATION=tdx`: quotes of the platform that this node runs on.
     pub quotes: bool,
-    /// What evidence is judged by; `None`: nobody is asked for it.
+    /// The inputs of the verifier; `None`: no evidence is required.
     pub gate: Option<GateFiles>,
 }
 
-/// What a gate is made of.
+/// The inputs of a gate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GateFiles {
     /// `ZIPNET_MANIFEST`: the file of a signed release manifest.
     pub manifest: String,
-    /// `ZIPNET_RELEASE_KEY`: who must have signed it.
+    /// `ZIPNET_RELEASE_KEY`: the key that must have signed it.
     pub release_key: [u8; 32],
     /// `ZIPNET_COLLATERAL`: the folder of collateral.
     pub collateral: String,
 }
 
 impl Reader<'_> {
-    /// What is shown, as far as that takes no platform, and what else is wanted.
+    /// Reads the attestation settings: the part that needs no platform, and what remains to be supplied.
     pub(super) fn attestation(&mut self) -> (Attestation, Wanted) {
         let (mut attestation, mut wanted) = (Attestation::default(), Wanted::default());
         match self.text(ATTESTATION) {
@@ -57,13 +57,13 @@ impl Reader<'_> {
         (attestation, wanted)
     }
 
-    /// Whoever sets one of these wants to ask for evidence, and would not notice that nobody is asked without the others.
+    /// These only work together. With one missing, the operator would not notice that no evidence is required.
     fn complete(&mut self, gates_clients: bool) {
         let needed = [MANIFEST, RELEASE_KEY, COLLATERAL];
         let is_set = |variable: &&'static str| self.text(variable).is_some();
         let set = needed.into_iter().find(is_set).or(gates_clients.then_some(GATED_CLIENTS));
         let Some(variable) = set else { return };
-        // A server that asks for what it may not have itself is usually a mistake.
+        // Requiring evidence without configuring the server's own attestation is usually a mistake.
         let own = (self.role == Role::Server).then_some(ATTESTATION);
         let missing = needed.into_iter().chain(own).filter(|needed| !is_set(needed));
         let missing =

@@ -1,4 +1,4 @@
-//! What is wrong with a configuration, or hardly works, as the sentences that operators read.
+//! Configuration errors and warnings, with their messages.
 
 use core::fmt;
 use core::time::Duration;
@@ -10,10 +10,10 @@ use zipnet_facts::{VARIABLES, Variable};
 use super::plain::{is_harmless, is_path, is_plain_name};
 use crate::transport::Address;
 
-/// Times below it are warned about.
+/// Shorter durations cause a warning.
 pub(super) const TIME_USUAL: Duration = Duration::from_millis(50);
 
-/// Something that works but that an operator should know. Its text is the sentence that operators read.
+/// A setting that works, but that the operator should know about.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names of the fields say what they are")]
 pub enum Warning {
@@ -28,7 +28,7 @@ pub enum Warning {
     },
     /// Any aggregator will do.
     AnyAggregator,
-    /// An aggregator is told of no server.
+    /// An aggregator has no configured server.
     NobodyToBelieve,
     /// A client pins no server.
     NoPins,
@@ -52,7 +52,7 @@ pub enum Warning {
     NewLog,
     /// A name or secret that can be written in two ways which look the same.
     NotAscii { variable: &'static str },
-    /// A node is told to start from itself.
+    /// A node lists itself as a bootstrap peer.
     OwnBootstrap,
     /// Rounds are given up sooner than the next one is opened.
     PeriodAboveDeadline {
@@ -61,7 +61,7 @@ pub enum Warning {
         /// `ZIPNET_ROUND_DEADLINE`.
         deadline: Duration,
     },
-    /// A time that is too short for messages to go there and back.
+    /// A duration that is too short for a round trip.
     ShortTime { variable: &'static str, time: Duration },
     /// More servers are asked for than there can be.
     FloorTooHigh {
@@ -170,7 +170,7 @@ impl fmt::Display for Warning {
 pub enum ConfigError {
     /// A required variable is not set.
     Missing { variable: &'static str, role: Role },
-    /// A variable that means nothing without another one.
+    /// A variable that has no effect without another one.
     Incomplete {
         variable: &'static str,
         /// What is not set.
@@ -193,12 +193,12 @@ pub enum ConfigError {
     },
     /// The committee secret belongs to servers only.
     SecretForOtherRole { variable: &'static str, role: Role },
-    /// A variable that is no text.
+    /// A variable that is not valid Unicode.
     NoText {
         /// Its name, as far as that is one.
         variable: String,
     },
-    /// A name or secret that does not look like what it is.
+    /// A name or secret that contains invisible or misleading characters.
     Hidden { variable: &'static str },
     /// A message does not fit into a slot.
     MessageTooLong {
@@ -219,7 +219,7 @@ pub enum ConfigError {
         file: &'static str,
         /// What it was set to.
         path: String,
-        /// What the file system said.
+        /// The I/O error.
         why: String,
     },
 }
@@ -313,7 +313,7 @@ const fn role_with_article(role: Role) -> &'static str {
     }
 }
 
-/// How many letters must be put, dropped or replaced to make one text out of the other.
+/// The Levenshtein distance between two texts.
 fn distance(a: &str, b: &str) -> usize {
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, left) in a.bytes().enumerate() {

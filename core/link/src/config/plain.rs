@@ -1,13 +1,12 @@
-//! Which texts are what they look like, and may be repeated: a secret can stand wherever something else belongs.
+//! Checks for text that is ambiguous or unsafe to echo. A secret may have been pasted into any value.
 
 use zipnet_facts::VARIABLES;
 
-/// Whether a character does something else than stand there: it cannot be seen, or changes what others look like.
+/// Whether a character is invisible or changes how its neighbours are displayed.
 #[must_use]
 pub fn is_hidden(c: char) -> bool {
     c.is_control()
-        // Soft hyphens and fillers, line and paragraph separators, what turns the direction of writing, and what has no
-        // width.
+        // Soft hyphens and fillers, line and paragraph separators, bidirectional controls and zero-width characters.
         || matches!(
             c,
             '\u{ad}'
@@ -27,15 +26,14 @@ pub fn is_hidden(c: char) -> bool {
         )
 }
 
-/// Whether a text has the form of a variable's name, and no more: it may be repeated without repeating a secret that
-/// stands where a name belongs.
+/// Whether a text has the form of a variable name, so that echoing it cannot leak a misplaced secret.
 #[must_use]
 pub fn is_plain_name(name: &str) -> bool {
     (1..=NAME_LEN_MAX).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_')
 }
 
-/// The longest name of a variable that is repeated.
+/// The longest variable name that is echoed.
 const NAME_LEN_MAX: usize = 40;
 
 const _: () = {
@@ -46,29 +44,29 @@ const _: () = {
     }
 };
 
-/// Whether a value may be repeated: it can be seen, and no other variable slipped into it.
+/// Whether a value is safe to echo: it is printable and contains no other variable.
 #[must_use]
 pub fn is_plain_value(value: &str) -> bool {
     !value.is_empty() && !value.contains("ZIPNET_") && !value.chars().any(is_hidden)
 }
 
-/// Whether a value that is not understood may be repeated: a secret in the wrong place is longer.
+/// Whether an unparsable value is safe to echo. A misplaced secret is longer.
 #[must_use]
 pub fn is_harmless(value: &str) -> bool {
     is_plain_value(value) && value.len() <= VALUE_LEN_MAX
 }
 
-/// The longest value that is repeated where it is not understood.
+/// The longest unparsable value that is echoed.
 const VALUE_LEN_MAX: usize = 32;
 
 const _: () = assert!(VALUE_LEN_MAX < 64, "64 digits are a secret or a peer: neither is repeated");
 
-/// Whether a text may be another one than it looks.
+/// Whether a text may differ from what it looks like.
 pub(super) fn has_hidden(text: &str) -> bool {
     text.trim() != text || text.chars().any(is_hidden)
 }
 
-/// Whether a text is the path of a file, rather than a secret that stands where its file belongs.
+/// Whether a text looks like a path, rather than a secret given in place of its file.
 #[must_use]
 pub fn is_path(text: &str) -> bool {
     ["/", "./", "../"].iter().any(|start| text.starts_with(start)) && is_plain_value(text)

@@ -1,4 +1,4 @@
-//! Reads the values of variables, and collects what is wrong with them.
+//! Parses variables, and collects errors and warnings.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +35,7 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Looks at every name that is set: unknown ones, and those of other roles.
+    /// Checks all names that are set for unknown variables and those of other roles.
     pub(super) fn names(&mut self) {
         for (name, value) in self.env {
             if !name.starts_with("ZIPNET_") || value.is_empty() || is_service_link(name, value) {
@@ -64,7 +64,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// What a variable was set to, or else the value that applies without that, if there is one.
+    /// The value of a variable, or its default.
     pub(super) fn text(&self, variable: &'static str) -> Option<&'a str> {
         let set = self.env.get(variable).map(String::as_str).filter(|value| !value.is_empty());
         set.or_else(|| match Variable::named(variable)?.unset {
@@ -73,7 +73,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Refuses what may be another text than it looks, and warns of what may be written in two ways.
+    /// Rejects misleading text, and warns about text that has more than one encoding.
     pub(super) fn seen(&mut self, variable: &'static str) {
         let Some(text) = self.text(variable) else { return };
         if has_hidden(text) {
@@ -96,7 +96,7 @@ impl<'a> Reader<'a> {
         self.errors.push(ConfigError::Invalid { variable, value, expected });
     }
 
-    /// Texts are stretched for the instance, so that there is no secret without one.
+    /// Text secrets are stretched with the instance as input, so they need an instance.
     pub(super) fn secret(&mut self, instance: Option<&Instance>) -> Option<Arc<NodeSecret>> {
         let chosen = self.is_legacy(SECRET_DERIVATION);
         let text = match self.role {
@@ -267,7 +267,7 @@ impl<'a> Reader<'a> {
     pub(super) fn peers(&mut self, variable: &'static str) -> Vec<PeerAddress> {
         let Some(text) = self.text(variable) else { return Vec::new() };
         let mut peers = Vec::new();
-        // What a shell makes of "$A,$B,$C" with unset variables. One comma at the end is a habit.
+        // Unset shell variables in "$A,$B,$C" leave empty entries. A single trailing comma is allowed.
         let items = || text.trim_end().strip_suffix(',').unwrap_or(text).split(',').map(str::trim);
         if items().all(str::is_empty) && variable != BOOTSTRAP {
             self.refuse(variable, "at least one peer id, or leave it unset".to_owned());

@@ -9,7 +9,7 @@ use crate::transport::{ADDRESS_LEN_MAX, Address};
 /// A peer, and where it is reached if that was said.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerAddress {
-    /// Who must answer.
+    /// The expected peer.
     pub peer: PeerId,
     /// `None`: from the saved address book, then by local discovery.
     pub address: Option<Address>,
@@ -37,7 +37,7 @@ pub fn parse_peer(text: &str) -> Option<PeerId> {
     parse_key(text).map(PeerId)
 }
 
-/// The same for a key that is no peer's.
+/// Like [`parse_peer`], for other keys.
 pub(super) fn parse_key(text: &str) -> Option<[u8; 32]> {
     if text.len() != 64 {
         return None;
@@ -55,7 +55,7 @@ pub(super) fn parse_key(text: &str) -> Option<[u8; 32]> {
 /// Reads the `peer=` value that a node prints at its start, or a bare peer id.
 ///
 /// # Errors
-/// With the sentence that says what to write.
+/// A message that describes the expected syntax.
 pub fn parse_peer_address(text: &str) -> Result<PeerAddress, String> {
     let text = text.strip_prefix("peer=").unwrap_or(text);
     let (peer, address) = match text.split_once('@') {

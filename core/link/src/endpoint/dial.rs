@@ -1,4 +1,4 @@
-//! When an address is dialled: never twice at once, and ever more rarely where nobody answers.
+//! Dial scheduling: one dial per address at a time, with exponential backoff.
 
 use std::time::Duration;
 
@@ -8,37 +8,37 @@ use zipnet_core::time::Time;
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
 /// The longest wait between two dials.
 pub const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// So many doublings lead beyond the longest wait.
+/// Enough doublings to exceed [`BACKOFF_MAX`].
 const DOUBLINGS_MAX: u32 = 8;
 
 const _: () = assert!(BACKOFF_MIN.as_millis() << DOUBLINGS_MAX > BACKOFF_MAX.as_millis());
 
-/// Dials of one address.
+/// The dial state of one address.
 #[derive(Debug, Default)]
 pub(super) struct Dial {
     is_running: bool,
-    /// In a row.
+    /// Consecutive failures.
     failures: u32,
-    /// Not before.
+    /// The earliest time of the next dial.
     pub(super) next: Time,
 }
 
 impl Dial {
-    /// Whether to dial now. If so, [`Self::answered`] or [`Self::failed`] says what came of it.
+    /// Whether to dial now. If so, the caller reports the result with [`Self::answered`] or [`Self::failed`].
     pub(super) fn begin(&mut self, now: Time) -> bool {
         let begins = !self.is_running && self.next <= now;
         self.is_running |= begins;
         begins
     }
 
-    /// Somebody answered who belongs there.
+    /// Records that an expected peer answered.
     pub(super) fn answered(&mut self, now: Time) {
         self.end();
         self.failures = 0;
         self.next = now.after(BACKOFF_MIN);
     }
 
-    /// Nobody did. Returns how often that was so, in a row.
+    /// Records a failure and returns the number of consecutive failures.
     pub(super) fn failed(&mut self, now: Time, jitter: Duration) -> u32 {
         self.end();
         self.failures = self.failures.saturating_add(1);
@@ -53,12 +53,11 @@ impl Dial {
         self.is_running = false;
     }
 
-    /// Whether nobody answered the last time.
     pub(super) const fn is_in_vain(&self) -> bool {
         self.failures > 0
     }
 
-    /// Whether something would be lost if it were forgotten.
+    /// Whether a dial or a backoff is in progress, so that this state must be kept.
     pub(super) fn matters(&self, now: Time) -> bool {
         self.is_running || self.next > now
     }

@@ -1,4 +1,4 @@
-//! What this node shows of its platform, and what it makes of what others show.
+//! Attestation at the endpoint: producing this node's quotes and verifying those of its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -27,74 +27,72 @@ use crate::event::Event;
 use crate::frame::Refusal;
 use crate::host::{Files, Host, with_files};
 
-/// How long a node that starts waits for its first quote before it talks to anybody. Platforms take about a second.
+/// How long startup waits for the first quote before connecting to peers. Platforms take about a second.
 const FIRST_QUOTE: Duration = Duration::from_secs(3);
-/// How long a quote may take afterwards.
+/// The timeout for later quotes.
 const QUOTE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a quote is shown until the next one is taken: a host may have been updated.
+/// How often the quote is renewed, since the host may have been updated.
 const QUOTE_REFRESH: Duration = Duration::from_secs(60 * 60);
-/// When a quote that could not be had is asked for again.
+/// The delay before a failed quote request is retried.
 const QUOTE_RETRY: Duration = Duration::from_secs(10);
-/// So many seconds before evidence is refused, its end is announced: two weeks.
+/// How many seconds before its expiry evidence triggers a warning: two weeks.
 const ANNOUNCED: u64 = 14 * 24 * 60 * 60;
-/// When collateral comes into force that is published early: nobody says.
+/// Stands in for the unknown date on which early collateral takes effect.
 const IN_FORCE_SOME_DAY: u64 = u64::MAX;
-/// So many peers stand in the status page with the reason why their evidence was refused.
+/// How many rejected peers the status page lists.
 const REJECTED_MAX: usize = 64;
-/// For how long.
+/// How long a rejection stays listed.
 const REJECTED_NOTED: Duration = Duration::from_secs(60);
 
 const _: () = assert!(ANNOUNCED >= 7 * 24 * 60 * 60, "operators have a week");
 
-/// Everything that a node has to do with evidence.
+/// The attestation state of a node.
 #[derive(Debug)]
 pub(super) struct Attesting {
-    /// Drawn with the process, if it has a platform.
+    /// Generated at startup, if the node has a platform.
     boot: Option<BootKey>,
-    /// The newest one that the platform has made.
+    /// The platform's newest quote.
     quote: Option<Arc<[u8]>>,
-    /// When.
     quoted_at: Time,
     quoting: bool,
-    /// When the next one is taken.
+    /// When to request the next quote.
     quote_at: Time,
     pub(super) queue: VerificationQueue,
-    /// The gate is at work.
+    /// Whether a verification is running.
     judging: bool,
-    /// Rises with each gate: what the last one says is not believed.
+    /// Counts gate replacements, so that results from an earlier gate are discarded.
     gates: u64,
-    /// How far manifests and collateral have come.
+    /// The newest manifest and collateral versions seen.
     seen: Edition,
     kept: Written<Edition>,
-    /// What this node's own gate says of its own quote.
+    /// The result of verifying this node's own quote.
     own: Option<Result<Clearance, Rejection>>,
-    /// Whose evidence was refused, why, and when.
+    /// Servers whose evidence was rejected, with reason and time.
     rejected: BTreeMap<PeerId, (Rejection, Time)>,
-    /// Ends that were announced, by time and reason.
+    /// Expiries that have been warned about, by time and reason.
     announced: BTreeSet<(u64, &'static str)>,
-    /// What is to be said of evidence that will soon be refused.
+    /// Current warnings about evidence that expires soon.
     ending: Vec<String>,
-    /// Of how many nodes, by reason.
+    /// The number of nodes affected, by reason.
     ending_nodes: BTreeMap<&'static str, u64>,
-    /// Why the platform made no quote the last time.
+    /// Why the last quote request failed.
     no_quote: Option<String>,
 }
 
-/// What comes back from where nobody waits for it.
+/// The result of a background attestation task.
 #[expect(clippy::large_enum_variant, reason = "each is moved once, through the queue of the loop")]
 #[derive(Debug)]
 pub(super) enum News {
-    /// The platform has made a quote, or not.
+    /// A quote request finished.
     Quoted(Result<Vec<u8>, String>),
-    /// A gate has judged.
+    /// A verification finished.
     Judged { subject: Subject, question: Question, gates: u64, result: Result<Judged, Rejection> },
-    /// How far manifests and collateral have come is on disk, or not.
+    /// A write of the edition file finished.
     Kept(io::Result<()>),
 }
 
 impl Attesting {
-    /// Draws a boot key and takes the first quote, as far as this node shows anything; looks whether its gate is older than
-    /// the one before.
+    /// Checks the gate against rollback, then generates a boot key and requests the first quote if the node has a platform.
     pub(super) async fn start<H: Host>(host: &H, config: &Config, own: &Own) -> Result<Self, Exit> {
         let checks = host.checks();
         let failed = |reason: String| Exit { code: ExitCode::Config, reason: format!("failed to {reason}") };
@@ -144,7 +142,7 @@ impl Attesting {
         Ok(attesting)
     }
 
-    /// The platform has made a quote, or not. The last one stays in use until there is another.
+    /// Handles the result of a quote request. After a failure the previous quote stays in use.
     fn quoted<H: Host>(&mut self, host: &H, quote: Result<Vec<u8>, String>) {
         self.quoting = false;
         let wait = match quote {
@@ -172,36 +170,36 @@ impl Attesting {
 }
 
 impl Attesting {
-    /// The key that this process was born with, if it has a platform.
+    /// The boot key of this process, if it has a platform.
     pub(super) const fn boot(&self) -> Option<&BootKey> {
         self.boot.as_ref()
     }
 
-    /// The quote, if it was made at this moment or later.
+    /// The quote, unless it is older than `at`.
     pub(super) fn quote_since(&self, at: Time) -> Option<&[u8]> {
         self.quote.as_deref().filter(|_| self.quoted_at >= at)
     }
 
-    /// What an operator should know for as long as it lasts.
+    /// The warnings that currently apply.
     pub(super) fn matters(&self) -> impl Iterator<Item = &String> {
         self.no_quote.iter().chain(&self.ending)
     }
 }
 
-/// What an operator reads whose program does not do what it was told. Nobody may believe that evidence is asked for while it
-/// is not.
+/// The error for attestation settings that this build cannot honour. Ignoring them would let the operator assume that
+/// evidence is verified.
 const NOT_SUPPLIED: &str =
     "attest: this program is configured to present or verify quotes, but does not support attestation";
 
-/// What an operator reads whose server asks for what it may not have itself.
+/// The error for a server that requires evidence but leaves its own attestation unconfigured.
 const NOT_SAID: &str = "attest: this server requires evidence from other nodes, but its own attestation is \
      not configured; set ZIPNET_ATTESTATION to tdx or none";
 
-/// What an operator reads who has switched attestation off.
+/// The warning for attestation that is switched off.
 pub(super) const NOTHING_SHOWN: &str = "attestation none: this node presents no attestation evidence, and \
      committees that require it refuse this node";
 
-/// Has the platform make a quote, for as long as that may take.
+/// Requests a quote from the platform, with a timeout.
 async fn quote<H: Host>(
     platform: &dyn Platform,
     data: [u8; 64],
@@ -217,7 +215,7 @@ async fn quote<H: Host>(
     }
 }
 
-/// How far manifests and collateral had come when an earlier process ended.
+/// Loads the manifest and collateral versions that an earlier process saved.
 async fn load<H: Host>(host: &H) -> Edition {
     let read = with_files::<H::Runtime, _, _>(host.files(), |files| files.read(edition::FILE)).await;
     let damaged = || io::Error::new(io::ErrorKind::InvalidData, "it is damaged");
@@ -236,20 +234,19 @@ async fn load<H: Host>(host: &H) -> Edition {
 }
 
 impl<H: Host> Endpoint<H> {
-    /// By which verdicts end, in seconds since 1970: a clock that is set back is not believed further than to the newest signed
-    /// date.
+    /// The Unix time for expiry checks. It is never before the newest signed date, which bounds a clock rollback.
     pub(super) fn wall(&self) -> u64 {
         self.host.wall_clock().max(self.attesting.seen.newest)
     }
 
-    /// What this node shows on a connection.
+    /// This node's evidence for a connection.
     pub(super) fn evidence(&self, exporter: &[u8; 32], peer: &PeerId) -> Option<Vec<u8>> {
         let boot = self.attesting.boot.as_ref()?;
         let own = Prover { exporter, role: self.own.role, peer: &self.own.peer, verifier: peer };
         Some(boot.evidence(&own, self.attesting.quote.as_deref().unwrap_or_default()).encode())
     }
 
-    /// Looks at what a peer has shown, and has it judged if it is asked for.
+    /// Checks a peer's evidence and queues its quote for verification, if evidence is required.
     pub(super) fn examine(
         &mut self,
         driver: &mut dyn Driver<H>,
@@ -284,13 +281,13 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// Has the gate judge whoever's turn it is, away from the loop.
+    /// Starts the next queued verification on a blocking thread.
     pub(super) fn judge_next(&mut self) {
         let Some(gate) = self.config.attestation.gate.clone() else { return };
         while !self.attesting.judging
             && let Some(subject) = self.attesting.queue.call()
         {
-            // Whoever has gone needs no verdict.
+            // Skip subjects that are gone.
             let Some(question) = self.question(subject) else { continue };
             self.attesting.judging = true;
             let clock = Clock { now: self.host.wall_clock(), floor: self.attesting.seen.newest };
@@ -382,7 +379,7 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// What a peer has shown will not do, or will not do any more.
+    /// Refuses a peer whose evidence is invalid or has expired.
     fn reject(
         &mut self,
         driver: &mut dyn Driver<H>,
@@ -403,7 +400,7 @@ impl<H: Host> Endpoint<H> {
         self.refuse(driver, id, peer, Refusal::Attestation);
     }
 
-    /// Judges by another manifest or other collateral from now on, and whoever is linked anew.
+    /// Switches to another manifest or other collateral, and verifies all admitted peers again.
     pub(super) fn judge_by(&mut self, driver: &dyn Driver<H>, gate: Arc<dyn Gate>) -> Result<(), NotTaken> {
         if self.config.attestation.gate.is_none() {
             return Err(NotTaken::NoGate);
@@ -428,7 +425,7 @@ impl<H: Host> Endpoint<H> {
         Ok(())
     }
 
-    /// Takes quotes in time, parts from whose verdict has ended, and says so before.
+    /// Renews the quote when due, disconnects peers whose evidence has expired, and warns of upcoming expiries.
     pub(super) fn review_evidence(&mut self, driver: &mut dyn Driver<H>, now: Time) {
         self.take_quote(now);
         if self.config.attestation.gate.is_none() {
@@ -473,7 +470,7 @@ impl<H: Host> Endpoint<H> {
             .map(|(peer, _, clearance)| (peer, clearance))
     }
 
-    /// What came of the evidence of this node, if it judges its own, and of servers.
+    /// The verification results for servers, and for this node if it verifies its own quote.
     pub(super) fn evidence_seen(&self) -> Vec<(PeerId, Result<Clearance, Rejection>)> {
         let own = self.attesting.own.iter().map(|own| (self.own.peer, own.clone()));
         let cleared = self.cleared().map(|(peer, clearance)| (peer, Ok(clearance.clone())));
@@ -490,7 +487,7 @@ impl<H: Host> Endpoint<H> {
         })
     }
 
-    /// Says once for each end when evidence that is admitted today will be refused, and why.
+    /// Warns once per expiry time and reason about evidence that is valid now but will be rejected.
     fn announce_ends(&mut self, wall: u64) {
         let own =
             self.attesting.own.iter().flatten().map(|clearance| (self.own.peer, self.own.role, clearance));
@@ -526,7 +523,7 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// Keeps how far manifests and collateral have come. One write at a time, away from the loop.
+    /// Saves changed manifest and collateral versions, one background write at a time.
     fn keep_edition(&mut self) {
         if !self.attesting.kept.begin(&self.attesting.seen) {
             return;
@@ -537,11 +534,11 @@ impl<H: Host> Endpoint<H> {
     }
 }
 
-/// Whose evidence will be refused at one time and for one reason.
+/// The nodes whose evidence expires at the same time for the same reason.
 #[derive(Debug)]
 struct Ending<'a> {
     named: Vec<String>,
-    /// Counted, and not named.
+    /// Clients are counted, never named.
     clients: u64,
     why: &'a Rejection,
 }
@@ -561,7 +558,7 @@ impl<'a> Ending<'a> {
     }
 }
 
-/// Says when the evidence of these nodes will be refused, and why.
+/// The warning text for an upcoming expiry.
 fn announcement(nodes: &Ending<'_>, at: u64, now: u64) -> String {
     let clients = match nodes.clients {
         0 => None,
@@ -570,7 +567,7 @@ fn announcement(nodes: &Ending<'_>, at: u64, now: u64) -> String {
     };
     let names = nodes.named.iter().cloned().chain(clients).collect::<Vec<_>>().join(", ");
     let why = if nodes.named.is_empty() {
-        // The rest may name the machine, and nobody should be able to tell a client by that.
+        // The other fields may name the machine, which could identify a client.
         format!("{}; remedy: {}", nodes.why.reason, nodes.why.remedy)
     } else {
         nodes.why.to_string()

@@ -32,7 +32,7 @@ pub(super) enum LoopEvent<N> {
     Done(Done),
     /// A write of the address book finished.
     AddressesSaved(io::Result<()>),
-    /// A quote or a verdict is ready.
+    /// A background attestation task finished.
     Evidence(News),
     /// The driver's [`Mailbox`] has one more event.
     Mail,
@@ -79,25 +79,25 @@ impl<H: Host, E> Clone for Mailbox<H, E> {
     }
 }
 
-/// Two queues: what this node began comes before what others want of it.
+/// Two queues: the results of this node's own tasks take priority over input from peers.
 #[derive(Debug)]
 pub(super) struct Inbox<N> {
     pub(super) sender: mpsc::UnboundedSender<LoopEvent<N>>,
     queue: mpsc::UnboundedReceiver<LoopEvent<N>>,
-    /// For what comes from other nodes. Bounded, so that a peer that floods waits for its turn.
+    /// Input from peers. Bounded, to apply backpressure to a flooding peer.
     pub(super) arrivals: mpsc::Sender<LoopEvent<N>>,
     arrived: mpsc::Receiver<LoopEvent<N>>,
 }
 
 impl<N> Inbox<N> {
-    /// `arrivals_max` arrivals may wait for the loop, besides one of each connection.
+    /// Buffers `arrivals_max` arrivals, plus one per connection.
     pub(super) fn new(arrivals_max: usize) -> Self {
         let (sender, queue) = mpsc::unbounded();
         let (arrivals, arrived) = mpsc::channel(arrivals_max);
         Self { sender, queue, arrivals, arrived }
     }
 
-    /// The next thing that this node began itself.
+    /// The next result of this node's own tasks.
     pub(super) async fn next_own(&mut self) -> LoopEvent<N> {
         self.queue.next().await.expect("the inbox holds a sender of its queue")
     }

@@ -1,4 +1,4 @@
-//! Addresses that outlive their entries in the address book, and this process.
+//! Peer addresses that are kept beyond the expiry of their entries, and across restarts.
 
 use std::collections::BTreeMap;
 
@@ -11,17 +11,16 @@ use crate::transport::Address;
 /// How many addresses are kept after their entries have expired.
 const SEEN_MAX: usize = 16;
 
-/// Where others are, across restarts.
 #[derive(Debug, Default)]
 pub(super) struct Remembered {
-    /// Where they were, as an earlier process knew. They are dialled, and nothing else follows.
+    /// Addresses saved by an earlier process. They are dialled, but imply no trust.
     pub(super) known: BTreeMap<PeerId, Address>,
-    /// Where they were last in the address book. Entries expire during a long outage, and whom the operator
-    /// named may be gone by then.
+    /// The last addresses seen in the address book. Entries expire during a long outage, and the bootstrap peers may be
+    /// gone by then.
     seen: Vec<Sighting>,
-    /// What the next process will know.
+    /// The addresses saved for the next process.
     pub(super) file: Written<BTreeMap<PeerId, Address>>,
-    /// When to look whether that has changed.
+    /// When to check whether the file needs an update.
     pub(super) look_at: Time,
 }
 
@@ -32,7 +31,7 @@ impl Remembered {
         Self { known, ..remembered }
     }
 
-    /// The address book holds these. Hearsay takes neither the room nor the address of a peer that this node has met.
+    /// Records the address book's current entries. A peer known only from gossip never evicts one that has been linked.
     pub(super) fn see(&mut self, listed: &BTreeMap<PeerId, Address>, is_linked: impl Fn(&PeerId) -> bool) {
         for (peer, address) in listed {
             let met = is_linked(peer) || self.seen.iter().any(|seen| seen.peer == *peer && seen.met);
@@ -48,12 +47,12 @@ impl Remembered {
     }
 }
 
-/// Where a peer was.
+/// The last known address of a peer.
 #[derive(Debug)]
 struct Sighting {
     peer: PeerId,
     address: Address,
-    /// This node has been linked with it.
+    /// Whether this node has been linked with the peer.
     met: bool,
 }
 

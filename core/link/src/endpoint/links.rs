@@ -1,7 +1,7 @@
-//! The connections of one node: which of them are links.
+//! The connection table of a node.
 //!
-//! A connection becomes a *link* once both ends use it: each has accepted the other's hello, decided that this is the
-//! connection for the peer ([`crate::admit::Duplicates`]), and said so with a welcome. There is at most one link per peer.
+//! A connection becomes a *link* once each end has accepted the other's hello, chosen this connection for the peer
+//! ([`crate::admit::Duplicates`]), and sent a welcome. There is at most one link per peer.
 
 use core::mem;
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use crate::frame::{Farewell, Frame, Hello, Stage};
 use crate::limits::ConnectionLimits;
 use crate::transport::{Channel, Connection};
 
-/// How long the hellos of a connection may take.
+/// The time limit for the exchange of hellos.
 pub(super) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One connection.
@@ -29,17 +29,17 @@ pub struct Entry<N> {
     /// The other end.
     pub peer: PeerId,
     pub(super) opened: Time,
-    /// The log of this end as its hello named it.
+    /// The log that this node named in its hello.
     pub said: Option<LogId>,
     pub(super) farewell: Option<Farewell>,
-    /// What the peer has shown an aggregator, for those with whom it shares pads.
+    /// The quote that the peer sent to an aggregator, to be relayed to the nodes that share pads with it.
     pub quote: Option<Arc<[u8]>>,
     progress: Progress,
-    /// The other end uses this connection, as it has said.
+    /// Whether the peer's welcome has arrived.
     welcomed: bool,
 }
 
-/// What there is of a connection at each [`Stage`].
+/// The data that a connection holds at each [`Stage`].
 #[derive(Debug)]
 enum Progress {
     Fresh,
@@ -51,7 +51,7 @@ enum Progress {
 }
 
 impl<N> Entry<N> {
-    /// How far this connection is.
+    /// The progress of the handshake.
     pub const fn stage(&self) -> Stage {
         match self.progress {
             Progress::Fresh => Stage::Fresh,
@@ -63,12 +63,11 @@ impl<N> Entry<N> {
         }
     }
 
-    /// The other end's hello, once this end has accepted it.
+    /// The peer's hello, once this node has accepted it.
     pub(super) fn hello(&self) -> Option<&Hello> {
         self.admitted().map(Admitted::hello)
     }
 
-    /// The proof that it did.
     pub(super) const fn admitted(&self) -> Option<&Admitted> {
         match &self.progress {
             Progress::Fresh | Progress::Examined(..) | Progress::Refused => None,
@@ -78,7 +77,7 @@ impl<N> Entry<N> {
         }
     }
 
-    /// What the other end has shown of its platform, as it is judged.
+    /// The peer's quote and the report data that it must match.
     pub(super) fn question(&self) -> Option<&Question> {
         match &self.progress {
             Progress::Examined(_, question) => Some(question),
@@ -86,7 +85,7 @@ impl<N> Entry<N> {
         }
     }
 
-    /// What the other end says that it is, once that was heard.
+    /// The role that the peer claims, once its hello has been validated.
     pub fn role(&self) -> Option<Role> {
         match &self.progress {
             Progress::Examined(heard, _) => Some(heard.hello().role),
@@ -94,12 +93,12 @@ impl<N> Entry<N> {
         }
     }
 
-    /// What the other end has shown is to be judged.
+    /// Holds the hello until the peer's evidence is verified.
     pub(super) fn examine(&mut self, heard: Heard, question: Question) {
         self.progress = Progress::Examined(heard, question);
     }
 
-    /// It was judged. Returns the hello that has waited for that; a connection that was admitted before keeps the verdict.
+    /// Records verified evidence. Returns the hello that was waiting for it, or renews an earlier admission.
     pub(super) fn judged(&mut self, judged: Judged) -> Option<(Heard, Judged)> {
         match mem::replace(&mut self.progress, Progress::Fresh) {
             Progress::Examined(heard, _) => return Some((heard, judged)),
@@ -113,17 +112,17 @@ impl<N> Entry<N> {
         None
     }
 
-    /// This end does not want to talk, has said so, and waits for the other end's word.
+    /// Records that this node has sent a refusal and waits for the peer's answer.
     pub(super) fn refuse(&mut self) {
         self.progress = Progress::Refused;
     }
 
-    /// This end would talk.
+    /// Records that this node accepts the peer.
     pub(super) fn admit(&mut self, admitted: Admitted) {
         self.progress = Progress::Waiting(admitted);
     }
 
-    /// This end uses the connection for the peer from now on.
+    /// Chooses this connection for the peer.
     pub(super) fn take_up(&mut self) {
         self.progress = match mem::replace(&mut self.progress, Progress::Fresh) {
             Progress::Waiting(admitted) if self.welcomed => Progress::Linked(admitted),
@@ -132,7 +131,7 @@ impl<N> Entry<N> {
         };
     }
 
-    /// The other end does.
+    /// Records that the peer has chosen this connection.
     pub(super) fn welcome(&mut self) {
         self.welcomed = true;
         self.progress = match mem::replace(&mut self.progress, Progress::Fresh) {
@@ -151,7 +150,7 @@ pub struct Linked<'a, N> {
     pub hello: &'a Hello,
 }
 
-/// A link that is gone.
+/// A closed link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gone {
     /// The other end.
@@ -169,7 +168,7 @@ pub struct Gone {
 pub struct Links<N> {
     entries: BTreeMap<ConnectionId, Entry<N>>,
     links: BTreeMap<PeerId, ConnectionId>,
-    /// Of the connections that others opened.
+    /// Counts inbound connections only.
     pub(super) limits: ConnectionLimits,
     last: u64,
 }
@@ -179,20 +178,20 @@ impl<N: Connection> Links<N> {
         Self { entries: BTreeMap::new(), links: BTreeMap::new(), limits, last: 0 }
     }
 
-    /// What holds between any two happenings.
+    /// Asserts the invariants that hold between loop events.
     pub(super) fn check(&self) {
         assert!(self.links.len() <= self.entries.len(), "a link has no connection");
         let newest = self.entries.last_key_value().map_or(0, |(id, _)| id.0);
         assert!(newest <= self.last, "a number will be given twice");
     }
 
-    /// The number of the next connection.
+    /// Allocates a connection id.
     pub(super) fn number(&mut self) -> ConnectionId {
         self.last = self.last.checked_add(1).expect("64 bits of connections do not run out");
         ConnectionId(self.last)
     }
 
-    /// Takes a connection that was just opened.
+    /// Adds a newly opened connection.
     pub(super) fn add(&mut self, now: Time, id: ConnectionId, connection: N, said: Option<LogId>) {
         let peer = connection.peer();
         self.entries.insert(
@@ -230,7 +229,7 @@ impl<N: Connection> Links<N> {
         self.links.contains_key(peer)
     }
 
-    /// Whether any connection with this peer exists, be it a link or not yet.
+    /// Whether any connection with this peer exists, linked or not.
     pub fn is_connected(&self, peer: &PeerId) -> bool {
         self.entries.values().any(|entry| entry.peer == *peer)
     }
@@ -273,13 +272,13 @@ impl<N: Connection> Links<N> {
         self.entries.iter().map(|(id, entry)| (*id, entry))
     }
 
-    /// Connections whose hellos take too long.
+    /// Connections that have exceeded [`HELLO_TIMEOUT`].
     pub(super) fn overdue(&self, now: Time) -> Vec<ConnectionId> {
         let overdue = |entry: &Entry<N>| entry.hello().is_none() && entry.opened.after(HELLO_TIMEOUT) <= now;
         self.entries.iter().filter(|(_, entry)| overdue(entry)).map(|(id, _)| *id).collect()
     }
 
-    /// Makes a connection the link of its peer if both ends use it. Says who it is, and what.
+    /// Makes a connection the link of its peer if both ends have chosen it. Returns the peer and role of a new link.
     pub(super) fn establish(&mut self, id: ConnectionId) -> Option<(PeerId, Role)> {
         let entry = self.entries.get(&id)?;
         let Progress::Linked(admitted) = &entry.progress else { return None };
@@ -288,7 +287,7 @@ impl<N: Connection> Links<N> {
         (self.links.insert(peer, id) != Some(id)).then_some((peer, role))
     }
 
-    /// Closes and forgets a connection. Says whose link it was, if it was one.
+    /// Closes and removes a connection. Returns the link, if it was one.
     pub(super) fn close(&mut self, id: ConnectionId, farewell: Option<Farewell>) -> Option<Gone> {
         if let Some(reason) = farewell {
             self.send(id, &Frame::Goodbye { reason });
@@ -312,7 +311,8 @@ impl<N: Connection> Links<N> {
         }
     }
 
-    /// Sends a frame on a connection. One that is gone or full says so through its reader, or repeats itself.
+    /// Sends a frame on a connection. Errors are ignored: the reader task reports a closed connection, and dropped frames
+    /// are resent.
     pub fn send(&self, id: ConnectionId, frame: &Frame) {
         if let Some(entry) = self.entries.get(&id) {
             entry.connection.send(Channel::Control, frame.encode().into()).unwrap_or_default();
@@ -324,7 +324,7 @@ impl<N: Connection> Links<N> {
         self.send_to(peer, Channel::Control, frame.encode().into());
     }
 
-    /// Sends a message to a linked peer; what is lost is repeated by whoever wanted it sent.
+    /// Sends a message to a linked peer. Delivery is best effort: the sender retries.
     pub fn send_to(&self, peer: &PeerId, channel: Channel, message: Bytes) {
         if let Some(entry) = self.link(peer) {
             entry.connection.send(channel, message).unwrap_or_default();

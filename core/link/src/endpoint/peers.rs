@@ -1,4 +1,4 @@
-//! Where the others are: signed entries, gossip, and whom to dial.
+//! Peer discovery: signed address entries, gossip and dialling.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,19 +21,18 @@ use crate::status::CONNECT_TIMEOUT;
 use crate::transport::{ADDRESS_LEN_MAX, Address, Channel, Connection, Link, LinkError};
 use crate::{gossip, remembered};
 
-/// How often the address book is looked at for the next process, at least.
+/// The longest interval between checks for address changes to save.
 const REMEMBER: Duration = Duration::from_secs(2);
 
-/// How many entries are taken over one link in an announce interval: as many as one answer has. Entries of the other end
-/// itself, and of peers that matter, are counted apart, so that strangers do not keep them out.
+/// Entries accepted per link and announce interval: one full answer. The sender's own entry and those of members have a
+/// separate budget, so that unknown peers cannot crowd them out.
 const ENTRIES_MOST: u32 = 64;
-/// The same for strangers' entries, over the link of somebody who is not trusted to tell who there is.
+/// The budget for entries of unknown peers when the sender is not trusted to introduce peers.
 const STRANGERS_MOST: u32 = 16;
 
-/// A number takes at most so much in a frame.
+/// The longest encoding of a number in a frame.
 const NUMBER_BYTES_MAX: usize = 10;
-/// An entry takes at most so much beside its address: peer, instance, signature with its length, role, sequence, and the
-/// length of the address.
+/// The size of an entry without its address: peer, instance, length-prefixed signature, role, sequence and address length.
 const ENTRY_BYTES_MAX: usize = 32 + 32 + 65 + 1 + NUMBER_BYTES_MAX + 3;
 
 const _: () = assert!(ENTRIES_LEN_MAX == 64, "one answer is taken whole");
@@ -60,7 +59,6 @@ impl<H: Host> Endpoint<H> {
         self.named().any(|named| named == *peer)
     }
 
-    /// Whether the operator told this node to start from a peer.
     pub(super) fn is_bootstrap_peer(&self, peer: &PeerId) -> bool {
         self.config.bootstrap.iter().any(|named| named.peer == *peer)
     }
@@ -118,7 +116,7 @@ impl<H: Host> Endpoint<H> {
         self.spread(None, &[entry]);
     }
 
-    /// Gives entries to every linked node but the one that they came from. Clients only ask.
+    /// Forwards entries to every linked peer except their sender. Clients only pull entries.
     pub(super) fn spread(&self, from: Option<PeerId>, entries: &[PeerEntry]) {
         if entries.is_empty() || self.listener.is_none() {
             return;
@@ -147,7 +145,7 @@ impl<H: Host> Endpoint<H> {
             match self.book.receive_from(now, entry.clone(), source) {
                 Ok(()) if self.book.hands_on(&entry.peer) => fresh.push(entry),
                 Ok(()) => learned = true,
-                // Everybody hears of everything more than once.
+                // Duplicates are normal in gossip.
                 Err(EntryRefused::Own | EntryRefused::Stale) => {}
                 Err(reason) => self.rejected("peer-entry", reason.name(), from),
             }
@@ -158,7 +156,7 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// Whether the signature of an entry is worth looking at, by who tells of whom, and how often.
+    /// Filters and rate-limits an entry by sender and subject, before its signature is verified.
     fn admit_entry(
         &mut self,
         driver: &dyn Driver<H>,
@@ -172,7 +170,7 @@ impl<H: Host> Endpoint<H> {
             return Err(EntryRefused::WrongRole.name());
         }
         let matters = own || entry.peer == self.own.peer || self.book.is_precious(&entry.peer);
-        // Servers meet each other; they need nobody's word on who else there is but that of those who belong there.
+        // Servers link with each other directly, so they accept introductions from trusted peers only.
         if !matters && !source.vouches && !driver.accepts_hearsay() {
             return Err("stranger");
         }
@@ -205,19 +203,19 @@ impl<H: Host> Endpoint<H> {
         self.dials.get(address).is_some_and(Dial::is_in_vain)
     }
 
-    /// Where others were when this process began: as the operator says, and as an earlier process knew.
+    /// The addresses known at startup, from the configuration and from an earlier process.
     fn first_places(&self) -> impl Iterator<Item = (PeerId, &Address)> {
         let named = self.bootstrap.iter().filter_map(|named| Some((named.peer, named.address.as_ref()?)));
         named.chain(self.remembered.known.iter().map(|(peer, address)| (*peer, address)))
     }
 
-    /// Where others are said to be, by whomever. Some are in several places.
+    /// All known addresses, from any source. A peer may have several.
     pub fn places(&self) -> impl Iterator<Item = (PeerId, &Address)> {
         let listed = self.book.iter().filter_map(|entry| Some((entry.peer, entry.address.as_ref()?)));
         self.first_places().chain(listed)
     }
 
-    /// Dials whoever this node should be linked with and is not.
+    /// Dials every peer that this node needs and is not connected to.
     pub(super) fn dial(&mut self, driver: &dyn Driver<H>, now: Time) {
         if self.stopping {
             return;
@@ -244,7 +242,7 @@ impl<H: Host> Endpoint<H> {
                 wanted.insert((entry.peer, address.clone()));
             }
         }
-        // What nobody wants to reach is forgotten, or whoever announces ever other addresses fills the memory.
+        // Drop unused dial state, or a peer that keeps announcing new addresses would exhaust memory.
         let listed = |address: &Address| wanted.iter().any(|(_, wanted)| wanted == address);
         self.dials.retain(|address, dial| dial.matters(now) || listed(address));
         for (peer, address) in wanted {
@@ -271,15 +269,15 @@ impl<H: Host> Endpoint<H> {
     ) {
         let now = self.host.now();
         let expected = self.sought_at(&address).next();
-        // Somebody else at the address of a peer is nobody: the key is the peer.
+        // A peer is identified by its key, so another key at its address counts as a failed dial.
         let result = match result {
             Ok(connection) if !self.belongs(&address, connection.peer()) => {
                 self.rejected("link", "other-peer", connection.peer());
                 connection.close(0);
                 Err(LinkError::Unreachable)
             }
-            // A new node has the address of the one who is sought, and is linked already: a second connection would take the
-            // place of the first, again and again.
+            // An already linked node has taken over the expected peer's address. A second connection would replace its
+            // first one on every retry.
             Ok(connection) if expected.is_some() && self.links.is_linked(&connection.peer()) => {
                 connection.close(0);
                 Err(LinkError::Unreachable)
@@ -302,12 +300,12 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// Whether an address is said to be a peer's, by the operator or by the peer's own signed entry.
+    /// Whether the configuration or the peer's signed entry lists the peer at this address.
     fn belongs(&self, address: &Address, peer: PeerId) -> bool {
         self.peers_at(address).any(|listed| listed == peer)
     }
 
-    /// The peers that are said to be at an address and are not connected.
+    /// The unconnected peers that are listed at an address.
     fn sought_at(&self, address: &Address) -> impl Iterator<Item = PeerId> {
         self.peers_at(address).filter(|peer| !self.links.is_connected(peer))
     }
@@ -319,14 +317,14 @@ impl<H: Host> Endpoint<H> {
             .map(|(peer, _)| peer)
     }
 
-    /// Where others can be dialled, as far as this node would hand that on; without itself.
+    /// The addresses that this node would forward, except its own.
     pub(super) fn addresses(&self) -> BTreeMap<PeerId, Address> {
         let known = self.book.iter().filter(|entry| entry.peer != self.own.peer);
         let known = known.filter(|entry| self.book.hands_on(&entry.peer));
         known.filter_map(|entry| Some((entry.peer, entry.address.clone()?))).collect()
     }
 
-    /// Keeps for the next process where others are, when that has changed. One write at a time, away from the loop.
+    /// Saves changed addresses for the next process, one background write at a time.
     pub(super) fn save_addresses(&mut self, now: Time) {
         if self.remembered.file.is_under_way() || now < self.remembered.look_at {
             return;
@@ -345,7 +343,6 @@ impl<H: Host> Endpoint<H> {
         self.save(remembered::FILE, remembered::text(&addresses), LoopEvent::AddressesSaved);
     }
 
-    /// A write of the address book has come to its end.
     pub(super) fn addresses_saved(&mut self, result: io::Result<()>) {
         self.remembered.file.end();
         if let Err(reason) = result {

@@ -1,15 +1,15 @@
-//! Small things that a file of the state folder keeps for the next process.
+//! Write tracking for small files in the state folder.
 
-/// What such a file holds. There is one write at a time, and only of what has changed.
+/// The content of such a file. Allows one write at a time, and only when the content has changed.
 #[derive(Debug, Default)]
 pub struct Written<T> {
-    /// On disk, or about to be.
+    /// On disk, or being written.
     value: T,
     is_under_way: bool,
 }
 
 impl<T: Clone + Default + PartialEq> Written<T> {
-    /// The file holds this.
+    /// Starts from the file's current content.
     pub const fn new(value: T) -> Self {
         Self { value, is_under_way: false }
     }
@@ -19,7 +19,7 @@ impl<T: Clone + Default + PartialEq> Written<T> {
         self.is_under_way
     }
 
-    /// Whether this has to be written now. Whoever is told so calls [`Self::end`] once that is over.
+    /// Whether `value` must be written now. If so, the caller calls [`Self::end`] when the write finishes.
     pub fn begin(&mut self, value: &T) -> bool {
         let begins = !self.is_under_way && self.value != *value;
         if begins {
@@ -29,13 +29,13 @@ impl<T: Clone + Default + PartialEq> Written<T> {
         begins
     }
 
-    /// A write has come to its end.
+    /// Marks the running write as finished.
     pub fn end(&mut self) {
         assert!(self.is_under_way, "a write ends that nobody has begun");
         self.is_under_way = false;
     }
 
-    /// Nothing is known of what the file holds.
+    /// Marks the file's content as unknown.
     pub fn forget(&mut self) {
         self.value = T::default();
     }

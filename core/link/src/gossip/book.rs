@@ -1,13 +1,12 @@
-//! Where peers can be reached, in their own signed words.
+//! The address book: self-signed entries that say where peers listen.
 //!
-//! Servers and the aggregator each sign an entry and renew it every announce interval. Nodes that are linked compare what
-//! they have ([`PeerBook::digest`]) and send what the other lacks ([`PeerBook::missing`]), so that an entry reaches
-//! everybody even if single messages are lost. Clients only ask; they have no entry, and nobody learns their address.
+//! Servers and the aggregator each sign an entry and renew it every announce interval. Linked nodes exchange digests
+//! ([`PeerBook::digest`]) and send what the other lacks ([`PeerBook::missing`]), so entries spread despite message loss.
+//! Clients only pull: they have no entry, so their addresses stay private.
 //!
-//! Anybody can make identities and sign entries for them, so a book has three ranks. Entries of peers that *matter*
-//! ([`PeerBook::set_precious`]) are never given up for others. Entries that somebody *vouched* for, who is trusted as far
-//! as that, come next, and are handed on as those that matter. All others are *strangers*': few are kept, none is handed
-//! on, and they make room for each other only.
+//! Identities are free to create, so entries have three ranks. *Precious* entries ([`PeerBook::set_precious`]) are never
+//! evicted for other peers. *Vouched* entries came from a trusted peer, and are forwarded like precious ones. The rest are
+//! *unvouched*: few are kept, none is forwarded, and they evict only each other.
 
 use core::fmt;
 use core::time::Duration;
@@ -22,41 +21,41 @@ use zipnet_core::time::Time;
 use crate::transport::ADDRESS_LEN_MAX;
 use crate::transport::Address;
 
-/// The most entries of a book, and the most peers that a digest names: a committee is small, and there is one aggregator.
+/// The capacity of a book and of a digest. A committee is small, and there is one aggregator.
 pub const DIGEST_LEN_MAX: usize = 256;
 
-/// The most strangers' entries of a book.
+/// The most unvouched entries in a book.
 pub const STRANGERS_MAX: usize = 64;
 
 /// The most entries in one answer.
 pub const ENTRIES_LEN_MAX: usize = 64;
 
-/// How many announce intervals without news an entry lives.
+/// The lifetime of an entry that is not renewed, in announce intervals.
 pub const INTERVALS_MAX: u32 = 4;
 
 const _: () = assert!(STRANGERS_MAX < DIGEST_LEN_MAX, "strangers leave room for those who belong here");
 const _: () = assert!(ENTRIES_LEN_MAX <= DIGEST_LEN_MAX, "an answer is a part of a book");
 const _: () = assert!(INTERVALS_MAX > 1, "an entry outlives the next announcement");
 
-/// Where one peer can be reached, by its own word.
+/// A peer's signed statement of its address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerEntry {
-    /// Who.
+    /// The signer.
     pub peer: PeerId,
     /// The instance that the peer takes part in.
     pub instance: UniqueId,
     /// A server or the aggregator.
     pub role: Role,
-    /// Where it listens; `None`: it has left.
+    /// Where it listens; `None` if it has left.
     pub address: Option<Address>,
-    /// Rises with each entry of the peer, also over restarts.
+    /// Increases with each entry of the peer, also across restarts.
     pub sequence: u64,
-    /// By the peer, over all of the above.
+    /// The peer's signature over all other fields.
     pub signature: Signature,
 }
 
 impl PeerEntry {
-    /// Makes an entry of the node whose identity this is.
+    /// Creates and signs an entry for `identity`.
     #[must_use]
     pub fn sign(
         identity: &Identity,
@@ -71,7 +70,7 @@ impl PeerEntry {
         entry
     }
 
-    /// What is signed.
+    /// The signed digest.
     #[must_use]
     pub fn digest(&self) -> Digest {
         let Self { peer, instance, role, address, sequence, signature: _ } = self;
@@ -91,27 +90,27 @@ impl PeerEntry {
     }
 }
 
-/// Why an entry was not taken.
+/// Why an entry was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryRefused {
-    /// Of another instance.
+    /// The entry belongs to another instance.
     WrongInstance,
     /// Clients have no entries.
     WrongRole,
-    /// An entry of this node itself; its next one will be above it.
+    /// The entry is this node's own. Its next one will have a higher sequence.
     Own,
     /// Its address is too long.
     TooLong,
-    /// Not above the sequence that is known.
+    /// The sequence is not higher than the known one.
     Stale,
     /// The signature is not the peer's.
     BadSignature,
-    /// The book is full of peers that matter.
+    /// The book is full, and no entry can be evicted.
     Full,
 }
 
 impl EntryRefused {
-    /// The stable name, as metrics spell it.
+    /// The stable name used in metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -150,7 +149,7 @@ pub struct PeerBook {
     lifetime: Duration,
     /// At most [`DIGEST_LEN_MAX`].
     kept: BTreeMap<PeerId, Kept>,
-    /// Peers whose entries are not given up for those of strangers.
+    /// Peers whose entries are never evicted for other peers.
     precious: BTreeSet<PeerId>,
     /// The highest sequence that this identity is known to have signed, in this process or before.
     own_sequence: u64,
@@ -161,13 +160,13 @@ struct Kept {
     entry: PeerEntry,
     /// When this sequence was first seen here.
     since: Time,
-    /// Somebody trusted has told of this peer.
+    /// Whether a trusted peer has introduced this one.
     vouched: bool,
-    /// Who told of it first, if nobody vouched for it.
+    /// The first sender of the entry. Only used for unvouched entries.
     from: PeerId,
 }
 
-/// How much an entry counts.
+/// The eviction priority of an entry, lowest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     Stranger,
@@ -175,12 +174,12 @@ enum Rank {
     Precious,
 }
 
-/// Who tells of an entry.
+/// The sender of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Source {
-    /// Over whose link it came.
+    /// The linked peer that sent it.
     pub from: PeerId,
-    /// Whether that peer is trusted to tell who there is.
+    /// Whether that peer is trusted to introduce others.
     pub vouches: bool,
 }
 
@@ -198,14 +197,14 @@ impl PeerBook {
         }
     }
 
-    /// The sequence for this node's next entry: above everything that it is known to have signed, also before its state
-    /// folder was lost, since the others send an entry back that this book lacks.
+    /// The sequence for this node's next entry, above all that it is known to have signed. This survives a lost state
+    /// folder, because peers send the old entry back.
     #[must_use]
     pub const fn next_sequence(&self) -> u64 {
         self.own_sequence.saturating_add(1)
     }
 
-    /// Sets the entry that this node made about itself. If there is no room for a first one, the oldest other entry goes.
+    /// Sets this node's own entry. In a full book, it evicts the oldest entry of the lowest rank.
     ///
     /// # Panics
     /// If it is another node's.
@@ -224,7 +223,7 @@ impl PeerBook {
         self.check();
     }
 
-    /// What holds after every change.
+    /// Asserts the invariants that hold after every change.
     fn check(&self) {
         assert!(self.kept.len() <= DIGEST_LEN_MAX, "the book has more entries than fit a digest");
         let own = self.kept.get(&self.own).map_or(0, |kept| kept.entry.sequence);
@@ -239,8 +238,8 @@ impl PeerBook {
         }
     }
 
-    /// Sets the peers whose entries are not given up for others: members of the log, its aggregator, and whom the operator
-    /// named. Returns the entries that were strangers' before, and so were not handed on.
+    /// Sets the peers that are protected from eviction: the log's members, its aggregator and configured peers. Returns
+    /// their previously unvouched entries, which have not been forwarded yet.
     pub fn set_precious(&mut self, peers: BTreeSet<PeerId>) -> Vec<PeerEntry> {
         let fresh = self
             .kept
@@ -248,20 +247,20 @@ impl PeerBook {
             .filter(|(peer, kept)| self.rank(peer, kept.vouched) == Rank::Stranger && peers.contains(*peer));
         let fresh = fresh.map(|(_, kept)| kept.entry.clone()).collect();
         self.precious = peers;
-        // Whoever mattered once is no stranger later.
+        // A peer that was precious once stays vouched for.
         for (peer, kept) in &mut self.kept {
             kept.vouched |= self.precious.contains(peer);
         }
         fresh
     }
 
-    /// Whether a peer's entry is not given up for others.
+    /// Whether a peer's entry is protected from eviction.
     #[must_use]
     pub fn is_precious(&self, peer: &PeerId) -> bool {
         self.precious.contains(peer)
     }
 
-    /// Whether an entry says more than this book holds, so that its signature is worth checking.
+    /// Whether an entry is newer than the known one, so that its signature is worth verifying.
     #[must_use]
     pub fn is_news(&self, entry: &PeerEntry) -> bool {
         if entry.peer == self.own {
@@ -270,7 +269,7 @@ impl PeerBook {
         self.kept.get(&entry.peer).is_none_or(|kept| kept.entry.sequence < entry.sequence)
     }
 
-    /// Takes an entry that somebody trusted vouches for.
+    /// Adds an entry from a trusted peer.
     ///
     /// # Errors
     /// As [`PeerBook::receive_from`].
@@ -279,10 +278,10 @@ impl PeerBook {
         self.receive_from(now, entry, Source { from, vouches: true })
     }
 
-    /// Takes an entry from anywhere; its signature decides. Harmless if repeated.
+    /// Adds an entry from any source, if its signature is valid. Idempotent.
     ///
     /// # Errors
-    /// Why it was not taken. The book is unchanged, but for a known entry for which somebody now vouches.
+    /// Why the entry was refused. The book is unchanged, except that a known entry may become vouched for.
     pub fn receive_from(&mut self, now: Time, entry: PeerEntry, source: Source) -> Result<(), EntryRefused> {
         if entry.instance != self.instance {
             return Err(EntryRefused::WrongInstance);
@@ -326,10 +325,10 @@ impl PeerBook {
         Ok(())
     }
 
-    /// Who makes room for a first entry of this rank.
+    /// The entry to evict for a new one of this rank.
     ///
-    /// Strangers' entries take the place of those of whoever has told of most strangers, so that one that tells of many
-    /// does not push out what others have told.
+    /// An unvouched entry evicts one from the sender with the most unvouched entries, so that a flooding sender cannot
+    /// evict those of others.
     fn victim(&self, rank: Rank, from: PeerId) -> Result<Option<PeerId>, EntryRefused> {
         let is_full = self.kept.len() >= DIGEST_LEN_MAX;
         let of_rank = |wanted: Rank| {
@@ -358,28 +357,29 @@ impl PeerBook {
         oldest.map(Some).ok_or(EntryRefused::Full)
     }
 
-    /// Forgets entries without news. A departure is kept as long as any entry, so that older ones do not come back.
+    /// Removes entries that were not renewed. A departure is kept for the full lifetime, so that older entries cannot
+    /// return.
     pub fn expire(&mut self, now: Time) {
         let lifetime = self.lifetime;
         let own = self.own;
         self.kept.retain(|peer, kept| *peer == own || now.since(kept.since) < lifetime);
     }
 
-    /// When [`PeerBook::expire`] has something to do.
+    /// When the next entry expires.
     #[must_use]
     pub fn deadline(&self) -> Time {
         let others = self.kept.iter().filter(|(peer, _)| **peer != self.own);
         others.map(|(_, kept)| kept.since.after(self.lifetime)).min().unwrap_or(Time::NEVER)
     }
 
-    /// What this book has, for the other side's [`PeerBook::missing`].
+    /// The known peers and sequences, for the other side's [`PeerBook::missing`].
     #[must_use]
     pub fn digest(&self) -> Vec<(PeerId, u64)> {
         self.kept.iter().map(|(peer, kept)| (*peer, kept.entry.sequence)).collect()
     }
 
-    /// Entries that are newer than `have` says, and no strangers'; at most [`ENTRIES_LEN_MAX`]. Those that matter come
-    /// first, each kind in PeerId order.
+    /// Up to [`ENTRIES_LEN_MAX`] entries that are newer than in `have`: precious ones, then vouched ones, each in PeerId
+    /// order.
     #[must_use]
     pub fn missing(&self, have: &[(PeerId, u64)]) -> Vec<PeerEntry> {
         let have: BTreeMap<_, _> = have.iter().copied().collect();
@@ -392,7 +392,7 @@ impl PeerBook {
         newer.take(ENTRIES_LEN_MAX).cloned().collect()
     }
 
-    /// Whether a peer's entry is handed on: it matters, or somebody vouched for it.
+    /// Whether a peer's entry is forwarded, because it is precious or vouched for.
     #[must_use]
     pub fn hands_on(&self, peer: &PeerId) -> bool {
         self.kept.get(peer).is_some_and(|kept| self.rank(peer, kept.vouched) > Rank::Stranger)
@@ -590,13 +590,13 @@ mod tests {
         let mut book = book(1);
         let friend = identity(2).peer();
         assert_eq!(book.set_precious(BTreeSet::from([friend])), []);
-        // What matters is told by a stranger first, and counts all the same: its own signature is under it.
+        // A precious peer's entry counts even from an untrusted sender, because it is self-signed.
         book.receive_from(Time(0), entry(2, 1), stranger(99)).expect("it is its own word");
         for number in 3..3 + DIGEST_LEN_MAX {
             book.receive(at(number), entry(number, 1)).expect("the oldest one goes");
         }
         assert!(book.get(&friend).is_some());
-        // The book is full of those that somebody vouched for: no stranger gets in.
+        // The book is full of vouched entries, so no unvouched one fits.
         for number in 1000..1010 {
             let refused = book.receive_from(at(number), entry(number, 1), stranger(number));
             assert_eq!(refused, Err(EntryRefused::Full));

@@ -1,4 +1,4 @@
-//! Whether a server can be taken away, for the operator's tool.
+//! The safety check for retiring a server.
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -8,65 +8,65 @@ use zipnet_core::id::PeerId;
 
 use super::majority;
 
-/// What the operator's tool knows when it is asked to retire a server.
+/// The input of the safety check.
 #[derive(Clone, Debug, Default)]
 pub struct Removal {
     /// The servers whose vote counts.
     pub voters: BTreeSet<PeerId>,
-    /// Those of them that answer, and the target if it does.
+    /// The reachable voters, and the target if it is reachable.
     pub alive: BTreeSet<PeerId>,
-    /// The server that is asked.
+    /// The server that received the command.
     pub asked: PeerId,
-    /// Whom to retire.
+    /// The server to retire.
     pub target: PeerId,
-    /// Whether the committee still lists the target, with a vote or without: it has registered and was not retired.
+    /// Whether the target is registered and not retired, with or without a vote.
     pub listed: bool,
-    /// Whether the operator says that the target is dead for good.
+    /// Whether the operator declares the target permanently dead.
     pub dead: bool,
 }
 
-/// Why a server is not taken away.
+/// A refused retirement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NoRemoval {
-    /// Whom.
+    /// The server that was to be retired.
     pub target: PeerId,
-    /// Why not.
+    /// The reason.
     pub why: WhyNot,
 }
 
-/// What is against taking a server away.
+/// Why a server cannot be retired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WhyNot {
     /// It has no vote, and rounds do not wait for it.
     NoVote,
-    /// It is said to be dead, by a server without a vote: the word of that one does not count.
+    /// The queried server has no vote, so it cannot declare another one dead.
     NoWord,
-    /// It is said to be dead, and answers.
+    /// It is declared dead, but is reachable.
     StillAlive,
-    /// It does not answer, and is not said to be dead.
+    /// It is unreachable, but not declared dead.
     Silent,
-    /// Too few voters answer to agree on anything.
+    /// Too few voters are reachable for a majority.
     NoQuorum {
-        /// Who answers.
+        /// Reachable voters.
         present: usize,
-        /// How many there are.
+        /// All voters.
         voters: usize,
-        /// How many have to agree.
+        /// The size of a majority.
         needed: usize,
     },
-    /// Too few of the others answer to agree on anything once it is gone.
+    /// The remaining reachable voters would not be a majority.
     MajorityLost {
-        /// Others that answer.
+        /// Reachable voters other than the target.
         alive: usize,
-        /// How many there are.
+        /// All voters.
         voters: usize,
-        /// How many have to agree.
+        /// The size of a majority.
         needed: usize,
     },
 }
 
 impl WhyNot {
-    /// The stable name, as scenarios spell it.
+    /// The stable name used in scenarios.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -114,13 +114,13 @@ impl fmt::Display for NoRemoval {
     }
 }
 
-/// Whether a server may be taken away. The advice is for the operator to read and does not stop the tool.
+/// Checks that a server can be retired safely. May return advice for the operator, which does not block the command.
 ///
 /// # Errors
-/// Why not.
+/// If the retirement is unsafe or impossible.
 pub fn may_retire(removal: &Removal, checks: &impl Checks) -> Result<Option<String>, NoRemoval> {
     let refused = |why| Err(NoRemoval { target: removal.target, why });
-    // One that announced its leave and was lost has no vote any more, and rounds may still wait for it.
+    // A server that crashed after announcing its retirement has no vote, but rounds may still wait for it.
     let has_vote = removal.voters.contains(&removal.target);
     let is_listed = removal.dead && removal.listed;
     if !has_vote && !is_listed {
@@ -143,7 +143,7 @@ pub fn may_retire(removal: &Removal, checks: &impl Checks) -> Result<Option<Stri
     if present < needed {
         return refused(WhyNot::NoQuorum { present, voters, needed });
     }
-    // Its vote is taken once it is gone, and until then it counts: the others have to be a majority of all votes.
+    // The target's vote counts until it is gone, so the others must be a majority of all voters.
     if alive < needed && checks.enforce(Check::MajorityKept) {
         return refused(WhyNot::MajorityLost { alive, voters, needed });
     }

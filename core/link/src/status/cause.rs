@@ -1,6 +1,6 @@
-//! Why rounds do not finish, as data: what every node can be waiting for, in words, and what helps.
+//! The causes of stalled rounds, with their descriptions and remedies.
 //!
-//! [`causes`] is a function of a [`View`]: the same causes stand in status, readiness, metrics and log.
+//! [`causes`] is a pure function of a [`View`], so status, readiness, metrics and log report the same causes.
 
 use core::fmt;
 
@@ -27,15 +27,15 @@ pub enum Cause {
     },
     /// Too few voters are reachable to agree on anything.
     NoQuorum {
-        /// Whether somebody leads all the same, as far as this node knows.
+        /// Whether this node still knows a leader.
         led: bool,
-        /// How many answer.
+        /// Reachable voters.
         alive: usize,
-        /// How many there are.
+        /// All voters.
         voters: usize,
-        /// Who does not answer.
+        /// The unreachable voters.
         absent: Vec<PeerId>,
-        /// Who answers and has lost its vote with its disk.
+        /// Reachable voters that lost the disk holding their vote.
         forgot: Vec<PeerId>,
     },
     /// Enough voters are linked, and none leads.
@@ -80,7 +80,7 @@ pub enum Cause {
         /// Needed.
         floor: u32,
     },
-    /// So many clients have not shown a server what they run that it takes part in no round.
+    /// The number of clients without valid evidence, which is too high for this server to take part in rounds.
     UnfitClients(u32),
     /// Fewer servers take part than a server's `ZIPNET_MIN_SERVERS` asks for.
     TooFewServers {
@@ -92,7 +92,7 @@ pub enum Cause {
     /// A round waits for signatures under its header.
     Unsigned {
         round: Round,
-        /// From whom, and whether each is linked.
+        /// The servers, and whether each is linked.
         missing: Vec<(PeerId, bool)>,
     },
     /// A round waits for envelopes: clients are away, or take no part.
@@ -113,16 +113,16 @@ pub enum Cause {
     /// A round waits for partials.
     MissingPartial {
         round: Round,
-        /// From whom, and whether each is linked.
+        /// The servers, and whether each is linked.
         missing: Vec<(PeerId, bool)>,
     },
-    /// Nothing that this server knows of stands in the way, and no round ends.
+    /// No round finishes, and this server knows of no cause.
     NoRounds,
     /// A round with one participant names its author. Rounds go on.
     NoAnonymity,
     /// An aggregator without servers.
     NoServer,
-    /// An aggregator that believes none of the servers that it is linked with.
+    /// An aggregator trusts none of its linked servers.
     StrangersOnly,
     /// An aggregator that too few servers approve of.
     NotApproved {
@@ -163,13 +163,13 @@ pub enum Cause {
     },
     /// A client does its part, or a reader listens, and no broadcast comes.
     NoBroadcast,
-    /// A reader has nobody to ask.
+    /// A reader is linked with no server or aggregator.
     NobodyLinked,
-    /// Those that rounds need do not accept each other's evidence.
+    /// Nodes that rounds depend on reject each other's evidence.
     EvidenceRefused {
-        /// Whose evidence this node refuses.
+        /// The peers whose evidence this node rejects.
         refused: Vec<PeerId>,
-        /// Who refuses that of this node.
+        /// The peers that reject this node's evidence.
         by: Vec<PeerId>,
     },
     /// Too many voters have lost their disks for a leader ever to be elected.
@@ -229,7 +229,7 @@ impl Cause {
         "cover-only",
     ];
 
-    /// The stable name, as metrics, scripts and scenarios spell it.
+    /// The stable name used in metrics, scripts and scenarios.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -277,7 +277,7 @@ impl Cause {
 }
 
 impl Cause {
-    /// Whom it is about.
+    /// The peers concerned.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerId> {
         let of = |pairs: &[(PeerId, bool)]| pairs.iter().map(|(peer, _)| *peer).collect();
@@ -328,7 +328,7 @@ impl Cause {
     }
 }
 
-/// What stands in the way of rounds, as far as a node can tell. Empty: the node is ready.
+/// Why rounds do not finish, as far as this node can see. Empty if it is ready.
 #[must_use]
 pub fn causes(view: &View) -> Vec<Cause> {
     let mut causes = match view.role {
@@ -337,7 +337,7 @@ pub fn causes(view: &View) -> Vec<Cause> {
         Role::Client if view.reads => of_reader(view),
         Role::Client => of_client(view),
     };
-    // Whoever is refused is missed above as one that is away.
+    // The causes above report a rejected peer as merely absent.
     if !causes.is_empty() && (view.is_stalled() || view.linked.is_empty()) {
         causes.extend(unfit(view));
     }
@@ -359,7 +359,7 @@ fn of_server(view: &View) -> Vec<Cause> {
         return vec![Cause::Retired];
     }
     if view.voters.is_empty() {
-        // Whoever has no log knows nothing else.
+        // Without a log, no other cause can be determined.
         let unlisted_by = view.unlisted_by.iter().copied().collect();
         return vec![Cause::NotInCommittee { astray: view.astray.clone(), unlisted_by }];
     }
@@ -392,7 +392,7 @@ fn of_server(view: &View) -> Vec<Cause> {
         Some(ServerState::Departed | ServerState::Retired) | None => causes.push(Cause::NotRegistered),
     }
     if !votes {
-        // What its log says of everybody else may be long past.
+        // Its view of the other nodes may be far out of date.
         return causes;
     }
     let is_missing = |voter: &&PeerId| {
@@ -424,14 +424,14 @@ fn of_server(view: &View) -> Vec<Cause> {
     if view.open.is_none() && servers > 0 && servers < view.roster_floor {
         causes.push(Cause::TooFewServers { servers, floor: view.roster_floor });
     }
-    // Where nothing can be agreed on, nobody is to blame for what a round waits for.
+    // Without consensus, no single peer is at fault for a waiting round.
     if stalled && agrees {
         if let Some(clients) = view.unfit_clients {
             causes.push(Cause::UnfitClients(clients));
         } else if let Some(open) = late(view) {
             causes.extend(awaited(view, open.round, &open.awaits));
         } else if causes.is_empty() {
-            // As long as nothing is known of the next round, it is what the last one waited for.
+            // Until the next round is late, report what the last one waited for.
             match view.abandoned.as_ref().filter(|abandoned| abandoned.age <= view.patience) {
                 Some(abandoned) => causes.extend(awaited(view, abandoned.round, &abandoned.awaits)),
                 None if view.open.is_some() || view.unexplained < LATE => {}
@@ -455,7 +455,8 @@ fn late(view: &View) -> Option<&OpenRound> {
 
 /// What an open round waits for, as a server sees it.
 fn awaited(view: &View, round: Round, awaits: &Awaits) -> Vec<Cause> {
-    // If the log has a word of none of those who answer, it is the log that waits: a majority is gone, and that shows only later.
+    // If the log holds nothing from any reachable server, the log itself is stuck: a majority is gone, which shows only
+    // later.
     let is_stuck = |missing: &[PeerId]| {
         missing.len() > 1 && view.voters.iter().all(|voter| missing.contains(voter) || !view.answers(voter))
     };
@@ -464,7 +465,7 @@ fn awaited(view: &View, round: Round, awaits: &Awaits) -> Vec<Cause> {
         let named = missing.iter().map(|peer| (*peer, view.answers(peer)));
         named.filter(|(_, answers)| !(spares && *answers)).collect::<Vec<_>>()
     };
-    // Whoever misses a server that others reach sees half of the matter.
+    // A server that others reach but this one does not indicates a cut link.
     let cut = |missing: &[PeerId]| missing.iter().find_map(|peer| cut_to(view, *peer));
     let servers = |cause: Cause, missing: &[PeerId]| [cause].into_iter().chain(cut(missing)).collect();
     match awaits {
@@ -480,10 +481,10 @@ fn awaited(view: &View, round: Round, awaits: &Awaits) -> Vec<Cause> {
             servers(Cause::MissingPartial { round, missing: linked(missing) }, missing)
         }
         Awaits::Aggregate => match &view.turnout {
-            // What was said of an earlier round says nothing of this one. After a round was given up, the next one may lack
-            // the same already.
+            // Ignore the turnout of an earlier round. After an abandoned round, the next one may already have the same
+            // shortfall.
             Some(turnout) if turnout.round >= round => vec![lacking(view, turnout)],
-            // Whoever is away is a cause of its own.
+            // An absent aggregator is reported as a separate cause.
             _ if view.aggregator.is_some_and(|aggregator| !view.linked.contains(&aggregator)) => Vec::new(),
             _ => vec![Cause::NoAggregate { round, aggregator: view.aggregator }],
         },
@@ -504,7 +505,7 @@ fn lacking(view: &View, turnout: &Turnout) -> Cause {
 }
 
 fn of_aggregator(view: &View) -> Vec<Cause> {
-    // Each of these leaves nothing to say of those that follow.
+    // Each of these causes makes the following ones irrelevant.
     let cause = if view.linked.is_empty() {
         Cause::NoServer
     } else if view.strangers_only {
@@ -595,8 +596,7 @@ fn awaited_servers(f: &mut fmt::Formatter<'_>, missing: &[(PeerId, bool)]) -> fm
     )
 }
 
-/// What lies behind a reason for which a client takes no part, and what helps. Servers, aggregators and clients say the
-/// same.
+/// The explanation and remedy for a client's reason to decline, shared by all roles.
 pub(super) const fn decline_hint(reason: Refused) -> &'static str {
     match reason {
         Refused::RosterTooSmall => {

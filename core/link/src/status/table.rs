@@ -1,4 +1,4 @@
-//! A status as a table for people.
+//! The text rendering of a status.
 
 use core::fmt;
 
@@ -12,12 +12,12 @@ impl fmt::Display for Status {
         row("instance", &self.instance)?;
         row("node", &format!("{} {}", self.role, self.peer))?;
         row("ready", if self.ready { "yes" } else { "no" })?;
-        // Only servers are told who leads.
+        // Only servers know the leader.
         if self.role == Role::Server.name() {
             row("leader", self.leader.as_deref().unwrap_or("none"))?;
         }
         row("aggregator", self.aggregator.as_deref().unwrap_or("none"))?;
-        // A client is told neither how many there are nor how many it takes.
+        // A client knows neither the number of clients nor the participant floor.
         if self.role == Role::Server.name() || self.role == Role::Aggregator.name() {
             // The aggregator learns the floor from a header.
             let is_known =

@@ -67,7 +67,7 @@ fn a_new_disk_is_no_voter_before_it_has_the_vote() {
     assert!(causes(&own)[0].starts_with(
         "this server has a new disk and is catching up; its vote still belongs to the old disk"
     ));
-    // With the second disk the majority is gone, although everybody answers.
+    // With a second lost disk the majority is gone, although all servers are reachable.
     let both = View { old_disks: [peer(2), peer(3)].into(), leader: None, ..view };
     assert_eq!(
         causes(&both)[0],
@@ -239,7 +239,7 @@ fn a_cut_link_is_named_by_whoever_can_see_it() {
             "{sentence}"
         );
     }
-    // Without anybody who reaches both, there is no link to mend.
+    // Without a voter that reaches both, the link does not count as cut.
     let down = View { cut: cut(&[(1, &[2]), (2, &[1])]), ..bridge };
     assert_eq!(names(&Status::of(&down)), ["unsigned"]);
 }

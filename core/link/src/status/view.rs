@@ -1,4 +1,4 @@
-//! What a node knows of itself and the others, of which its status is made.
+//! The snapshot of a node's state from which its status is derived.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ pub struct View {
     pub instance: String,
     /// This node.
     pub me: PeerId,
-    /// What it is.
+    /// Its role.
     pub role: Role,
     /// How long it has been up.
     pub uptime: Duration,
@@ -28,14 +28,13 @@ pub struct View {
     pub log: Option<LogId>,
     /// Whether no change of the voters is under way. True on clients and the aggregator.
     pub members_settled: bool,
-    /// Who leads, as far as this node knows.
+    /// The leader, as far as this node knows.
     pub leader: Option<PeerId>,
     /// Servers whose vote counts. Empty on clients and the aggregator.
     pub voters: BTreeSet<PeerId>,
     /// Servers that receive the log without a vote.
     pub learners: BTreeSet<PeerId>,
-    /// Those of the voters, as far as this node knows, that have another disk than the one that has the vote: nobody can
-    /// cast it until it moves to the new disk.
+    /// Voters whose vote belongs to a disk that they no longer have. It cannot be cast until it moves to the new disk.
     pub old_disks: BTreeSet<PeerId>,
     /// Whether the disk of this server has a vote, agreed upon, and no other disk of it has one.
     pub votes: bool,
@@ -73,7 +72,7 @@ pub struct View {
     pub open: Option<OpenRound>,
     /// The last round, if it was given up, and how long ago that was. Empty on clients and the aggregator.
     pub abandoned: Option<OpenRound>,
-    /// How long rounds have stalled without anything in the way that a server knows of.
+    /// How long rounds have stalled with no cause known to this server.
     pub unexplained: Duration,
     /// The roster of the open round, or of the last one.
     pub roster: Vec<PeerId>,
@@ -83,7 +82,7 @@ pub struct View {
     pub refusals: BTreeMap<PeerId, BTreeSet<PeerId>>,
     /// The clients that the operator of this server refuses and that are registered all the same.
     pub unrefused: BTreeSet<PeerId>,
-    /// How many registered clients have not shown a server what they run, if these are more than it may leave out.
+    /// The number of registered clients without valid evidence, if it exceeds what a server may exclude.
     pub unfit_clients: Option<u32>,
     /// How many clients one server may keep out.
     pub refused_max: usize,
@@ -113,23 +112,23 @@ pub struct View {
     /// How long a round may take: a server's period and deadline together; elsewhere their defaults, or longer if rounds
     /// are seen to be rarer.
     pub patience: Duration,
-    /// Whether an aggregator is linked with servers, and believes none of them.
+    /// Whether an aggregator is linked with servers, but trusts none of them.
     pub strangers_only: bool,
     /// Whether a client is in the registry.
     pub enrolled: bool,
-    /// Whether a client was told that servers refuse it.
+    /// Whether servers have refused this client.
     pub barred: bool,
-    /// How long a client has been without an aggregator or out of the registry, or a reader without anybody to ask.
+    /// How long a client has been without an aggregator or unregistered, or a reader without a source.
     pub unbonded: Duration,
     /// Whether a client only reads.
     pub reads: bool,
-    /// What came of the evidence of this node and of servers, as its own gate judges; this node first.
+    /// This node's attestation results for itself, then for servers.
     pub evidence: Vec<(PeerId, Result<Clearance, Rejection>)>,
-    /// Who refuses this node for what it shows.
+    /// The peers that reject this node's evidence.
     pub unfit_for: BTreeSet<PeerId>,
     /// Servers that do not admit this one, because it is not on their lists.
     pub unlisted_by: BTreeSet<PeerId>,
-    /// What else an operator should know.
+    /// Other warnings.
     pub warnings: Vec<String>,
 }
 
@@ -217,7 +216,7 @@ impl RecordView {
 }
 
 impl View {
-    /// A node that has just started and has not met anybody.
+    /// The view of a node that has just started and has no links.
     #[must_use]
     pub fn lonely(instance: &str, me: PeerId, role: Role) -> Self {
         Self {
@@ -316,7 +315,7 @@ impl View {
         self.answers(voter) && !self.old_disks.contains(voter)
     }
 
-    /// What [`crate::members::may_retire`] wants to know, as far as this node knows it.
+    /// The input for [`crate::members::may_retire`].
     #[must_use]
     pub fn removal(&self, target: PeerId, dead: bool) -> Removal {
         let asked = self.voters.iter().chain([&target]);
