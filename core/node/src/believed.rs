@@ -59,13 +59,10 @@ mod tests {
     use zipnet_core::id::StoreId;
 
     use super::*;
+    use crate::sample::peer;
 
     fn raft(number: u8) -> RaftId {
         RaftId { peer: peer(number), store: StoreId(1) }
-    }
-
-    fn peer(number: u8) -> PeerId {
-        PeerId([number; 32])
     }
 
     #[test]

@@ -195,7 +195,7 @@ pub fn step(sight: &Sight) -> Step {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sample::raft;
+    use crate::sample::{peer, raft};
 
     fn former(group: u8, voters: &[RaftId]) -> Former {
         Former {
@@ -243,14 +243,14 @@ mod tests {
         for other in others {
             assert!(other.founders().is_disjoint(&founders), "{other:?}");
         }
-        assert_eq!(former(7, &voters).store_of(&PeerId([4; 32])), None);
+        assert_eq!(former(7, &voters).store_of(&peer(4)), None);
     }
 
     #[test]
     fn founders_of_a_migrated_log_agree_on_the_retired_servers() {
         let migrated = |retired: &[u8], aggregator: Option<u8>| {
-            let retired = retired.iter().map(|number| PeerId([*number; 32])).collect();
-            let inherited = Inherited { retired, aggregator: aggregator.map(|number| PeerId([number; 32])) };
+            let retired = retired.iter().copied().map(peer).collect();
+            let inherited = Inherited { retired, aggregator: aggregator.map(peer) };
             Former { inherited: Some(inherited), ..former(7, &[raft(1, 10), raft(2, 20)]) }
         };
         for noted in [migrated(&[], None), Former { taken: true, ..migrated(&[4, 5], Some(9)) }] {
@@ -277,15 +277,15 @@ mod tests {
             ..Sight::default()
         };
         let (first, second, strange) = ((raft(1, 1), false), (raft(2, 1), false), (raft(9, 1), false));
-        let missing = |numbers: &[u8]| numbers.iter().map(|number| PeerId([*number; 32])).collect();
+        let missing = |numbers: &[u8]| numbers.iter().copied().map(peer).collect();
         let table: [(&[_], Step); 7] = [
             (&[], Step::Wait { needed: 3, missing: missing(&[1, 2, 4, 5]) }),
             (&[first, strange], Step::Wait { needed: 3, missing: missing(&[2, 4, 5]) }),
             (&[first, second], Step::Found),
             // Another disk is another server.
             (&[first, (raft(2, 2), false)], Step::Wait { needed: 3, missing: missing(&[2, 4, 5]) }),
-            (&[first, (raft(2, 1), true)], Step::Follow(PeerId([2; 32]))),
-            (&[first, second, (raft(9, 1), true)], Step::Follow(PeerId([9; 32]))),
+            (&[first, (raft(2, 1), true)], Step::Follow(peer(2))),
+            (&[first, second, (raft(9, 1), true)], Step::Follow(peer(9))),
             (&[first, second, strange], Step::Found),
         ];
         for (linked, expected) in table {
@@ -293,8 +293,8 @@ mod tests {
         }
         // One founder that reaches enough of them is enough, be it this one or another.
         let reached = |by: u8, numbers: &[u8]| {
-            let peers = numbers.iter().map(|number| PeerId([*number; 32])).collect();
-            Sight { reach: [(PeerId([by; 32]), peers)].into(), ..sight(&[first, strange]) }
+            let peers = numbers.iter().copied().map(peer).collect();
+            Sight { reach: [(peer(by), peers)].into(), ..sight(&[first, strange]) }
         };
         assert_eq!(step(&reached(1, &[3, 4])), Step::Found);
         assert_eq!(step(&reached(1, &[3, 1, 9])), Step::Wait { needed: 3, missing: missing(&[2, 4, 5]) });
@@ -308,12 +308,12 @@ mod tests {
         // This server and another one are back with new disks.
         let survivor = |voters: &[RaftId]| Sight {
             me: raft(3, 2),
-            named: [(PeerId([1; 32]), voters.iter().copied().collect())].into(),
+            named: [(peer(1), voters.iter().copied().collect())].into(),
             ..sight(&[(raft(1, 1), true), (raft(2, 2), false)])
         };
         let five: Vec<_> = founders.iter().copied().collect();
-        assert_eq!(step(&survivor(&five[..3])), Step::MajorityLost(PeerId([1; 32])));
-        assert_eq!(step(&survivor(&five)), Step::Follow(PeerId([1; 32])));
+        assert_eq!(step(&survivor(&five[..3])), Step::MajorityLost(peer(1)));
+        assert_eq!(step(&survivor(&five)), Step::Follow(peer(1)));
         let alone = Sight { founders: [raft(3, 1)].into(), ..sight(&[]) };
         assert_eq!(step(&alone), Step::Found);
         assert_eq!(step(&Sight { voted: true, ..alone }), Step::Chose);
@@ -321,11 +321,11 @@ mod tests {
 
     #[test]
     fn whoever_waits_in_vain_reads_what_decides() {
-        let waits = explain(&Step::Wait { needed: 2, missing: vec![PeerId([2; 32])] }).expect("it waits");
+        let waits = explain(&Step::Wait { needed: 2, missing: vec![peer(2)] }).expect("it waits");
         assert!(waits.contains("0202020202") && waits.contains("ZIPNET_NEW_LOG=true"), "{waits}");
         assert!(explain(&Step::Ask).expect("it waits").contains("ZIPNET_NEW_LOG=true"));
         assert!(explain(&Step::Chose).expect("it waits").contains("ZIPNET_NEW_LOG=true"));
-        let follows = explain(&Step::Follow(PeerId([2; 32]))).expect("it waits");
+        let follows = explain(&Step::Follow(peer(2))).expect("it waits");
         assert!(follows.contains("0202020202") && follows.contains("ZIPNET_ALLOWED_SERVERS"), "{follows}");
         assert_eq!(explain(&Step::Found), None);
     }

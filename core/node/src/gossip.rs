@@ -527,12 +527,9 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::sample::peer;
 
     const LATENCY: Duration = Duration::from_millis(5);
-
-    fn peer(number: u8) -> PeerId {
-        PeerId([number; 32])
-    }
 
     /// The start of a datagram, up to the number of members.
     fn datagram(header: &Header<Rumoured>) -> Vec<u8> {

@@ -550,13 +550,10 @@ mod tests {
     use super::*;
     use crate::admit::evidence::Flaw;
     use crate::frame::Refusal;
+    use crate::sample::peer;
     use crate::status::Cause;
 
     const SECOND: u64 = 1_000_000_000;
-
-    fn peer(number: u8) -> PeerId {
-        PeerId([number; 32])
-    }
 
     fn build(role: Role) -> BuildInfo {
         BuildInfo { version: "0.1.0".to_owned(), wire_version: 1, machine_version: 1, role }

@@ -323,10 +323,7 @@ mod tests {
 
     use super::*;
     use crate::members::ServerState;
-
-    fn peer(number: u8) -> PeerId {
-        PeerId([number; 32])
-    }
+    use crate::sample::peer;
 
     fn committee(size: u8) -> View {
         View {

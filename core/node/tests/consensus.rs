@@ -30,6 +30,7 @@ use self::world::Memory;
 use crate::memory::Folder;
 
 type C = Types<TokioRuntime>;
+type Node = Consensus<Memory, Journal, Wire>;
 
 #[test]
 fn openraft_accepts_the_storage() {
@@ -45,7 +46,7 @@ impl StoreBuilder<C, LogStore<Memory>, MachineStore<Memory, Journal>> for Builde
         &self,
     ) -> Result<((), LogStore<Memory>, MachineStore<Memory, Journal>), openraft::StorageError<C>> {
         let world = Memory::default();
-        let log = LogStore::open(&world, &Strict, id(1), deaf()).await.expect("the disk is empty");
+        let log = open_log(&world, 1).await;
         let machine = Arc::new(Mutex::new(Journal::default()));
         let machine = MachineStore::open(&world, id(1), machine, deaf()).await.expect("the disk is empty");
         Ok(((), log, machine))
@@ -56,14 +57,14 @@ impl StoreBuilder<C, LogStore<Memory>, MachineStore<Memory, Journal>> for Builde
 fn what_was_acknowledged_survives_a_crash() {
     block_on(async {
         let world = Memory::default();
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let mut log = open_log(&world, 1).await;
         assert!(log.is_pristine());
         let vote = Vote::new(3, NodeId(id(2)));
         log.save_vote(&vote).await.unwrap();
         log.blocking_append(entries(0..40)).await.unwrap();
         world.disk.crash();
 
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let mut log = open_log(&world, 1).await;
         assert!(!log.is_pristine());
         assert_eq!(log.read_vote().await.unwrap(), Some(vote));
         assert_eq!(log.try_get_log_entries(..).await.unwrap(), entries(0..40));
@@ -82,7 +83,7 @@ fn a_build_that_does_not_sync_loses_what_it_acknowledged() {
 
         log.blocking_append(entries(0..40)).await.unwrap();
         world.disk.crash();
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let mut log = open_log(&world, 1).await;
         assert_eq!(log.try_get_log_entries(..).await.unwrap(), []);
     });
 }
@@ -91,7 +92,7 @@ fn a_build_that_does_not_sync_loses_what_it_acknowledged() {
 fn entries_come_from_memory_and_disk_alike() {
     block_on(async {
         let world = Memory::default();
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let mut log = open_log(&world, 1).await;
         // Far more than what is kept in memory.
         let all: Vec<Entry> = (0..60).map(|index| entry(index, vec![1; 64 << 10])).collect();
         for some in all.chunks(7) {
@@ -114,7 +115,7 @@ fn entries_come_from_memory_and_disk_alike() {
 fn truncated_and_purged_entries_are_gone_also_after_a_restart() {
     block_on(async {
         let world = Memory::default();
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let mut log = open_log(&world, 1).await;
         log.blocking_append(entries(0..40)).await.unwrap();
         log.truncate_after(Some(log_id(29))).await.unwrap();
         log.purge(log_id(9)).await.unwrap();
@@ -125,7 +126,7 @@ fn truncated_and_purged_entries_are_gone_also_after_a_restart() {
             assert_eq!(log.read_committed().await.unwrap(), Some(log_id(20)));
             assert_eq!(log.try_get_log_entries(0..50).await.unwrap(), entries(10..30));
             log.close().await;
-            log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+            log = open_log(&world, 1).await;
         }
     });
 }
@@ -134,7 +135,7 @@ fn truncated_and_purged_entries_are_gone_also_after_a_restart() {
 fn purging_and_committing_alone_write_nothing() {
     block_on(async {
         let world = Memory::default();
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let mut log = open_log(&world, 1).await;
         log.blocking_append(entries(0..40)).await.unwrap();
         let before = world.disk.syncs();
         log.save_committed(Some(log_id(20))).await.unwrap();
@@ -147,7 +148,7 @@ fn purging_and_committing_alone_write_nothing() {
 fn the_committed_position_is_durable_once_it_was_waited_for() {
     block_on(async {
         let world = Memory::default();
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let mut log = open_log(&world, 1).await;
         log.blocking_append(entries(0..40)).await.unwrap();
         log.save_committed(Some(log_id(20))).await.unwrap();
         log.sync_committed().await.unwrap();
@@ -156,7 +157,7 @@ fn the_committed_position_is_durable_once_it_was_waited_for() {
         assert_eq!(world.disk.syncs(), before, "it is there");
         log.save_committed(Some(log_id(30))).await.unwrap();
         world.disk.crash();
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let mut log = open_log(&world, 1).await;
         assert_eq!(log.read_committed().await.unwrap(), Some(log_id(20)), "nobody waited for the rest");
         // Whatever is written next takes it along.
         log.save_committed(Some(log_id(30))).await.unwrap();
@@ -171,22 +172,18 @@ fn the_committed_position_is_durable_once_it_was_waited_for() {
 fn a_membership_on_top_of_another_says_that_that_one_is_committed() {
     block_on(async {
         let world = Memory::default();
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
-        let membership = |index| {
-            let members = Membership::new_with_defaults(vec![[NodeId(id(1))].into()], []);
-            Entry::new(log_id(index), Payload::Membership(members))
-        };
+        let mut log = open_log(&world, 1).await;
         log.blocking_append(entries(0..5)).await.unwrap();
-        log.blocking_append([membership(5)]).await.unwrap();
+        log.blocking_append([membership(1, 5, &[&[1]])]).await.unwrap();
         log.save_committed(Some(log_id(3))).await.unwrap();
         log.sync_committed().await.unwrap();
         log.blocking_append(entries(6..9)).await.unwrap();
         world.disk.crash();
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let mut log = open_log(&world, 1).await;
         assert_eq!(log.read_committed().await.unwrap(), Some(log_id(3)));
-        log.blocking_append([membership(9)]).await.unwrap();
+        log.blocking_append([membership(1, 9, &[&[1]])]).await.unwrap();
         world.disk.crash();
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let mut log = open_log(&world, 1).await;
         assert_eq!(log.read_committed().await.unwrap(), Some(log_id(5)));
     });
 }
@@ -195,7 +192,7 @@ fn a_membership_on_top_of_another_says_that_that_one_is_committed() {
 fn files_of_others_and_rubbish_are_refused_by_name() {
     block_on(async {
         let world = Memory::default();
-        let log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let log = open_log(&world, 1).await;
         log.close().await;
         let error = LogStore::open(&world, &Strict, id(2), deaf()).await.unwrap_err();
         assert!(matches!(error, OpenError::Foreign { .. }) && error.is_data(), "{error}");
@@ -238,9 +235,7 @@ fn a_broken_disk_is_reported_and_a_frozen_one_never_answers() {
 #[test]
 fn a_group_elects_replicates_and_hands_over() {
     block_on(async {
-        let group = Group::start(3).await;
-        group.propose(0..20).await;
-        group.settle(&[1, 2, 3], 20).await;
+        let group = Group::with_commands(3, 20).await;
 
         group.node(1).transfer_leadership(id(2)).await.unwrap();
         group.leader(2).await;
@@ -278,9 +273,9 @@ fn any_number_found_one_group_and_each_disk_tells_who_voted() {
         }
         assert_eq!(recording::voters(&Memory::default().disk).unwrap(), Voters::Pristine);
         // Three found it, one gets it from them before it would do so itself, and one never comes.
+        let founder = Believed { named: voters.clone(), holds_vote: true, ..Believed::default() };
         for number in [1, 2, 4] {
-            let named = voters.clone();
-            group.node(number).believe(Believed { named, holds_vote: true, ..Believed::default() });
+            group.node(number).believe(founder.clone());
         }
         for number in [1, 2, 4] {
             group.node(number).found_group(voters.clone()).await.expect("the node is fresh");
@@ -288,28 +283,18 @@ fn any_number_found_one_group_and_each_disk_tells_who_voted() {
         // The leader has so many entries by then that it does not begin with the first one.
         group.propose(0..40).await;
         group.settle(&[1, 2, 4], 40).await;
-        let named = voters.clone();
-        group.node(3).believe(Believed { named, holds_vote: true, ..Believed::default() });
+        group.node(3).believe(founder);
         group.settle(&[1, 2, 3, 4], 40).await;
         assert_eq!(group.node(3).found_group(voters.clone()).await, Err(ChangeError::AlreadyStarted));
 
         let fewer: BTreeSet<_> = (1..=4).map(id).collect();
-        change(async || {
-            let leader = group.leading().unwrap_or(1);
-            group.node(leader).change_voters(fewer.clone(), false).await
-        })
-        .await;
-        eventually("all know it", || {
-            (1..=4).all(|number| group.node(number).state().members.voters == fewer)
-        })
-        .await;
+        change(async || group.current_leader().change_voters(fewer.clone(), false).await).await;
+        let knows = |number| group.node(number).state().members.voters == fewer;
+        eventually("all know it", || (1..=4).all(knows)).await;
         for number in 1..=4 {
             group.node(number).shutdown().await;
-            assert_eq!(
-                recording::voters(&group.disk(number)).unwrap(),
-                Voters::Known(fewer.clone()),
-                "{number}"
-            );
+            let stored = recording::voters(&group.disk(number)).unwrap();
+            assert_eq!(stored, Voters::Known(fewer.clone()), "{number}");
         }
     });
 }
@@ -320,17 +305,12 @@ fn a_leader_that_was_restarted_says_what_it_knew_to_be_committed() {
         let group = Group::default();
         // The first server has a change of voters that nobody else has; the others lack the word that what is before it is
         // committed. Two of three have to agree to each half of it, and one of the others is not there.
-        let founding = |index, halves: &[&[u64]]| {
-            let nodes = |numbers: &&[u64]| numbers.iter().map(|number| NodeId(id(*number))).collect();
-            let members = Membership::new_with_defaults(halves.iter().map(nodes).collect(), []);
-            Entry::new(LogId::new_term_index(u64::from(index > 0), index), Payload::Membership(members))
-        };
         for number in 1..=2 {
             let world = Memory::default();
-            let mut log = LogStore::open(&world, &Strict, id(number), deaf()).await.unwrap();
-            log.blocking_append([founding(0, &[&[1, 2, 3]])]).await.unwrap();
+            let mut log = open_log(&world, number).await;
+            log.blocking_append([membership(0, 0, &[&[1, 2, 3]])]).await.unwrap();
             if number == 1 {
-                log.blocking_append([founding(1, &[&[1, 2, 3], &[1, 2]])]).await.unwrap();
+                log.blocking_append([membership(1, 1, &[&[1, 2, 3], &[1, 2]])]).await.unwrap();
                 log.save_vote(&Vote::new(1, NodeId(id(1)))).await.unwrap();
             }
             log.close().await;
@@ -346,31 +326,22 @@ fn a_leader_that_was_restarted_says_what_it_knew_to_be_committed() {
 fn the_voters_of_a_log_are_those_of_its_end_or_of_the_snapshot_that_goes_beyond_it() {
     block_on(async {
         let world = Memory::default();
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
+        let mut log = open_log(&world, 1).await;
         log.save_vote(&Vote::new(3, NodeId(id(2)))).await.unwrap();
         log.close().await;
         assert_eq!(recording::voters(&world.disk).unwrap(), Voters::Unknown, "it has voted");
 
-        let voters =
-            |numbers: &[u64]| numbers.iter().map(|number| NodeId(id(*number))).collect::<BTreeSet<_>>();
-        let change = |index, halves: &[&[u64]]| {
-            let halves = halves.iter().map(|numbers| voters(numbers)).collect();
-            Entry::new(log_id(index), Payload::Membership(Membership::new_with_defaults(halves, [])))
-        };
         let known = |numbers: &[u64]| Voters::Known(numbers.iter().map(|number| id(*number)).collect());
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
-        log.blocking_append([change(0, &[&[1, 2]])]).await.unwrap();
+        let mut log = open_log(&world, 1).await;
+        log.blocking_append([membership(1, 0, &[&[1, 2]])]).await.unwrap();
         log.blocking_append(entries(1..5)).await.unwrap();
         log.close().await;
         assert_eq!(recording::voters(&world.disk).unwrap(), known(&[1, 2]));
-        let mut log = LogStore::open(&world, &Strict, id(1), deaf()).await.unwrap();
-        log.blocking_append([change(5, &[&[1, 2], &[1, 2, 3]])]).await.unwrap();
+        let mut log = open_log(&world, 1).await;
+        log.blocking_append([membership(1, 5, &[&[1, 2], &[1, 2, 3]])]).await.unwrap();
         log.close().await;
-        assert_eq!(
-            recording::voters(&world.disk).unwrap(),
-            known(&[1, 2, 3]),
-            "where a change under way leads to"
-        );
+        let stored = recording::voters(&world.disk).unwrap();
+        assert_eq!(stored, known(&[1, 2, 3]), "where a change under way leads to");
 
         world.disk.overwrite(LOG_FILE, &[7; 5000]);
         assert!(recording::voters(&world.disk).is_err(), "rubbish");
@@ -380,9 +351,7 @@ fn the_voters_of_a_log_are_those_of_its_end_or_of_the_snapshot_that_goes_beyond_
 #[test]
 fn a_late_learner_gets_a_snapshot_and_is_promoted() {
     block_on(async {
-        let group = Group::start(1).await;
-        group.propose(0..100).await;
-        group.settle(&[1], 100).await;
+        let group = Group::with_commands(1, 100).await;
         eventually("the log is purged", || group.node(1).state().snapshot >= Some(80)).await;
 
         group.open(2).await;
@@ -406,9 +375,7 @@ fn a_late_learner_gets_a_snapshot_and_is_promoted() {
 #[test]
 fn a_restarted_node_resumes_and_a_restarted_group_goes_on() {
     block_on(async {
-        let group = Group::start(3).await;
-        group.propose(0..35).await;
-        group.settle(&[1, 2, 3], 35).await;
+        let group = Group::with_commands(3, 35).await;
 
         group.node(3).shutdown().await;
         group.forget(3);
@@ -458,13 +425,10 @@ fn a_change_that_was_left_half_done_ends_as_it_was_meant() {
             let present: Vec<u64> = (1..=4).filter(|number| *number != 3 || meant.contains(&id(3))).collect();
             for number in &present {
                 let world = Memory::default();
-                let mut log = LogStore::open(&world, &Strict, id(*number), deaf()).await.unwrap();
-                let entry = |index, halves: Vec<BTreeSet<NodeId>>| {
+                let mut log = open_log(&world, *number).await;
+                let entry = |index, halves| {
                     let members = Membership::new_with_defaults(halves, [NodeId(id(4))]);
-                    Entry::new(
-                        LogId::new_term_index(u64::from(index > 0), index),
-                        Payload::Membership(members),
-                    )
+                    Entry::new(LogId::new_term_index(index, index), Payload::Membership(members))
                 };
                 let before: BTreeSet<_> = (1..=3).map(|number| NodeId(id(number))).collect();
                 let after = meant.iter().copied().map(NodeId).collect();
@@ -475,11 +439,7 @@ fn a_change_that_was_left_half_done_ends_as_it_was_meant() {
                 group.open(*number).await;
             }
             eventually("one of them leads", || group.leading().is_some()).await;
-            change(async || {
-                let leader = group.leading().unwrap_or(1);
-                group.node(leader).complete_change().await
-            })
-            .await;
+            change(async || group.current_leader().complete_change().await).await;
             eventually("all know it", || {
                 meant.iter().all(|voter| {
                     let number = present.iter().find(|number| id(**number) == *voter);
@@ -496,9 +456,7 @@ fn a_change_that_was_left_half_done_ends_as_it_was_meant() {
 #[test]
 fn an_idle_group_writes_nothing() {
     block_on(async {
-        let group = Group::start(3).await;
-        group.propose(0..5).await;
-        group.settle(&[1, 2, 3], 5).await;
+        let group = Group::with_commands(3, 5).await;
         tokio::time::sleep(Duration::from_millis(500)).await;
         let syncs = || (1..=3).map(|number| group.disk(number).syncs()).collect::<Vec<_>>();
         let (leader, before) = (group.leading(), syncs());
@@ -510,9 +468,7 @@ fn an_idle_group_writes_nothing() {
 #[test]
 fn a_failing_disk_stops_the_node_and_the_others_go_on() {
     block_on(async {
-        let group = Group::start(3).await;
-        group.propose(0..5).await;
-        group.settle(&[1, 2, 3], 5).await;
+        let group = Group::with_commands(3, 5).await;
         group.disk(1).set_broken(true);
         group.node(1).propose(b"not to be stored".to_vec());
         eventually("the node stops", || group.node(1).state().role == Role::Stopped).await;
@@ -533,23 +489,21 @@ fn messages_that_lie_about_their_sender_are_refused() {
             if committed { Vote::new_committed(9, node) } else { Vote::new(9, node) }
         };
         let ballot = |vote| Request::Vote(Ballot { vote, last: None, transfer: false });
-        let append = |vote| Request::Append { vote, prev: None, entries: vec![], commit: None };
         let transfer = |to| Request::Transfer { from: vote(true), to, last: None };
         let table = [
-            (id(2), ballot(vote(false)), Ok(())),
-            (id(3), ballot(vote(false)), Err(Refusal::Impersonation)),
-            (id(2), ballot(vote(true)), Err(Refusal::Impersonation)),
-            (id(3), append(vote(true)), Err(Refusal::Impersonation)),
-            (id(2), append(vote(false)), Err(Refusal::Impersonation)),
-            (id(3), transfer(id(1)), Err(Refusal::Impersonation)),
-            (id(2), transfer(id(3)), Err(Refusal::Misdirected)),
+            (2, ballot(vote(false)), Ok(())),
+            (3, ballot(vote(false)), Err(Refusal::Impersonation)),
+            (2, ballot(vote(true)), Err(Refusal::Impersonation)),
+            (3, heartbeat(vote(true)), Err(Refusal::Impersonation)),
+            (2, heartbeat(vote(false)), Err(Refusal::Impersonation)),
+            (3, transfer(id(1)), Err(Refusal::Impersonation)),
+            (2, transfer(id(3)), Err(Refusal::Misdirected)),
         ];
         for (from, request, expected) in table {
-            let message = encode_frame(&Frame::Request(1, request.clone()));
-            assert_eq!(node.receive(from, message.into()), expected, "{request:?}");
+            assert_eq!(send(&node, from, request.clone()), expected, "{request:?}");
         }
         // Nobody waits for this reply.
-        assert_eq!(node.receive(id(2), encode_frame(&Frame::Reply(7, Reply::Appended)).into()), Ok(()));
+        assert_eq!(send_reply(&node, 2, 7, Reply::Appended), Ok(()));
         assert!(matches!(node.receive(id(2), Bytes::from_static(b"x")), Err(Refusal::Malformed(_))));
     });
 }
@@ -571,7 +525,7 @@ struct Member {
     /// Why what others sent was refused at once.
     refused: Arc<Mutex<Vec<Refusal>>>,
     /// `None` while the node is down.
-    consensus: Option<Consensus<Memory, Journal, Wire>>,
+    consensus: Option<Node>,
 }
 
 impl Group {
@@ -589,6 +543,14 @@ impl Group {
         if count > 1 {
             change(async || group.node(1).change_voters((1..=count).map(id).collect(), false).await).await;
         }
+        group
+    }
+
+    /// A group in which all nodes have applied this many commands.
+    async fn with_commands(count: u64, commands: u64) -> Self {
+        let group = Self::start(count).await;
+        group.propose(0..commands).await;
+        group.settle(&Vec::from_iter(1..=count), commands).await;
         group
     }
 
@@ -629,7 +591,7 @@ impl Group {
         lock(&self.0).entry(id(number)).or_default().world = world;
     }
 
-    fn node(&self, number: u64) -> Consensus<Memory, Journal, Wire> {
+    fn node(&self, number: u64) -> Node {
         self.member(number).consensus.expect("the node is up")
     }
 
@@ -657,6 +619,11 @@ impl Group {
             let state = member.consensus.as_ref()?.state();
             (state.role == Role::Leader).then_some(id.store.0)
         })
+    }
+
+    /// The node that leads, or else the first one.
+    fn current_leader(&self) -> Node {
+        self.node(self.leading().unwrap_or(1))
     }
 
     async fn leader(&self, number: u64) {
@@ -866,6 +833,33 @@ fn entry(index: u64, command: Vec<u8>) -> Entry {
 
 fn entries(range: std::ops::Range<u64>) -> Vec<Entry> {
     range.map(|index| entry(index, index.to_be_bytes().to_vec())).collect()
+}
+
+/// A membership entry. Two voter sets make a joint configuration.
+fn membership(term: u64, index: u64, halves: &[&[u64]]) -> Entry {
+    Entry::new(LogId::new_term_index(term, index), Payload::Membership(members(halves)))
+}
+
+fn members(halves: &[&[u64]]) -> Membership {
+    let nodes = |numbers: &&[u64]| numbers.iter().map(|number| NodeId(id(*number))).collect();
+    Membership::new_with_defaults(halves.iter().map(nodes).collect(), [])
+}
+
+fn heartbeat(vote: Vote) -> Request {
+    Request::Append { vote, prev: None, entries: vec![], commit: None }
+}
+
+/// Delivers a request to a node. The request number is arbitrary.
+fn send(node: &Node, from: u64, request: Request) -> Result<(), Refusal> {
+    node.receive(id(from), encode_frame(&Frame::Request(7, request)).into())
+}
+
+fn send_reply(node: &Node, from: u64, number: u64, reply: Reply) -> Result<(), Refusal> {
+    node.receive(id(from), encode_frame(&Frame::Reply(number, reply)).into())
+}
+
+async fn open_log(world: &Memory, owner: u64) -> LogStore<Memory> {
+    LogStore::open(world, &Strict, id(owner), deaf()).await.expect("the disk is sound")
 }
 
 fn deaf() -> OnEvent {

@@ -441,13 +441,13 @@ pub(super) fn judge_snapshot(
 mod tests {
     use bytes::Bytes;
     use openraft::entry::RaftEntry;
-    use zipnet_core::id::StoreId;
 
     use super::super::codec::Ballot;
     use super::*;
+    use crate::sample::{peer, raft};
 
     fn id(number: u8) -> RaftId {
-        RaftId { peer: PeerId([number; 32]), store: StoreId(1) }
+        raft(number, 1)
     }
 
     fn members(configs: &[&[u8]], learners: &[u8]) -> Membership {
@@ -463,11 +463,11 @@ mod tests {
         let believed = Believed {
             pointed: [id(7), id(9)].into(),
             named: [id(8), id(10)].into(),
-            retired: [PeerId([9; 32]), PeerId([10; 32]), PeerId([11; 32])].into(),
+            retired: [peer(9), peer(10), peer(11)].into(),
             holds_vote: false,
         };
         let known = Known { me: id(1), effective: &effective, committed: &committed, believed: &believed };
-        let old_disk = RaftId { store: StoreId(2), ..id(2) };
+        let old_disk = raft(2, 2);
         let table = [
             (id(1), Err(Refusal::Impersonation), Err(Refusal::Impersonation)),
             (id(2), Ok(()), Ok(())),

@@ -9,30 +9,25 @@ use bytes::Bytes;
 use futures_util::future::select;
 use openraft::entry::RaftEntry;
 use zipnet_link::host::lock;
-use zipnet_node::consensus::codec::{Ballot, Frame, Reply, Request, decode_frame, encode_frame};
+use zipnet_node::consensus::codec::{Ballot, Frame, Reply, Request, decode_frame};
 use zipnet_node::consensus::guard::{COUNTER_MAX, TERM_AHEAD_MAX};
 use zipnet_node::consensus::types::{
     Entry, LogId, Membership, Payload, SnapshotMeta, StoredMembership, Vote,
 };
-use zipnet_node::consensus::{Believed, ChangeError, Command, Consensus, Event, NodeId, Refusal, Role};
+use zipnet_node::consensus::{Believed, ChangeError, Command, Event, NodeId, Refusal, Role};
 
-use super::world::Memory;
-use super::{FOLLOW, Group, Journal, Wire, block_on, change, eventually, id};
-
-type Node = Consensus<Memory, Journal, Wire>;
+use super::{FOLLOW, Group, Node, block_on, change, eventually, heartbeat, id, send, send_reply};
 
 #[test]
 fn whoever_is_no_member_is_refused_and_changes_nothing() {
     block_on(async {
-        let group = Group::start(3).await;
-        group.propose(0..10).await;
-        group.settle(&[1, 2, 3], 10).await;
-        let far = LogId::new_term_index(1000, 1_000_000);
-        let vote = Vote::new_committed(1000, NodeId(id(9)));
-        let ballot = Ballot { vote: Vote::new(1000, NodeId(id(9))), last: Some(far), transfer: true };
+        let group = Group::with_commands(3, 10).await;
+        let far = at(1000, 1_000_000);
+        let vote = leader_vote(1000, 9);
+        let ballot = ballot(1000, 9, Some(far), true);
         let requests = [
             snapshot(vote, far, members(&[9]), &[]),
-            Request::Append { vote, prev: None, entries: vec![], commit: None },
+            heartbeat(vote),
             Request::Append { vote, prev: None, entries: vec![entry(1000, 0, vec![1])], commit: Some(far) },
             Request::Vote(ballot),
             Request::PreVote(ballot),
@@ -42,11 +37,8 @@ fn whoever_is_no_member_is_refused_and_changes_nothing() {
             group.node(number).believe(Believed { pointed: [id(1)].into(), ..Believed::default() });
             let before = group.node(number).state();
             for request in &requests {
-                assert_eq!(
-                    send(&group.node(number), 9, request.clone()),
-                    Err(Refusal::NotMember),
-                    "{request:?}"
-                );
+                let sent = send(&group.node(number), 9, request.clone());
+                assert_eq!(sent, Err(Refusal::NotMember), "{request:?}");
             }
             let transfer = Request::Transfer { from: vote, to: id(number), last: None };
             assert_eq!(send(&group.node(number), 9, transfer), Err(Refusal::NotMember));
@@ -70,19 +62,19 @@ fn whoever_is_about_to_found_a_group_gives_no_vote_before() {
         let voters: BTreeSet<_> = (1..=3).map(id).collect();
         let named = || Believed { named: voters.clone(), ..Believed::default() };
         group.node(1).believe(Believed { holds_vote: true, ..named() });
-        let ballot = Ballot { vote: Vote::new(1, NodeId(id(2))), last: None, transfer: false };
-        for request in [Request::Vote(ballot), Request::PreVote(ballot)] {
+        let first = ballot(1, 2, None, false);
+        for request in [Request::Vote(first), Request::PreVote(first)] {
             assert_eq!(send(&group.node(1), 2, request), Err(Refusal::Busy));
         }
         // The same goes for the word of a leader that brings no log, or one that begins with nobody in the group.
-        let leads = Vote::new_committed(1, NodeId(id(2)));
-        let blank = Entry::new(LogId::new_term_index(1, 0), Payload::Blank);
+        let leads = leader_vote(1, 2);
+        let blank = Entry::new(at(1, 0), Payload::Blank);
         for entries in [vec![], vec![blank]] {
             let append = Request::Append { vote: leads, prev: None, entries, commit: None };
             assert_eq!(send(&group.node(1), 2, append), Err(Refusal::Busy));
         }
         // Whoever goes on from an entry is told that it is not here.
-        let prev = Some(LogId::new_term_index(1, 7));
+        let prev = Some(at(1, 7));
         let append = Request::Append { vote: leads, prev, entries: vec![], commit: None };
         assert_eq!(send(&group.node(1), 2, append), Ok(()));
         // And rubbish is no log.
@@ -91,17 +83,13 @@ fn whoever_is_about_to_found_a_group_gives_no_vote_before() {
         tokio::time::sleep(Duration::from_millis(300)).await;
         assert_eq!(group.node(1).state().term, 0);
         group.node(1).found_group(voters.clone()).await.expect("it has given none");
-        let later = Ballot {
-            vote: Vote::new(9, NodeId(id(2))),
-            last: Some(LogId::new_term_index(0, 0)),
-            transfer: false,
-        };
+        let later = ballot(9, 2, Some(at(0, 0)), false);
         eventually("it votes", || send(&group.node(1), 2, Request::Vote(later)).is_ok()).await;
 
         // Whoever has voted cannot found any more: this is what the rule is for.
         group.open(3).await;
         group.node(3).believe(named());
-        send(&group.node(3), 2, Request::Vote(ballot)).expect("nothing holds it back");
+        send(&group.node(3), 2, Request::Vote(first)).expect("nothing holds it back");
         eventually("it has voted", || group.node(3).state().term == 1).await;
         assert_eq!(group.node(3).found_group(voters.clone()).await, Err(ChangeError::AlreadyStarted));
     });
@@ -111,8 +99,7 @@ fn whoever_is_about_to_found_a_group_gives_no_vote_before() {
 fn what_is_refused_leaves_no_vote_behind_in_whoever_is_about_to_found_a_group() {
     block_on(async {
         let voters: BTreeSet<_> = (1..=3).map(id).collect();
-        let leads = Vote::new_committed(1, NodeId(id(2)));
-        let at = |index| LogId::new_term_index(1, index);
+        let leads = leader_vote(1, 2);
         let append = |entries, commit| Request::Append { vote: leads, prev: None, entries, commit };
         let first = || membership(1, 0, &[1, 2, 3]);
         let nowhere = SnapshotMeta { last_log_id: None, last_membership: StoredMembership::default() };
@@ -120,17 +107,10 @@ fn what_is_refused_leaves_no_vote_behind_in_whoever_is_about_to_found_a_group() 
         let liars = [
             // Logs that no leader has: a second change before the first one is agreed on, and agreement on what is not in it.
             append(vec![first(), membership(1, 1, &[1, 2])], None),
-            append(vec![first()], Some(LogId::new_term_index(0, 0))),
+            append(vec![first()], Some(at(0, 0))),
             // Snapshots that end nowhere, or with a membership of which they do not say where it stands.
             Request::Snapshot(leads, nowhere, rounds.clone()),
-            Request::Snapshot(
-                leads,
-                SnapshotMeta {
-                    last_log_id: Some(at(7)),
-                    last_membership: StoredMembership::new(None, members(&[1, 2, 3])),
-                },
-                rounds,
-            ),
+            Request::Snapshot(leads, meta_since(at(1, 7), None, members(&[1, 2, 3])), rounds),
         ];
         for request in liars {
             let group = Group::default();
@@ -153,8 +133,8 @@ fn a_retired_voter_is_not_heard() {
         let group = Group::start(3).await;
         let retired = Believed { retired: [id(2).peer].into(), ..Believed::default() };
         group.node(1).believe(retired);
-        let vote = Vote::new_committed(9, NodeId(id(2)));
-        let append = Request::Append { vote, prev: None, entries: vec![], commit: None };
+        let vote = leader_vote(9, 2);
+        let append = heartbeat(vote);
         assert_eq!(send(&group.node(1), 2, append), Err(Refusal::Retired));
         assert_eq!(group.node(1).state().role, Role::Leader);
     });
@@ -197,11 +177,11 @@ fn a_learner_may_stand_but_not_lead() {
         let node = group.node(1);
         node.believe(Believed::default());
         let term = node.state().term;
-        let ballot = Ballot { vote: Vote::new(term + 1, NodeId(id(2))), last: None, transfer: true };
+        let ballot = ballot(term + 1, 2, None, true);
         assert_eq!(send(&node, 2, Request::PreVote(ballot)), Ok(()));
         assert_eq!(send(&node, 2, Request::Vote(ballot)), Ok(()));
-        let vote = Vote::new_committed(term + 1, NodeId(id(2)));
-        let append = Request::Append { vote, prev: None, entries: vec![], commit: None };
+        let vote = leader_vote(term + 1, 2);
+        let append = heartbeat(vote);
         assert_eq!(send(&node, 2, append), Err(Refusal::NotMember));
         // The leader did not ask for this election, whatever a learner says.
         let replies = eventually_heard(&group, 2, 2).await;
@@ -216,9 +196,8 @@ fn impossible_numbers_are_refused_before_anything_is_believed() {
     block_on(async {
         let (_group, node) = followed_puppet().await;
         let term = node.state().term;
-        let vote = |term| Vote::new_committed(term, NodeId(id(1)));
+        let vote = |term| leader_vote(term, 1);
         let append = |vote, prev, entries, commit| Request::Append { vote, prev, entries, commit };
-        let at = LogId::new_term_index;
         let table = [
             append(vote(term + TERM_AHEAD_MAX + 1), None, vec![], None),
             append(vote(COUNTER_MAX + 1), None, vec![], None),
@@ -227,20 +206,13 @@ fn impossible_numbers_are_refused_before_anything_is_believed() {
             append(vote(term), None, vec![], Some(at(term, COUNTER_MAX + 1))),
             snapshot(vote(term), at(term + 1, 300), members(&[1, 2]), &[]),
             snapshot(vote(term), at(term, COUNTER_MAX + 1), members(&[1, 2]), &[]),
-            Request::Vote(Ballot {
-                vote: Vote::new(term + TERM_AHEAD_MAX + 1, NodeId(id(1))),
-                last: None,
-                transfer: true,
-            }),
+            Request::Vote(ballot(term + TERM_AHEAD_MAX + 1, 1, None, true)),
         ];
         for request in table {
             assert_eq!(send(&node, 1, request.clone()), Err(Refusal::Numbers), "{request:?}");
         }
         // Its membership is newer than its end, in the one way that the order of entries does not show.
-        let meta = SnapshotMeta {
-            last_log_id: Some(at(term, 300)),
-            last_membership: StoredMembership::new(Some(at(term - 1, 400)), members(&[1, 2])),
-        };
+        let meta = meta_since(at(term, 300), Some(at(term - 1, 400)), members(&[1, 2]));
         assert_eq!(send(&node, 1, Request::Snapshot(vote(term), meta, Bytes::new())), Err(Refusal::Numbers));
         assert_eq!(node.state().term, term);
     });
@@ -250,8 +222,8 @@ fn impossible_numbers_are_refused_before_anything_is_believed() {
 fn what_is_committed_is_not_contradicted_and_a_leader_does_not_contradict_itself() {
     block_on(async {
         let (group, node) = followed_puppet().await;
-        let (term, at) = (5, LogId::new_term_index);
-        let vote = Vote::new_committed(term, NodeId(id(1)));
+        let term = 5;
+        let vote = leader_vote(term, 1);
         let append =
             |prev, entries, commit| Request::Append { vote, prev: Some(prev), entries, commit: Some(commit) };
         let good = (1..=9).map(|index| entry(5, index, vec![1])).collect();
@@ -273,23 +245,20 @@ fn what_is_committed_is_not_contradicted_and_a_leader_does_not_contradict_itself
         for request in contradictions {
             let before = node.state();
             let refused = group.refused(2).len();
-            assert_eq!(
-                send(&node, 1, request.clone()),
-                Ok(()),
-                "what it contradicts is found out at its turn"
-            );
+            let sent = send(&node, 1, request.clone());
+            assert_eq!(sent, Ok(()), "what it contradicts is found out at its turn");
             eventually("it is refused", || group.refused(2).len() > refused).await;
             assert_eq!(group.refused(2).last(), Some(&Refusal::Contradiction), "{request:?}");
             let after = node.state();
             assert_eq!((before.last_log, before.committed), (after.last_log, after.committed), "{request:?}");
         }
         // Another leader of the same term.
-        let other = Vote::new_committed(term, NodeId(id(3)));
-        let request = Request::Append { vote: other, prev: None, entries: vec![], commit: None };
+        let other = leader_vote(term, 3);
+        let request = heartbeat(other);
         assert_eq!(send(&node, 3, request), Ok(()));
         eventually("it is refused", || group.refused(2).len() == 8).await;
         // What is not committed, another leader replaces.
-        let vote = Vote::new_committed(term + 1, NodeId(id(3)));
+        let vote = leader_vote(term + 1, 3);
         let entries = vec![entry(6, 8, vec![3])];
         let request = Request::Append { vote, prev: Some(at(5, 7)), entries, commit: Some(at(6, 8)) };
         assert_eq!(send(&node, 3, request), Ok(()));
@@ -302,8 +271,7 @@ fn what_is_committed_is_not_contradicted_and_a_leader_does_not_contradict_itself
 fn a_snapshot_that_the_machine_refuses_leaves_the_node_as_it_was() {
     block_on(async {
         let (group, node) = followed_puppet().await;
-        let at = LogId::new_term_index;
-        let vote = Vote::new_committed(5, NodeId(id(1)));
+        let vote = leader_vote(5, 1);
         let entries = (1..=5).map(|index| entry(5, index, vec![index as u8])).collect();
         ask(&group, &node, Request::Append { vote, prev: Some(at(5, 0)), entries, commit: Some(at(5, 5)) })
             .await;
@@ -312,14 +280,8 @@ fn a_snapshot_that_the_machine_refuses_leaves_the_node_as_it_was() {
         assert_eq!(send(&node, 1, snapshot(vote, at(5, 50), members(&[1, 2]), &lacking)), Ok(()));
         eventually("it is refused", || group.refused(2) == [Refusal::Snapshot]).await;
         assert_eq!(group.journal(2).followed, None);
-        assert_eq!(
-            send(
-                &node,
-                1,
-                Request::Snapshot(vote, meta(at(5, 50), members(&[1, 2])), Bytes::from_static(&[9]))
-            ),
-            Ok(())
-        );
+        let rubbish = Request::Snapshot(vote, meta(at(5, 50), members(&[1, 2])), Bytes::from_static(&[9]));
+        assert_eq!(send(&node, 1, rubbish), Ok(()));
         eventually("it is refused", || group.refused(2).len() == 2).await;
         assert_eq!(node.state().applied, Some(5));
 
@@ -346,8 +308,7 @@ fn a_snapshot_that_the_machine_refuses_leaves_the_node_as_it_was() {
 fn what_a_command_makes_the_machine_rely_on_is_on_disk_before_the_next_is_applied() {
     block_on(async {
         let (group, node) = followed_puppet().await;
-        let at = LogId::new_term_index;
-        let vote = Vote::new_committed(5, NodeId(id(1)));
+        let vote = leader_vote(5, 1);
         let entries = vec![entry(5, 1, [FOLLOW, &[9]].concat()), entry(5, 2, vec![1])];
         ask(&group, &node, Request::Append { vote, prev: Some(at(5, 0)), entries, commit: Some(at(5, 2)) })
             .await;
@@ -363,13 +324,12 @@ fn what_a_command_makes_the_machine_rely_on_is_on_disk_before_the_next_is_applie
 fn a_snapshot_replaces_a_longer_term_that_was_never_committed() {
     block_on(async {
         let (group, node) = followed_puppet().await;
-        let at = LogId::new_term_index;
         // A leader of term 7 has failed before anything of it was committed.
-        let vote = Vote::new_committed(7, NodeId(id(1)));
+        let vote = leader_vote(7, 1);
         let entries = (1..=9).map(|index| entry(7, index, vec![1])).collect();
         ask(&group, &node, Request::Append { vote, prev: Some(at(5, 0)), entries, commit: None }).await;
         // The next one has a longer log of an earlier term.
-        let vote = Vote::new_committed(8, NodeId(id(3)));
+        let vote = leader_vote(8, 3);
         let reply = ask_as(&group, &node, 3, snapshot(vote, at(6, 30), members(&[1, 2, 3]), &[])).await;
         assert_eq!(reply, Reply::SnapshotInstalled(vote));
         assert_eq!((node.state().applied, node.state().last_log), (Some(30), Some(30)));
@@ -387,13 +347,12 @@ fn answers_do_not_make_a_leader_out_of_the_one_who_asked() {
         for (reply, expected) in [
             (Reply::HigherVote(Vote::new_committed(term + 1, me)), Refusal::Impersonation),
             (Reply::HigherVote(Vote::new(term + 9, me)), Refusal::Impersonation),
-            (Reply::HigherVote(Vote::new_committed(COUNTER_MAX + 1, NodeId(id(2)))), Refusal::Numbers),
+            (Reply::HigherVote(leader_vote(COUNTER_MAX + 1, 2)), Refusal::Numbers),
             (Reply::HigherVote(Vote::new(term + TERM_AHEAD_MAX + 1, NodeId(id(2)))), Refusal::Numbers),
         ] {
             let number = group.asked(2).await;
-            let message = encode_frame(&Frame::Reply(number, reply));
-            assert_eq!(node.receive(id(2), message.clone().into()), Err(expected), "{reply:?}");
-            assert_eq!(node.receive(id(2), message.into()), Ok(()), "nobody waits for a second answer");
+            assert_eq!(send_reply(&node, 2, number, reply), Err(expected), "{reply:?}");
+            assert_eq!(send_reply(&node, 2, number, reply), Ok(()), "nobody waits for a second answer");
         }
         assert_eq!((node.state().term, node.state().role), (term, Role::Leader));
     });
@@ -409,7 +368,7 @@ fn no_message_of_a_member_stops_a_follower() {
             // Whatever memberships they make up: both are heard to the end.
             node.believe(Believed { pointed: [id(1), id(3)].into(), ..Believed::default() });
             let mut random = Random(seed);
-            let mut ids: BTreeMap<u64, LogId> = [(0, LogId::new_term_index(5, 0))].into();
+            let mut ids: BTreeMap<u64, LogId> = [(0, at(5, 0))].into();
             for turn in 0..700 {
                 let request = any_request(&mut random, &node, &ids);
                 let sender = match &request {
@@ -431,7 +390,7 @@ fn no_message_of_a_member_stops_a_follower() {
                 }
                 for event in lock(&group.member(2).events).iter() {
                     if let Event::Applied { index, term, .. } = event {
-                        ids.insert(*index, LogId::new_term_index(*term, *index));
+                        ids.insert(*index, at(*term, *index));
                     }
                 }
                 ids.retain(|index, _| Some(*index) <= node.state().last_log);
@@ -446,9 +405,8 @@ fn no_message_of_a_member_stops_a_follower() {
             assert_ne!(node.state().role, Role::Stopped);
             let mut conflicts = false;
             for _ in 0..200 {
-                let vote = Vote::new_committed(node.state().term + 1, NodeId(id(1)));
-                let beyond =
-                    LogId::new_term_index(vote.leader_id.term, node.state().last_log.unwrap_or(0) + 9);
+                let vote = leader_vote(node.state().term + 1, 1);
+                let beyond = at(vote.leader_id.term, node.state().last_log.unwrap_or(0) + 9);
                 let request = Request::Append { vote, prev: Some(beyond), entries: vec![], commit: None };
                 drop(group.take_heard(1));
                 if send(&node, 1, request) == Ok(()) {
@@ -471,7 +429,7 @@ fn no_message_of_a_member_stops_a_follower() {
                     Event::Refused { refusal, .. } => refusal.name(),
                     _ => continue,
                 };
-                *seen.lock().expect("no test panics with it").entry(kind).or_insert(0) += 1;
+                *lock(&seen).entry(kind).or_insert(0) += 1;
             }
             group.node(2).shutdown().await;
         });
@@ -500,17 +458,14 @@ fn no_answer_of_a_member_stops_a_leader() {
                     node.propose(turn.to_be_bytes().to_vec());
                 }
                 for puppet in [2, 3] {
-                    let heard = group.take_heard(puppet);
-                    for message in heard {
-                        let Ok(Frame::Request(number, request)) = decode_frame(&message) else { continue };
+                    for (number, request) in group.take_requests(puppet) {
                         let reply = if random.below(3) > 0 {
                             honest(&request)
                         } else {
                             any_reply(&mut random, &node, &request)
                         };
                         // Whether it is taken does not matter here.
-                        node.receive(id(puppet), encode_frame(&Frame::Reply(number, reply)).into())
-                            .unwrap_or_default();
+                        send_reply(&node, puppet, number, reply).unwrap_or_default();
                     }
                 }
                 tokio::time::sleep(Duration::from_millis(1)).await;
@@ -527,16 +482,14 @@ fn no_answer_of_a_member_stops_a_leader() {
 fn a_node_that_is_busy_says_nothing_of_what_it_has() {
     block_on(async {
         let (group, node) = followed_puppet().await;
-        let (vote, at) = (Vote::new_committed(5, NodeId(id(1))), LogId::new_term_index);
+        let vote = leader_vote(5, 1);
         let append = |prev, entries| Request::Append { vote, prev: Some(prev), entries, commit: None };
         assert_eq!(ask(&group, &node, append(at(5, 999), vec![])).await, Reply::Conflict);
         // Whether the entry is still in work when the next request comes is up to the machine: so it is tried until it is.
         for last in 0..500 {
             drop(group.take_heard(1));
-            assert_eq!(
-                send(&node, 1, append(at(5, last), vec![entry(5, last + 1, vec![1; 64 << 10])])),
-                Ok(())
-            );
+            let heavy = append(at(5, last), vec![entry(5, last + 1, vec![1; 64 << 10])]);
+            assert_eq!(send(&node, 1, heavy), Ok(()));
             assert_eq!(send(&node, 1, append(at(5, 999), vec![])), Ok(()));
             let replies = eventually_heard(&group, 1, 2).await;
             // A leader that took the answer to the second for a yes would send for ever what comes next.
@@ -567,12 +520,8 @@ fn a_leader_sends_no_heavy_entries_before_the_peer_has_what_they_go_on_from() {
             if taken == node.state().last_log {
                 break;
             }
-            for message in group.take_heard(2) {
-                let Ok(Frame::Request(number, Request::Append { prev, entries, .. })) =
-                    decode_frame(&message)
-                else {
-                    continue;
-                };
+            for (number, request) in group.take_requests(2) {
+                let Request::Append { prev, entries, .. } = request else { continue };
                 let has = prev.is_none_or(|prev| Some(prev.index) <= taken);
                 guesses += u64::from(!has);
                 assert!(
@@ -584,7 +533,7 @@ fn a_leader_sends_no_heavy_entries_before_the_peer_has_what_they_go_on_from() {
                     taken = taken.max(entries.last().map(|entry| entry.log_id.index));
                 }
                 let reply = if has { Reply::Appended } else { Reply::Conflict };
-                node.receive(id(2), encode_frame(&Frame::Reply(number, reply)).into()).expect("it was asked");
+                send_reply(&node, 2, number, reply).expect("it was asked");
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
@@ -628,9 +577,9 @@ async fn followed_puppet() -> (Group, Node) {
     group.puppet(3);
     group.open(2).await;
     let node = group.node(2);
-    let vote = Vote::new_committed(5, NodeId(id(1)));
+    let vote = leader_vote(5, 1);
     let entries = vec![membership(5, 0, &[1, 2, 3])];
-    let commit = Some(LogId::new_term_index(5, 0));
+    let commit = Some(at(5, 0));
     let reply = ask(&group, &node, Request::Append { vote, prev: None, entries, commit }).await;
     assert_eq!(reply, Reply::Appended);
     eventually("it is applied", || node.state().applied == Some(0)).await;
@@ -653,11 +602,8 @@ async fn led_by_puppets() -> Group {
     let answering = async {
         loop {
             for puppet in [2, 3] {
-                for message in group.take_heard(puppet) {
-                    if let Ok(Frame::Request(number, request)) = decode_frame(&message) {
-                        let reply = encode_frame(&Frame::Reply(number, honest(&request)));
-                        node.receive(id(puppet), reply.into()).expect("it was asked");
-                    }
+                for (number, request) in group.take_requests(puppet) {
+                    send_reply(&node, puppet, number, honest(&request)).expect("it was asked");
                 }
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -714,11 +660,11 @@ fn any_request(random: &mut Random, node: &Node, ids: &BTreeMap<u64, LogId>) -> 
         2 => any_number(random, &[state.term]),
         _ => state.term,
     };
-    let vote = Vote::new_committed(term, NodeId(id(leader)));
+    let vote = leader_vote(term, leader);
     let near = [state.committed.unwrap_or(0), state.last_log.unwrap_or(0), state.snapshot.unwrap_or(0)];
     let known = |random: &mut Random, index: u64| match ids.get(&index) {
         Some(known) if random.below(6) > 0 => *known,
-        _ => LogId::new_term_index(any_number(random, &[term]).min(term), index),
+        _ => at(any_number(random, &[term]).min(term), index),
     };
     match random.below(20) {
         0..=11 => {
@@ -755,25 +701,19 @@ fn any_request(random: &mut Random, node: &Node, ids: &BTreeMap<u64, LogId>) -> 
         12..=15 => {
             let place = any_number(random, &near);
             let last = known(random, place);
-            let at = match random.below(3) {
+            let since = match random.below(3) {
                 0 => last,
-                1 => LogId::new_term_index(5, 0),
+                1 => at(5, 0),
                 _ => any_id(random, term, &near).unwrap_or(last),
             };
             let voters: Vec<u64> = (1..=1 + random.below(3)).collect();
-            let meta = SnapshotMeta {
-                last_log_id: Some(last),
-                last_membership: StoredMembership::new(Some(at), members(&voters)),
-            };
+            let meta = meta_since(last, Some(since), members(&voters));
             let commands: Vec<Vec<u8>> = (0..random.below(7)).map(|byte| vec![byte as u8]).collect();
             Request::Snapshot(vote, meta, postcard::to_allocvec(&commands).expect("memory suffices").into())
         }
         16 | 17 => {
-            let ballot = Ballot {
-                vote: Vote::new(term + random.below(2), NodeId(id(leader))),
-                last: any_id(random, term, &near),
-                transfer: random.below(2) == 0,
-            };
+            let ballot =
+                ballot(term + random.below(2), leader, any_id(random, term, &near), random.below(2) == 0);
             if random.below(2) == 0 { Request::Vote(ballot) } else { Request::PreVote(ballot) }
         }
         18 => Request::Transfer { from: vote, to: id(2), last: any_id(random, term, &near) },
@@ -783,7 +723,7 @@ fn any_request(random: &mut Random, node: &Node, ids: &BTreeMap<u64, LogId>) -> 
 
 fn any_id(random: &mut Random, term: u64, near: &[u64]) -> Option<LogId> {
     let of = if random.below(2) == 0 { term } else { any_number(random, &[term]) };
-    (random.below(8) > 0).then(|| LogId::new_term_index(of.min(1 << 61), any_number(random, near)))
+    (random.below(8) > 0).then(|| at(of.min(1 << 61), any_number(random, near)))
 }
 
 fn any_vote(random: &mut Random, term: u64) -> Vote {
@@ -804,12 +744,6 @@ fn any_number(random: &mut Random, near: &[u64]) -> u64 {
         4..=8 => at.saturating_sub(random.below(4)),
         _ => (at + random.below(3)).min((1 << 62) - 1),
     }
-}
-
-/// Sends a request as this node.
-fn send(node: &Node, from: u64, request: Request) -> Result<(), Refusal> {
-    // The number does not matter to whoever does not wait for the reply.
-    node.receive(id(from), encode_frame(&Frame::Request(7, request)).into())
 }
 
 /// Sends a request as the first node and waits for the reply.
@@ -853,17 +787,20 @@ impl Group {
         std::mem::take(&mut *lock(&lock(&self.0)[&id(number)].heard))
     }
 
-    /// The number of a request to a node that the test plays.
-    async fn asked(&self, number: u64) -> u64 {
-        let request = || {
-            let heard = self.take_heard(number);
-            heard.iter().rev().find_map(|message| match decode_frame(message) {
-                Ok(Frame::Request(number, Request::Append { .. })) => Some(number),
-                _ => None,
-            })
+    /// Like [`Self::take_heard`], but returns only the requests, with their numbers.
+    fn take_requests(&self, puppet: u64) -> Vec<(u64, Request)> {
+        let request = |message: Bytes| match decode_frame(&message) {
+            Ok(Frame::Request(number, request)) => Some((number, request)),
+            _ => None,
         };
+        self.take_heard(puppet).into_iter().filter_map(request).collect()
+    }
+
+    /// The number of a request to a node that the test plays.
+    async fn asked(&self, puppet: u64) -> u64 {
         for _ in 0..1500 {
-            if let Some(number) = request() {
+            let mut requests = self.take_requests(puppet).into_iter();
+            if let Some((number, _)) = requests.rfind(|(_, it)| matches!(it, Request::Append { .. })) {
                 return number;
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
@@ -899,23 +836,38 @@ impl Random {
     }
 }
 
+fn at(term: u64, index: u64) -> LogId {
+    LogId::new_term_index(term, index)
+}
+
+fn leader_vote(term: u64, leader: u64) -> Vote {
+    Vote::new_committed(term, NodeId(id(leader)))
+}
+
+fn ballot(term: u64, candidate: u64, last: Option<LogId>, transfer: bool) -> Ballot {
+    Ballot { vote: Vote::new(term, NodeId(id(candidate))), last, transfer }
+}
+
 fn entry(term: u64, index: u64, command: Vec<u8>) -> Entry {
-    Entry::new(LogId::new_term_index(term, index), Payload::Normal(Command(command.into())))
+    Entry::new(at(term, index), Payload::Normal(Command(command.into())))
 }
 
 fn membership(term: u64, index: u64, voters: &[u64]) -> Entry {
-    Entry::new(LogId::new_term_index(term, index), Payload::Membership(members(voters)))
+    super::membership(term, index, &[voters])
 }
 
 fn members(voters: &[u64]) -> Membership {
-    let voters: BTreeSet<NodeId> = voters.iter().map(|number| NodeId(id(*number))).collect();
-    Membership::new_with_defaults(vec![voters], [])
+    super::members(&[voters])
 }
 
 /// Of a snapshot whose membership is the one that the log began with.
 fn meta(last: LogId, members: Membership) -> SnapshotMeta {
-    let at = if members == self::members(&[1, 2, 3]) { LogId::new_term_index(5, 0) } else { last };
-    SnapshotMeta { last_log_id: Some(last), last_membership: StoredMembership::new(Some(at), members) }
+    let since = if members == self::members(&[1, 2, 3]) { at(5, 0) } else { last };
+    meta_since(last, Some(since), members)
+}
+
+fn meta_since(last: LogId, since: Option<LogId>, members: Membership) -> SnapshotMeta {
+    SnapshotMeta { last_log_id: Some(last), last_membership: StoredMembership::new(since, members) }
 }
 
 fn snapshot(vote: Vote, last: LogId, members: Membership, commands: &[Vec<u8>]) -> Request {
