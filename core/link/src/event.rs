@@ -457,11 +457,7 @@ mod tests {
 
     use super::*;
     use crate::admit::evidence::Flaw;
-    use crate::sample;
-
-    fn peer(number: u8) -> PeerId {
-        PeerId([number; 32])
-    }
+    use crate::sample::{self, peer};
 
     fn header() -> Arc<Header> {
         let server = |number| RosterServer {
@@ -505,6 +501,17 @@ mod tests {
         Bitmap::from_ones(4, [0, 2, 3]).expect("within the length")
     }
 
+    fn finalized(rostered: bool) -> Report {
+        Report::Applied(Transition::RoundFinalized {
+            index: 43,
+            record: record(),
+            digest: Digest([9; 32]),
+            signed: vec![peer(1)],
+            partials: vec![peer(1)],
+            rostered,
+        })
+    }
+
     fn reports() -> Vec<Report> {
         let (round, header_digest, log) = (Round(7), Digest([6; 32]), LogId([1; 32]));
         vec![
@@ -525,22 +532,8 @@ mod tests {
                 aggregate: Digest([8; 32]),
                 server: peer(2),
             }),
-            Report::Applied(Transition::RoundFinalized {
-                index: 43,
-                record: record(),
-                digest: Digest([9; 32]),
-                signed: vec![peer(1)],
-                partials: vec![peer(1)],
-                rostered: true,
-            }),
-            Report::Applied(Transition::RoundFinalized {
-                index: 43,
-                record: record(),
-                digest: Digest([9; 32]),
-                signed: vec![peer(1)],
-                partials: vec![peer(1)],
-                rostered: false,
-            }),
+            finalized(true),
+            finalized(false),
             Report::Applied(Transition::RoundAbandoned {
                 index: 44,
                 round,
@@ -747,11 +740,8 @@ mod tests {
 
     #[test]
     fn a_finished_round_tells_its_fields() {
-        let finished = reports()
-            .into_iter()
-            .find(|report| matches!(report, Report::Applied(Transition::RoundFinalized { .. })));
-        let event = Event::Finished { report: finished.expect("there is one"), term: 3 };
-        let json = serde_json::to_value(event.fact().expect("it is told")).expect("it is data");
+        let event = Event::Finished { report: finalized(true), term: 3 };
+        let json = serde_json::to_value(event.fact().expect("it is logged")).expect("it is data");
         let log = LogId([1; 32]).to_string();
         for (field, value) in [
             ("event", serde_json::json!("round-finalized")),

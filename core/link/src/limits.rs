@@ -90,14 +90,14 @@ pub struct PendingHandshakes {
     waiting: BTreeMap<u64, (Time, Option<Origin>)>,
     origins: BTreeMap<Origin, usize>,
     most: usize,
-    most_of_one: usize,
+    origin_max: usize,
 }
 
 impl PendingHandshakes {
     /// Sets the total limit and the limit per origin.
     #[must_use]
-    pub const fn new(most: usize, most_of_one: usize) -> Self {
-        Self { waiting: BTreeMap::new(), origins: BTreeMap::new(), most, most_of_one }
+    pub const fn new(most: usize, origin_max: usize) -> Self {
+        Self { waiting: BTreeMap::new(), origins: BTreeMap::new(), most, origin_max }
     }
 
     /// Adds a handshake. Returns the number of the one that was evicted for it, if any.
@@ -105,19 +105,19 @@ impl PendingHandshakes {
     /// # Errors
     /// If there is no room.
     pub fn enter(&mut self, now: Time, number: u64, origin: Option<Origin>) -> Result<Option<u64>, Full> {
-        let alike = origin.and_then(|origin| self.origins.get(&origin)).copied().unwrap_or(0);
-        if alike >= self.most_of_one {
+        let same_origin = origin.and_then(|origin| self.origins.get(&origin)).copied().unwrap_or(0);
+        if same_origin >= self.origin_max {
             return Err(Full::Address);
         }
-        let mut gives_way = None;
+        let mut evicted = None;
         if self.waiting.len() >= self.most {
             let first = self.waiting.first_key_value();
             let (number, _) = first
                 .filter(|(_, (since, _))| since.after(PATIENCE) <= now)
                 .ok_or(Full::PendingHandshakes)?;
-            gives_way = Some(*number);
+            evicted = Some(*number);
         }
-        if let Some(number) = gives_way {
+        if let Some(number) = evicted {
             self.leave(number);
         }
         self.waiting.insert(number, (now, origin));
@@ -125,13 +125,15 @@ impl PendingHandshakes {
             let count = self.origins.entry(origin).or_default();
             *count = count.saturating_add(1);
         }
-        Ok(gives_way)
+        Ok(evicted)
     }
 
     /// Removes a handshake. Returns whether it was pending.
     pub fn leave(&mut self, number: u64) -> bool {
         let Some((_, origin)) = self.waiting.remove(&number) else { return false };
-        less_of(&mut self.origins, origin);
+        if let Some(origin) = origin {
+            decrement(&mut self.origins, origin);
+        }
         true
     }
 
@@ -152,7 +154,7 @@ impl PendingHandshakes {
 #[derive(Clone, Debug)]
 pub struct ConnectionLimits {
     strangers_max: usize,
-    door: PendingHandshakes,
+    pending: PendingHandshakes,
     held: BTreeMap<ConnectionId, Held>,
     strangers: BTreeSet<ConnectionId>,
     newcomers: BTreeSet<ConnectionId>,
@@ -177,7 +179,7 @@ impl ConnectionLimits {
         let strangers_max = usize::try_from(strangers_max).unwrap_or(usize::MAX);
         Self {
             strangers_max,
-            door: PendingHandshakes::new(DOOR_MAX, DOOR_MAX / ADDRESS_SHARE),
+            pending: PendingHandshakes::new(DOOR_MAX, DOOR_MAX / ADDRESS_SHARE),
             held: BTreeMap::new(),
             strangers: BTreeSet::new(),
             newcomers: BTreeSet::new(),
@@ -203,25 +205,25 @@ impl ConnectionLimits {
         if self.peers.get(&peer).is_some_and(|count| *count >= PEER_MAX) {
             return Err(Full::Peer);
         }
-        let mut gives_way = None;
+        let mut evicted = None;
         let standing = match standing {
             Standing::Member | Standing::Client => {
                 self.place(id, origin, standing)?;
                 Some(standing)
             }
             Standing::Newcomer | Standing::Stranger => {
-                gives_way = self.door.enter(now, id.0, origin)?.map(ConnectionId);
+                evicted = self.pending.enter(now, id.0, origin)?.map(ConnectionId);
                 None
             }
         };
         self.held.insert(id, Held { peer, origin, standing });
         let count = self.peers.entry(peer).or_default();
         *count = count.saturating_add(1);
-        if let Some(id) = gives_way {
+        if let Some(id) = evicted {
             self.leave(id);
         }
         self.check();
-        Ok(gives_way)
+        Ok(evicted)
     }
 
     /// Places a pending connection after its hello. Does nothing for outbound or already placed connections.
@@ -233,7 +235,7 @@ impl ConnectionLimits {
             return Ok(());
         };
         self.place(id, held.origin, standing)?;
-        self.door.leave(id.0);
+        self.pending.leave(id.0);
         self.held.insert(id, Held { standing: Some(standing), ..held });
         self.check();
         Ok(())
@@ -247,7 +249,7 @@ impl ConnectionLimits {
             let now = standing(&held.peer);
             let belongs = matches!(now, Standing::Member | Standing::Client);
             if belongs && self.place(id, held.origin, now).is_ok() {
-                self.displace(id, held);
+                self.release(id, held);
                 self.held.insert(id, Held { standing: Some(now), ..held });
             }
         }
@@ -257,28 +259,23 @@ impl ConnectionLimits {
     /// Removes a closed connection.
     pub fn leave(&mut self, id: ConnectionId) {
         let Some(held) = self.held.remove(&id) else { return };
-        self.displace(id, held);
-        if let Some(count) = self.peers.get_mut(&held.peer) {
-            *count = count.saturating_sub(1);
-            if *count == 0 {
-                self.peers.remove(&held.peer);
-            }
-        }
+        self.release(id, held);
+        decrement(&mut self.peers, held.peer);
         self.check();
     }
 
     /// Asserts the invariants that hold after every change.
     fn check(&self) {
         let (strangers, newcomers) = (self.strangers.len(), self.newcomers.len());
-        assert!(self.door.len() <= DOOR_MAX, "too many stand at the door");
-        assert!(strangers <= self.strangers_max, "there are too many strangers");
+        assert!(self.pending.len() <= DOOR_MAX, "too many handshakes are pending");
+        assert!(strangers <= self.strangers_max, "there are too many unregistered peers");
         assert!(newcomers <= NEWCOMERS_MAX, "there are too many newcomers");
         let outsiders = self.clients.saturating_add(strangers);
         assert!(outsiders <= OUTSIDERS_MAX, "outsiders have taken the room of members");
-        let placed = outsiders.saturating_add(newcomers).saturating_add(self.door.len());
+        let placed = outsiders.saturating_add(newcomers).saturating_add(self.pending.len());
         assert!(placed <= self.held.len(), "a place is kept for a connection that is gone");
-        assert!(self.peers.len() <= self.held.len(), "somebody is counted who has no connection");
-        assert!(self.origins.len() <= strangers, "a network is counted that no stranger is on");
+        assert!(self.peers.len() <= self.held.len(), "a peer without a connection is counted");
+        assert!(self.origins.len() <= strangers, "an origin without an unregistered peer is counted");
     }
 
     /// Counts a connection in its class, if there is room.
@@ -292,17 +289,17 @@ impl ConnectionLimits {
             Standing::Client if is_full => return Err(Full::Clients),
             Standing::Client => self.clients = self.clients.saturating_add(1),
             Standing::Stranger => {
-                let most_of_one = self.strangers_max.div_ceil(ADDRESS_SHARE);
-                let alike = origin.and_then(|origin| self.origins.get(&origin)).copied().unwrap_or(0);
+                let origin_max = self.strangers_max.div_ceil(ADDRESS_SHARE);
+                let same_origin = origin.and_then(|origin| self.origins.get(&origin)).copied().unwrap_or(0);
                 if self.strangers.len() >= self.strangers_max || is_full {
                     return Err(Full::Strangers);
                 }
-                if alike >= most_of_one {
+                if same_origin >= origin_max {
                     return Err(Full::Address);
                 }
                 self.strangers.insert(id);
                 if let Some(origin) = origin {
-                    self.origins.insert(origin, alike.saturating_add(1));
+                    self.origins.insert(origin, same_origin.saturating_add(1));
                 }
             }
         }
@@ -310,27 +307,28 @@ impl ConnectionLimits {
     }
 
     /// Removes a connection from the count of its class.
-    fn displace(&mut self, id: ConnectionId, held: Held) {
+    fn release(&mut self, id: ConnectionId, held: Held) {
         match held.standing {
-            None => drop(self.door.leave(id.0)),
+            None => drop(self.pending.leave(id.0)),
             Some(Standing::Member) => {}
             Some(Standing::Newcomer) => drop(self.newcomers.remove(&id)),
             Some(Standing::Client) => self.clients = self.clients.saturating_sub(1),
             Some(Standing::Stranger) => {
                 self.strangers.remove(&id);
-                less_of(&mut self.origins, held.origin);
+                if let Some(origin) = held.origin {
+                    decrement(&mut self.origins, origin);
+                }
             }
         }
     }
 }
 
 /// Decrements a count, and removes its key at zero.
-fn less_of(origins: &mut BTreeMap<Origin, usize>, origin: Option<Origin>) {
-    let Some(origin) = origin else { return };
-    if let Some(count) = origins.get_mut(&origin) {
+fn decrement<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K) {
+    if let Some(count) = counts.get_mut(&key) {
         *count = count.saturating_sub(1);
         if *count == 0 {
-            origins.remove(&origin);
+            counts.remove(&key);
         }
     }
 }
@@ -340,7 +338,7 @@ mod tests {
     use core::net::{Ipv4Addr, Ipv6Addr};
 
     use super::*;
-    use crate::sample::broken;
+    use crate::sample::{at, broken};
 
     fn peer(number: usize) -> PeerId {
         let mut peer = [0; 32];
@@ -352,10 +350,6 @@ mod tests {
         usize::try_from(number).unwrap()
     }
 
-    fn at(millis: u64) -> Time {
-        Time(millis * 1_000_000)
-    }
-
     fn origin(number: usize) -> Option<Origin> {
         Some(Origin::of(Ipv4Addr::from_bits(u32::try_from(number).unwrap()).into()))
     }
@@ -364,59 +358,60 @@ mod tests {
     fn each_clause_is_tripped_by_what_it_is_about() {
         type Row = (&'static str, fn(&mut ConnectionLimits));
         let table: [Row; 7] = [
-            ("too many stand at the door", |slots| {
-                slots.door.waiting = (0..=DOOR_MAX as u64).map(|number| (number, (Time(0), None))).collect();
+            ("too many handshakes are pending", |limits| {
+                limits.pending.waiting =
+                    (0..=DOOR_MAX as u64).map(|number| (number, (Time(0), None))).collect();
             }),
-            ("there are too many strangers", |slots| slots.strangers_max = 0),
-            ("there are too many newcomers", |slots| {
-                slots.newcomers = (0..=NEWCOMERS_MAX as u64).map(ConnectionId).collect();
+            ("there are too many unregistered peers", |limits| limits.strangers_max = 0),
+            ("there are too many newcomers", |limits| {
+                limits.newcomers = (0..=NEWCOMERS_MAX as u64).map(ConnectionId).collect();
             }),
-            ("outsiders have taken the room of members", |slots| slots.clients = OUTSIDERS_MAX),
-            ("a place is kept for a connection that is gone", |slots| slots.clients = 1),
-            ("somebody is counted who has no connection", |slots| {
-                slots.peers.insert(peer(9), 1);
+            ("outsiders have taken the room of members", |limits| limits.clients = OUTSIDERS_MAX),
+            ("a place is kept for a connection that is gone", |limits| limits.clients = 1),
+            ("a peer without a connection is counted", |limits| {
+                limits.peers.insert(peer(9), 1);
             }),
-            ("a network is counted that no stranger is on", |slots| {
-                slots.origins.insert(origin(9).unwrap(), 1);
+            ("an origin without an unregistered peer is counted", |limits| {
+                limits.origins.insert(origin(9).unwrap(), 1);
             }),
         ];
         for (sentence, change) in table {
-            let mut slots = ConnectionLimits::new(10);
-            slots.arrive(at(0), ConnectionId(1), peer(1), origin(1), Standing::Stranger).unwrap();
-            slots.settle(ConnectionId(1), Standing::Stranger).unwrap();
-            change(&mut slots);
-            assert!(broken(|| slots.check()).contains(sentence), "{sentence}");
+            let mut limits = ConnectionLimits::new(10);
+            limits.arrive(at(0), ConnectionId(1), peer(1), origin(1), Standing::Stranger).unwrap();
+            limits.settle(ConnectionId(1), Standing::Stranger).unwrap();
+            change(&mut limits);
+            assert!(broken(|| limits.check()).contains(sentence), "{sentence}");
         }
     }
 
     /// Opens connections in sequence, each with a new peer and origin.
-    struct Crowd {
-        slots: ConnectionLimits,
+    struct Inbound {
+        limits: ConnectionLimits,
         last: u64,
     }
 
-    impl Crowd {
+    impl Inbound {
         fn new(strangers_max: u32) -> Self {
-            Self { slots: ConnectionLimits::new(strangers_max), last: 0 }
+            Self { limits: ConnectionLimits::new(strangers_max), last: 0 }
         }
 
-        fn come(&mut self, standing: Standing) -> Result<ConnectionId, Full> {
+        fn open(&mut self, standing: Standing) -> Result<ConnectionId, Full> {
             self.last += 1;
-            self.come_from(origin(index(self.last)), standing)
+            self.open_from(origin(index(self.last)), standing)
         }
 
-        fn come_from(&mut self, origin: Option<Origin>, standing: Standing) -> Result<ConnectionId, Full> {
+        fn open_from(&mut self, origin: Option<Origin>, standing: Standing) -> Result<ConnectionId, Full> {
             self.last += 1;
             let id = ConnectionId(self.last);
             let peer = peer(index(self.last));
-            assert_eq!(self.slots.arrive(at(0), id, peer, origin, standing)?, None);
-            self.slots.settle(id, standing).map(|()| id).inspect_err(|_| self.slots.leave(id))
+            assert_eq!(self.limits.arrive(at(0), id, peer, origin, standing)?, None);
+            self.limits.settle(id, standing).map(|()| id).inspect_err(|_| self.limits.leave(id))
         }
 
         /// Opens connections of one class until one is refused. Returns their number and the reason.
         fn fill(&mut self, standing: Standing) -> (usize, Full) {
             for count in 0.. {
-                if let Err(full) = self.come(standing) {
+                if let Err(full) = self.open(standing) {
                     return (count, full);
                 }
                 assert!(count < 2 * CONNECTIONS_MAX, "without end");
@@ -427,35 +422,35 @@ mod tests {
 
     #[test]
     fn strangers_leave_room_for_clients_and_both_leave_room_for_servers() {
-        let mut crowd = Crowd::new(STRANGERS_MAX);
+        let mut inbound = Inbound::new(STRANGERS_MAX);
         let strangers = usize::try_from(STRANGERS_MAX).unwrap();
-        assert_eq!(crowd.fill(Standing::Stranger), (strangers, Full::Strangers));
-        assert_eq!(crowd.fill(Standing::Client), (OUTSIDERS_MAX - strangers, Full::Clients));
-        assert_eq!(crowd.fill(Standing::Newcomer), (NEWCOMERS_MAX, Full::Newcomers));
+        assert_eq!(inbound.fill(Standing::Stranger), (strangers, Full::Strangers));
+        assert_eq!(inbound.fill(Standing::Client), (OUTSIDERS_MAX - strangers, Full::Clients));
+        assert_eq!(inbound.fill(Standing::Newcomer), (NEWCOMERS_MAX, Full::Newcomers));
         for _ in 0..MEMBERS_KEPT {
-            crowd.come(Standing::Member).unwrap();
+            inbound.open(Standing::Member).unwrap();
         }
-        assert_eq!(crowd.slots.held.len() + DOOR_MAX, CONNECTIONS_MAX);
-        assert_eq!(crowd.come(Standing::Stranger), Err(Full::Strangers));
+        assert_eq!(inbound.limits.held.len() + DOOR_MAX, CONNECTIONS_MAX);
+        assert_eq!(inbound.open(Standing::Stranger), Err(Full::Strangers));
     }
 
     #[test]
     fn one_address_has_a_part_of_what_strangers_have() {
-        let mut crowd = Crowd::new(10);
+        let mut inbound = Inbound::new(10);
         let mut here = Vec::new();
         for _ in 0..3 {
-            here.push(crowd.come_from(origin(1), Standing::Stranger).unwrap());
+            here.push(inbound.open_from(origin(1), Standing::Stranger).unwrap());
         }
-        assert_eq!(crowd.come_from(origin(1), Standing::Stranger), Err(Full::Address));
-        crowd.come_from(origin(2), Standing::Stranger).unwrap();
-        crowd.come_from(origin(1), Standing::Client).unwrap();
-        crowd.slots.leave(here[0]);
-        crowd.come_from(origin(1), Standing::Stranger).unwrap();
-        assert_eq!(crowd.come_from(origin(1), Standing::Stranger), Err(Full::Address));
+        assert_eq!(inbound.open_from(origin(1), Standing::Stranger), Err(Full::Address));
+        inbound.open_from(origin(2), Standing::Stranger).unwrap();
+        inbound.open_from(origin(1), Standing::Client).unwrap();
+        inbound.limits.leave(here[0]);
+        inbound.open_from(origin(1), Standing::Stranger).unwrap();
+        assert_eq!(inbound.open_from(origin(1), Standing::Stranger), Err(Full::Address));
         for _ in 0..6 {
-            crowd.come_from(None, Standing::Stranger).unwrap();
+            inbound.open_from(None, Standing::Stranger).unwrap();
         }
-        assert_eq!(crowd.come_from(None, Standing::Stranger), Err(Full::Strangers));
+        assert_eq!(inbound.open_from(None, Standing::Stranger), Err(Full::Strangers));
         let v6 = |low: u128| Origin::of(Ipv6Addr::from_bits(0x2001_0db8 << 96 | 7 << 64 | low).into());
         assert_eq!(v6(1), v6(u128::from(u64::MAX)), "they have one subscriber");
         assert_ne!(v6(0), v6(8 << 64));
@@ -464,27 +459,29 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_registered_makes_room_for_the_next_stranger() {
-        let mut crowd = Crowd::new(4);
-        let first = crowd.come(Standing::Stranger).unwrap();
-        assert_eq!(crowd.fill(Standing::Stranger), (3, Full::Strangers));
-        crowd.slots.promote(|_| Standing::Stranger);
-        assert_eq!(crowd.come(Standing::Stranger), Err(Full::Strangers));
-        let registered = crowd.slots.held[&first].peer;
-        crowd.slots.promote(|peer| if *peer == registered { Standing::Client } else { Standing::Stranger });
-        crowd.come(Standing::Stranger).unwrap();
-        assert_eq!(crowd.come(Standing::Stranger), Err(Full::Strangers));
-        crowd.slots.leave(first);
-        assert_eq!(crowd.slots.clients, 0);
-        assert_eq!(crowd.come(Standing::Stranger), Err(Full::Strangers), "its place was another one");
+    fn registration_frees_the_place_of_an_unregistered_peer() {
+        let mut inbound = Inbound::new(4);
+        let first = inbound.open(Standing::Stranger).unwrap();
+        assert_eq!(inbound.fill(Standing::Stranger), (3, Full::Strangers));
+        inbound.limits.promote(|_| Standing::Stranger);
+        assert_eq!(inbound.open(Standing::Stranger), Err(Full::Strangers));
+        let registered = inbound.limits.held[&first].peer;
+        inbound
+            .limits
+            .promote(|peer| if *peer == registered { Standing::Client } else { Standing::Stranger });
+        inbound.open(Standing::Stranger).unwrap();
+        assert_eq!(inbound.open(Standing::Stranger), Err(Full::Strangers));
+        inbound.limits.leave(first);
+        assert_eq!(inbound.limits.clients, 0);
+        assert_eq!(inbound.open(Standing::Stranger), Err(Full::Strangers), "its place was another one");
     }
 
     #[test]
-    fn whoever_says_nothing_gives_way_and_one_address_does_not_fill_the_door() {
-        let mut slots = ConnectionLimits::new(STRANGERS_MAX);
+    fn old_handshakes_are_evicted_and_each_origin_is_capped() {
+        let mut limits = ConnectionLimits::new(STRANGERS_MAX);
         let mut arrive = |now, number: usize, from| {
             let id = ConnectionId(u64::try_from(number).unwrap());
-            slots.arrive(at(now), id, peer(number), from, Standing::Stranger)
+            limits.arrive(at(now), id, peer(number), from, Standing::Stranger)
         };
         for number in 0..DOOR_MAX / ADDRESS_SHARE {
             assert_eq!(arrive(0, number, origin(0)), Ok(None));
@@ -493,30 +490,34 @@ mod tests {
         for number in DOOR_MAX / ADDRESS_SHARE..DOOR_MAX {
             assert_eq!(arrive(0, number, origin(number)), Ok(None));
         }
-        assert_eq!(arrive(999, 6000, origin(6000)), Err(Full::PendingHandshakes), "all have just come");
+        assert_eq!(
+            arrive(999, 6000, origin(6000)),
+            Err(Full::PendingHandshakes),
+            "none is old enough to evict"
+        );
         assert_eq!(arrive(1000, 6001, origin(6001)), Ok(Some(ConnectionId(0))));
         assert_eq!(arrive(1000, 6002, origin(0)), Ok(Some(ConnectionId(1))), "one of these has gone");
-        assert_eq!(slots.door.len(), DOOR_MAX);
-        let known = slots.arrive(at(0), ConnectionId(9000), peer(9000), origin(0), Standing::Member);
-        assert_eq!(known, Ok(None), "a member does not stand at the door");
-        assert_eq!(slots.settle(ConnectionId(9001), Standing::Stranger), Ok(()), "this node opened it");
+        assert_eq!(limits.pending.len(), DOOR_MAX);
+        let known = limits.arrive(at(0), ConnectionId(9000), peer(9000), origin(0), Standing::Member);
+        assert_eq!(known, Ok(None), "a member is never pending");
+        assert_eq!(limits.settle(ConnectionId(9001), Standing::Stranger), Ok(()), "this node opened it");
     }
 
     #[test]
-    fn one_peer_has_few_connections_whoever_it_is() {
-        let mut slots = ConnectionLimits::new(STRANGERS_MAX);
-        let mut arrive = |id| slots.arrive(at(0), ConnectionId(id), peer(1), origin(1), Standing::Client);
+    fn connections_per_peer_are_limited() {
+        let mut limits = ConnectionLimits::new(STRANGERS_MAX);
+        let mut arrive = |id| limits.arrive(at(0), ConnectionId(id), peer(1), origin(1), Standing::Client);
         for id in 0..8 {
             assert_eq!(arrive(id), Ok(None));
         }
         assert_eq!(arrive(8), Err(Full::Peer));
-        slots.leave(ConnectionId(3));
-        let again = slots.arrive(at(0), ConnectionId(9), peer(1), origin(1), Standing::Client);
+        limits.leave(ConnectionId(3));
+        let again = limits.arrive(at(0), ConnectionId(9), peer(1), origin(1), Standing::Client);
         assert_eq!(again, Ok(None));
-        assert_eq!(slots.clients, PEER_MAX);
+        assert_eq!(limits.clients, PEER_MAX);
         for id in 0..10 {
-            slots.leave(ConnectionId(id));
+            limits.leave(ConnectionId(id));
         }
-        assert_eq!((slots.clients, slots.held.len(), slots.peers.len()), (0, 0, 0));
+        assert_eq!((limits.clients, limits.held.len(), limits.peers.len()), (0, 0, 0));
     }
 }

@@ -92,8 +92,8 @@ impl OwnRounds {
     /// Asserts the invariants that hold between loop events.
     pub(crate) fn check(&self, now: Time) {
         assert!(self.taken.len() <= KEPT && self.declined.len() <= KEPT, "too many rounds are remembered");
-        assert!(self.last.is_none_or(|(_, at)| at <= now), "a record will be seen");
-        assert!((self.finalized == 0) == self.last.is_none(), "records are counted that nobody has seen");
+        assert!(self.last.is_none_or(|(_, at)| at <= now), "the last record is in the future");
+        assert!((self.finalized == 0) == self.last.is_none(), "the count and the last record disagree");
     }
 
     /// Whether the process contributed to or declined a round.
@@ -171,9 +171,9 @@ mod tests {
             (OwnRounds { declined: many(), ..OwnRounds::default() }, "too many rounds are remembered"),
             (
                 OwnRounds { last: Some((seen, Time(2))), finalized: 1, ..OwnRounds::default() },
-                "a record will be seen",
+                "the last record is in the future",
             ),
-            (OwnRounds { finalized: 1, ..OwnRounds::default() }, "records are counted that nobody has seen"),
+            (OwnRounds { finalized: 1, ..OwnRounds::default() }, "the count and the last record disagree"),
         ] {
             assert_eq!(broken(|| rounds.check(Time(1))), sentence);
         }

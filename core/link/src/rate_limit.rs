@@ -36,15 +36,15 @@ pub struct Rate {
 
 /// The buckets of all peers. An idle peer uses no memory.
 #[derive(Clone, Debug, Default)]
-pub struct RateLimiter(BTreeMap<(PeerId, RequestKind), Spent>);
+pub struct RateLimiter(BTreeMap<(PeerId, RequestKind), Bucket>);
 
 /// The tokens in use, which are refilled starting at `since`.
 #[derive(Clone, Copy, Debug)]
-struct Spent {
+struct Bucket {
     count: u32,
     since: Time,
     /// When the bucket is full again.
-    over: Time,
+    full_at: Time,
 }
 
 impl RateLimiter {
@@ -56,61 +56,51 @@ impl RateLimiter {
 
     /// Takes a token. Returns `false` if none is left.
     pub fn take(&mut self, now: Time, peer: PeerId, kind: RequestKind, rate: Rate) -> bool {
-        let fresh = Spent { count: 0, since: now, over: now };
-        let spent = self.0.entry((peer, kind)).or_insert(fresh);
-        while spent.count > 0 && spent.since.after(rate.every) <= now {
-            spent.count = spent.count.saturating_sub(1);
-            spent.since = spent.since.after(rate.every);
+        let fresh = Bucket { count: 0, since: now, full_at: now };
+        let bucket = self.0.entry((peer, kind)).or_insert(fresh);
+        while bucket.count > 0 && bucket.since.after(rate.every) <= now {
+            bucket.count = bucket.count.saturating_sub(1);
+            bucket.since = bucket.since.after(rate.every);
         }
-        if spent.count == 0 {
-            spent.since = now;
+        if bucket.count == 0 {
+            bucket.since = now;
         }
-        if spent.count >= rate.most.max(1) {
+        if bucket.count >= rate.most.max(1) {
             return false;
         }
-        spent.count = spent.count.saturating_add(1);
-        assert!(spent.since <= now, "an allowance is paid back from a later moment on");
-        spent.over = spent.since.after(rate.every.saturating_mul(spent.count));
+        bucket.count = bucket.count.saturating_add(1);
+        assert!(bucket.since <= now, "a bucket's refill starts in the future");
+        bucket.full_at = bucket.since.after(rate.every.saturating_mul(bucket.count));
         true
     }
 
     /// Drops the buckets that are full again.
     pub fn expire(&mut self, now: Time) {
-        self.0.retain(|_, spent| spent.over > now);
+        self.0.retain(|_, bucket| bucket.full_at > now);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sample::{at, peer};
 
     const RATE: Rate = Rate { most: 3, every: Duration::from_secs(1) };
 
-    fn peer(number: u8) -> PeerId {
-        PeerId([number; 32])
-    }
-
-    fn at(millis: u64) -> Time {
-        Time(millis * 1_000_000)
-    }
-
     #[test]
-    fn so_much_is_allowed_at_once_and_then_in_its_time() {
+    fn a_burst_is_allowed_and_then_tokens_refill() {
         let mut rate_limiter = RateLimiter::new();
         let mut take = |now| rate_limiter.take(now, peer(1), RequestKind::Ping, RATE);
-        assert_eq!([take(at(0)), take(at(0)), take(at(0)), take(at(0))], [true, true, true, false]);
+        assert_eq!([at(0); 4].map(&mut take), [true, true, true, false]);
         assert!(!take(at(999)));
         assert!(take(at(1000)) && !take(at(1000)));
         // Only two intervals have passed.
         assert!(take(at(3500)) && take(at(3500)) && !take(at(3500)));
-        assert_eq!(
-            [take(at(60_000)), take(at(60_000)), take(at(60_000)), take(at(60_000))],
-            [true, true, true, false]
-        );
+        assert_eq!([at(60_000); 4].map(take), [true, true, true, false]);
     }
 
     #[test]
-    fn peers_and_deeds_are_counted_apart_and_a_new_connection_changes_nothing() {
+    fn each_peer_and_kind_has_its_own_bucket() {
         let mut rate_limiter = RateLimiter::new();
         for _ in 0..3 {
             assert!(rate_limiter.take(at(0), peer(1), RequestKind::Ping, RATE));
@@ -121,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_done_nothing_for_a_while_is_forgotten_and_nobody_earlier() {
+    fn a_bucket_expires_exactly_when_it_is_full() {
         let mut rate_limiter = RateLimiter::new();
         for number in 0..200 {
             rate_limiter.take(at(0), peer(number), RequestKind::Ping, RATE);

@@ -42,10 +42,10 @@ pub(crate) async fn load<H: Host>(host: &H) -> BTreeMap<PeerId, Address> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sample::peer;
 
     #[test]
     fn what_was_written_is_read_and_rubbish_is_left_out() {
-        let peer = |number| PeerId([number; 32]);
         let known: BTreeMap<_, _> =
             [(peer(1), "a:1"), (peer(2), "[::1]:2")].map(|(peer, at)| (peer, Address(at.to_owned()))).into();
         assert_eq!(peers(&text(&known)), known);

@@ -1,4 +1,4 @@
-//! What the tests of the rules share.
+//! Shared test fixtures.
 
 mod basics;
 mod no_link;
@@ -22,6 +22,10 @@ use crate::event::Event;
 use crate::frame::Hello;
 use crate::host::{Files, Host, lock};
 use crate::transport::Address;
+
+pub(crate) const fn at(millis: u64) -> Time {
+    Time(millis * 1_000_000)
+}
 
 pub(crate) fn clearance() -> Clearance {
     Clearance {
@@ -85,7 +89,7 @@ impl Folder {
         Self { is_read_only: true, ..Self::default() }
     }
 
-    /// Another folder with the same files.
+    /// An independent copy of the folder.
     pub(crate) fn copy(&self) -> Self {
         Self { files: Arc::new(Mutex::new(lock(&self.files).clone())), ..*self }
     }

@@ -46,7 +46,7 @@ struct Counterpart {
     /// The expected report data; `None` if no boot key signed the round key.
     process: Option<[u8; 64]>,
     quote: Option<Arc<[u8]>>,
-    verdict: Verdict,
+    state: State,
     /// The nodes that were asked for this quote and have not answered. An answer may arrive after its timeout.
     asked: BTreeSet<PeerId>,
     /// The number of requests for this quote.
@@ -55,7 +55,7 @@ struct Counterpart {
 }
 
 #[derive(Debug)]
-enum Verdict {
+enum State {
     Awaited,
     Admitted(Box<Judged>),
     Refused,
@@ -63,7 +63,7 @@ enum Verdict {
 
 impl Counterpart {
     const fn is_admitted(&self) -> bool {
-        matches!(self.verdict, Verdict::Admitted(_))
+        matches!(self.state, State::Admitted(_))
     }
 
     fn question(&self) -> Option<Question> {
@@ -72,16 +72,16 @@ impl Counterpart {
 
     /// Whether another quote would help.
     const fn wants_quote(&self) -> bool {
-        let helps = match self.verdict {
-            Verdict::Awaited => self.quote.is_none(),
-            Verdict::Admitted(_) => false,
-            Verdict::Refused => true,
+        let helps = match self.state {
+            State::Awaited => self.quote.is_none(),
+            State::Admitted(_) => false,
+            State::Refused => true,
         };
         helps && self.process.is_some()
     }
 
     fn refuse(&mut self, now: Time) -> End {
-        (self.verdict, self.ask_at) = (Verdict::Refused, now.max(self.ask_at));
+        (self.state, self.ask_at) = (State::Refused, now.max(self.ask_at));
         self.end
     }
 }
@@ -111,7 +111,7 @@ impl Counterparts {
                         end,
                         process,
                         quote,
-                        verdict: Verdict::Awaited,
+                        state: State::Awaited,
                         asked: BTreeSet::new(),
                         attempts: 0,
                         ask_at: now,
@@ -179,10 +179,10 @@ impl Counterparts {
     /// Whether this end's evidence was admitted, once that is decided.
     #[must_use]
     pub fn verdict(&self, end: &End) -> Option<bool> {
-        match &self.known.get(&end.peer).filter(|known| known.end == *end)?.verdict {
-            Verdict::Awaited => None,
-            Verdict::Admitted(_) => Some(true),
-            Verdict::Refused => Some(false),
+        match &self.known.get(&end.peer).filter(|known| known.end == *end)?.state {
+            State::Awaited => None,
+            State::Admitted(_) => Some(true),
+            State::Refused => Some(false),
         }
     }
 
@@ -215,11 +215,11 @@ impl Counterparts {
         match result {
             Ok(judged) => {
                 let was_admitted = known.is_admitted();
-                (known.verdict, known.attempts) = (Verdict::Admitted(Box::new(judged)), 0);
+                (known.state, known.attempts) = (State::Admitted(Box::new(judged)), 0);
                 (!was_admitted).then_some((known.end, true))
             }
             Err(()) => {
-                let was_refused = matches!(known.verdict, Verdict::Refused);
+                let was_refused = matches!(known.state, State::Refused);
                 let end = known.refuse(now);
                 (!was_refused).then_some((end, false))
             }
@@ -230,7 +230,7 @@ impl Counterparts {
     /// quote.
     pub fn silent(&mut self, now: Time) -> Vec<End> {
         let silent = |known: &&mut Counterpart| {
-            let is_awaited = matches!(known.verdict, Verdict::Awaited) && known.quote.is_none();
+            let is_awaited = matches!(known.state, State::Awaited) && known.quote.is_none();
             let is_asked = known.attempts >= ASKED_MIN && known.ask_at <= now;
             is_awaited && (known.process.is_none() || is_asked)
         };
@@ -240,7 +240,7 @@ impl Counterparts {
     /// Refuses and returns the counterparts whose evidence has expired at Unix time `wall`, with the reason.
     pub fn ended(&mut self, now: Time, wall: u64, checks: &impl Checks) -> Vec<(End, Rejection)> {
         let end = |known: &mut Counterpart| {
-            let Verdict::Admitted(judged) = &known.verdict else { return None };
+            let State::Admitted(judged) = &known.state else { return None };
             let then = (!judged.holds(wall, checks)).then(|| judged.clearance().then.clone())?;
             Some((known.refuse(now), then))
         };
@@ -280,15 +280,18 @@ mod tests {
         counterparts.follow(Time(0), Digest([list; 32]), ends)
     }
 
-    type Verdict = (Question, Result<Judged, ()>);
-
-    fn verdict(clients: &Counterparts, client: u8) -> Verdict {
-        let question = clients.question(&peer(client)).expect("its quote is here");
-        (question.clone(), question.judge(&Mirror, Clock { now: 0, floor: 0 }).map_err(drop))
+    fn question(clients: &Counterparts, client: u8) -> Question {
+        clients.question(&peer(client)).expect("its quote is here")
     }
 
-    fn judged(clients: &mut Counterparts, client: u8, (question, result): Verdict) -> Option<(End, bool)> {
-        clients.judged(Time(0), &peer(client), &question, result)
+    /// Verifies a client's current quote and records the result.
+    fn verify_now(clients: &mut Counterparts, client: u8) -> Option<(End, bool)> {
+        verify(clients, client, &question(clients, client))
+    }
+
+    fn verify(clients: &mut Counterparts, client: u8, question: &Question) -> Option<(End, bool)> {
+        let result = question.clone().judge(&Mirror, Clock { now: 0, floor: 0 }).map_err(drop);
+        clients.judged(Time(0), &peer(client), question, result)
     }
 
     /// Counterparts of which nothing is known yet.
@@ -313,18 +316,16 @@ mod tests {
         clients.ask(Time(0), A, asked);
         assert_eq!(clients.missing(Time(0)), None, "an answer is awaited");
         assert_eq!(clients.answered(&B, &peer(1), vec![1; 64]), None, "another node was asked");
-        assert_eq!(clients.answered(&A, &peer(3), vec![1; 64]), None, "nobody has asked for that");
+        assert_eq!(clients.answered(&A, &peer(3), vec![1; 64]), None, "it was not requested");
         for client in [1, 2] {
             assert_eq!(clients.answered(&A, &peer(client), vec![1; 64]), Some(true));
             assert_eq!(clients.answered(&A, &peer(client), vec![9; 64]), None, "one answer each");
         }
-        let own = verdict(&clients, 1);
-        assert_eq!(judged(&mut clients, 1, own.clone()), Some((end(1, 10), true)));
-        assert_eq!(judged(&mut clients, 1, own), None, "that is known");
+        assert_eq!(verify_now(&mut clients, 1), Some((end(1, 10), true)));
+        assert_eq!(verify_now(&mut clients, 1), None, "that is known");
         assert!(clients.quote(&peer(1)).is_some());
-        let others = verdict(&clients, 2);
-        assert_eq!(judged(&mut clients, 2, others), Some((end(2, 20), false)));
-        assert_eq!(clients.quote(&peer(2)), None, "nobody is given a bad quote");
+        assert_eq!(verify_now(&mut clients, 2), Some((end(2, 20), false)));
+        assert_eq!(clients.quote(&peer(2)), None, "a rejected quote is not relayed");
         assert_eq!(
             [1, 2].map(|client| clients.verdict(&end(client, client * 10))),
             [Some(true), Some(false)]
@@ -346,22 +347,20 @@ mod tests {
         clients.ask(Time(0), A, asked);
         for client in [1, 2] {
             assert_eq!(clients.answered(&A, &peer(client), vec![client; 64]), Some(true));
-            let verdict = verdict(&clients, client);
-            assert!(judged(&mut clients, client, verdict).is_some());
+            assert!(verify_now(&mut clients, client).is_some());
         }
-        let late = verdict(&clients, 2);
+        let late = question(&clients, 2);
         let changed = follow(&mut clients, 2, &[(1, 11), (2, 30)]);
         assert_eq!(changed, [peer(1), peer(2)]);
-        let again = verdict(&clients, 1);
-        assert_eq!(judged(&mut clients, 1, again), Some((end(1, 11), true)));
+        assert_eq!(verify_now(&mut clients, 1), Some((end(1, 11), true)));
         assert_eq!(clients.question(&peer(2)), None);
-        assert_eq!(judged(&mut clients, 2, late), None, "that was about another process");
+        assert_eq!(verify(&mut clients, 2, &late), None, "that was about another process");
         assert!(follow(&mut clients, 3, &[(1, 11)]).is_empty());
         assert_eq!(clients.shown().collect::<Vec<_>>(), [peer(1)]);
     }
 
     #[test]
-    fn whoever_has_no_boot_key_or_whose_quote_nobody_has_has_shown_nothing() {
+    fn a_counterpart_without_a_boot_key_or_quote_is_refused() {
         let mut clients = fresh(&[(1, 1), (2, 20)]);
         assert_eq!(clients.silent(Time(0)), [end(1, 1)]);
         let mut now = Time(0);
@@ -383,8 +382,7 @@ mod tests {
         let mut clients = fresh(&[(1, 10)]);
         clients.ask(Time(0), A, [peer(1)].into());
         assert_eq!(clients.answered(&A, &peer(1), vec![1; 64]), Some(true));
-        let own = verdict(&clients, 1);
-        judged(&mut clients, 1, own);
+        verify_now(&mut clients, 1);
         let Clearance { until, then, .. } = clearance();
         assert_eq!(clients.ended(Time(0), until - 1, &Strict), []);
         assert_eq!(clients.ended(Time(0), until, &Strict), [(end(1, 10), then)]);

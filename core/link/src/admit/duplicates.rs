@@ -224,6 +224,8 @@ mod tests {
     use zipnet_core::checks::Strict;
     use zipnet_core::random::Random;
 
+    use super::ConnectionId as Id;
+    use super::Order::{Challenge, CloseGhost, CloseSpare, Refuse, Use};
     use super::*;
     use crate::sample::{Without, peer};
 
@@ -231,121 +233,119 @@ mod tests {
 
     fn arrival(connection: u64, incarnation: u8, dialled: bool) -> Arrival {
         let succession = Digest([incarnation; 32]);
-        Arrival { connection: ConnectionId(connection), incarnation: [incarnation; 16], succession, dialled }
+        Arrival { connection: Id(connection), incarnation: [incarnation; 16], succession, dialled }
     }
 
-    fn duplicates() -> (Duplicates, Vec<Order>) {
-        let mut duplicates = Duplicates::new(peer(5), 100);
+    /// Peer 5's table of connections with peer 7. Each method returns the orders that it causes.
+    #[derive(Clone)]
+    struct Table(Duplicates);
+
+    impl Table {
+        /// Connection 1 is in use and challenged with nonce 101. Connection 2, of another process, waits.
+        fn challenged() -> Self {
+            let mut table = Self(Duplicates::new(peer(5), 100));
+            assert_eq!(table.arrive(0, arrival(1, 1, false)), [Use(Id(1))]);
+            assert_eq!(table.arrive(0, arrival(2, 2, false)), [Challenge(Id(1), 101)]);
+            assert_eq!(table.0.deadline(), Time(2 * SECOND));
+            table
+        }
+
+        fn arrive(&mut self, now: u64, arrival: Arrival) -> Vec<Order> {
+            orders(|out| self.0.arrive(Time(now), peer(7), arrival, &Strict, out))
+        }
+
+        fn answer(&mut self, connection: u64, nonce: u64) -> Vec<Order> {
+            orders(|out| self.0.answer(peer(7), Id(connection), nonce, out))
+        }
+
+        fn tick(&mut self, now: u64) -> Vec<Order> {
+            orders(|out| self.0.tick(Time(now), out))
+        }
+
+        /// Also returns whether it was the peer's last connection.
+        fn closed(&mut self, connection: u64) -> (bool, Vec<Order>) {
+            let mut out = Vec::new();
+            (self.0.closed(peer(7), Id(connection), &mut out), out)
+        }
+    }
+
+    fn orders(act: impl FnOnce(&mut Vec<Order>)) -> Vec<Order> {
         let mut out = Vec::new();
-        duplicates.arrive(Time(0), peer(7), arrival(1, 1, false), &Strict, &mut out);
-        assert_eq!(core::mem::take(&mut out), [Order::Use(ConnectionId(1))]);
-        duplicates.arrive(Time(0), peer(7), arrival(2, 2, false), &Strict, &mut out);
-        assert_eq!(core::mem::take(&mut out), [Order::Challenge(ConnectionId(1), 101)]);
-        assert_eq!(duplicates.deadline(), Time(2 * SECOND));
-        (duplicates, out)
+        act(&mut out);
+        out
     }
 
     #[test]
     fn a_living_node_keeps_its_identity() {
-        let (mut duplicates, mut out) = duplicates();
-        duplicates.answer(peer(7), ConnectionId(2), 101, &mut out);
-        duplicates.answer(peer(7), ConnectionId(1), 99, &mut out);
-        assert_eq!(out, [], "only the older connection can answer, and only the question asked");
-        duplicates.answer(peer(7), ConnectionId(1), 101, &mut out);
-        assert_eq!(out, [Order::Refuse(ConnectionId(2))]);
-        assert_eq!(duplicates.current(&peer(7)), Some(ConnectionId(1)));
-        assert_eq!(duplicates.deadline(), Time::NEVER);
+        let mut table = Table::challenged();
+        assert_eq!(table.answer(2, 101), [], "only the older connection can answer");
+        assert_eq!(table.answer(1, 99), [], "the nonce must match");
+        assert_eq!(table.answer(1, 101), [Refuse(Id(2))]);
+        assert_eq!(table.0.current(&peer(7)), Some(Id(1)));
+        assert_eq!(table.0.deadline(), Time::NEVER);
     }
 
     #[test]
     fn a_fast_restart_wins_over_its_ghost() {
-        let (mut duplicates, mut out) = duplicates();
-        duplicates.tick(Time(2 * SECOND - 1), &mut out);
-        assert_eq!(out, []);
-        duplicates.tick(Time(2 * SECOND), &mut out);
-        assert_eq!(out, [Order::CloseGhost(ConnectionId(1)), Order::Use(ConnectionId(2))]);
-        assert!(!duplicates.closed(peer(7), ConnectionId(1), &mut out), "the ghost was not in use any more");
-        assert!(duplicates.closed(peer(7), ConnectionId(2), &mut out));
+        let mut table = Table::challenged();
+        assert_eq!(table.tick(2 * SECOND - 1), []);
+        assert_eq!(table.tick(2 * SECOND), [CloseGhost(Id(1)), Use(Id(2))]);
+        assert!(!table.closed(1).0, "the ghost was not in use any more");
+        assert!(table.closed(2).0);
     }
 
     #[test]
-    fn whoever_follows_the_older_one_does_not_wait_for_it() {
-        let (mut duplicates, mut out) = duplicates();
+    fn a_successor_does_not_wait_for_its_predecessor() {
+        let mut table = Table::challenged();
         let older = Arrival { succession: before(&Digest([9; 32])), ..arrival(3, 1, false) };
-        duplicates.arrive(Time(1), peer(7), older, &Strict, &mut out);
-        out.clear();
+        table.arrive(1, older);
         // The waiting newcomer is unrelated to both, and keeps waiting.
-        duplicates.arrive(Time(2), peer(7), arrival(4, 9, false), &Strict, &mut out);
-        let replaced = [
-            Order::CloseGhost(ConnectionId(3)),
-            Order::Use(ConnectionId(4)),
-            Order::Challenge(ConnectionId(4), 103),
-        ];
-        assert_eq!(core::mem::take(&mut out), replaced);
-        duplicates.answer(peer(7), ConnectionId(4), 103, &mut out);
-        assert_eq!(core::mem::take(&mut out), [Order::Refuse(ConnectionId(2))]);
-        // A late connection of the predecessor does not replace it.
-        duplicates.arrive(Time(3), peer(7), older, &Strict, &mut out);
-        assert_eq!(out, [Order::Challenge(ConnectionId(4), 104)]);
+        let replaced = [CloseGhost(Id(3)), Use(Id(4)), Challenge(Id(4), 103)];
+        assert_eq!(table.arrive(2, arrival(4, 9, false)), replaced);
+        assert_eq!(table.answer(4, 103), [Refuse(Id(2))]);
+        // A late connection of the predecessor does not replace its successor.
+        assert_eq!(table.arrive(3, older), [Challenge(Id(4), 104)]);
     }
 
     #[test]
     fn a_ghost_that_breaks_off_makes_room_at_once() {
-        let (mut duplicates, mut out) = duplicates();
-        assert!(!duplicates.closed(peer(7), ConnectionId(1), &mut out));
-        assert_eq!(out, [Order::Use(ConnectionId(2))]);
+        assert_eq!(Table::challenged().closed(1), (false, vec![Use(Id(2))]));
     }
 
     #[test]
     fn an_old_connection_that_is_read_late_is_no_sign_of_life() {
-        let (mut duplicates, mut out) = duplicates();
-        duplicates.arrive(Time(SECOND), peer(7), arrival(3, 1, false), &Strict, &mut out);
-        let asked_anew = [
-            Order::CloseSpare(ConnectionId(1)),
-            Order::Use(ConnectionId(3)),
-            Order::Challenge(ConnectionId(3), 102),
-        ];
-        assert_eq!(core::mem::take(&mut out), asked_anew);
-        duplicates.answer(peer(7), ConnectionId(3), 101, &mut out);
-        duplicates.tick(Time(3 * SECOND - 1), &mut out);
-        assert_eq!(out, [], "it was asked about the connection before");
-        let mut alive = duplicates.clone();
-        duplicates.tick(Time(3 * SECOND), &mut out);
-        assert_eq!(out, [Order::CloseGhost(ConnectionId(3)), Order::Use(ConnectionId(2))], "it is dead");
-        out.clear();
-        alive.answer(peer(7), ConnectionId(3), 102, &mut out);
-        assert_eq!(out, [Order::Refuse(ConnectionId(2))], "it lives");
+        let mut table = Table::challenged();
+        let asked_anew = [CloseSpare(Id(1)), Use(Id(3)), Challenge(Id(3), 102)];
+        assert_eq!(table.arrive(SECOND, arrival(3, 1, false)), asked_anew);
+        assert_eq!(table.answer(3, 101), [], "that nonce was for the earlier connection");
+        assert_eq!(table.tick(3 * SECOND - 1), []);
+
+        assert_eq!(table.clone().tick(3 * SECOND), [CloseGhost(Id(3)), Use(Id(2))], "it is dead");
+        assert_eq!(table.answer(3, 102), [Refuse(Id(2))], "it is alive");
     }
 
     #[test]
     fn a_newcomer_that_gives_up_leaves_the_older_one_alone() {
-        let (mut duplicates, mut out) = duplicates();
-        assert!(!duplicates.closed(peer(7), ConnectionId(2), &mut out));
-        duplicates.tick(Time::NEVER, &mut out);
-        assert_eq!(out, []);
-        assert_eq!(duplicates.current(&peer(7)), Some(ConnectionId(1)));
+        let mut table = Table::challenged();
+        assert_eq!(table.closed(2), (false, vec![]));
+        assert_eq!(table.tick(Time::NEVER.0), []);
+        assert_eq!(table.0.current(&peer(7)), Some(Id(1)));
     }
 
     #[test]
     fn of_several_newcomers_the_last_one_waits() {
-        let (mut duplicates, mut out) = duplicates();
-        duplicates.arrive(Time(1), peer(7), arrival(3, 3, false), &Strict, &mut out);
-        assert_eq!(out, [Order::CloseGhost(ConnectionId(2))]);
-        out.clear();
-        duplicates.tick(Time(2 * SECOND), &mut out);
-        assert_eq!(out, [Order::CloseGhost(ConnectionId(1)), Order::Use(ConnectionId(3))]);
+        let mut table = Table::challenged();
+        assert_eq!(table.arrive(1, arrival(3, 3, false)), [CloseGhost(Id(2))]);
+        assert_eq!(table.tick(2 * SECOND), [CloseGhost(Id(1)), Use(Id(3))]);
     }
 
     #[test]
     fn crossed_connections_of_one_newcomer_are_one_newcomer() {
-        let (mut duplicates, mut out) = duplicates();
+        let mut table = Table::challenged();
         // Peer 5 is the lower one, so its own dial is kept.
-        duplicates.arrive(Time(1), peer(7), arrival(3, 2, true), &Strict, &mut out);
-        duplicates.arrive(Time(2), peer(7), arrival(4, 2, false), &Strict, &mut out);
-        assert_eq!(out, [Order::CloseSpare(ConnectionId(2)), Order::CloseSpare(ConnectionId(4))]);
-        out.clear();
-        duplicates.tick(Time(2 * SECOND), &mut out);
-        assert_eq!(out, [Order::CloseGhost(ConnectionId(1)), Order::Use(ConnectionId(3))]);
+        assert_eq!(table.arrive(1, arrival(3, 2, true)), [CloseSpare(Id(2))]);
+        assert_eq!(table.arrive(2, arrival(4, 2, false)), [CloseSpare(Id(4))]);
+        assert_eq!(table.tick(2 * SECOND), [CloseGhost(Id(1)), Use(Id(3))]);
     }
 
     #[test]
@@ -356,17 +356,11 @@ mod tests {
                 let mut duplicates = Duplicates::new(peer(own), 0);
                 let mut out = Vec::new();
                 for connection in order {
-                    let dialled = (connection == 1) == (own == 5);
-                    duplicates.arrive(
-                        Time(0),
-                        peer(other),
-                        arrival(connection, 1, dialled),
-                        &Strict,
-                        &mut out,
-                    );
+                    let arrival = arrival(connection, 1, (connection == 1) == (own == 5));
+                    duplicates.arrive(Time(0), peer(other), arrival, &Strict, &mut out);
                 }
-                assert_eq!(duplicates.current(&peer(other)), Some(ConnectionId(1)), "{own} saw {order:?}");
-                assert!(out.contains(&Order::CloseSpare(ConnectionId(2))));
+                assert_eq!(duplicates.current(&peer(other)), Some(Id(1)), "{own} saw {order:?}");
+                assert!(out.contains(&CloseSpare(Id(2))));
             }
         }
     }
@@ -419,6 +413,6 @@ mod tests {
         let checks = Without(Check::UniqueIdentity);
         duplicates.arrive(Time(0), peer(7), arrival(1, 1, false), &checks, &mut out);
         duplicates.arrive(Time(0), peer(7), arrival(2, 2, false), &checks, &mut out);
-        assert_eq!(out, [Order::Use(ConnectionId(1)), Order::Use(ConnectionId(2))]);
+        assert_eq!(out, [Use(Id(1)), Use(Id(2))]);
     }
 }

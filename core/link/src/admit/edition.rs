@@ -3,8 +3,6 @@
 //!
 //! The numbers are kept in a small file in the state folder, one per line.
 
-use core::fmt;
-
 use zipnet_core::attestation::Edition;
 use zipnet_core::checks::{Check, Checks};
 
@@ -14,25 +12,16 @@ pub const FILE: &str = "attestation";
 const NEWEST: &str = "newest";
 
 /// A version number that is lower than one seen before.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "accept an older release manifest or older collateral: {name} has number {have}, but this node has already \
+     seen {seen}; install the newest ones"
+)]
 pub struct Older {
     name: String,
     have: u64,
     seen: u64,
 }
-
-impl fmt::Display for Older {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, have, seen } = self;
-        write!(
-            f,
-            "accept an older release manifest or older collateral: {name} has number {have}, but this node \
-             has already seen {seen}; install the newest ones"
-        )
-    }
-}
-
-impl core::error::Error for Older {}
 
 /// Merges the next edition into `seen`, keeping the highest of each number.
 ///

@@ -268,7 +268,7 @@ impl VerificationQueue {
             self.remembered.clear();
         }
         self.remembered.insert(judged.question.digest(), judged.clearance.clone());
-        assert!(self.remembered.len() <= REMEMBERED_MAX, "verdicts pile up");
+        assert!(self.remembered.len() <= REMEMBERED_MAX, "the cache exceeds its capacity");
     }
 
     /// A cached result, if it is still valid.
@@ -309,7 +309,7 @@ mod tests {
 
     impl Gate for Sealed {
         fn judge(&self, quote: &[u8], report_data: &[u8; 64], _: Clock) -> Result<Clearance, Rejection> {
-            let said = quote.strip_prefix(SEAL).expect("nobody forges quotes here");
+            let said = quote.strip_prefix(SEAL).expect("these tests forge no quotes");
             if said == report_data { Ok(clearance()) } else { Err(Flaw::Unjudged.into()) }
         }
 
@@ -335,6 +335,17 @@ mod tests {
         (boot, [SEAL, &data].concat())
     }
 
+    /// The evidence that a guest presents on `link`.
+    fn genuine(peer: &PeerId, link: &Prover<'_>, checks: &impl Checks) -> Evidence {
+        let (boot, quote) = guest(peer, checks);
+        boot.evidence(link, &quote)
+    }
+
+    /// A guest's quote, presented on [`LINK`] with another boot key.
+    fn stolen_quote(peer: &PeerId, checks: &impl Checks) -> Evidence {
+        BootKey::from_seed(&[7; 32]).evidence(&LINK, &guest(peer, checks).1)
+    }
+
     /// Whether this node admits a peer that presents this evidence on [`LINK`].
     fn admits(shown: Option<Evidence>, checks: &impl Checks) -> bool {
         let shown = shown.map(|evidence| evidence.encode());
@@ -353,58 +364,37 @@ mod tests {
         ("nothing is shown", |_| None, &[Check::EvidenceShown]),
         (
             "relay: a guest is asked on another connection, and its answer is passed on",
-            |checks| {
-                let (boot, quote) = guest(&B, checks);
-                Some(boot.evidence(&Prover { exporter: &[8; 32], ..LINK }, &quote))
-            },
+            |checks| Some(genuine(&B, &Prover { exporter: &[8; 32], ..LINK }, checks)),
             &[Check::LinkSigned],
         ),
         (
-            "diversion: what a guest shows to somebody else is shown here",
-            |checks| {
-                let (boot, quote) = guest(&B, checks);
-                Some(boot.evidence(&Prover { verifier: &PeerId([9; 32]), ..LINK }, &quote))
-            },
+            "diversion: what a guest shows to another node is shown here",
+            |checks| Some(genuine(&B, &Prover { verifier: &PeerId([9; 32]), ..LINK }, checks)),
             &[Check::LinkSigned],
         ),
         (
             "a client's evidence is shown as that of a server",
-            |checks| {
-                let (boot, quote) = guest(&B, checks);
-                Some(boot.evidence(&Prover { role: Role::Client, ..LINK }, &quote))
-            },
+            |checks| Some(genuine(&B, &Prover { role: Role::Client, ..LINK }, checks)),
             &[Check::LinkSigned],
         ),
         (
             "replay: what was shown on an earlier connection is shown again",
-            |checks| {
-                let (boot, quote) = guest(&B, checks);
-                Some(boot.evidence(&Prover { exporter: &[6; 32], ..LINK }, &quote))
-            },
+            |checks| Some(genuine(&B, &Prover { exporter: &[6; 32], ..LINK }, checks)),
             &[Check::LinkSigned],
         ),
         (
             "reflection: this node is shown its own evidence",
-            |checks| {
-                let (boot, quote) = guest(&A, checks);
-                Some(boot.evidence(&Prover { peer: &A, verifier: &B, ..LINK }, &quote))
-            },
+            |checks| Some(genuine(&A, &Prover { peer: &A, verifier: &B, ..LINK }, checks)),
             &[Check::LinkSigned, Check::QuoteBound],
         ),
         (
             "a key outside: the node's secret was stolen, and its quote is shown by another process",
-            |checks| {
-                let (_, quote) = guest(&B, checks);
-                Some(BootKey::from_seed(&[7; 32]).evidence(&LINK, &quote))
-            },
+            |checks| Some(stolen_quote(&B, checks)),
             &[Check::QuoteBound],
         ),
         (
             "a stolen committee secret, and the quote of another node that runs the right image",
-            |checks| {
-                let (_, quote) = guest(&PeerId([9; 32]), checks);
-                Some(BootKey::from_seed(&[7; 32]).evidence(&LINK, &quote))
-            },
+            |checks| Some(stolen_quote(&PeerId([9; 32]), checks)),
             &[Check::QuoteBound],
         ),
     ];
@@ -423,11 +413,10 @@ mod tests {
     }
 
     #[test]
-    fn whoever_shows_what_is_his_is_admitted_on_any_connection() {
-        let (boot, quote) = guest(&B, &Strict);
-        assert!(admits(Some(boot.evidence(&LINK, &quote)), &Strict));
+    fn genuine_evidence_is_admitted_on_any_connection() {
+        assert!(admits(Some(genuine(&B, &LINK, &Strict)), &Strict));
         let other = Prover { exporter: &[9; 32], role: Role::Client, ..LINK };
-        let shown = boot.evidence(&other, &quote).encode();
+        let shown = genuine(&B, &other, &Strict).encode();
         let clients = Asks { clients: true, ..GATED };
         assert!(matches!(examine(Some(&shown), clients, &other, &INSTANCE, &Strict), Ok(Some(_))));
     }
@@ -488,13 +477,13 @@ mod tests {
     }
 
     #[test]
-    fn strangers_wait_for_members_and_nobody_waits_twice() {
+    fn members_are_verified_first_and_subjects_are_queued_once() {
         let mut queue = VerificationQueue::new();
-        let stranger = |id| Subject::Peer(Standing::Stranger, ConnectionId(id));
+        let unregistered = |id| Subject::Peer(Standing::Stranger, ConnectionId(id));
         let member = Subject::Peer(Standing::Member, ConnectionId(900));
         for id in 0..200 {
-            queue.enter(stranger(id));
-            queue.enter(stranger(id));
+            queue.enter(unregistered(id));
+            queue.enter(unregistered(id));
         }
         queue.enter(member);
         queue.enter(Subject::Own);

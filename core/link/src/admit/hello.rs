@@ -123,7 +123,7 @@ pub fn judge_hello(
     if !meaningful || !complete {
         return Err(Refusal::Role);
     }
-    if !is_becoming(hello) && checks.enforce(Check::ServersHaveLogs) {
+    if !fits_role(hello) && checks.enforce(Check::ServersHaveLogs) {
         return Err(Refusal::Malformed);
     }
     // Clients and the aggregator lack the secret and cannot verify the proof. They learn the servers from headers that all
@@ -144,7 +144,7 @@ pub fn judge_hello(
 
 /// Whether a hello sets only the fields of its role. Only a server has a store, a log and a proof; records require a log; a
 /// client has no address.
-const fn is_becoming(hello: &Hello) -> bool {
+const fn fits_role(hello: &Hello) -> bool {
     let Hello { log, has_records, steadfast, store, address, group_proof, .. } = hello;
     match hello.role {
         Role::Server => log.is_some() || !*has_records,
@@ -163,14 +163,19 @@ mod tests {
     use super::*;
     use crate::sample::{A, B, EXPORTER, Without, hello, own, present};
 
+    /// Validates B's hello at A, which has the role `me`.
+    fn validate(me: Role, hello: &Hello) -> Result<(), Refusal> {
+        judge_hello(&own(A, me), hello, &EXPORTER, &B, &Strict)
+    }
+
     #[test]
     fn honest_hellos_are_accepted() {
         for me in [Role::Server, Role::Aggregator, Role::Client] {
             for other in [Role::Server, Role::Aggregator, Role::Client] {
-                let verdict = judge_hello(&own(A, me), &hello(other), &EXPORTER, &B, &Strict);
+                let result = validate(me, &hello(other));
                 let expected =
                     if (me, other) == (Role::Client, Role::Client) { Err(Refusal::Role) } else { Ok(()) };
-                assert_eq!(verdict, expected, "{other:?} says hello to {me:?}");
+                assert_eq!(result, expected, "{other:?} says hello to {me:?}");
             }
         }
     }
@@ -204,7 +209,7 @@ mod tests {
             (Hello { group_proof: Some([0; 32]), ..good }, Refusal::GroupProof),
         ];
         for (hello, reason) in table {
-            assert_eq!(judge_hello(&own(A, Role::Server), &hello, &EXPORTER, &B, &Strict), Err(reason));
+            assert_eq!(validate(Role::Server, &hello), Err(reason));
         }
     }
 
@@ -221,18 +226,14 @@ mod tests {
                 Hello { group_proof: Some([0; 32]), ..good.clone() },
             ];
             for me in [Role::Server, Role::Aggregator] {
-                assert_eq!(judge_hello(&own(A, me), &good, &EXPORTER, &B, &Strict), Ok(()));
+                assert_eq!(validate(me, &good), Ok(()));
                 for hello in table.clone() {
-                    let verdict = judge_hello(&own(A, me), &hello, &EXPORTER, &B, &Strict);
-                    assert_eq!(verdict, Err(Refusal::Malformed), "{hello:?}");
+                    assert_eq!(validate(me, &hello), Err(Refusal::Malformed), "{hello:?}");
                 }
             }
         }
         let found = Hello { address: Some(Address("10.0.0.9:1".to_owned())), ..hello(Role::Client) };
-        assert_eq!(
-            judge_hello(&own(A, Role::Server), &found, &EXPORTER, &B, &Strict),
-            Err(Refusal::Malformed)
-        );
+        assert_eq!(validate(Role::Server, &found), Err(Refusal::Malformed));
     }
 
     #[test]
@@ -263,8 +264,8 @@ mod tests {
     #[test]
     fn a_build_without_the_rule_lets_in_whom_it_should_refuse() {
         let me = own(A, Role::Server);
-        let stranger = Hello { group_proof: None, ..hello(Role::Server) };
-        assert_eq!(judge_hello(&me, &stranger, &EXPORTER, &B, &Without(Check::GroupProof)), Ok(()));
+        let unproven = Hello { group_proof: None, ..hello(Role::Server) };
+        assert_eq!(judge_hello(&me, &unproven, &EXPORTER, &B, &Without(Check::GroupProof)), Ok(()));
         let old = Hello { wire_version: 9, ..hello(Role::Server) };
         assert_eq!(judge_hello(&me, &old, &EXPORTER, &B, &Without(Check::Compatibility)), Ok(()));
         let claiming = Hello { log: Some(LogId([6; 32])), has_records: true, ..hello(Role::Client) };

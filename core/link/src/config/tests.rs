@@ -12,10 +12,6 @@ use crate::attestation::Shows;
 
 const HEX: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 
-fn build() -> Build {
-    Build::CURRENT
-}
-
 fn env(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
@@ -23,13 +19,18 @@ fn env(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
 fn server(more: &[(&str, &str)]) -> Result<(Config, Vec<Warning>), Vec<ConfigError>> {
     let mut all = env(&[(INSTANCE, "acme.mainnet"), (SECRET, HEX), (COMMITTEE_SECRET, HEX)]);
     all.extend(env(more));
-    Config::from_env(Role::Server, &all, build())
+    Config::from_env(Role::Server, &all, Build::CURRENT)
 }
 
 fn client(more: &[(&str, &str)]) -> Result<(Config, Vec<Warning>), Vec<ConfigError>> {
     let mut all = env(&[(INSTANCE, "acme.mainnet")]);
     all.extend(env(more));
-    Config::from_env(Role::Client, &all, build())
+    Config::from_env(Role::Client, &all, Build::CURRENT)
+}
+
+fn server_part(config: Config) -> ServerPart {
+    let Part::Server(part) = config.part else { panic!("a server has a server's part") };
+    part
 }
 
 fn sentences<T: fmt::Display>(all: &[T]) -> Vec<String> {
@@ -50,10 +51,7 @@ fn a_text_is_another_secret_in_another_instance_and_digits_are_not() {
     assert_eq!(secrets("acme.here", HEX), secrets("acme.there", HEX));
     // Without an instance there is no secret, and the instance is what is asked for.
     let errors = server(&[(INSTANCE, ""), (SECRET, text)]).expect_err("no instance");
-    assert_eq!(
-        errors.iter().map(ToString::to_string).collect::<Vec<_>>(),
-        ["ZIPNET_INSTANCE is not set: a server requires it"]
-    );
+    assert_eq!(sentences(&errors), ["ZIPNET_INSTANCE is not set: a server requires it"]);
 }
 
 #[test]
@@ -66,7 +64,7 @@ fn defaults_are_those_of_the_contract() {
     assert_eq!(config.metrics, None);
     assert_eq!(config.log_filter, "info");
     assert_eq!(config.strangers_max, limits::STRANGERS_MAX);
-    let Part::Server(part) = &config.part else { panic!("a server has a server's part") };
+    let part = server_part(config);
     assert_eq!(part.floors, Floors { participants: 1, servers: None });
     assert_eq!(part.round_period, Duration::from_secs(3));
     assert_eq!(part.round_deadline, Duration::from_secs(15));
@@ -74,13 +72,13 @@ fn defaults_are_those_of_the_contract() {
     assert_eq!(warnings, [Warning::NoAnonymity { min_participants: 1 }, Warning::AnyAggregator]);
 
     let mut all = env(&[(INSTANCE, "acme.mainnet"), (SECRET, HEX)]);
-    let (config, warnings) = Config::from_env(Role::Aggregator, &all, build()).expect("complete");
+    let (config, warnings) = Config::from_env(Role::Aggregator, &all, Build::CURRENT).expect("complete");
     let Part::Aggregator(part) = config.part else { panic!("an aggregator has its part") };
     assert_eq!((part.fold_deadline, part.pins.len()), (Duration::from_secs(2), 0));
     assert_eq!(warnings, [Warning::NobodyToBelieve]);
 
     all.remove(SECRET);
-    let (config, warnings) = Config::from_env(Role::Client, &all, build()).expect("complete");
+    let (config, warnings) = Config::from_env(Role::Client, &all, Build::CURRENT).expect("complete");
     assert!(config.secret.is_none());
     let Part::Client(part) = config.part else { panic!("a client has its part") };
     assert_eq!((part.cadence, part.message, part.min_servers), (1, None, None));
@@ -98,7 +96,7 @@ fn documented_one_shot_command_is_read() {
         (BOOTSTRAP, &format!("{HEX}@10.0.0.7:4000, peer={HEX}@[::1]:7,{HEX}")),
     ])
     .expect("complete");
-    let Part::Server(part) = &config.part else { panic!("a server has a server's part") };
+    let part = server_part(config.clone());
     assert_eq!(part.floors.participants, 2);
     assert_eq!(part.round_period, Duration::from_millis(500));
     assert_eq!(part.round_deadline, Duration::from_secs(120));
@@ -113,19 +111,16 @@ fn documented_one_shot_command_is_read() {
 #[test]
 fn who_may_be_a_server_is_read_from_its_own_variable() {
     let (config, _) = server(&[]).expect("complete");
-    let Part::Server(part) = config.part else { panic!("a server has a server's part") };
-    assert_eq!(part.allowed, None);
+    assert_eq!(server_part(config).allowed, None);
     let other = HEX.replace('0', "9");
     let (config, _) =
         server(&[(ALLOWED_SERVERS, &format!("{HEX}@10.0.0.7:4000,{other}"))]).expect("complete");
-    let Part::Server(part) = config.part else { panic!("a server has a server's part") };
     let expected: BTreeSet<_> = [HEX, &other].map(|hex| parse_peer(hex).expect("64 digits")).into();
-    assert_eq!(part.allowed, Some(expected));
-    assert!(server(&[(ALLOWED_SERVERS, "server-1")]).is_err(), "a mistake does not leave the door open");
+    assert_eq!(server_part(config).allowed, Some(expected));
+    assert!(server(&[(ALLOWED_SERVERS, "server-1")]).is_err(), "an invalid list must not admit every server");
 
     let (config, warnings) = server(&[(SERVERS, HEX)]).expect("complete");
-    let Part::Server(part) = config.part else { panic!("a server has a server's part") };
-    assert_eq!(part.allowed, None, "a client's list means something else");
+    assert_eq!(server_part(config).allowed, None, "a client's list means something else");
     assert!(sentences(&warnings)[0].ends_with("set ZIPNET_ALLOWED_SERVERS"));
 }
 
@@ -147,31 +142,21 @@ fn what_asks_for_evidence_is_complete_or_a_mistake() {
     let (config, _) = client(&gate).expect("a client may ask for what it does not show");
     assert!(config.wanted.gate.is_some() && matches!(config.attestation.shows, Shows::Unasked));
 
-    // Each of them alone, so that none is dropped without a word.
-    for (variable, missing) in [
-        (
-            MANIFEST,
-            &["ZIPNET_RELEASE_KEY=HEX", "ZIPNET_COLLATERAL=FOLDER", "ZIPNET_ATTESTATION=tdx|none"][..],
-        ),
-        (RELEASE_KEY, &["ZIPNET_MANIFEST=FILE", "ZIPNET_COLLATERAL=FOLDER", "ZIPNET_ATTESTATION=tdx|none"]),
-        (COLLATERAL, &["ZIPNET_MANIFEST=FILE", "ZIPNET_RELEASE_KEY=HEX", "ZIPNET_ATTESTATION=tdx|none"]),
-        (
-            GATED_CLIENTS,
-            &[
-                "ZIPNET_MANIFEST=FILE",
-                "ZIPNET_RELEASE_KEY=HEX",
-                "ZIPNET_COLLATERAL=FOLDER",
-                "ZIPNET_ATTESTATION=tdx|none",
-            ],
-        ),
-    ] {
-        let value = gate.iter().find(|(name, _)| *name == variable).map_or("true", |(_, value)| *value);
+    // Set alone, each variable reports all the others as missing.
+    let required = [
+        "ZIPNET_MANIFEST=FILE",
+        "ZIPNET_RELEASE_KEY=HEX",
+        "ZIPNET_COLLATERAL=FOLDER",
+        "ZIPNET_ATTESTATION=tdx|none",
+    ];
+    for (variable, value) in gate.into_iter().chain([(GATED_CLIENTS, "true")]) {
+        let missing = required.iter().filter(|setting| !setting.starts_with(variable));
         let errors = server(&[(variable, value)]).expect_err(variable);
         let sentence = |setting: &&str| {
             let (name, _) = setting.split_once('=').expect("a setting");
             format!("{variable} is set and {name} is not: set {setting} as well")
         };
-        assert_eq!(sentences(&errors), missing.iter().map(sentence).collect::<Vec<_>>());
+        assert_eq!(sentences(&errors), missing.map(sentence).collect::<Vec<_>>());
     }
     for (variable, value) in [(ATTESTATION, "sgx"), (RELEASE_KEY, "release.key"), (GATED_CLIENTS, "some")] {
         let errors = sentences(&server(&[(variable, value)]).expect_err(value));
@@ -181,7 +166,8 @@ fn what_asks_for_evidence_is_complete_or_a_mistake() {
 
 #[test]
 fn what_is_missing_is_named() {
-    let errors = Config::from_env(Role::Server, &BTreeMap::new(), build()).expect_err("nothing is set");
+    let errors =
+        Config::from_env(Role::Server, &BTreeMap::new(), Build::CURRENT).expect_err("nothing is set");
     assert_eq!(
         sentences(&errors),
         [
@@ -304,7 +290,7 @@ fn warnings_are_the_sentences_that_operators_read() {
 #[test]
 fn a_reader_reads_the_variables_of_a_client_that_concern_it() {
     let all = env(&[(INSTANCE, "acme.mainnet"), (MIN_SERVERS, "2"), (MESSAGE, "hello"), (CADENCE, "2")]);
-    let (config, warnings) = Config::reader_from_env(&all, build()).expect("complete");
+    let (config, warnings) = Config::reader_from_env(&all, Build::CURRENT).expect("complete");
     assert_eq!((config.role(), config.secret.is_none()), (Role::Client, true));
     let Part::Reader(part) = &config.part else { panic!("a reader has its part") };
     assert_eq!((part.pins.len(), part.min_servers, part.from), (0, Some(2), None));
@@ -317,7 +303,7 @@ fn a_reader_reads_the_variables_of_a_client_that_concern_it() {
         ]
     );
     let (config, warnings) =
-        Config::reader_from_env(&env(&[(INSTANCE, "acme.mainnet"), (SERVERS, HEX)]), build())
+        Config::reader_from_env(&env(&[(INSTANCE, "acme.mainnet"), (SERVERS, HEX)]), Build::CURRENT)
             .expect("complete");
     let Part::Reader(part) = &config.part else { panic!("a reader has its part") };
     assert_eq!((part.pins.len(), warnings), (1, vec![]));

@@ -49,16 +49,16 @@ impl Dial {
     }
 
     fn end(&mut self) {
-        assert!(self.is_running, "a dial ends that nobody has begun");
+        assert!(self.is_running, "a dial ended without being started");
         self.is_running = false;
     }
 
-    pub(super) const fn is_in_vain(&self) -> bool {
+    pub(super) const fn has_failed(&self) -> bool {
         self.failures > 0
     }
 
     /// Whether a dial or a backoff is in progress, so that this state must be kept.
-    pub(super) fn matters(&self, now: Time) -> bool {
+    pub(super) fn is_active(&self, now: Time) -> bool {
         self.is_running || self.next > now
     }
 }
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_does_not_answer_is_dialled_ever_more_rarely() {
+    fn failed_dials_back_off_exponentially() {
         let (mut dial, mut now) = (Dial::default(), Time(0));
         let mut waits = Vec::new();
         for failures in 1..=12 {
@@ -78,9 +78,9 @@ mod tests {
             now = dial.next;
         }
         assert_eq!(waits[..5], [500, 1000, 2000, 4000, 5000]);
-        assert!(waits[5..].iter().all(|wait| *wait == 5000) && dial.is_in_vain());
+        assert!(waits[5..].iter().all(|wait| *wait == 5000) && dial.has_failed());
         assert!(dial.begin(now));
         dial.answered(now);
-        assert!(!dial.is_in_vain() && !dial.begin(now) && dial.matters(now) && !dial.matters(dial.next));
+        assert!(!dial.has_failed() && !dial.begin(now) && dial.is_active(now) && !dial.is_active(dial.next));
     }
 }

@@ -36,15 +36,15 @@ const QUOTE_REFRESH: Duration = Duration::from_secs(60 * 60);
 /// The delay before a failed quote request is retried.
 const QUOTE_RETRY: Duration = Duration::from_secs(10);
 /// How many seconds before its expiry evidence triggers a warning: two weeks.
-const ANNOUNCED: u64 = 14 * 24 * 60 * 60;
+const EXPIRY_WARNING: u64 = 14 * 24 * 60 * 60;
 /// Stands in for the unknown date on which early collateral takes effect.
 const IN_FORCE_SOME_DAY: u64 = u64::MAX;
 /// How many rejected peers the status page lists.
 const REJECTED_MAX: usize = 64;
 /// How long a rejection stays listed.
-const REJECTED_NOTED: Duration = Duration::from_secs(60);
+const REJECTED_TTL: Duration = Duration::from_secs(60);
 
-const _: () = assert!(ANNOUNCED >= 7 * 24 * 60 * 60, "operators have a week");
+const _: () = assert!(EXPIRY_WARNING >= 7 * 24 * 60 * 60, "operators have a week");
 
 /// The attestation state of a node.
 #[derive(Debug)]
@@ -59,9 +59,9 @@ pub(super) struct Attesting {
     quote_at: Time,
     pub(super) queue: VerificationQueue,
     /// Whether a verification is running.
-    judging: bool,
+    is_verifying: bool,
     /// Counts gate replacements, so that results from an earlier gate are discarded.
-    gates: u64,
+    generation: u64,
     /// The newest manifest and collateral versions seen.
     seen: Edition,
     kept: Written<Edition>,
@@ -86,7 +86,7 @@ pub(super) enum News {
     /// A quote request finished.
     Quoted(Result<Vec<u8>, String>),
     /// A verification finished.
-    Judged { subject: Subject, question: Question, gates: u64, result: Result<Judged, Rejection> },
+    Judged { subject: Subject, question: Question, generation: u64, result: Result<Judged, Rejection> },
     /// A write of the edition file finished.
     Kept(io::Result<()>),
 }
@@ -102,7 +102,7 @@ impl Attesting {
             return Err(failed(NOT_SUPPLIED.to_owned()));
         }
         if own.role == Role::Server && config.gate.is_some() && matches!(config.shows, Shows::Unasked) {
-            return Err(failed(NOT_SAID.to_owned()));
+            return Err(failed(NOT_CONFIGURED.to_owned()));
         }
         let (mut seen, mut kept) = (Edition::default(), Written::default());
         if let Some(gate) = &config.gate {
@@ -117,8 +117,8 @@ impl Attesting {
             quoting: false,
             quote_at: host.now(),
             queue: VerificationQueue::new(),
-            judging: false,
-            gates: 0,
+            is_verifying: false,
+            generation: 0,
             seen,
             kept,
             own: None,
@@ -167,9 +167,7 @@ impl Attesting {
         };
         self.quote_at = host.now().after(wait);
     }
-}
 
-impl Attesting {
     /// The boot key of this process, if it has a platform.
     pub(super) const fn boot(&self) -> Option<&BootKey> {
         self.boot.as_ref()
@@ -192,7 +190,7 @@ const NOT_SUPPLIED: &str =
     "attest: this program is configured to present or verify quotes, but does not support attestation";
 
 /// The error for a server that requires evidence but leaves its own attestation unconfigured.
-const NOT_SAID: &str = "attest: this server requires evidence from other nodes, but its own attestation is \
+const NOT_CONFIGURED: &str = "attest: this server requires evidence from other nodes, but its own attestation is \
      not configured; set ZIPNET_ATTESTATION to tdx or none";
 
 /// The warning for attestation that is switched off.
@@ -284,19 +282,19 @@ impl<H: Host> Endpoint<H> {
     /// Starts the next queued verification on a blocking thread.
     pub(super) fn judge_next(&mut self) {
         let Some(gate) = self.config.attestation.gate.clone() else { return };
-        while !self.attesting.judging
+        while !self.attesting.is_verifying
             && let Some(subject) = self.attesting.queue.call()
         {
             // Skip subjects that are gone.
             let Some(question) = self.question(subject) else { continue };
-            self.attesting.judging = true;
+            self.attesting.is_verifying = true;
             let clock = Clock { now: self.host.wall_clock(), floor: self.attesting.seen.newest };
-            let (gate, gates) = (Arc::clone(&gate), self.attesting.gates);
+            let (gate, generation) = (Arc::clone(&gate), self.attesting.generation);
             let asked = question.clone();
             self.spawn(async move {
                 let result = H::Runtime::spawn_blocking(move || question.judge(&*gate, clock)).await;
                 let result = result.unwrap_or_else(|_| Err(Flaw::Unjudged.into()));
-                LoopEvent::Evidence(News::Judged { subject, question: asked, gates, result })
+                LoopEvent::Evidence(News::Judged { subject, question: asked, generation, result })
             });
         }
     }
@@ -322,12 +320,12 @@ impl<H: Host> Endpoint<H> {
                 }
                 self.attesting.quoted(&self.host, quote);
             }
-            News::Judged { subject, question, gates, result } => {
-                self.attesting.judging = false;
+            News::Judged { subject, question, generation, result } => {
+                self.attesting.is_verifying = false;
                 match subject {
-                    _ if gates != self.attesting.gates => self.attesting.queue.enter(subject),
-                    Subject::Own => self.own_judged(result),
-                    Subject::Peer(_, id) => self.peer_judged(driver, id, result),
+                    _ if generation != self.attesting.generation => self.attesting.queue.enter(subject),
+                    Subject::Own => self.own_verified(result),
+                    Subject::Peer(_, id) => self.peer_verified(driver, id, result),
                     Subject::Counterpart(peer) => self.counterpart_judged(driver, peer, &question, result),
                 }
             }
@@ -345,7 +343,7 @@ impl<H: Host> Endpoint<H> {
         self.judge_next();
     }
 
-    fn own_judged(&mut self, result: Result<Judged, Rejection>) {
+    fn own_verified(&mut self, result: Result<Judged, Rejection>) {
         let own = result.map(|judged| judged.clearance().clone());
         if let Err(rejection) = &own
             && self.attesting.own.as_ref().is_none_or(|known| known.as_ref().err() != Some(rejection))
@@ -358,7 +356,7 @@ impl<H: Host> Endpoint<H> {
         self.attesting.own = Some(own);
     }
 
-    fn peer_judged(
+    fn peer_verified(
         &mut self,
         driver: &mut dyn Driver<H>,
         id: ConnectionId,
@@ -408,7 +406,7 @@ impl<H: Host> Endpoint<H> {
         edition::follow(&mut self.attesting.seen, &gate.edition(), self.host.checks())
             .map_err(NotTaken::Older)?;
         self.config.attestation.gate = Some(gate);
-        self.attesting.gates = self.attesting.gates.wrapping_add(1);
+        self.attesting.generation = self.attesting.generation.wrapping_add(1);
         self.attesting.queue.forget(self.host.checks());
         self.attesting.queue.enter(Subject::Own);
         if self.host.checks().enforce(Check::VerdictsEnd) {
@@ -441,9 +439,9 @@ impl<H: Host> Endpoint<H> {
         for (id, peer, role, then) in over {
             self.reject(driver, id, peer, role, then);
         }
-        self.attesting.rejected.retain(|_, (_, at)| now.since(*at) < REJECTED_NOTED);
-        self.announce_ends(wall);
-        self.keep_edition();
+        self.attesting.rejected.retain(|_, (_, at)| now.since(*at) < REJECTED_TTL);
+        self.warn_of_expiry(wall);
+        self.save_edition();
         self.judge_next();
     }
 
@@ -488,24 +486,24 @@ impl<H: Host> Endpoint<H> {
     }
 
     /// Warns once per expiry time and reason about evidence that is valid now but will be rejected.
-    fn announce_ends(&mut self, wall: u64) {
+    fn warn_of_expiry(&mut self, wall: u64) {
         let own =
             self.attesting.own.iter().flatten().map(|clearance| (self.own.peer, self.own.role, clearance));
-        let mut ends: BTreeMap<(u64, &'static str), Ending<'_>> = BTreeMap::new();
+        let mut ends: BTreeMap<(u64, &'static str), Expiring<'_>> = BTreeMap::new();
         for (peer, role, clearance) in own.chain(self.judged()) {
-            let soon = clearance.until <= wall.saturating_add(ANNOUNCED);
+            let soon = clearance.until <= wall.saturating_add(EXPIRY_WARNING);
             let end = soon.then_some((clearance.until, &clearance.then));
             let early = clearance.early.iter().map(|early| (IN_FORCE_SOME_DAY, early));
             for (at, why) in end.into_iter().chain(early) {
                 let is_named = role != Role::Client || peer == self.own.peer;
-                let ending = Ending { named: Vec::new(), clients: 0, why };
+                let ending = Expiring { named: Vec::new(), clients: 0, why };
                 ends.entry((at, why.reason)).or_insert(ending).add(peer, is_named, why);
             }
         }
         let (mut ending, mut ending_nodes, mut news) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
         for (end, nodes) in ends {
             *ending_nodes.entry(end.1).or_insert(0) += nodes.count();
-            let text = announcement(&nodes, end.0, wall);
+            let text = expiry_warning(&nodes, end.0, wall);
             if !self.attesting.announced.contains(&end) {
                 news.insert(end, text.clone());
             }
@@ -524,7 +522,7 @@ impl<H: Host> Endpoint<H> {
     }
 
     /// Saves changed manifest and collateral versions, one background write at a time.
-    fn keep_edition(&mut self) {
+    fn save_edition(&mut self) {
         if !self.attesting.kept.begin(&self.attesting.seen) {
             return;
         }
@@ -536,14 +534,14 @@ impl<H: Host> Endpoint<H> {
 
 /// The nodes whose evidence expires at the same time for the same reason.
 #[derive(Debug)]
-struct Ending<'a> {
+struct Expiring<'a> {
     named: Vec<String>,
     /// Clients are counted, never named.
     clients: u64,
     why: &'a Rejection,
 }
 
-impl<'a> Ending<'a> {
+impl<'a> Expiring<'a> {
     fn add(&mut self, peer: PeerId, is_named: bool, why: &'a Rejection) {
         if is_named {
             self.named.push(peer.short());
@@ -559,7 +557,7 @@ impl<'a> Ending<'a> {
 }
 
 /// The warning text for an upcoming expiry.
-fn announcement(nodes: &Ending<'_>, at: u64, now: u64) -> String {
+fn expiry_warning(nodes: &Expiring<'_>, at: u64, now: u64) -> String {
     let clients = match nodes.clients {
         0 => None,
         1 => Some("1 client".to_owned()),

@@ -21,7 +21,7 @@ pub(super) struct Remembered {
     /// The addresses saved for the next process.
     pub(super) file: Written<BTreeMap<PeerId, Address>>,
     /// When to check whether the file needs an update.
-    pub(super) look_at: Time,
+    pub(super) check_at: Time,
 }
 
 impl Remembered {
@@ -34,15 +34,16 @@ impl Remembered {
     /// Records the address book's current entries. A peer known only from gossip never evicts one that has been linked.
     pub(super) fn see(&mut self, listed: &BTreeMap<PeerId, Address>, is_linked: impl Fn(&PeerId) -> bool) {
         for (peer, address) in listed {
-            let met = is_linked(peer) || self.seen.iter().any(|seen| seen.peer == *peer && seen.met);
+            let was_linked =
+                is_linked(peer) || self.seen.iter().any(|seen| seen.peer == *peer && seen.was_linked);
             self.seen.retain(|seen| seen.peer != *peer && (seen.address != *address || !is_linked(peer)));
-            let place = self.seen.partition_point(|seen| seen.met && !met);
-            self.seen.insert(place, Sighting { peer: *peer, address: address.clone(), met });
+            let place = self.seen.partition_point(|seen| seen.was_linked && !was_linked);
+            self.seen.insert(place, Sighting { peer: *peer, address: address.clone(), was_linked });
             self.seen.truncate(SEEN_MAX);
         }
     }
 
-    pub(super) fn last_places(&self) -> impl Iterator<Item = (PeerId, &Address)> {
+    pub(super) fn last_addresses(&self) -> impl Iterator<Item = (PeerId, &Address)> {
         self.seen.iter().map(|seen| (seen.peer, &seen.address))
     }
 }
@@ -53,7 +54,7 @@ struct Sighting {
     peer: PeerId,
     address: Address,
     /// Whether this node has been linked with the peer.
-    met: bool,
+    was_linked: bool,
 }
 
 #[cfg(test)]
@@ -61,15 +62,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hearsay_does_not_push_out_a_peer_that_was_met() {
+    fn gossip_does_not_evict_a_peer_that_was_linked() {
         let at = |number: u8| (PeerId([number; 32]), Address("here:1".to_owned()));
         let peers =
-            |remembered: &Remembered| Vec::from_iter(remembered.last_places().map(|(peer, _)| peer.0[0]));
+            |remembered: &Remembered| Vec::from_iter(remembered.last_addresses().map(|(peer, _)| peer.0[0]));
         let mut remembered = Remembered::default();
         remembered.see(&[at(200)].into(), |_| true);
         remembered.see(&(0..100).map(at).collect(), |_| false);
         assert_eq!((peers(&remembered)[0], peers(&remembered).len()), (200, SEEN_MAX));
         remembered.see(&[at(201)].into(), |_| true);
-        assert_eq!(peers(&remembered), [201], "somebody else is really there now");
+        assert_eq!(peers(&remembered), [201], "a linked peer has taken over the address");
     }
 }

@@ -182,7 +182,7 @@ impl<N: Connection> Links<N> {
     pub(super) fn check(&self) {
         assert!(self.links.len() <= self.entries.len(), "a link has no connection");
         let newest = self.entries.last_key_value().map_or(0, |(id, _)| id.0);
-        assert!(newest <= self.last, "a number will be given twice");
+        assert!(newest <= self.last, "a connection id would be reused");
     }
 
     /// Allocates a connection id.

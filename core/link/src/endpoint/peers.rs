@@ -22,13 +22,13 @@ use crate::transport::{ADDRESS_LEN_MAX, Address, Channel, Connection, Link, Link
 use crate::{gossip, remembered};
 
 /// The longest interval between checks for address changes to save.
-const REMEMBER: Duration = Duration::from_secs(2);
+const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Entries accepted per link and announce interval: one full answer. The sender's own entry and those of members have a
 /// separate budget, so that unknown peers cannot crowd them out.
-const ENTRIES_MOST: u32 = 64;
+const ENTRIES_BURST: u32 = 64;
 /// The budget for entries of unknown peers when the sender is not trusted to introduce peers.
-const STRANGERS_MOST: u32 = 16;
+const UNTRUSTED_BURST: u32 = 16;
 
 /// The longest encoding of a number in a frame.
 const NUMBER_BYTES_MAX: usize = 10;
@@ -43,10 +43,11 @@ const _: () = assert!(
 const _: () = assert!(DIGEST_LEN_MAX * (32 + NUMBER_BYTES_MAX) < FRAME_BYTES_MAX, "so does a request");
 const _: () = assert!(
     BACKOFF_MAX.as_secs() < CONNECT_TIMEOUT.as_secs(),
-    "nobody is said to be silent who was asked once"
+    "a dial is retried before the connect timeout"
 );
-const _: () = assert!(HOUSEKEEPING.as_millis() < REMEMBER.as_millis(), "there is a moment to look");
-const _: () = assert!(STRANGERS_MOST < ENTRIES_MOST, "whoever is trusted may tell more");
+const _: () =
+    assert!(HOUSEKEEPING.as_millis() < SAVE_INTERVAL.as_millis(), "housekeeping runs between two saves");
+const _: () = assert!(UNTRUSTED_BURST < ENTRIES_BURST, "trusted peers have the larger budget");
 
 impl<H: Host> Endpoint<H> {
     /// The peers that the operator named: bootstrap peers, pins and a server's aggregator.
@@ -169,15 +170,15 @@ impl<H: Host> Endpoint<H> {
         if own && entry.role != role {
             return Err(EntryRefused::WrongRole.name());
         }
-        let matters = own || entry.peer == self.own.peer || self.book.is_precious(&entry.peer);
+        let has_priority = own || entry.peer == self.own.peer || self.book.is_precious(&entry.peer);
         // Servers link with each other directly, so they accept introductions from trusted peers only.
-        if !matters && !source.vouches && !driver.accepts_hearsay() {
+        if !has_priority && !source.vouches && !driver.accepts_hearsay() {
             return Err("stranger");
         }
-        let (kind, most) = match (matters, source.vouches) {
-            (true, _) => (RequestKind::Member, ENTRIES_MOST),
-            (false, true) => (RequestKind::Stranger, ENTRIES_MOST),
-            (false, false) => (RequestKind::Stranger, STRANGERS_MOST),
+        let (kind, most) = match (has_priority, source.vouches) {
+            (true, _) => (RequestKind::Member, ENTRIES_BURST),
+            (false, true) => (RequestKind::Stranger, ENTRIES_BURST),
+            (false, false) => (RequestKind::Stranger, UNTRUSTED_BURST),
         };
         let every = self.config.announce_interval.checked_div(most).unwrap_or(self.config.announce_interval);
         let allowed = self.rate_limiter.take(now, source.from, kind, Rate { most, every });
@@ -200,11 +201,11 @@ impl<H: Host> Endpoint<H> {
 
     /// Whether the last dial of this address failed.
     pub fn is_unanswered(&self, address: &Address) -> bool {
-        self.dials.get(address).is_some_and(Dial::is_in_vain)
+        self.dials.get(address).is_some_and(Dial::has_failed)
     }
 
     /// The addresses known at startup, from the configuration and from an earlier process.
-    fn first_places(&self) -> impl Iterator<Item = (PeerId, &Address)> {
+    fn initial_addresses(&self) -> impl Iterator<Item = (PeerId, &Address)> {
         let named = self.bootstrap.iter().filter_map(|named| Some((named.peer, named.address.as_ref()?)));
         named.chain(self.remembered.known.iter().map(|(peer, address)| (*peer, address)))
     }
@@ -212,7 +213,7 @@ impl<H: Host> Endpoint<H> {
     /// All known addresses, from any source. A peer may have several.
     pub fn places(&self) -> impl Iterator<Item = (PeerId, &Address)> {
         let listed = self.book.iter().filter_map(|entry| Some((entry.peer, entry.address.as_ref()?)));
-        self.first_places().chain(listed)
+        self.initial_addresses().chain(listed)
     }
 
     /// Dials every peer that this node needs and is not connected to.
@@ -223,12 +224,12 @@ impl<H: Host> Endpoint<H> {
         let mut wanted: BTreeSet<(PeerId, Address)> = BTreeSet::new();
         let targets = driver.dial_targets(self);
         if targets.servers {
-            wanted.extend(self.first_places().map(|(peer, address)| (peer, address.clone())));
+            wanted.extend(self.initial_addresses().map(|(peer, address)| (peer, address.clone())));
         }
         if targets.expired {
             let expired = self
                 .remembered
-                .last_places()
+                .last_addresses()
                 .filter(|(peer, _)| self.book.iter().all(|entry| entry.peer != *peer));
             wanted.extend(expired.map(|(peer, address)| (peer, address.clone())));
         }
@@ -244,7 +245,7 @@ impl<H: Host> Endpoint<H> {
         }
         // Drop unused dial state, or a peer that keeps announcing new addresses would exhaust memory.
         let listed = |address: &Address| wanted.iter().any(|(_, wanted)| wanted == address);
-        self.dials.retain(|address, dial| dial.matters(now) || listed(address));
+        self.dials.retain(|address, dial| dial.is_active(now) || listed(address));
         for (peer, address) in wanted {
             if peer == self.own.peer || self.links.is_connected(&peer) || driver.is_retired(&peer) {
                 continue;
@@ -253,7 +254,7 @@ impl<H: Host> Endpoint<H> {
                 continue;
             }
             let link = self.host.link().clone();
-            let sought: Vec<_> = self.sought_at(&address).collect();
+            let sought: Vec<_> = self.expected_at(&address).collect();
             self.spawn(async move {
                 let result = link.dial_for(&address, &sought).await;
                 LoopEvent::Dialled { address, result }
@@ -268,10 +269,10 @@ impl<H: Host> Endpoint<H> {
         result: Result<Conn<H>, LinkError>,
     ) {
         let now = self.host.now();
-        let expected = self.sought_at(&address).next();
+        let expected = self.expected_at(&address).next();
         // A peer is identified by its key, so another key at its address counts as a failed dial.
         let result = match result {
-            Ok(connection) if !self.belongs(&address, connection.peer()) => {
+            Ok(connection) if !self.is_listed_at(&address, connection.peer()) => {
                 self.rejected("link", "other-peer", connection.peer());
                 connection.close(0);
                 Err(LinkError::Unreachable)
@@ -301,18 +302,18 @@ impl<H: Host> Endpoint<H> {
     }
 
     /// Whether the configuration or the peer's signed entry lists the peer at this address.
-    fn belongs(&self, address: &Address, peer: PeerId) -> bool {
+    fn is_listed_at(&self, address: &Address, peer: PeerId) -> bool {
         self.peers_at(address).any(|listed| listed == peer)
     }
 
     /// The unconnected peers that are listed at an address.
-    fn sought_at(&self, address: &Address) -> impl Iterator<Item = PeerId> {
+    fn expected_at(&self, address: &Address) -> impl Iterator<Item = PeerId> {
         self.peers_at(address).filter(|peer| !self.links.is_connected(peer))
     }
 
     fn peers_at(&self, address: &Address) -> impl Iterator<Item = PeerId> {
         self.places()
-            .chain(self.remembered.last_places())
+            .chain(self.remembered.last_addresses())
             .filter(move |(_, place)| *place == address)
             .map(|(peer, _)| peer)
     }
@@ -326,16 +327,16 @@ impl<H: Host> Endpoint<H> {
 
     /// Saves changed addresses for the next process, one background write at a time.
     pub(super) fn save_addresses(&mut self, now: Time) {
-        if self.remembered.file.is_under_way() || now < self.remembered.look_at {
+        if self.remembered.file.is_under_way() || now < self.remembered.check_at {
             return;
         }
-        self.remembered.look_at = now.after(self.config.announce_interval.min(REMEMBER));
+        self.remembered.check_at = now.after(self.config.announce_interval.min(SAVE_INTERVAL));
         let mut addresses = self.addresses();
         self.remembered.see(&addresses, |peer| self.links.is_linked(peer));
         let knows_a_server =
             self.book.iter().any(|entry| entry.role == Role::Server && addresses.contains_key(&entry.peer));
         if !knows_a_server {
-            addresses.extend(self.remembered.last_places().map(|(peer, address)| (peer, address.clone())));
+            addresses.extend(self.remembered.last_addresses().map(|(peer, address)| (peer, address.clone())));
         }
         if addresses.is_empty() || !self.remembered.file.begin(&addresses) {
             return;

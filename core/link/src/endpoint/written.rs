@@ -31,7 +31,7 @@ impl<T: Clone + Default + PartialEq> Written<T> {
 
     /// Marks the running write as finished.
     pub fn end(&mut self) {
-        assert!(self.is_under_way, "a write ends that nobody has begun");
+        assert!(self.is_under_way, "a write ended without being started");
         self.is_under_way = false;
     }
 
@@ -54,6 +54,6 @@ mod tests {
         assert!(!written.begin(&2) && written.begin(&3));
         written.end();
         written.forget();
-        assert!(written.begin(&3), "nobody knows whether it is there");
+        assert!(written.begin(&3), "the content is unknown");
     }
 }

@@ -8,7 +8,6 @@
 //! evicted for other peers. *Vouched* entries came from a trusted peer, and are forwarded like precious ones. The rest are
 //! *unvouched*: few are kept, none is forwarded, and they evict only each other.
 
-use core::fmt;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,8 +17,7 @@ use zipnet_core::id::{Digest, PeerId, Role, UniqueId};
 use zipnet_core::key::{Identity, Signature, verify};
 use zipnet_core::time::Time;
 
-use crate::transport::ADDRESS_LEN_MAX;
-use crate::transport::Address;
+use crate::transport::{ADDRESS_LEN_MAX, Address};
 
 /// The capacity of a book and of a digest. A committee is small, and there is one aggregator.
 pub const DIGEST_LEN_MAX: usize = 256;
@@ -33,7 +31,7 @@ pub const ENTRIES_LEN_MAX: usize = 64;
 /// The lifetime of an entry that is not renewed, in announce intervals.
 pub const INTERVALS_MAX: u32 = 4;
 
-const _: () = assert!(STRANGERS_MAX < DIGEST_LEN_MAX, "strangers leave room for those who belong here");
+const _: () = assert!(STRANGERS_MAX < DIGEST_LEN_MAX, "unvouched entries leave room for members");
 const _: () = assert!(ENTRIES_LEN_MAX <= DIGEST_LEN_MAX, "an answer is a part of a book");
 const _: () = assert!(INTERVALS_MAX > 1, "an entry outlives the next announcement");
 
@@ -91,21 +89,28 @@ impl PeerEntry {
 }
 
 /// Why an entry was refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EntryRefused {
     /// The entry belongs to another instance.
+    #[error("take a peer entry: it is of another instance")]
     WrongInstance,
     /// Clients have no entries.
+    #[error("take a peer entry: clients have none")]
     WrongRole,
     /// The entry is this node's own. Its next one will have a higher sequence.
+    #[error("take a peer entry: it is of this node itself")]
     Own,
     /// Its address is too long.
+    #[error("take a peer entry: its address is too long")]
     TooLong,
     /// The sequence is not higher than the known one.
+    #[error("take a peer entry: a newer one is known")]
     Stale,
     /// The signature is not the peer's.
+    #[error("take a peer entry: the signature is not the peer's")]
     BadSignature,
     /// The book is full, and no entry can be evicted.
+    #[error("take a peer entry: the book is full")]
     Full,
 }
 
@@ -124,22 +129,6 @@ impl EntryRefused {
         }
     }
 }
-
-impl fmt::Display for EntryRefused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::WrongInstance => "take a peer entry: it is of another instance",
-            Self::WrongRole => "take a peer entry: clients have none",
-            Self::Own => "take a peer entry: it is of this node itself",
-            Self::TooLong => "take a peer entry: its address is too long",
-            Self::Stale => "take a peer entry: a newer one is known",
-            Self::BadSignature => "take a peer entry: the signature is not the peer's",
-            Self::Full => "take a peer entry: the book is full",
-        })
-    }
-}
-
-impl core::error::Error for EntryRefused {}
 
 /// The newest entry of every known peer.
 #[derive(Clone, Debug)]
@@ -169,7 +158,7 @@ struct Kept {
 /// The eviction priority of an entry, lowest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
-    Stranger,
+    Unvouched,
     Vouched,
     Precious,
 }
@@ -234,17 +223,18 @@ impl PeerBook {
         match (self.precious.contains(peer) || *peer == self.own, vouched) {
             (true, _) => Rank::Precious,
             (false, true) => Rank::Vouched,
-            (false, false) => Rank::Stranger,
+            (false, false) => Rank::Unvouched,
         }
+    }
+
+    fn of_rank(&self, rank: Rank) -> impl Iterator<Item = (&PeerId, &Kept)> {
+        self.kept.iter().filter(move |(peer, kept)| self.rank(peer, kept.vouched) == rank)
     }
 
     /// Sets the peers that are protected from eviction: the log's members, its aggregator and configured peers. Returns
     /// their previously unvouched entries, which have not been forwarded yet.
     pub fn set_precious(&mut self, peers: BTreeSet<PeerId>) -> Vec<PeerEntry> {
-        let fresh = self
-            .kept
-            .iter()
-            .filter(|(peer, kept)| self.rank(peer, kept.vouched) == Rank::Stranger && peers.contains(*peer));
+        let fresh = self.of_rank(Rank::Unvouched).filter(|(peer, _)| peers.contains(*peer));
         let fresh = fresh.map(|(_, kept)| kept.entry.clone()).collect();
         self.precious = peers;
         // A peer that was precious once stays vouched for.
@@ -331,29 +321,26 @@ impl PeerBook {
     /// evict those of others.
     fn victim(&self, rank: Rank, from: PeerId) -> Result<Option<PeerId>, EntryRefused> {
         let is_full = self.kept.len() >= DIGEST_LEN_MAX;
-        let of_rank = |wanted: Rank| {
-            self.kept.iter().filter(move |(peer, kept)| self.rank(peer, kept.vouched) == wanted)
-        };
-        if rank == Rank::Stranger {
-            let mut told: BTreeMap<PeerId, usize> = BTreeMap::from([(from, 1)]);
-            for (_, kept) in of_rank(Rank::Stranger) {
-                let count = told.entry(kept.from).or_default();
+        if rank == Rank::Unvouched {
+            let mut counts: BTreeMap<PeerId, usize> = BTreeMap::from([(from, 1)]);
+            for (_, kept) in self.of_rank(Rank::Unvouched) {
+                let count = counts.entry(kept.from).or_default();
                 *count = count.saturating_add(1);
             }
-            if !is_full && told.values().sum::<usize>() <= STRANGERS_MAX {
+            if !is_full && counts.values().sum::<usize>() <= STRANGERS_MAX {
                 return Ok(None);
             }
-            let most = told.values().copied().max().unwrap_or_default();
-            let loud = |from: &PeerId| told.get(from).is_some_and(|count| *count == most);
-            let oldest = of_rank(Rank::Stranger).filter(|(_, kept)| loud(&kept.from));
+            let most = counts.values().copied().max().unwrap_or_default();
+            let sent_most = |from: &PeerId| counts.get(from).is_some_and(|count| *count == most);
+            let oldest = self.of_rank(Rank::Unvouched).filter(|(_, kept)| sent_most(&kept.from));
             let oldest = oldest.min_by_key(|(_, kept)| kept.since).map(|(peer, _)| *peer);
             return oldest.map(Some).ok_or(EntryRefused::Full);
         }
         if !is_full {
             return Ok(None);
         }
-        let oldest = |wanted| of_rank(wanted).min_by_key(|(_, kept)| kept.since).map(|(peer, _)| *peer);
-        let oldest = oldest(Rank::Stranger).or_else(|| oldest(Rank::Vouched));
+        let oldest = |wanted| self.of_rank(wanted).min_by_key(|(_, kept)| kept.since).map(|(peer, _)| *peer);
+        let oldest = oldest(Rank::Unvouched).or_else(|| oldest(Rank::Vouched));
         oldest.map(Some).ok_or(EntryRefused::Full)
     }
 
@@ -383,11 +370,8 @@ impl PeerBook {
     #[must_use]
     pub fn missing(&self, have: &[(PeerId, u64)]) -> Vec<PeerEntry> {
         let have: BTreeMap<_, _> = have.iter().copied().collect();
-        let of_rank = |wanted| {
-            let kept = self.kept.iter().filter(move |(peer, kept)| self.rank(peer, kept.vouched) == wanted);
-            kept.map(|(_, kept)| &kept.entry)
-        };
-        let newer = of_rank(Rank::Precious).chain(of_rank(Rank::Vouched));
+        let newer =
+            self.of_rank(Rank::Precious).chain(self.of_rank(Rank::Vouched)).map(|(_, kept)| &kept.entry);
         let newer = newer.filter(|entry| have.get(&entry.peer).is_none_or(|known| *known < entry.sequence));
         newer.take(ENTRIES_LEN_MAX).cloned().collect()
     }
@@ -395,7 +379,7 @@ impl PeerBook {
     /// Whether a peer's entry is forwarded, because it is precious or vouched for.
     #[must_use]
     pub fn hands_on(&self, peer: &PeerId) -> bool {
-        self.kept.get(peer).is_some_and(|kept| self.rank(peer, kept.vouched) > Rank::Stranger)
+        self.kept.get(peer).is_some_and(|kept| self.rank(peer, kept.vouched) > Rank::Unvouched)
     }
 
     /// The newest entry of a peer.
@@ -531,8 +515,7 @@ mod tests {
     fn a_full_book_makes_room_for_the_own_entry() {
         let mut book = PeerBook::new(identity(1).peer(), INSTANCE, INTERVAL);
         for number in 2..2 + DIGEST_LEN_MAX {
-            let now = Time(u64::try_from(number).expect("small"));
-            book.receive(now, entry(number, 1)).expect("there is room");
+            book.receive(at(number), entry(number, 1)).expect("there is room");
         }
         let friend = identity(2).peer();
         book.set_precious(BTreeSet::from([friend]));
@@ -540,7 +523,7 @@ mod tests {
         book.announce(Time(999), entry(1, 1));
         assert_eq!(book.digest().len(), DIGEST_LEN_MAX, "more do not fit a frame");
         assert!(book.get(&friend).is_some() && book.get(&identity(1).peer()).is_some());
-        assert!(book.get(&identity(3).peer()).is_none(), "the oldest stranger goes");
+        assert!(book.get(&identity(3).peer()).is_none(), "the oldest other entry is evicted");
     }
 
     #[test]
@@ -550,8 +533,7 @@ mod tests {
         book.receive(Time(0), friend.clone()).expect("new");
         book.set_precious(BTreeSet::from([friend.peer]));
         for number in 3..3 + DIGEST_LEN_MAX + 20 {
-            let now = Time(u64::try_from(number).expect("small"));
-            book.receive(now, entry(number, 1)).expect("a stranger takes a stranger's place");
+            book.receive(at(number), entry(number, 1)).expect("it evicts an entry that is not precious");
         }
         assert_eq!(book.iter().count(), DIGEST_LEN_MAX);
         assert!(book.get(&friend.peer).is_some());
@@ -559,7 +541,7 @@ mod tests {
         assert_eq!(book.receive(Time(9), entry(9999, 1)), Err(EntryRefused::Full));
     }
 
-    fn stranger(of: usize) -> Source {
+    fn untrusted(of: usize) -> Source {
         Source { from: identity(of).peer(), vouches: false }
     }
 
@@ -568,16 +550,16 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_that_tells_of_many_pushes_out_nobody_elses() {
+    fn a_flooding_sender_evicts_only_its_own_entries() {
         let mut book = book(1);
         for number in 2..7 {
-            book.receive(Time(0), entry(number, 1)).expect("somebody vouches for it");
+            book.receive(Time(0), entry(number, 1)).expect("it is vouched for");
         }
         for other in 10..20 {
-            book.receive_from(Time(0), entry(other, 1), stranger(other)).expect("there is room");
+            book.receive_from(Time(0), entry(other, 1), untrusted(other)).expect("there is room");
         }
         for number in 1000..1000 + 2 * DIGEST_LEN_MAX {
-            book.receive_from(at(number), entry(number, 1), stranger(20)).expect("it pushes out its own");
+            book.receive_from(at(number), entry(number, 1), untrusted(20)).expect("it pushes out its own");
         }
         assert_eq!(book.iter().count(), 6 + STRANGERS_MAX);
         for number in (1..7).chain(10..20) {
@@ -591,38 +573,38 @@ mod tests {
         let friend = identity(2).peer();
         assert_eq!(book.set_precious(BTreeSet::from([friend])), []);
         // A precious peer's entry counts even from an untrusted sender, because it is self-signed.
-        book.receive_from(Time(0), entry(2, 1), stranger(99)).expect("it is its own word");
+        book.receive_from(Time(0), entry(2, 1), untrusted(99)).expect("it is self-signed");
         for number in 3..3 + DIGEST_LEN_MAX {
             book.receive(at(number), entry(number, 1)).expect("the oldest one goes");
         }
         assert!(book.get(&friend).is_some());
         // The book is full of vouched entries, so no unvouched one fits.
         for number in 1000..1010 {
-            let refused = book.receive_from(at(number), entry(number, 1), stranger(number));
+            let refused = book.receive_from(at(number), entry(number, 1), untrusted(number));
             assert_eq!(refused, Err(EntryRefused::Full));
         }
         assert_eq!(book.iter().count(), DIGEST_LEN_MAX);
     }
 
     #[test]
-    fn strangers_entries_are_handed_on_once_somebody_vouches_or_they_matter() {
+    fn entries_are_forwarded_once_vouched_for_or_precious() {
         let mut book = book(1);
-        book.receive_from(Time(0), entry(2, 1), stranger(2)).expect("there is room");
-        book.receive_from(Time(0), entry(3, 1), stranger(3)).expect("there is room");
-        let told =
+        book.receive_from(Time(0), entry(2, 1), untrusted(2)).expect("there is room");
+        book.receive_from(Time(0), entry(3, 1), untrusted(3)).expect("there is room");
+        let forwarded =
             |book: &PeerBook| book.missing(&[]).iter().map(|entry| entry.peer).collect::<BTreeSet<_>>();
         let (me, second, third) = (identity(1).peer(), identity(2).peer(), identity(3).peer());
-        assert_eq!(told(&book), [me].into());
+        assert_eq!(forwarded(&book), [me].into());
         assert!(!book.hands_on(&second));
         let forged = PeerEntry { address: None, ..entry(2, 1) };
         assert_eq!(book.receive(Time(1), forged), Err(EntryRefused::Stale));
-        assert!(!book.hands_on(&second), "nobody vouched for this one");
+        assert!(!book.hands_on(&second), "the forged entry vouches for nothing");
         assert_eq!(book.receive(Time(1), entry(2, 1)), Err(EntryRefused::Stale));
-        assert_eq!(told(&book), [me, second].into());
+        assert_eq!(forwarded(&book), [me, second].into());
         assert_eq!(book.set_precious(BTreeSet::from([third, second])), [entry(3, 1)]);
-        assert_eq!(told(&book), [me, second, third].into());
+        assert_eq!(forwarded(&book), [me, second, third].into());
         assert_eq!(book.set_precious(BTreeSet::new()), []);
-        assert!(book.hands_on(&third), "whoever mattered once is no stranger later");
+        assert!(book.hands_on(&third), "a peer that was precious stays vouched for");
     }
 
     #[test]
@@ -633,9 +615,9 @@ mod tests {
         }
         let last = book.digest().last().expect("it is not empty").0;
         book.set_precious(BTreeSet::from([last]));
-        let told = book.missing(&[]);
-        assert_eq!(told.len(), ENTRIES_LEN_MAX);
-        assert!(told[..2].iter().any(|entry| entry.peer == last));
+        let forwarded = book.missing(&[]);
+        assert_eq!(forwarded.len(), ENTRIES_LEN_MAX);
+        assert!(forwarded[..2].iter().any(|entry| entry.peer == last));
     }
 
     #[test]

@@ -138,8 +138,8 @@ pub fn may_retire(removal: &Removal, checks: &impl Checks) -> Result<Option<Stri
     }
     let remaining: BTreeSet<_> = removal.voters.iter().filter(|voter| **voter != removal.target).collect();
     let alive = remaining.iter().filter(|voter| removal.alive.contains(**voter)).count();
-    let voting = removal.voters.iter().filter(|voter| removal.alive.contains(*voter)).count();
-    let (needed, voters, present) = (majority(removal.voters.len()), removal.voters.len(), voting);
+    let present = removal.voters.intersection(&removal.alive).count();
+    let (needed, voters) = (majority(removal.voters.len()), removal.voters.len());
     if present < needed {
         return refused(WhyNot::NoQuorum { present, voters, needed });
     }
@@ -167,78 +167,64 @@ mod tests {
     use super::*;
     use crate::sample::{Without, peer};
 
-    #[test]
-    fn retiring_is_refused_where_the_majority_would_be_lost() {
-        let removal = |voters: &[u8], alive: &[u8], target: u8, dead: bool| Removal {
-            voters: voters.iter().map(|number| peer(*number)).collect(),
-            alive: alive.iter().map(|number| peer(*number)).collect(),
+    fn removal(voters: &[u8], alive: &[u8], target: u8, dead: bool) -> Removal {
+        Removal {
+            voters: voters.iter().copied().map(peer).collect(),
+            alive: alive.iter().copied().map(peer).collect(),
             target: peer(target),
             listed: voters.contains(&target),
             dead,
             asked: peer(1),
-        };
-        let refused = |removal: Removal| may_retire(&removal, &Strict).expect_err("refused").to_string();
-        assert!(refused(removal(&[1, 2, 3], &[1, 2, 3], 9, false)).contains("has no vote"));
-        assert!(refused(removal(&[1, 2, 3], &[1, 2, 3], 3, true)).contains("it is still reachable"));
-        assert!(refused(removal(&[1, 2, 3], &[1, 2], 3, false)).contains("use --dead"));
-        assert!(refused(removal(&[1, 2, 3], &[1, 3], 3, false)).contains("majority would be lost"));
-        assert!(
-            refused(removal(&[1, 2, 3], &[1], 3, true))
-                .contains("1 of 3 voters are reachable and 2 are needed")
-        );
-        assert!(refused(removal(&[1], &[1], 1, false)).contains("majority would be lost"));
+        }
+    }
+
+    #[track_caller]
+    fn assert_refused(removal: Removal, reason: &str) {
+        let text = may_retire(&removal, &Strict).expect_err(reason).to_string();
+        assert!(text.contains(reason), "{text}");
+    }
+
+    #[test]
+    fn retiring_is_refused_where_the_majority_would_be_lost() {
+        assert_refused(removal(&[1, 2, 3], &[1, 2, 3], 9, false), "has no vote");
+        assert_refused(removal(&[1, 2, 3], &[1, 2, 3], 3, true), "it is still reachable");
+        assert_refused(removal(&[1, 2, 3], &[1, 2], 3, false), "use --dead");
+        assert_refused(removal(&[1, 2, 3], &[1, 3], 3, false), "majority would be lost");
+        assert_refused(removal(&[1, 2, 3], &[1], 3, true), "1 of 3 voters are reachable and 2 are needed");
+        assert_refused(removal(&[1], &[1], 1, false), "majority would be lost");
+        // One of two voters is no majority, and neither are two of four.
+        assert_refused(removal(&[1, 2], &[1, 2], 2, false), "majority would be lost");
+        assert_refused(removal(&[1, 2, 3, 4], &[1, 2, 4], 4, false), "majority would be lost");
 
         assert_eq!(may_retire(&removal(&[1, 2, 3, 4], &[1, 2, 3, 4], 4, false), &Strict), Ok(None));
-        let advice = may_retire(&removal(&[1, 2, 3], &[1, 2, 3], 3, false), &Strict)
-            .expect("allowed")
-            .expect("advice");
-        assert!(advice.contains("add a server before removing one"));
-        let advice =
-            may_retire(&removal(&[1, 2, 3], &[1, 2], 3, true), &Strict).expect("allowed").expect("advice");
-        assert!(advice.starts_with("two servers remain"));
-        // Two cannot agree that one of them is gone, nor can two of four.
-        assert!(refused(removal(&[1, 2], &[1, 2], 2, false)).contains("majority would be lost"));
-        assert!(refused(removal(&[1, 2, 3, 4], &[1, 2, 4], 4, false)).contains("majority would be lost"));
-        let advice =
-            may_retire(&removal(&[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5], 5, false), &Strict).expect("allowed");
+        let advice = |removal| may_retire(&removal, &Strict).expect("allowed").expect("advice");
+        assert!(
+            advice(removal(&[1, 2, 3], &[1, 2, 3], 3, false)).contains("add a server before removing one")
+        );
+        assert!(advice(removal(&[1, 2, 3], &[1, 2], 3, true)).starts_with("two servers remain"));
         assert_eq!(
-            advice.expect("advice"),
+            advice(removal(&[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5], 5, false)),
             "4 servers remain: an even number tolerates no more failures than 3"
         );
     }
 
     #[test]
     fn a_dead_server_without_a_vote_is_retired_as_long_as_it_is_listed() {
-        let left = Removal {
-            voters: [peer(1), peer(2)].into(),
-            alive: [peer(1), peer(2)].into(),
-            asked: peer(1),
-            target: peer(3),
-            listed: true,
-            dead: true,
-        };
+        let left = Removal { listed: true, ..removal(&[1, 2], &[1, 2], 3, true) };
         assert!(may_retire(&left, &Strict).is_ok());
-        let refused = |removal: Removal| may_retire(&removal, &Strict).expect_err("refused").to_string();
-        assert!(refused(Removal { listed: false, ..left.clone() }).contains("has no vote"));
-        assert!(refused(Removal { dead: false, ..left.clone() }).contains("has no vote"));
-        assert!(
-            refused(Removal { alive: [1, 2, 3].map(peer).into(), ..left.clone() })
-                .contains("it is still reachable")
+        assert_refused(Removal { listed: false, ..left.clone() }, "has no vote");
+        assert_refused(Removal { dead: false, ..left.clone() }, "has no vote");
+        assert_refused(
+            Removal { alive: [1, 2, 3].map(peer).into(), ..left.clone() },
+            "it is still reachable",
         );
-        assert!(refused(Removal { asked: peer(4), ..left.clone() }).contains("the queried server"));
-        assert!(refused(Removal { alive: [peer(1)].into(), ..left }).contains("1 of 2 voters are reachable"));
+        assert_refused(Removal { asked: peer(4), ..left.clone() }, "the queried server");
+        assert_refused(Removal { alive: [peer(1)].into(), ..left }, "1 of 2 voters are reachable");
     }
 
     #[test]
     fn a_build_without_the_rule_loses_the_majority() {
-        let removal = Removal {
-            voters: [peer(1), peer(2), peer(3)].into(),
-            alive: [peer(1), peer(3)].into(),
-            asked: peer(3),
-            target: peer(3),
-            listed: true,
-            dead: false,
-        };
+        let removal = Removal { asked: peer(3), ..removal(&[1, 2, 3], &[1, 3], 3, false) };
         assert!(may_retire(&removal, &Strict).is_err());
         assert!(may_retire(&removal, &Without(Check::MajorityKept)).is_ok());
     }

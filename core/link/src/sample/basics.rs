@@ -7,7 +7,7 @@ pub(crate) fn peer(number: u8) -> PeerId {
     PeerId([number; 32])
 }
 
-/// Lacks one rule.
+/// Disables one check.
 #[derive(Clone, Debug)]
 pub(crate) struct Without(pub(crate) Check);
 
@@ -17,7 +17,7 @@ impl Checks for Without {
     }
 }
 
-/// What an assertion says that does not hold; empty if all do.
+/// The message with which `act` panics; empty if it does not panic.
 pub(crate) fn broken(act: impl FnOnce()) -> String {
     let Err(panic) = std::panic::catch_unwind(std::panic::AssertUnwindSafe(act)) else {
         return String::new();

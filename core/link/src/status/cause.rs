@@ -863,10 +863,7 @@ mod tests {
     use zipnet_core::id::Digest;
 
     use super::*;
-
-    fn peer(number: u8) -> PeerId {
-        PeerId([number; 32])
-    }
+    use crate::sample::peer;
 
     fn every() -> Vec<Cause> {
         let (round, missing) = (Round(7), vec![(peer(3), false), (peer(4), true)]);
@@ -929,7 +926,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_on_no_list_is_told_whose() {
+    fn an_unlisted_server_names_the_servers_that_omit_it() {
         let cause = Cause::NotInCommittee { astray: None, unlisted_by: vec![peer(2)] };
         let text = cause.to_string();
         assert!(text.contains("is not in ZIPNET_ALLOWED_SERVERS of server-0202020202; "), "{text}");

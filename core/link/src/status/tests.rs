@@ -4,12 +4,13 @@ use zipnet_core::refused::Refused;
 
 use super::*;
 use crate::members::cut_links;
+use crate::sample::peer;
 
-fn peer(number: u8) -> PeerId {
-    PeerId([number; 32])
-}
+/// A last round that is so old that rounds count as stalled.
+const STALLED: Option<Finalized> =
+    Some(Finalized { round: Round(17), participants: 4, age: Duration::from_secs(60) });
 
-/// Three servers, one aggregator, four clients, and all is well.
+/// A ready committee of three servers, with an aggregator and four clients.
 fn healthy() -> View {
     View {
         uptime: Duration::from_secs(3600),
@@ -22,26 +23,39 @@ fn healthy() -> View {
         clients: 4,
         min_participants: 2,
         finalized: Some(Finalized { round: Round(17), participants: 4, age: Duration::from_secs(2) }),
-        ..View::lonely("acme.mainnet", peer(1), Role::Server)
+        ..lonely(Role::Server)
     }
 }
 
+fn lonely(role: Role) -> View {
+    View::lonely("acme.mainnet", peer(1), role)
+}
+
+/// A client that is linked with its aggregator.
+fn linked_client() -> View {
+    View { aggregator: Some(peer(9)), linked: [peer(9)].into(), ..lonely(Role::Client) }
+}
+
+fn round(number: u64, age_ms: u64, awaits: Awaits) -> Option<OpenRound> {
+    Some(OpenRound { round: Round(number), age: Duration::from_millis(age_ms), awaits })
+}
+
 fn open(awaits: Awaits) -> Option<OpenRound> {
-    Some(OpenRound { round: Round(18), age: Duration::from_secs(9), awaits })
+    round(18, 9000, awaits)
 }
 
 fn causes(view: &View) -> Vec<String> {
     Status::of(view).readiness().err().unwrap_or_default()
 }
 
-/// The names of what stands in the way.
-fn names(status: &Status) -> Vec<String> {
-    status.causes.iter().map(|cause| cause.name.to_string()).collect()
+/// The names of the causes.
+fn names(view: &View) -> Vec<String> {
+    Status::of(view).causes.iter().map(|cause| cause.name.to_string()).collect()
 }
 
 /// The sentences of the notes.
-fn noted(status: &Status) -> Vec<String> {
-    status.notes.iter().map(|note| note.text.clone()).collect()
+fn notes(view: &View) -> Vec<String> {
+    Status::of(view).notes.iter().map(|note| note.text.clone()).collect()
 }
 
 #[test]
@@ -57,8 +71,7 @@ fn a_new_disk_is_no_voter_before_it_has_the_vote() {
     let status = Status::of(&view);
     assert_eq!(status.readiness(), Ok(()), "rounds go on");
     assert!(
-        status.notes[0]
-            .text
+        notes(&view)[0]
             .starts_with("server 0303030303 has a new disk, and its vote still belongs to the old disk")
     );
     let votes: Vec<_> = status.servers.iter().map(|server| &*server.vote).collect();
@@ -84,7 +97,6 @@ fn a_new_disk_is_no_voter_before_it_has_the_vote() {
 
 #[test]
 fn causes_of_stuck_rounds_are_named_in_words() {
-    let long_ago = Some(Finalized { round: Round(17), participants: 4, age: Duration::from_secs(60) });
     let table: [(View, &str); 9] = [
         (
             View { clients: 1, ..healthy() },
@@ -97,17 +109,17 @@ fn causes_of_stuck_rounds_are_named_in_words() {
         ),
         (View { leader: None, ..healthy() }, "no leader: an election is in progress"),
         (
-            View { finalized: long_ago, open: open(Awaits::HeaderSignatures(vec![peer(3)])), ..healthy() },
+            View { finalized: STALLED, open: open(Awaits::HeaderSignatures(vec![peer(3)])), ..healthy() },
             "round r18 is waiting for the header signature of server-0303030303, which is linked: see the log of \
              that server",
         ),
         (
-            View { finalized: long_ago, open: open(Awaits::Aggregate), ..healthy() },
+            View { finalized: STALLED, open: open(Awaits::Aggregate), ..healthy() },
             "round r18 is waiting for the aggregate of 0909090909, which is linked: see its status for the \
              cause",
         ),
         (
-            View { finalized: long_ago, open: open(Awaits::Partials(vec![peer(2), peer(3)])), ..healthy() },
+            View { finalized: STALLED, open: open(Awaits::Partials(vec![peer(2), peer(3)])), ..healthy() },
             "round r18 is waiting for the partial of server-0202020202, server-0303030303, which are \
              linked: see their logs",
         ),
@@ -142,12 +154,8 @@ fn unattended() -> View {
         absent: 2,
         declined: vec![(Refused::RosterTooSmall, 2)],
     };
-    let mut view = View {
-        finalized: Some(Finalized { round: Round(17), participants: 4, age: Duration::from_secs(60) }),
-        open: open(Awaits::Aggregate),
-        turnout: Some(turnout),
-        ..healthy()
-    };
+    let mut view =
+        View { finalized: STALLED, open: open(Awaits::Aggregate), turnout: Some(turnout), ..healthy() };
     view.servers.insert(peer(3), ServerState::Departed);
     view
 }
@@ -166,22 +174,16 @@ fn nobody_else_is_blamed_for_clients_that_stay_away() {
         let mut next = View { abandoned: open(Awaits::Aggregate), ..unattended() };
         next.open = next.open.map(|open| OpenRound { round: Round(19), age: Duration::from_secs(1), ..open });
         next.turnout = next.turnout.map(|turnout| Turnout { round: now, ..turnout });
-        assert_eq!(names(&Status::of(&next)), ["too-few-envelopes"], "{now}");
+        assert_eq!(names(&next), ["too-few-envelopes"], "{now}");
     }
     // The aggregator says the same.
     let aggregator = View { me: peer(9), role: Role::Aggregator, servers: BTreeMap::new(), ..unattended() };
     let status = Status::of(&aggregator);
-    assert_eq!(names(&status), ["too-few-envelopes"]);
+    assert_eq!(names(&aggregator), ["too-few-envelopes"]);
     assert!(sentence.starts_with(&status.causes[0].text), "{}", status.causes[0]);
     // And so does a client, in its own words.
     let declined = Declined { reason: Refused::RosterTooSmall, servers: 2, floor: 3, missing: vec![peer(3)] };
-    let client = View {
-        enrolled: true,
-        aggregator: Some(peer(9)),
-        linked: [peer(9)].into(),
-        ..View::lonely("a", peer(7), Role::Client)
-    };
-    let client = View { declined: Some(declined), ..client };
+    let client = View { me: peer(7), enrolled: true, declined: Some(declined), ..linked_client() };
     assert_eq!(
         causes(&client),
         ["this client declines rounds, reason roster-too-small: the roster has 2 servers, and it \
@@ -192,9 +194,11 @@ fn nobody_else_is_blamed_for_clients_that_stay_away() {
 
 #[test]
 fn nobody_who_answers_is_named_if_no_signature_gets_into_the_log() {
-    let finalized = Some(Finalized { round: Round(17), participants: 4, age: Duration::from_secs(60) });
-    let mut view =
-        View { finalized, open: open(Awaits::HeaderSignatures([1, 2, 3].map(peer).into())), ..healthy() };
+    let mut view = View {
+        finalized: STALLED,
+        open: open(Awaits::HeaderSignatures([1, 2, 3].map(peer).into())),
+        ..healthy()
+    };
     assert_eq!(cause::causes(&view), [Cause::NoRounds]);
     view.linked.remove(&peer(3));
     let named = Cause::Unsigned { round: Round(18), missing: vec![(peer(3), false)] };
@@ -202,9 +206,8 @@ fn nobody_who_answers_is_named_if_no_signature_gets_into_the_log() {
 }
 
 #[test]
-fn a_cut_link_is_named_by_whoever_can_see_it() {
+fn a_cut_link_is_named_by_every_server_that_sees_it() {
     let set = |peers: &[u8]| peers.iter().map(|number| peer(*number)).collect::<BTreeSet<_>>();
-    let stalled = Some(Finalized { round: Round(17), participants: 4, age: Duration::from_secs(60) });
     let unsigned = |missing: u8| open(Awaits::HeaderSignatures(vec![peer(missing)]));
     let cut = |reach: &[(u8, &[u8])]| {
         let reach = reach.iter().map(|(who, whom)| (peer(*who), set(whom))).collect();
@@ -212,7 +215,7 @@ fn a_cut_link_is_named_by_whoever_can_see_it() {
     };
     // Between the second and the third; the first reaches both, and the second leads.
     let bridge = View {
-        finalized: stalled,
+        finalized: STALLED,
         open: unsigned(3),
         cut: cut(&[(1, &[2, 3]), (2, &[1]), (3, &[1])]),
         ..healthy()
@@ -229,7 +232,7 @@ fn a_cut_link_is_named_by_whoever_can_see_it() {
     };
     for view in [&bridge, &leader, &cut_off] {
         let status = Status::of(view);
-        assert!(names(&status).contains(&"link-cut".to_owned()), "{:?}", status.causes);
+        assert!(names(view).contains(&"link-cut".to_owned()), "{:?}", status.causes);
         let sentence =
             status.causes.iter().find(|cause| cause.text.contains("cannot reach each other")).unwrap();
         assert_eq!(sentence.peers.len(), 2, "both are named: {sentence:?}");
@@ -241,30 +244,28 @@ fn a_cut_link_is_named_by_whoever_can_see_it() {
     }
     // Without a voter that reaches both, the link does not count as cut.
     let down = View { cut: cut(&[(1, &[2]), (2, &[1])]), ..bridge };
-    assert_eq!(names(&Status::of(&down)), ["unsigned"]);
+    assert_eq!(names(&down), ["unsigned"]);
 }
 
 #[test]
 fn what_else_keeps_rounds_from_being_opened_has_a_name() {
-    let stalled = Some(Finalized { round: Round(17), participants: 4, age: Duration::from_secs(60) });
-    let names = |view: &View| names(&Status::of(view));
-    let without = View { finalized: stalled, linked: [peer(2), peer(3)].into(), ..healthy() };
+    let without = View { finalized: STALLED, linked: [peer(2), peer(3)].into(), ..healthy() };
     assert_eq!(names(&without), ["aggregator-away"]);
     let folding = View { open: open(Awaits::Aggregate), ..without };
     assert_eq!(names(&folding), ["aggregator-away"], "once is enough");
     assert_eq!(names(&View { roster_floor: 4, ..healthy() }), ["too-few-servers"]);
-    let silent = View { finalized: stalled, unexplained: Duration::from_secs(3), ..healthy() };
+    let silent = View { finalized: STALLED, unexplained: Duration::from_secs(3), ..healthy() };
     assert_eq!(names(&silent), ["no-rounds"]);
     let at_once = View { unexplained: Duration::from_secs(2), ..silent };
     assert_eq!(names(&at_once), Vec::<&str>::new(), "the next round may be about to be opened");
     // A leader without a majority is remembered by its followers.
     let lost = View { linked: [peer(9)].into(), ..healthy() };
     assert_eq!(names(&lost), Vec::<&str>::new(), "the leader may still reach the others");
-    let lost = View { finalized: stalled, ..lost };
+    let lost = View { finalized: STALLED, ..lost };
     assert_eq!(names(&lost), ["no-quorum"]);
     assert!(causes(&lost)[0].starts_with("no majority: 1 of 3 voters are reachable"), "{:?}", causes(&lost));
 
-    let aggregator = View { finalized: stalled, ..View { me: peer(9), role: Role::Aggregator, ..healthy() } };
+    let aggregator = View { me: peer(9), role: Role::Aggregator, finalized: STALLED, ..healthy() };
     assert_eq!(names(&aggregator), ["no-header"]);
     let sent = View { open: open(Awaits::Servers(vec![peer(3)])), ..aggregator.clone() };
     assert_eq!(names(&sent), ["aggregate-not-applied"]);
@@ -280,14 +281,7 @@ fn what_else_keeps_rounds_from_being_opened_has_a_name() {
 
 #[test]
 fn until_a_round_is_late_it_is_what_the_last_one_waited_for() {
-    let names = |view: &View| names(&Status::of(view));
-    let round =
-        |round, age, awaits| Some(OpenRound { round: Round(round), age: Duration::from_millis(age), awaits });
-    let stalled = View {
-        finalized: Some(Finalized { round: Round(17), participants: 4, age: Duration::from_secs(60) }),
-        unexplained: Duration::from_secs(60),
-        ..healthy()
-    };
+    let stalled = View { finalized: STALLED, unexplained: Duration::from_secs(60), ..healthy() };
     let partials = || Awaits::Partials(vec![peer(3)]);
     let next = View {
         abandoned: round(18, 200, partials()),
@@ -319,10 +313,9 @@ fn a_server_without_a_vote_does_not_speak_of_the_past() {
         finalized: None,
         ..healthy()
     };
-    let status = Status::of(&view);
-    assert_eq!(names(&status), ["catching-up", "not-registered"]);
+    assert_eq!(names(&view), ["catching-up", "not-registered"]);
     let unled = View { leader: None, linked: BTreeSet::new(), ..view };
-    assert_eq!(names(&Status::of(&unled)), ["no-quorum", "catching-up", "not-registered"]);
+    assert_eq!(names(&unled), ["no-quorum", "catching-up", "not-registered"]);
 }
 
 #[test]
@@ -334,7 +327,6 @@ fn nothing_concerns_a_retired_server_any_more() {
 
 #[test]
 fn an_aggregator_names_the_first_thing_that_is_wrong() {
-    let names = |view: &View| names(&Status::of(view));
     let aggregator = View { me: peer(9), role: Role::Aggregator, ..unattended() };
     assert_eq!(names(&View { open: None, ..aggregator.clone() }), ["too-few-envelopes"], "of the last");
     let few = View { clients: 1, ..aggregator.clone() };
@@ -345,12 +337,8 @@ fn an_aggregator_names_the_first_thing_that_is_wrong() {
     assert_eq!(names(&strangers), ["strangers-only"], "they have nothing to approve");
     assert_eq!(names(&View { linked: BTreeSet::new(), ..strangers }), ["no-server"]);
     // Servers take their time to put an aggregate into the log.
-    let sent = |age| OpenRound {
-        round: Round(18),
-        age: Duration::from_millis(age),
-        awaits: Awaits::Servers(vec![peer(3)]),
-    };
-    let sent = |age| View { turnout: None, open: Some(sent(age)), ..aggregator.clone() };
+    let sent = |age| round(18, age, Awaits::Servers(vec![peer(3)]));
+    let sent = |age| View { turnout: None, open: sent(age), ..aggregator.clone() };
     assert_eq!(names(&sent(300)), ["no-header"]);
     assert_eq!(names(&sent(3300)), ["aggregate-not-applied"]);
 }
@@ -393,7 +381,7 @@ fn a_server_on_its_way_in_says_where_it_is() {
             "bundles are not replicated: this server's bundle is not in the registry",
         ]
     );
-    let view = View::lonely("acme.mainnet", peer(1), Role::Server);
+    let view = lonely(Role::Server);
     assert_eq!(causes(&view), ["not in the committee yet: waiting for a leader to send the log"]);
     let view = View { voters: [peer(1)].into(), finalized: None, uptime: Duration::ZERO, ..healthy() };
     assert!(causes(&view).contains(&"the first round is waiting for servers: 1 of 3 have a vote".to_owned()));
@@ -404,25 +392,23 @@ fn votes_of_absent_servers_still_count_and_status_says_so() {
     let mut view = healthy();
     view.linked.remove(&peer(3));
     assert_eq!(
-        noted(&Status::of(&view)),
+        notes(&view),
         ["server 0303030303 is not reachable and did not announce its departure; its vote still counts"]
     );
     view.servers.insert(peer(3), ServerState::Departed);
-    assert!(Status::of(&view).notes[0].text.contains("its vote still counts: if it was removed"));
+    assert!(notes(&view)[0].contains("its vote still counts: if it was removed"));
     view.voters.insert(peer(4));
     view.linked.insert(peer(4));
-    assert!(Status::of(&view).notes.iter().any(|note| note.text.contains("even number tolerates no more")));
+    assert!(notes(&view).iter().any(|note| note.contains("even number tolerates no more")));
     view.voters = [peer(1), peer(2)].into();
-    assert!(
-        Status::of(&view).notes.iter().any(|note| note.text.starts_with("2 of the recommended 3 servers"))
-    );
+    assert!(notes(&view).iter().any(|note| note.starts_with("2 of the recommended 3 servers")));
 }
 
 #[test]
 fn clients_and_aggregators_know_their_own_causes() {
-    let client = View::lonely("acme.mainnet", peer(1), Role::Client);
+    let client = lonely(Role::Client);
     assert_eq!(causes(&client), ["no aggregator is known: check ZIPNET_BOOTSTRAP and ZIPNET_INSTANCE"]);
-    let client = View { aggregator: Some(peer(9)), linked: [peer(9)].into(), ..client };
+    let client = linked_client();
     assert_eq!(
         causes(&client),
         ["no round has listed this client yet; if this lasts, see the status of a server"]
@@ -438,7 +424,7 @@ fn clients_and_aggregators_know_their_own_causes() {
         "no broadcast was received within the expected time: see the status of a server or of the aggregator";
     assert_eq!(causes(&client), [silent]);
 
-    let reader = View { reads: true, ..View::lonely("acme.mainnet", peer(1), Role::Client) };
+    let reader = View { reads: true, ..lonely(Role::Client) };
     assert_eq!(
         causes(&reader),
         ["no server and no aggregator is linked: check ZIPNET_BOOTSTRAP and ZIPNET_INSTANCE"]
@@ -447,9 +433,9 @@ fn clients_and_aggregators_know_their_own_causes() {
     assert!(causes(&lost)[0].starts_with("ConnectTimeout: "), "{:?}", causes(&lost));
     let reader = View { linked: [peer(2)].into(), ..reader };
     assert_eq!(causes(&reader), Vec::<String>::new());
-    assert!(Status::of(&reader).notes[0].text.starts_with("no aggregator is linked"));
+    assert!(notes(&reader)[0].starts_with("no aggregator is linked"));
     let reader = View { aggregator: Some(peer(2)), ..reader };
-    assert!(Status::of(&reader).notes[0].text.starts_with("no server is linked"));
+    assert!(notes(&reader)[0].starts_with("no server is linked"));
     let reader = View { linked: [peer(2), peer(3)].into(), ..reader };
     let status = Status::of(&reader);
     assert_eq!((&*status.role, status.notes), ("reader", vec![]));
@@ -493,7 +479,7 @@ note: server 0303030303 is not reachable and did not announce its departure; its
 }
 
 #[test]
-fn whoever_is_refused_is_counted_and_told() {
+fn refused_clients_are_counted_and_notified() {
     let refusing = View {
         refusals: [(peer(1), (100..116).map(peer).collect()), (peer(3), [peer(100)].into())].into(),
         ..healthy()
@@ -503,16 +489,11 @@ fn whoever_is_refused_is_counted_and_told() {
     assert!(status.to_string().contains("\nrefused       16 by 0101010101, 1 by 0303030303\n"), "{status}");
     let full = View { unrefused: [peer(120), peer(121)].into(), refused_max: 16, ..refusing };
     assert_eq!(
-        noted(&Status::of(&full)),
+        notes(&full),
         ["2 of the clients that this server should refuse are still admitted: each server may refuse at \
              most 16"]
     );
-    let client = View {
-        aggregator: Some(peer(9)),
-        linked: [peer(9)].into(),
-        barred: true,
-        ..View::lonely("acme.mainnet", peer(1), Role::Client)
-    };
+    let client = View { barred: true, ..linked_client() };
     assert_eq!(
         causes(&client),
         ["refused: the operator of a server refuses this client, or has done so within the last 16 rounds"]
