@@ -167,7 +167,7 @@ pub(super) fn unlisted_voter(peer: &PeerId) -> String {
 fn awaits(lacks: Abandonment, missing: Vec<PeerId>) -> Awaits {
     match lacks {
         Abandonment::Unsigned => Awaits::HeaderSignatures(missing),
-        // The aggregate exists, but these servers have not proposed it.
+        // The aggregate was delivered, so the round waits for these servers.
         Abandonment::NoAggregate if !missing.is_empty() => Awaits::Servers(missing),
         Abandonment::NoAggregate | Abandonment::TooFewEnvelopes => Awaits::Aggregate,
         Abandonment::MissingPartial => Awaits::Partials(missing),
