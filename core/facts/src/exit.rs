@@ -123,6 +123,6 @@ mod tests {
             assert!(row.starts_with(&format!("| {code} | ")) && row.contains(code.sentence()), "{row}");
             assert_eq!(ExitCode::try_from(code.number()), Ok(*code));
         }
-        assert_eq!(ExitCode::try_from(101), Err(NoExitCode(101)), "a panic that nobody caught");
+        assert_eq!(ExitCode::try_from(101), Err(NoExitCode(101)), "an uncaught panic");
     }
 }

@@ -53,7 +53,7 @@ const USUAL: [(&str, &str); 15] = [
     ("term", "Of consensus: rises with each election."),
 ];
 
-/// The schema of a type, as the table spells it.
+/// The schema of a type, by its name in the table.
 fn of(name: &str) -> Value {
     if NAMED.contains(&name) {
         return json!({ "$ref": std::format!("#/$defs/{name}") });

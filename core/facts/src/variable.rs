@@ -10,9 +10,9 @@ use zipnet_core::wire::SERVERS_MAX;
 pub enum Holds {
     /// A name: text without spaces.
     Name,
-    /// What is to be broadcast. Nobody may read beside it who it is from.
+    /// A message to broadcast. It must never appear next to its sender's identity.
     Message,
-    /// What nobody else may read.
+    /// A value that must stay confidential.
     Secret,
     /// The path of a file that holds a secret.
     SecretFile,
@@ -142,7 +142,7 @@ const DIALLED: &[Role] = &[Role::Server, Role::Aggregator];
 /// A number of servers.
 #[expect(clippy::cast_possible_truncation, reason = "a few hundred")]
 const SERVER_COUNT: Holds = Holds::Count { most: SERVERS_MAX as u32 };
-/// The most connections of strangers that can be asked for: registered clients need room as well.
+/// The highest configurable limit on unregistered peers, which leaves room for registered clients.
 pub const STRANGERS_MOST: u32 = 12_288;
 
 variables! {

@@ -16,7 +16,6 @@ pub enum Event {
     /// This node's view of the leader changed.
     Leader {
         term: u64,
-        /// The leader, if one is known.
         leader: Option<RaftId>,
         /// Whether it is this node.
         me: bool,
@@ -43,35 +42,16 @@ pub enum Event {
         /// The blake3 hash of the command, of nothing for a blank entry, of the encoded entry for a membership.
         digest: Digest,
     },
-    /// A change of membership was applied.
-    MembersChanged {
-        index: u64,
-        /// The membership from this index on.
-        members: Members,
-    },
-    /// A snapshot of the machine is on disk.
-    SnapshotTaken {
-        /// The last entry it covers.
-        index: u64,
-    },
-    /// The machine was replaced by a snapshot of the leader, which is on disk.
-    SnapshotInstalled {
-        /// The last entry it covers.
-        index: u64,
-    },
+    /// A membership change was applied, effective from `index`.
+    MembersChanged { index: u64, members: Members },
+    /// A snapshot of the machine up to `index` is on disk.
+    SnapshotTaken { index: u64 },
+    /// The machine was replaced by the leader's snapshot up to `index`, which is on disk.
+    SnapshotInstalled { index: u64 },
     /// A peer's message passed the first checks, but conflicts with this node's state.
-    Refused {
-        /// The sender.
-        from: RaftId,
-        refusal: Refusal,
-    },
+    Refused { from: RaftId, refusal: Refusal },
     /// This node cannot continue, usually because of its disk. No event follows.
-    Failed {
-        /// The kind of failure.
-        fault: Fault,
-        /// What went wrong.
-        reason: String,
-    },
+    Failed { fault: Fault, reason: String },
 }
 
 /// Why a node cannot continue.

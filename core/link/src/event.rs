@@ -25,7 +25,6 @@ pub enum Event {
     Up {
         /// The universe, as the operator wrote it.
         network: String,
-        /// The instance's name.
         instance: String,
         peer: PeerId,
         /// Its dialable address; `None` for a client.
@@ -36,7 +35,6 @@ pub enum Event {
     Booting { role: Role },
     /// This server's disk was read: where its log and its promises stand.
     Opened {
-        /// Which disk.
         store: StoreId,
         /// The last entry of the log.
         last_log: Option<u64>,
@@ -47,7 +45,6 @@ pub enum Event {
     Restored {
         /// The last applied position.
         index: u64,
-        /// Clients in the registry.
         clients: u32,
         /// Registered, undeparted servers.
         servers: Vec<PeerId>,
@@ -114,17 +111,11 @@ pub enum Event {
     /// This leader asks for a change of the Raft membership.
     MembershipChange(Change),
     /// No round was finalized for longer than a round may take, or the causes of that have changed.
-    Stalled {
-        /// Why, as far as this node knows.
-        causes: Vec<Cause>,
-    },
+    Stalled { causes: Vec<Cause> },
     /// Rounds were stalled, and are no more.
     GoesOn,
     /// This server founds a log with the servers that had a vote in the one that was set aside.
-    Founding {
-        /// Its voters.
-        voters: Vec<PeerId>,
-    },
+    Founding { voters: Vec<PeerId> },
     /// This server found another log of its committee and gives up its own, which has no records.
     LogYielded {
         /// What it gave up.
@@ -137,12 +128,7 @@ pub enum Event {
     /// An orderly stop was asked for.
     Departing,
     /// The node ends.
-    Exiting {
-        /// Of the process.
-        code: ExitCode,
-        /// Why, as a sentence.
-        reason: String,
-    },
+    Exiting { code: ExitCode, reason: String },
     /// Something that works but that an operator should know.
     Warned(String),
     /// A warning that a small file of the state folder could not be read or written. The node goes on.
@@ -158,7 +144,7 @@ pub struct Holds {
     pub servers: u32,
     /// Clients in the registry.
     pub clients: u32,
-    /// The servers of the last opened round, as far as the state tells.
+    /// The servers of the last opened round, according to the replicated state.
     pub roster: Vec<PeerId>,
 }
 
@@ -731,10 +717,10 @@ mod tests {
         let of = |name: &str| facts.iter().find(|fact| fact["properties"]["event"]["const"] == name);
         for fact in every_event().iter().filter_map(Event::fact) {
             let json = serde_json::to_value(&fact).expect("it is data");
-            let told: BTreeSet<_> = json.as_object().expect("an object").keys().collect();
+            let logged: BTreeSet<_> = json.as_object().expect("an object").keys().collect();
             let fields = &of(fact.name()).expect("each fact has an entry")["properties"];
             let known: BTreeSet<_> = fields.as_object().expect("an object").keys().collect();
-            assert_eq!(told, known, "{}", fact.name());
+            assert_eq!(logged, known, "{}", fact.name());
         }
     }
 

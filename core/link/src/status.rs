@@ -70,7 +70,7 @@ pub struct Status {
     pub peer: String,
     /// Its role.
     pub role: Name,
-    /// Whether rounds finish and hide their participants, as far as this node can tell.
+    /// Whether rounds finish and hide their participants, as far as this node knows.
     pub ready: bool,
     /// Why not; the names are [`Cause::NAMES`].
     pub causes: Vec<Matter>,
@@ -235,7 +235,7 @@ impl Status {
         }
     }
 
-    /// Whether rounds finish and hide their participants, as far as this node can tell.
+    /// Whether rounds finish and hide their participants, as far as this node knows.
     ///
     /// # Errors
     /// The causes, each a sentence.

@@ -21,11 +21,8 @@ pub enum Warning {
     ShortSecret,
     /// The committee secret is short.
     ShortCommitteeSecret,
-    /// Rounds with one participant are allowed.
-    NoAnonymity {
-        /// `ZIPNET_MIN_PARTICIPANTS`.
-        min_participants: u32,
-    },
+    /// `ZIPNET_MIN_PARTICIPANTS` allows rounds with one participant.
+    NoAnonymity { min_participants: u32 },
     /// Any aggregator will do.
     AnyAggregator,
     /// An aggregator has no configured server.
@@ -34,42 +31,26 @@ pub enum Warning {
     NoPins,
     /// A reader pins no server.
     NoPinsToRead,
-    /// The metrics are offered to everyone.
-    MetricsOnWildcard {
-        /// `ZIPNET_METRICS`.
-        address: Address,
-    },
+    /// `ZIPNET_METRICS` listens on every interface.
+    MetricsOnWildcard { address: Address },
     /// A variable that this role does not read.
     Unused { variable: &'static str, role: Role },
     /// A variable that a reader does not read.
     UnusedByReader { variable: &'static str },
-    /// A server's first round does not wait for three voters.
-    FewFirstVoters {
-        /// `ZIPNET_FIRST_VOTERS`.
-        first_voters: u32,
-    },
+    /// `ZIPNET_FIRST_VOTERS` is below three.
+    FewFirstVoters { first_voters: u32 },
     /// A new log is started on request.
     NewLog,
     /// A name or secret that can be written in two ways which look the same.
     NotAscii { variable: &'static str },
     /// A node lists itself as a bootstrap peer.
     OwnBootstrap,
-    /// Rounds are given up sooner than the next one is opened.
-    PeriodAboveDeadline {
-        /// `ZIPNET_ROUND_PERIOD`.
-        period: Duration,
-        /// `ZIPNET_ROUND_DEADLINE`.
-        deadline: Duration,
-    },
+    /// `ZIPNET_ROUND_PERIOD` exceeds `ZIPNET_ROUND_DEADLINE`.
+    PeriodAboveDeadline { period: Duration, deadline: Duration },
     /// A duration that is too short for a round trip.
     ShortTime { variable: &'static str, time: Duration },
-    /// More servers are asked for than there can be.
-    FloorTooHigh {
-        variable: &'static str,
-        floor: u32,
-        /// The most there can be.
-        most: u32,
-    },
+    /// A floor exceeds the largest possible number.
+    FloorTooHigh { variable: &'static str, floor: u32, most: u32 },
     /// A value seems to end with a comment, which is part of it.
     TrailingComment { variable: &'static str },
     /// A list has an empty entry.
@@ -170,27 +151,12 @@ impl fmt::Display for Warning {
 pub enum ConfigError {
     /// A required variable is not set.
     Missing { variable: &'static str, role: Role },
-    /// A variable that has no effect without another one.
-    Incomplete {
-        variable: &'static str,
-        /// What is not set.
-        missing: &'static Variable,
-    },
-    /// No variable has this name.
-    Unknown {
-        /// As it was written.
-        variable: String,
-        /// The name that is closest to it.
-        nearest: &'static str,
-    },
+    /// A variable that has no effect without the `missing` one.
+    Incomplete { variable: &'static str, missing: &'static Variable },
+    /// No variable has this name. `nearest` is the most similar one.
+    Unknown { variable: String, nearest: &'static str },
     /// A value that cannot be read.
-    Invalid {
-        variable: &'static str,
-        /// What it was set to.
-        value: String,
-        /// What it should be.
-        expected: String,
-    },
+    Invalid { variable: &'static str, value: String, expected: String },
     /// The committee secret belongs to servers only.
     SecretForOtherRole { variable: &'static str, role: Role },
     /// A variable that is not valid Unicode.
@@ -200,28 +166,12 @@ pub enum ConfigError {
     },
     /// A name or secret that contains invisible or misleading characters.
     Hidden { variable: &'static str },
-    /// A message does not fit into a slot.
-    MessageTooLong {
-        /// Bytes of the message.
-        len: usize,
-        /// Bytes of a payload.
-        len_max: usize,
-    },
-    /// A variable and its file are both set.
-    Twice {
-        variable: &'static str,
-        /// Its `…_FILE`.
-        file: &'static str,
-    },
-    /// A file could not be read.
-    Unreadable {
-        /// The `…_FILE` variable.
-        file: &'static str,
-        /// What it was set to.
-        path: String,
-        /// The I/O error.
-        why: String,
-    },
+    /// A message has more bytes than a payload holds.
+    MessageTooLong { len: usize, len_max: usize },
+    /// A variable and its `…_FILE` are both set.
+    Twice { variable: &'static str, file: &'static str },
+    /// The `path` in the `…_FILE` variable `file` could not be read.
+    Unreadable { file: &'static str, path: String, why: String },
 }
 
 impl fmt::Display for ConfigError {

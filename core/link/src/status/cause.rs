@@ -43,13 +43,8 @@ pub enum Cause {
         /// Those of them that answer too late for a leader.
         far: Vec<PeerId>,
     },
-    /// Two servers do not reach each other, and rounds need both.
-    LinkCut {
-        /// The lower of the two.
-        one: PeerId,
-        /// The higher.
-        other: PeerId,
-    },
+    /// Two servers cannot reach each other, and rounds need both. `one` is the lower id.
+    LinkCut { one: PeerId, other: PeerId },
     /// A server has a new disk, and its vote is that of the old one.
     VoteOfOldDisk,
     /// A server gets the log and has no vote.
@@ -62,33 +57,18 @@ pub enum Cause {
     NotRegistered,
     /// Bundles of linked voters are not in the registry.
     BundlesMissing(Vec<PeerId>),
-    /// The first round waits for votes.
-    FirstVoters {
-        /// How many there are.
-        voters: usize,
-        /// How many it waits for.
-        wanted: u32,
-    },
+    /// The first round waits for `wanted` voters.
+    FirstVoters { voters: usize, wanted: u32 },
     /// The log has no aggregator.
     NoAggregator,
     /// The log's aggregator is not linked with this server.
     AggregatorAway(PeerId),
-    /// Fewer clients are registered than a round needs.
-    TooFewClients {
-        /// Registered.
-        clients: u32,
-        /// Needed.
-        floor: u32,
-    },
+    /// Fewer `clients` are registered than the `floor` of a round.
+    TooFewClients { clients: u32, floor: u32 },
     /// The number of clients without valid evidence, which is too high for this server to take part in rounds.
     UnfitClients(u32),
-    /// Fewer servers take part than a server's `ZIPNET_MIN_SERVERS` asks for.
-    TooFewServers {
-        /// Registered and not away.
-        servers: usize,
-        /// Needed.
-        floor: usize,
-    },
+    /// Fewer servers are registered and present than a server's `ZIPNET_MIN_SERVERS` requires.
+    TooFewServers { servers: usize, floor: usize },
     /// A round waits for signatures under its header.
     Unsigned {
         round: Round,
@@ -105,11 +85,7 @@ pub enum Cause {
         away: Vec<PeerId>,
     },
     /// A round waits for its aggregator.
-    NoAggregate {
-        round: Round,
-        /// Who folds it.
-        aggregator: Option<PeerId>,
-    },
+    NoAggregate { round: Round, aggregator: Option<PeerId> },
     /// A round waits for partials.
     MissingPartial {
         round: Round,
@@ -137,12 +113,8 @@ pub enum Cause {
     },
     /// The servers open no round that this aggregator could fold.
     NoHeader,
-    /// A client or reader is in no instance.
-    ConnectTimeout {
-        instance: String,
-        /// An aggregator answers.
-        answers: bool,
-    },
+    /// A client or reader has not joined an instance, whether or not an aggregator `answers`.
+    ConnectTimeout { instance: String, answers: bool },
     /// A client has not heard of an aggregator.
     NoAggregatorKnown,
     /// A client is not linked with the aggregator.
@@ -176,13 +148,8 @@ pub enum Cause {
     MajorityLost(Vec<PeerId>),
     /// The log has another aggregator than the operator of this server has named, so it signs no header.
     AggregatorNotNamed { in_log: PeerId, named: PeerId },
-    /// Rounds may have fewer participants than a client requires for its messages.
-    CoverOnly {
-        /// Of the client.
-        floor: u32,
-        /// Of the last round.
-        round_floor: u32,
-    },
+    /// The last round's participant floor is below the `floor` that a client requires for its messages.
+    CoverOnly { floor: u32, round_floor: u32 },
 }
 
 impl Cause {
@@ -274,9 +241,7 @@ impl Cause {
             Self::CoverOnly { .. } => "cover-only",
         }
     }
-}
 
-impl Cause {
     /// The peers concerned.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerId> {
