@@ -1,4 +1,4 @@
-//! What a state folder remembers of the network beside the address book: the port of this node, and where it was reached.
+//! The listening port, bootstrap addresses and the default location of the state folder.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -13,10 +13,10 @@ use zipnet_link::transport::Address;
 use crate::folder::{OWN, PORT, StateFolder};
 use crate::network::{Limits, QuicLink};
 
-/// Listens. Without a port, the one that this folder was given before is used again, if it is free.
+/// Opens the port. If `address` has port 0, the port saved in `folder` is reused when it is free.
 ///
 /// # Errors
-/// The sentence that says why the node cannot listen.
+/// A message for the operator if the address cannot be resolved or bound, or the port cannot be saved.
 pub fn listen(
     identity: &Identity,
     folder: &StateFolder,
@@ -51,7 +51,7 @@ pub(crate) fn listen_with(
     Ok(link)
 }
 
-/// The sentence that says why a node cannot have its port.
+/// The operator's message for a port that cannot be bound.
 #[must_use]
 pub fn not_bound(wanted: SocketAddr, reason: &std::io::Error) -> String {
     format!(
@@ -60,35 +60,35 @@ pub fn not_bound(wanted: SocketAddr, reason: &std::io::Error) -> String {
     )
 }
 
-/// The first address that a host and port stand for.
+/// Resolves `host:port` to its first socket address.
 ///
 /// # Errors
-/// The sentence that says that it stands for none.
+/// A message for the operator if the name does not resolve.
 pub fn resolve(address: &Address) -> Result<SocketAddr, String> {
     let found =
         address.0.to_socket_addrs().map_err(|reason| format!("failed to resolve {address}: {reason}"))?;
     found.into_iter().next().ok_or_else(|| format!("failed to resolve {address}: the name has no address"))
 }
 
-/// Leaves a note for nodes on this machine, and for people.
+/// Writes `peer@address` to [`OWN`], where operators and other nodes on this machine can find it.
 ///
 /// # Errors
-/// What the file system says.
+/// If the file cannot be written.
 pub fn leave_note(folder: &StateFolder, peer: PeerId, address: &Address) -> std::io::Result<()> {
     folder.write(OWN, &format!("{peer}@{address}\n"))
 }
 
-/// The peers that a node was told to start from, each with an address.
+/// Finds an address for each configured bootstrap peer.
 ///
-/// A bare peer id is looked up in the saved address book, then among the nodes whose state folders lie beside this one.
+/// A bare peer id is looked up in the saved address book, then in the sibling state folders.
 ///
 /// # Errors
-/// For a bare peer id that is found nowhere, the sentence that says what to write.
+/// If a bare peer id is not found. The message shows how to add its address.
 pub fn bootstrap(folder: &StateFolder, asked: &[PeerAddress]) -> Result<Vec<PeerAddress>, String> {
     bootstrap_from(folder.path(), asked)
 }
 
-/// The same for a folder that this process does not hold, and that need not exist.
+/// Like [`bootstrap`], for a folder that this process has not locked and that need not exist.
 ///
 /// # Errors
 /// As [`bootstrap`].
@@ -104,7 +104,8 @@ pub(crate) fn bootstrap_with(
     let saved = saved.map(|text| remembered::peers(&text)).unwrap_or_default();
     let mut all = Vec::new();
     for PeerAddress { peer, address } in asked {
-        let found = address.clone().or_else(|| saved.get(peer).cloned()).or_else(|| beside(folder?, peer));
+        let found =
+            address.clone().or_else(|| saved.get(peer).cloned()).or_else(|| sibling_address(folder?, peer));
         let Some(address) = found else {
             let searched = folder
                 .map(|folder| format!(", and found no state folder for it next to {}", folder.display()));
@@ -120,8 +121,8 @@ pub(crate) fn bootstrap_with(
     Ok(all)
 }
 
-/// Where a node is reached whose state folder has the same parent.
-fn beside(folder: &Path, wanted: &PeerId) -> Option<Address> {
+/// Looks up a peer's address in the sibling state folders.
+fn sibling_address(folder: &Path, wanted: &PeerId) -> Option<Address> {
     let siblings = std::fs::read_dir(folder.parent()?).ok()?;
     let notes = siblings.filter_map(Result::ok).map(|sibling| sibling.path().join(OWN));
     let notes = notes.filter_map(|note| std::fs::read_to_string(note).ok());
@@ -131,10 +132,10 @@ fn beside(folder: &Path, wanted: &PeerId) -> Option<Address> {
         .map(|(_, address)| address)
 }
 
-/// The state folder of a node that was given none: below the user's state folder, by instance and peer.
+/// The default state folder: `<instance folder>/<short peer id>`.
 ///
 /// # Errors
-/// The sentence that says what to set.
+/// If neither `XDG_STATE_HOME` nor `HOME` is set. The message names the variable to set.
 pub fn default_folder(
     environment: &BTreeMap<String, String>,
     instance: &str,
@@ -143,10 +144,10 @@ pub fn default_folder(
     Ok(instance_folder(environment, instance)?.join(peer.short()))
 }
 
-/// Where the state folders of an instance lie by default.
+/// The parent of an instance's default state folders, under the user's XDG state directory.
 ///
 /// # Errors
-/// The sentence that says what to set.
+/// If neither `XDG_STATE_HOME` nor `HOME` is set. The message names the variable to set.
 pub fn instance_folder(environment: &BTreeMap<String, String>, instance: &str) -> Result<PathBuf, String> {
     let set = |name: &str| environment.get(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let home = || set("HOME").map(|home| home.join(".local/state"));
@@ -156,10 +157,10 @@ pub fn instance_folder(environment: &BTreeMap<String, String>, instance: &str) -
     Ok(base.join("zipnet").join(file_name(instance)))
 }
 
-/// The longest name that is kept whole; file names may have 255 bytes.
+/// Longer names are truncated and hashed, because file names are limited to 255 bytes.
 const NAME_BYTES_MAX: usize = 200;
 
-/// A file name for the name of an instance, which may hold what file names may not. Different names have different ones.
+/// Percent-encodes an instance name as a file name. Distinct names stay distinct.
 fn file_name(instance: &str) -> String {
     let mut name = String::new();
     for (place, byte) in instance.bytes().enumerate() {
@@ -172,7 +173,7 @@ fn file_name(instance: &str) -> String {
     if name.len() > NAME_BYTES_MAX {
         let digest = UniqueId::from_text(instance);
         name.truncate(NAME_BYTES_MAX / 2);
-        // In a name that is whole, no two of these stand beside each other.
+        // `%%` never occurs in an untruncated name, so the two forms cannot collide.
         name.push_str(&format!("%%{digest}"));
     }
     name
@@ -194,7 +195,7 @@ mod tests {
     fn bare_peers_are_found_in_the_book_and_beside_or_refused_with_what_to_write() {
         let scratch = tempfile::tempdir().unwrap();
         let folder = StateFolder::open(&scratch.path().join("me")).unwrap();
-        let refused = bootstrap(&folder, &[asked(2, None)]).expect_err("nobody knows it");
+        let refused = bootstrap(&folder, &[asked(2, None)]).expect_err("the peer is unknown");
         assert!(refused.contains("write 0202020202…@host:port"), "{refused}");
 
         let other = StateFolder::open(&scratch.path().join("other")).unwrap();
@@ -261,7 +262,7 @@ mod tests {
         let any = Address("127.0.0.1:0".to_owned());
         let limits = Limits { vector_bytes: 1024 };
         let first = listen(&identity, &folder, &any, None, limits).unwrap().local_address().unwrap();
-        // The system has the port back once the tasks of the link that was dropped have ended.
+        // The port is released only when the tasks of the dropped link have ended.
         let until = std::time::Instant::now() + std::time::Duration::from_secs(10);
         while std::net::UdpSocket::bind(first).is_err() && std::time::Instant::now() < until {
             std::thread::sleep(std::time::Duration::from_millis(20));

@@ -1,6 +1,6 @@
-//! What a node judges evidence by: made of the files that its operator names, and made anew when they change.
+//! Loads the attestation policy from the configured manifest and collateral, and reloads it when they change.
 //!
-//! What is acceptable is decided in [`zipnet_tdx`], and what follows from it in [`zipnet_link`].
+//! [`zipnet_tdx`] verifies attestation evidence, and [`zipnet_link`] acts on the result.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -20,42 +20,42 @@ use zipnet_tdx::gate::TdxGate;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, ReleaseKey, SignedManifest};
 use zipnet_tdx::verifier::Verifier;
 
-/// How often the files are looked at.
-const LOOK: Duration = Duration::from_secs(2);
-/// With this begin the names of files with collateral that is not in force yet.
-const EARLY: &str = "early";
+/// How often the files are polled for changes.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The file name prefix of collateral that is not in force yet.
+const EARLY_PREFIX: &str = "early";
 
-/// Whose word counts about platforms, and who makes the quotes of this one.
+/// The root of trust for quotes, and the source of this node's own quotes.
 #[derive(Clone, Debug)]
 pub struct Trust {
-    /// Knows one root: in everything that ships, Intel's.
+    /// Trusts a single root certificate, which is Intel's in every shipped binary.
     pub verifier: Verifier,
-    /// `None`: this program has no way to show quotes.
+    /// `None` if this program cannot generate quotes.
     pub platform: Option<Arc<dyn Platform>>,
 }
 
 impl Trust {
-    /// That of a program that only asks others.
+    /// Intel's root, for a program that verifies quotes but presents none.
     #[must_use]
     pub const fn intel() -> Self {
         Self { verifier: Verifier::intel(), platform: None }
     }
 }
 
-/// What evidence is judged by, and where it comes from.
+/// The attestation policy and the files that it was loaded from.
 #[derive(Clone, Debug)]
 pub struct Criteria {
     files: GateFiles,
     verifier: Verifier,
-    /// What the node judges by.
-    taken: Texts,
+    /// The file contents behind the policy in force.
+    current: Contents,
 }
 
 impl Criteria {
-    /// Gives a configuration what its operator wants of attestation. Returns the criteria if evidence is asked for.
+    /// Applies the attestation settings to `config`. Returns the policy and its event if peers must attest.
     ///
     /// # Errors
-    /// The sentence that says what is wrong with which file.
+    /// A message for the operator that names the faulty setting or file.
     pub fn supply(config: &mut Config, trust: Trust) -> Result<Option<(Self, Fact)>, String> {
         if config.wanted.quotes {
             let Some(platform) = trust.platform else {
@@ -67,70 +67,70 @@ impl Criteria {
             config.attestation.shows = Shows::Quotes(platform);
         }
         let Some(files) = config.wanted.gate.clone() else { return Ok(None) };
-        let criteria = Self { taken: Texts::read(&files)?, files, verifier: trust.verifier };
-        let gate = criteria.gate(&criteria.taken, now())?;
+        let criteria = Self { current: Contents::read(&files)?, files, verifier: trust.verifier };
+        let gate = criteria.gate(&criteria.current, now())?;
         let fact = fact(&gate, now());
         config.attestation.gate = Some(Arc::new(gate));
         Ok(Some((criteria, fact)))
     }
 
-    /// Looks at the files again and again until the node has ended, and has it judge by what they say. What is wrong with them
-    /// is told once, and until it is right the node judges as before. `tell` must not block.
-    pub async fn watch(mut self, handle: Handle, tell: impl Fn(Fact) + Send) {
-        let (mut seen, mut told) = (None, None);
+    /// Polls the files and applies changes until the node stops. An invalid change is logged once, and the previous
+    /// policy stays in force until it is fixed. `log` must not block.
+    pub async fn watch(mut self, handle: Handle, log: impl Fn(Fact) + Send) {
+        let (mut seen, mut logged) = (None, None);
         loop {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let files = self.files.clone();
-            let found = tokio::task::spawn_blocking(move || Texts::read(&files)).await;
+            let found = tokio::task::spawn_blocking(move || Contents::read(&files)).await;
             let found = found.unwrap_or_else(|reason| Err(format!("failed to read {MANIFEST}: {reason}")));
-            // Whoever replaces several files may not be done.
+            // Wait for two identical reads, since an update of several files may be in progress.
             if seen.replace(found.clone()).as_ref() != Some(&found) {
                 continue;
             }
-            if found.as_ref() == Ok(&self.taken) {
-                told = None;
+            if found.as_ref() == Ok(&self.current) {
+                logged = None;
                 continue;
             }
-            let taken = match found.clone() {
-                Ok(texts) => self.take(texts, &handle).await,
-                Err(sentence) => Some(Err(sentence)),
+            let applied = match found.clone() {
+                Ok(contents) => self.apply(contents, &handle).await,
+                Err(message) => Some(Err(message)),
             };
-            match taken {
+            match applied {
                 None => return,
-                Some(Ok(fact)) => tell(fact),
-                Some(Err(_)) if told.as_ref() == Some(&found) => {}
-                Some(Err(sentence)) => {
-                    tell(Fact::Warning {
-                        text: format!("{sentence}; this node keeps its previous manifest and collateral"),
+                Some(Ok(fact)) => log(fact),
+                Some(Err(_)) if logged.as_ref() == Some(&found) => {}
+                Some(Err(message)) => {
+                    log(Fact::Warning {
+                        text: format!("{message}; this node keeps its previous manifest and collateral"),
                     });
-                    told = Some(found);
+                    logged = Some(found);
                 }
             }
         }
     }
 
-    /// Has the node judge by other texts. `None` if it has ended.
-    async fn take(&mut self, texts: Texts, handle: &Handle) -> Option<Result<Fact, String>> {
+    /// Replaces the node's policy with one built from `contents`. Returns `None` if the node has stopped.
+    async fn apply(&mut self, contents: Contents, handle: &Handle) -> Option<Result<Fact, String>> {
         let now = now();
-        let gate = match self.gate(&texts, now) {
+        let gate = match self.gate(&contents, now) {
             Ok(gate) => gate,
-            Err(sentence) => return Some(Err(sentence)),
+            Err(message) => return Some(Err(message)),
         };
         let fact = fact(&gate, now);
-        let taken = handle.judge_by(Arc::new(gate)).await?;
-        Some(taken.map_err(|reason| format!("failed to {reason}")).map(|()| {
-            self.taken = texts;
+        let applied = handle.judge_by(Arc::new(gate)).await?;
+        Some(applied.map_err(|reason| format!("failed to {reason}")).map(|()| {
+            self.current = contents;
             fact
         }))
     }
 
-    fn gate(&self, texts: &Texts, now: Date) -> Result<TdxGate, String> {
+    fn gate(&self, contents: &Contents, now: Date) -> Result<TdxGate, String> {
         let GateFiles { manifest: path, release_key, .. } = &self.files;
         let wrong = |reason: String| format!("{MANIFEST}={path}: {reason}");
         let manifest: SignedManifest =
-            texts.manifest.parse().map_err(|reason| wrong(format!("failed to {reason}")))?;
+            contents.manifest.parse().map_err(|reason| wrong(format!("failed to {reason}")))?;
         let (mut standard, mut early) = (Vec::new(), Vec::new());
-        for (path, text) in &texts.collateral {
+        for (path, text) in &contents.collateral {
             let collateral = Collateral::from_json(text)
                 .map_err(|reason| format!("{COLLATERAL}: {}: failed to {reason}", path.display()))?;
             if is_early(path) { early.push(collateral) } else { standard.push(collateral) }
@@ -142,20 +142,20 @@ impl Criteria {
     }
 }
 
-/// What the files say.
+/// The contents of the manifest and collateral files.
 #[derive(Clone, PartialEq, Eq)]
-struct Texts {
+struct Contents {
     manifest: String,
     collateral: BTreeMap<PathBuf, String>,
 }
 
-impl core::fmt::Debug for Texts {
+impl core::fmt::Debug for Contents {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("Texts").field("collateral", &self.collateral.keys()).finish_non_exhaustive()
+        f.debug_struct("Contents").field("collateral", &self.collateral.keys()).finish_non_exhaustive()
     }
 }
 
-impl Texts {
+impl Contents {
     fn read(files: &GateFiles) -> Result<Self, String> {
         let manifest = read_text(Path::new(&files.manifest), MANIFEST_BYTES_MAX)
             .map_err(|reason| format!("{MANIFEST}={} cannot be read: {reason}", files.manifest))?;
@@ -179,10 +179,10 @@ impl Texts {
 }
 
 fn is_early(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(EARLY))
+    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(EARLY_PREFIX))
 }
 
-/// What is told of a gate that a node takes.
+/// The event that is logged when a policy takes effect.
 fn fact(gate: &TdxGate, now: Date) -> Fact {
     let manifest = gate.manifest();
     let admitted =
@@ -195,17 +195,17 @@ fn fact(gate: &TdxGate, now: Date) -> Fact {
 }
 
 fn read_text(path: &Path, bytes_max: usize) -> io::Result<String> {
-    // Opening a pipe may take forever.
+    // Opening a pipe can block forever.
     if !fs::metadata(path)?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
     String::from_utf8(read(path, bytes_max)?).map_err(|_| io::Error::other("it is not a text file"))
 }
 
-/// The bytes of a file, if they are no more than so many. One more is read, so that whoever judges them sees it.
+/// Reads at most `bytes_max + 1` bytes of a file. The extra byte lets the caller detect an oversized file.
 ///
 /// # Errors
-/// What the file system says.
+/// If the file cannot be read.
 pub fn read(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let limit = u64::try_from(bytes_max).unwrap_or(u64::MAX).saturating_add(1);
@@ -213,7 +213,7 @@ pub fn read(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The time of this machine.
+/// The system's wall-clock time.
 #[must_use]
 pub fn now() -> Date {
     Date(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()))

@@ -1,4 +1,4 @@
-//! Chooses the derivation of text secrets by the state folder, unless the operator has chosen one.
+//! Detects the derivation of text secrets from the state folder, unless the operator has set one.
 //!
 //! A folder was made with the legacy derivation if it names the peer id or the group id that results from it.
 
@@ -19,19 +19,19 @@ use crate::folder::{LEGACY_IDS, OWN, StateFolder};
 /// Reads the peer id and group id from a server's database in a state folder, if there is one.
 pub type ReadOwner = fn(&Path) -> Option<(PeerId, GroupId)>;
 
-/// What a state folder says about its node.
+/// The ids that are recorded in a state folder.
 #[derive(Debug, Default)]
-struct Evidence {
-    /// From the database of a server.
+struct RecordedIds {
+    /// From a server's database.
     owner: Option<(PeerId, GroupId)>,
-    /// From the note of where the node was reached.
+    /// From [`OWN`].
     noted: Option<PeerId>,
     /// The contents of [`LEGACY_IDS`].
     legacy_ids: String,
 }
 
-impl Evidence {
-    /// Files that cannot be read are ignored here; the start reports them.
+impl RecordedIds {
+    /// Ignores unreadable files, which startup reports later.
     fn of(folder: &Path, owner: ReadOwner) -> Self {
         let text = |name| fs::read_to_string(folder.join(name)).unwrap_or_default();
         Self {
@@ -63,19 +63,20 @@ pub fn choose(config: &mut Config, environment: &BTreeMap<String, String>, owner
         Some(folder) => Some(folder.into()),
         None => default_folder(environment, &instance, peer).ok(),
     };
-    let evidence_of = |peer| folder_of(peer).map(|folder| Evidence::of(&folder, owner)).unwrap_or_default();
+    let recorded_for =
+        |peer| folder_of(peer).map(|folder| RecordedIds::of(&folder, owner)).unwrap_or_default();
     let Some(mut me) = config.secret.as_deref().map(peer_of) else { return warnings };
 
     let mut is_detected = false;
     if let Some(legacy) = take_alternative(&mut config.derivations.node) {
         let legacy_peer = peer_of(&legacy);
-        let evidence = evidence_of(legacy_peer);
+        let recorded = recorded_for(legacy_peer);
         // Each peer id has a default folder of its own.
         let used = |peer| {
             folder_of(peer).filter(|folder| given.is_none() && (is_used(folder) || owner(folder).is_some()))
         };
         is_detected = match (used(legacy_peer), used(me)) {
-            (Some(old), Some(_)) if !evidence.lists(&legacy_peer) => {
+            (Some(old), Some(_)) if !recorded.lists(&legacy_peer) => {
                 warnings.push(format!(
                     "{} contains state that release d345382 created with this {SECRET}; to use it, set \
                      {SECRET_DERIVATION}=legacy",
@@ -84,7 +85,7 @@ pub fn choose(config: &mut Config, environment: &BTreeMap<String, String>, owner
                 false
             }
             (Some(_), _) => true,
-            (None, _) => evidence.names_peer(legacy_peer),
+            (None, _) => recorded.names_peer(legacy_peer),
         };
         if is_detected {
             (config.secret, config.derivations.node, me) = (Some(legacy), Derivation::Legacy, legacy_peer);
@@ -97,13 +98,13 @@ pub fn choose(config: &mut Config, environment: &BTreeMap<String, String>, owner
         && let Part::Server(part) = &mut config.part
     {
         let group = legacy.group_id(&config.instance, &config.build.signature());
-        let evidence = evidence_of(me);
-        let is_legacy = match evidence.owner {
+        let recorded = recorded_for(me);
+        let is_legacy = match recorded.owner {
             Some((_, stored)) if Some(stored) == standard_group => false,
-            Some((_, stored)) => stored == group || evidence.lists(&group),
+            Some((_, stored)) => stored == group || recorded.lists(&group),
             // A restored backup names only the peer.
-            None if evidence.legacy_ids.is_empty() => is_detected,
-            None => evidence.lists(&group),
+            None if recorded.legacy_ids.is_empty() => is_detected,
+            None => recorded.lists(&group),
         };
         if is_legacy {
             (part.committee_secret, config.derivations.committee) = (legacy, Derivation::Legacy);
@@ -113,7 +114,7 @@ pub fn choose(config: &mut Config, environment: &BTreeMap<String, String>, owner
     warnings
 }
 
-/// Takes the legacy secret out of an undecided derivation, which leaves the standard one.
+/// Replaces [`Derivation::Detect`] with the standard derivation, and returns its legacy secret.
 fn take_alternative<S>(derivation: &mut Derivation<S>) -> Option<Arc<S>> {
     match mem::replace(derivation, Derivation::Standard) {
         Derivation::Detect(legacy) => Some(legacy),
@@ -139,7 +140,7 @@ fn detected(secret: &str, setting: &str) -> String {
 /// Records which ids of this node come from the legacy derivation. Writes nothing if none does.
 ///
 /// # Errors
-/// What the file system says.
+/// If the file cannot be read or written.
 pub fn remember(folder: &StateFolder, config: &Config) -> io::Result<()> {
     let peer = config.secret.as_deref().filter(|_| matches!(config.derivations.node, Derivation::Legacy));
     let group = config.group().filter(|_| matches!(config.derivations.committee, Derivation::Legacy));

@@ -1,8 +1,8 @@
-//! Variables: those of the process, and those of a file.
+//! Reads variables from the process environment and from configuration files.
 //!
-//! A file is written as systemd's `EnvironmentFile` is, so that a unit and `--config` read the same from it: nothing in it
-//! is replaced by something else. What systemd would pass over without a word is a mistake here. Files hold secrets: no
-//! mistake repeats what stands in one, except names of variables.
+//! Files use the syntax of systemd's `EnvironmentFile`, so a unit and `--config` read the same values, and nothing is
+//! expanded. Lines that systemd would silently skip are errors. Files hold secrets, so errors quote only variable
+//! names.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -12,13 +12,13 @@ use std::os::unix::ffi::OsStrExt as _;
 use zipnet_facts::VARIABLES;
 use zipnet_link::config::{ConfigError, is_hidden, is_plain_name};
 
-/// What the names of our variables begin with.
+/// The prefix of zipnet's variables.
 const PREFIX: &str = "ZIPNET_";
 
-/// The variables of this process. Those of others that are no text are left out.
+/// The process environment, without unrelated variables that are not valid UTF-8.
 ///
 /// # Errors
-/// Those of ours that are no text.
+/// One for each variable that zipnet reads and that is not valid UTF-8.
 pub fn of_process() -> Result<BTreeMap<String, String>, Vec<ConfigError>> {
     take(std::env::vars_os())
 }
@@ -43,19 +43,19 @@ fn take(
     if mistakes.is_empty() { Ok(taken) } else { Err(mistakes) }
 }
 
-/// A variable that a file sets.
+/// An assignment in a file.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Setting {
-    /// Where in the file, counted from one.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// Its name.
+    /// The variable's name.
     pub name: String,
-    /// Its value.
+    /// The value, with quotes and escapes removed.
     pub value: String,
 }
 
 impl Setting {
-    /// Whether a node could read it.
+    /// Whether the name is `RUST_LOG` or has zipnet's prefix.
     #[must_use]
     pub fn is_ours(&self) -> bool {
         self.name.starts_with(PREFIX) || self.name == "RUST_LOG"
@@ -68,14 +68,14 @@ impl fmt::Debug for Setting {
     }
 }
 
-/// What is wrong with a line of a file.
+/// A syntax error in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mistake {
-    /// Counted from one.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// Which variable it is about, as far as that can be told.
+    /// The affected variable, if it can be identified.
     pub variable: Option<String>,
-    /// What is wrong, and what to write.
+    /// The problem and how to fix it.
     pub what: &'static str,
 }
 
@@ -100,10 +100,10 @@ const COMMENT: &str = "a comment ends with \\: remove the backslash";
 const TWO: &str =
     "the value contains another variable: put each on its own line, and do not end a line with \\";
 
-/// Reads the text of a file.
+/// Parses the contents of a file.
 ///
 /// # Errors
-/// Every mistake. After a quote that is not ended, nothing can be told from the rest.
+/// All syntax errors up to the first unclosed quote, after which the rest cannot be parsed.
 pub fn read(bytes: &[u8]) -> Result<Vec<Setting>, Vec<Mistake>> {
     let text = match std::str::from_utf8(bytes) {
         Ok(text) => text,
@@ -111,8 +111,8 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Setting>, Vec<Mistake>> {
             let before = bytes.get(..reason.valid_up_to()).unwrap_or_default();
             let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
             let start = before.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-            let begun = std::str::from_utf8(before.get(start..).unwrap_or_default()).unwrap_or_default();
-            return Err(vec![Mistake { line, variable: known(begun), what: NO_TEXT }]);
+            let line_start = std::str::from_utf8(before.get(start..).unwrap_or_default()).unwrap_or_default();
+            return Err(vec![Mistake { line, variable: known(line_start), what: NO_TEXT }]);
         }
     };
     if text.starts_with('\u{feff}') {
@@ -125,7 +125,7 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Setting>, Vec<Mistake>> {
             continue;
         }
         if matches!(first, '#' | ';') {
-            // Versions of systemd differ in whether the next line belongs to it.
+            // Versions of systemd disagree on whether this continues the comment on the next line.
             if reader.key(String::new(), true).0.ends_with('\\') {
                 mistakes.push(Mistake { line: reader.line, variable: None, what: COMMENT });
             }
@@ -146,7 +146,7 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Setting>, Vec<Mistake>> {
     if mistakes.is_empty() { Ok(settings) } else { Err(mistakes) }
 }
 
-/// The variable whose name a line begins with.
+/// The longest documented variable name that is a prefix of `line`.
 fn known(line: &str) -> Option<String> {
     let line = line.trim_start();
     let names = VARIABLES.iter().map(|variable| variable.name).filter(|name| line.starts_with(name));
@@ -169,19 +169,20 @@ impl Reader<'_> {
         next
     }
 
-    /// Adds to `begun` what comes before the = sign, or the line's end; whether the sign was there. Comments have none.
-    fn key(&mut self, mut begun: String, comment: bool) -> (String, bool) {
+    /// Appends the text up to `=` or the end of the line to `key`, and returns whether there was an `=`. In a comment,
+    /// `=` is an ordinary character.
+    fn key(&mut self, mut key: String, comment: bool) -> (String, bool) {
         loop {
             match self.rest.clone().next() {
-                None => return (begun, false),
-                Some(c) if is_break(c) => return (begun, false),
+                None => return (key, false),
+                Some(c) if is_break(c) => return (key, false),
                 Some('=') if !comment => {
                     self.next();
-                    return (begun, true);
+                    return (key, true);
                 }
                 Some(c) => {
                     self.next();
-                    begun.push(c);
+                    key.push(c);
                 }
             }
         }
@@ -191,21 +192,21 @@ impl Reader<'_> {
         let line = self.line;
         let (key, sign) = self.key(first.to_string(), false);
         let name = key.trim_end().to_owned();
-        let told = |what| Mistake { line, variable: known(&key), what };
+        let error = |what| Mistake { line, variable: known(&key), what };
         if !sign {
-            return Err(told(NO_SIGN));
+            return Err(error(NO_SIGN));
         }
         let is_name = !name.starts_with(|c: char| c.is_ascii_digit())
             && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         let value = self.value().map_err(|what| Mistake {
             variable: is_plain_name(&name).then(|| name.clone()).or_else(|| known(&name)),
-            ..told(what)
+            ..error(what)
         })?;
         if name.starts_with("export ") {
-            return Err(told(EXPORT));
+            return Err(error(EXPORT));
         }
         if !is_name {
-            return Err(told(NO_NAME));
+            return Err(error(NO_NAME));
         }
         let wrong = if value.chars().any(is_hidden) {
             Some(HIDDEN)
@@ -216,15 +217,15 @@ impl Reader<'_> {
         };
         match wrong {
             Some(what) if is_plain_name(&name) => Err(Mistake { line, variable: Some(name), what }),
-            Some(what) => Err(told(what)),
+            Some(what) => Err(error(what)),
             None => Ok(Setting { line, name, value }),
         }
     }
 
-    /// What stands behind the sign, up to the end of the line.
+    /// Parses the value after `=`, up to the end of the line.
     fn value(&mut self) -> Result<String, &'static str> {
         let mut value = String::new();
-        // Blanks at the end of what stands without quotes do not count; up to here they do.
+        // The length of the value without unquoted trailing whitespace.
         let mut kept = 0;
         let mut plain = false;
         while let Some(c) = self.next() {
@@ -232,7 +233,7 @@ impl Reader<'_> {
                 c if is_break(c) => break,
                 '\\' => {
                     plain = true;
-                    // A line break behind it is left out.
+                    // An escaped line break continues the line.
                     if let Some(next) = self.next().filter(|next| !is_break(*next)) {
                         value.push(next);
                     }
@@ -286,7 +287,7 @@ mod tests {
         read(text.as_bytes()).unwrap().into_iter().map(|set| (set.name, set.value)).collect()
     }
 
-    /// What systemd makes of the same lines.
+    /// The expected values are those that systemd reads from the same lines.
     #[test]
     fn files_are_read_as_systemd_reads_them() {
         for (line, value) in [
@@ -311,7 +312,7 @@ mod tests {
             let expected = [("A".to_owned(), value.to_owned()), ("B".to_owned(), "next".to_owned())];
             assert_eq!(read, expected, "{line}");
         }
-        assert_eq!(pairs("A=1\nA=2").len(), 2, "the last one is what counts, for whoever takes them");
+        assert_eq!(pairs("A=1\nA=2").len(), 2, "the caller resolves duplicates");
     }
 
     #[test]

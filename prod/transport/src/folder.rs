@@ -1,4 +1,4 @@
-//! The state folder of a node: one process at a time, files that appear whole or not at all, nothing ever deleted.
+//! A node's state folder. One process locks it at a time, files are replaced atomically, and no state is deleted.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
@@ -8,18 +8,18 @@ use std::sync::Arc;
 
 use zipnet_link::host::Files;
 
-/// The file that holds where this node was reached, as others write it behind `--bootstrap`.
+/// The file with this node's `peer@address`, in the format of `--bootstrap`.
 pub const OWN: &str = "address";
-/// The file that holds the port that the system chose.
+/// The file with the port that the OS assigned.
 pub const PORT: &str = "port";
-/// The file that lists the ids that came from the legacy derivation, so that they outlive a log that is set aside.
+/// The file that lists ids from the legacy derivation, so that they survive when a log is set aside.
 pub const LEGACY_IDS: &str = "legacy-ids";
-/// The file that a process holds while it uses the folder.
+/// The file that a process locks while it uses the folder.
 pub const LOCK: &str = "lock";
-/// What stands behind the name of a file that is being made.
+/// The suffix of a temporary file that is still being written.
 pub const UNFINISHED: &str = ".unfinished";
 
-/// A state folder that this process holds. Clones are the same folder; it is let go when the last one is dropped.
+/// A locked state folder. Clones share the lock, which is released when the last one is dropped.
 #[derive(Clone, Debug)]
 pub struct StateFolder(Arc<Held>);
 
@@ -30,27 +30,27 @@ struct Held {
     lock: File,
 }
 
-/// Why a state folder cannot be used. Each text fits behind "failed to".
+/// Why a state folder cannot be used. Each message completes "failed to".
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
-    /// Another process has it.
+    /// Another process holds the lock.
     #[error("use the state folder {}: another process holds it; stop that one first, or set another ZIPNET_STATE_DIR", .path.display())]
     Taken {
         /// The folder.
         path: PathBuf,
     },
-    /// It cannot be made or written.
+    /// The folder cannot be created or written.
     #[error("use the state folder {}: {reason}{}", .path.display(), advice(.reason))]
     Unusable {
         /// The folder.
         path: PathBuf,
-        /// What the file system says.
+        /// The underlying I/O error.
         #[source]
         reason: io::Error,
     },
 }
 
-/// An error of the kind `InvalidInput` brings its own advice.
+/// The remedy to append. `InvalidInput` errors already include one.
 fn advice(reason: &io::Error) -> &'static str {
     match reason.kind() {
         io::ErrorKind::InvalidInput => "",
@@ -59,10 +59,10 @@ fn advice(reason: &io::Error) -> &'static str {
 }
 
 impl StateFolder {
-    /// Makes the folder if it does not exist, readable to this user only, and takes it.
+    /// Locks the folder, creating it with mode 0700 if necessary.
     ///
     /// # Errors
-    /// If another process has it, or it cannot be written.
+    /// If another process holds the lock, or the folder is not writable.
     pub fn open(path: &Path) -> Result<Self, FolderError> {
         let unusable = |reason| FolderError::Unusable { path: path.to_owned(), reason };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(unusable)?;
@@ -71,39 +71,39 @@ impl StateFolder {
         Ok(Self(Arc::new(Held { path: path.to_owned(), lock })))
     }
 
-    /// Whether no process holds the folder. Creates nothing.
+    /// Checks that no process holds the lock. Creates nothing.
     ///
     /// # Errors
-    /// If one does.
+    /// If the folder is locked, or the lock cannot be tested.
     pub fn check_free(path: &Path) -> Result<(), FolderError> {
         File::open(path.join(LOCK)).map_or(Ok(()), |lock| locked(path, lock.try_lock_shared()))
     }
 
-    /// Whether the folder is still where it was: one that is deleted takes what is written to its open files with it.
+    /// Whether the folder still exists at its path. Once it is deleted, writes to its open files are lost.
     #[must_use]
     pub fn is_in_place(&self) -> bool {
         let id = |file: io::Result<fs::Metadata>| file.ok().map(|file| (file.dev(), file.ino()));
         id(fs::metadata(self.0.path.join(LOCK))) == id(self.0.lock.metadata())
     }
 
-    /// Where it is.
+    /// The folder's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.0.path
     }
 
-    /// Replaces a small file at once: readers see the old text or the new one.
+    /// Replaces a small file atomically: readers see either the old text or the new one.
     ///
     /// # Errors
-    /// What the file system says.
+    /// If the file system reports an error.
     pub fn write(&self, name: &str, text: &str) -> io::Result<()> {
         self.replace(name, |mut file| io::Write::write_all(&mut file, text.as_bytes()))
     }
 
-    /// The text of a small file; `None` if it does not exist.
+    /// Reads a small file, or returns `None` if it does not exist.
     ///
     /// # Errors
-    /// What the file system says.
+    /// If the file system reports an error.
     pub fn read(&self, name: &str) -> io::Result<Option<String>> {
         match fs::read_to_string(self.0.path.join(name)) {
             Ok(text) => Ok(Some(text)),
@@ -115,7 +115,7 @@ impl StateFolder {
     /// Creates or replaces a file atomically and durably. `fill` writes its content.
     ///
     /// # Errors
-    /// The file system's.
+    /// If `fill` or the file system reports an error.
     pub fn replace(&self, name: &str, fill: impl FnOnce(File) -> io::Result<()>) -> io::Result<()> {
         let unfinished = self.0.path.join(format!("{name}{UNFINISHED}"));
         // A leftover with this name may be a hard or symbolic link, so it is removed rather than truncated.
@@ -131,7 +131,7 @@ impl StateFolder {
     /// Opens an existing file for reading and writing.
     ///
     /// # Errors
-    /// The file system's, or that it is a symbolic link.
+    /// If the file cannot be opened or is a symbolic link.
     pub fn open_file(&self, name: &str) -> io::Result<File> {
         writable().open(self.0.path.join(name))
     }
@@ -147,7 +147,7 @@ impl Files for StateFolder {
     }
 }
 
-/// Opens for reading and writing, and follows no link.
+/// Options for reading and writing that do not follow symbolic links.
 fn writable() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true).write(true).mode(0o600).custom_flags(libc::O_NOFOLLOW);

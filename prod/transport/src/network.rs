@@ -1,12 +1,11 @@
-//! Connections over QUIC. The key of a node is its [`PeerId`]; the handshake proves it, and nothing else is believed.
+//! Connections over QUIC. A node's public key is its [`PeerId`], which is all that the handshake authenticates.
 //!
-//! Each connection has one stream per channel and direction, so that a snapshot does not hold up a heartbeat, and
-//! datagrams for gossip. Limits keep strangers small: until the node trusts a peer that dialled it, messages and their
-//! rate are bounded by what a client may need.
+//! Each connection has one stream per channel and direction, so that a snapshot cannot block a heartbeat. Gossip uses
+//! datagrams. Until the node trusts an inbound peer, message size and rate are limited to what a client needs.
 //!
 //! - [`framing`]: messages on a stream
 //! - `connection`: one connection
-//! - `tls`: keys instead of certificates
+//! - `tls`: TLS with raw public keys
 //! - `unanswered`: warnings about bootstrap peers
 
 use core::fmt;
@@ -37,38 +36,38 @@ mod unanswered;
 pub use connection::QuicConnection;
 pub use unanswered::Unanswered;
 
-/// How long a path may be cut, or a peer dead, before the connection breaks.
+/// A connection is closed after this long without a packet from the peer.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a connection with a dead peer may look alive: whatever is sent first after the peer fell silent begins its idle
-/// time anew, and that is a keep-alive at the latest.
+/// How long a connection to a dead peer can appear alive. The first packet sent after the peer goes silent restarts the
+/// idle timer, and that happens with the next keep-alive at the latest.
 pub const DEAD_AFTER: Duration = Duration::from_secs(14);
 const _: () = assert!(DEAD_AFTER.as_secs() > IDLE_TIMEOUT.as_secs() + KEEP_ALIVE.as_secs());
-/// How often an idle connection is used, so that it stays open.
+/// The interval between keep-alives on an idle connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
-/// How long a handshake may take, in both directions.
+/// The time limit for inbound and outbound handshakes.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How much earlier than the next one an address of a name is dialled.
+/// The delay between dials to successive addresses of one name.
 const HEAD_START: Duration = Duration::from_millis(250);
-/// The most addresses of one name that are dialled.
+/// The maximum number of addresses dialled for one name.
 const ADDRESSES_MAX: usize = 8;
 const _: () = assert!(HEAD_START.as_millis() * (ADDRESSES_MAX as u128) < HANDSHAKE_TIMEOUT.as_millis() / 2);
-/// The most connections in all. Whom the node keeps is judged by [`zipnet_link::limits`]; beside those there are some that are just
-/// coming or going.
+/// The hard limit on connections. It leaves room for opening and closing ones above the number that
+/// [`zipnet_link::limits`] lets the node keep.
 const CONNECTIONS_MAX: usize = 2 * limits::CONNECTIONS_MAX;
-/// From so many unfinished handshakes on, whoever dials must first show that it can be reached at its address.
-const HANDSHAKES_CALM: usize = 64;
-/// The most unfinished handshakes. One that takes long gives way to the next then.
+/// With this many pending handshakes, new peers must first validate their address with a QUIC retry.
+const HANDSHAKES_BEFORE_RETRY: usize = 64;
+/// The maximum number of pending handshakes. At the limit, a new one evicts a slow one.
 const HANDSHAKES_MAX: usize = 1_024;
-/// The most unfinished handshakes of one network address.
-const HANDSHAKES_OF_ONE: usize = HANDSHAKES_MAX / 4;
-/// Connections that wait to be accepted by the node.
+/// The maximum number of pending handshakes from one network address.
+const HANDSHAKES_PER_ADDRESS: usize = HANDSHAKES_MAX / 4;
+/// The maximum number of established connections that the node has not accepted yet.
 const BACKLOG_MAX: usize = 1_024;
-/// What the system should keep of arrived packets while the process is busy: a round of a hundred clients.
+/// The socket's receive buffer, sized to hold one round of a hundred clients while the process is busy.
 const RECEIVE_BUFFER: usize = 4 << 20;
-/// How long the last words of a node may take to arrive.
+/// How long a stopping node waits for its final messages to be delivered.
 pub const FAREWELL: Duration = Duration::from_millis(700);
 
-/// How much a connection may hold, by the size of a vector.
+/// Per-connection size and rate limits, derived from the vector size.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// The bytes of one round's vector.
@@ -76,40 +75,40 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// What a message of a client may have besides a vector.
-    const BESIDES: usize = 16 << 10;
+    /// The allowance for everything in a client's message other than the vector.
+    const OVERHEAD: usize = 16 << 10;
 
-    /// The longest message of a peer that is not trusted.
-    const fn stranger_message(self) -> usize {
-        self.vector_bytes.saturating_add(Self::BESIDES)
+    /// The maximum message size for an untrusted peer.
+    const fn untrusted_message(self) -> usize {
+        self.vector_bytes.saturating_add(Self::OVERHEAD)
     }
 
-    /// How long so many bytes of such a peer should take.
-    fn stranger_time(self, bytes: usize) -> Duration {
-        let rate = self.stranger_message().saturating_mul(8);
+    /// The time that `bytes` take at an untrusted peer's rate limit of eight maximum-size messages per second.
+    fn untrusted_time(self, bytes: usize) -> Duration {
+        let rate = self.untrusted_message().saturating_mul(8);
         Duration::from_nanos(
             u64::try_from(bytes as u128 * 1_000_000_000 / rate.max(1) as u128).unwrap_or(u64::MAX),
         )
     }
 
-    /// The most bytes that wait to be sent to one peer.
+    /// The maximum number of bytes queued for sending to one peer.
     const fn queue(self, trusted: bool) -> usize {
-        if trusted { 64 << 20 } else { self.stranger_message().saturating_mul(32) }
+        if trusted { 64 << 20 } else { self.untrusted_message().saturating_mul(32) }
     }
 
-    /// The most bytes of a connection that have arrived and are not read yet.
+    /// The receive window: the maximum number of bytes received on a connection but not yet read.
     fn window(self, trusted: bool) -> VarInt {
-        let window = if trusted { 4 << 20 } else { self.stranger_message().saturating_mul(4) };
+        let window = if trusted { 4 << 20 } else { self.untrusted_message().saturating_mul(4) };
         VarInt::try_from(u64::try_from(window).unwrap_or(u64::MAX)).unwrap_or(VarInt::MAX)
     }
 
-    /// The most bytes that are taken from a stream at once.
+    /// The maximum size of one read from a stream.
     const fn chunk(self) -> usize {
         self.vector_bytes.saturating_add(4 << 10)
     }
 }
 
-/// The network as one process reaches it. Clones are the same.
+/// The QUIC endpoint of a process. Clones share it.
 #[derive(Clone)]
 pub struct QuicLink(Arc<Inner>);
 
@@ -119,18 +118,18 @@ struct Inner {
     address: Address,
     limits: Limits,
     incoming: tokio::sync::Mutex<mpsc::Receiver<QuicConnection>>,
-    /// Why the last dial of an address failed, for people. One for each address that the node dials.
+    /// The operator's message for each address whose last dial failed.
     failures: Mutex<BTreeMap<Address, String>>,
-    /// The task that answers handshakes; it holds the port.
+    /// The task that accepts handshakes. It keeps the port open.
     accepting: AbortHandle,
 }
 
 impl QuicLink {
-    /// Listens. Call it within a tokio runtime. `advertise` is where others reach this node; without it, that is where it
-    /// listens, or, where it listens on every interface, the address that the system would send from.
+    /// Binds the endpoint. Call it within a tokio runtime. `advertise` is the address that peers should dial. It
+    /// defaults to the bound address or, for a wildcard address, to the source address that the OS would choose.
     ///
     /// # Errors
-    /// What the system says: most likely that the port is in use.
+    /// If the socket cannot be bound, usually because the port is in use.
     pub fn bind(
         identity: &Identity,
         listen: SocketAddr,
@@ -156,20 +155,20 @@ impl QuicLink {
         Ok(Self(Arc::new(Inner { endpoint, client, address, limits, incoming, failures, accepting })))
     }
 
-    /// Where the process listens.
+    /// The bound socket address.
     ///
     /// # Errors
-    /// What the system says.
+    /// If the OS reports an error.
     pub fn local_address(&self) -> io::Result<SocketAddr> {
         self.0.endpoint.local_addr()
     }
 
-    /// Answers nobody from now on, and only dials: what a client does, which nobody has a reason to reach.
+    /// Stops accepting inbound connections. Clients call this, since peers never need to dial them.
     pub fn only_dial(&self) {
         self.0.endpoint.set_server_config(None);
     }
 
-    /// Why nobody was reached at an address, if the last dial of it failed.
+    /// Why the last dial of `address` failed, if it did.
     #[must_use]
     pub fn why_unreachable(&self, address: &Address) -> Option<String> {
         self.failures().get(address).cloned()
@@ -179,8 +178,8 @@ impl QuicLink {
         self.0.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Connects to the first address at which one of the `wanted` peers answers, or any if none is wanted; failing that, to
-    /// the first that answered at all. The handshakes start one after the other, so a dead address delays none behind it.
+    /// Returns the first connection to a `wanted` peer, or to any peer if `wanted` is empty. Falls back to the first
+    /// peer that answered. Handshakes are staggered and run concurrently, so a dead address does not block later ones.
     async fn connect(
         &self,
         address: &Address,
@@ -211,11 +210,11 @@ impl QuicLink {
                 .ok_or_else(|| format!("{to} presented no key"))
         };
         let found = found.take(ADDRESSES_MAX).zip(0..);
-        let mut begun: FuturesUnordered<_> =
+        let mut attempts: FuturesUnordered<_> =
             found.map(|(to, place)| handshake(to, HEAD_START * place)).collect();
         let (mut why, mut other) = ("the name has no address".to_owned(), None);
         loop {
-            match timeout_at(until, begun.next()).await {
+            match timeout_at(until, attempts.next()).await {
                 Ok(Some(Ok(connection))) if wanted.is_empty() || wanted.contains(&connection.peer()) => {
                     return Ok(connection);
                 }
@@ -230,17 +229,17 @@ impl QuicLink {
         }
     }
 
-    /// Lets the last words of closed connections arrive, which may take [`FAREWELL`] if there is time, and closes the rest.
+    /// Waits up to `within`, ideally [`FAREWELL`], for closed connections to drain, then closes the rest.
     pub async fn shut_down(&self, within: Duration) {
         self.only_dial();
-        // What is still open is closed below.
+        // Connections that outlast the timeout are closed below.
         drop(timeout(within, self.0.endpoint.wait_idle()).await);
         self.0.endpoint.close(VarInt::from_u32(0), b"");
     }
 }
 
 impl Drop for Inner {
-    /// Lets go of the port once the last connection is gone, also where nobody has shut down.
+    /// Releases the port once the last connection is gone, even without a call to `shut_down`.
     fn drop(&mut self) {
         self.accepting.abort();
     }
@@ -290,9 +289,9 @@ impl Link for QuicLink {
     }
 }
 
-/// Unfinished handshakes, and what ends them.
+/// Pending inbound handshakes and the handles that abort them.
 struct Handshakes {
-    door: PendingHandshakes,
+    pending: PendingHandshakes,
     running: BTreeMap<u64, AbortHandle>,
     last: u64,
     began: Instant,
@@ -300,28 +299,28 @@ struct Handshakes {
 
 impl Handshakes {
     fn new() -> Self {
-        let door = PendingHandshakes::new(HANDSHAKES_MAX, HANDSHAKES_OF_ONE);
-        Self { door, running: BTreeMap::new(), last: 0, began: Instant::now() }
+        let pending = PendingHandshakes::new(HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS);
+        Self { pending, running: BTreeMap::new(), last: 0, began: Instant::now() }
     }
 
-    /// Makes room for another one, if there is any, and gives its number.
+    /// Admits a handshake, evicting a slow one if necessary, and returns its id. Returns `None` if there is no room.
     fn begin(&mut self, from: IpAddr) -> Option<u64> {
         let now = Time(u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX));
         self.last = self.last.wrapping_add(1);
-        if let Some(slow) = self.door.enter(now, self.last, Some(Origin::of(from))).ok()? {
+        if let Some(slow) = self.pending.enter(now, self.last, Some(Origin::of(from))).ok()? {
             self.running.remove(&slow).inspect(AbortHandle::abort);
         }
         Some(self.last)
     }
 
-    /// Forgets one that has come to its end.
+    /// Removes a finished handshake.
     fn end(&mut self, number: u64) {
-        self.door.leave(number);
+        self.pending.leave(number);
         self.running.remove(&number);
     }
 }
 
-/// Answers handshakes.
+/// Accepts inbound handshakes, subject to the connection and handshake limits.
 async fn accept(endpoint: quinn::Endpoint, accepted: mpsc::Sender<QuicConnection>, limits: Limits) {
     let handshakes = Arc::new(Mutex::new(Handshakes::new()));
     while let Some(incoming) = endpoint.accept().await {
@@ -330,8 +329,8 @@ async fn accept(endpoint: quinn::Endpoint, accepted: mpsc::Sender<QuicConnection
             continue;
         }
         let mut waiting = handshakes.lock().unwrap_or_else(PoisonError::into_inner);
-        if waiting.door.len() >= HANDSHAKES_CALM && !incoming.remote_address_validated() {
-            // A retry fails only for an address that was shown to be reachable.
+        if waiting.pending.len() >= HANDSHAKES_BEFORE_RETRY && !incoming.remote_address_validated() {
+            // A retry fails only if the address is already validated.
             drop(incoming.retry());
             continue;
         }
@@ -340,7 +339,7 @@ async fn accept(endpoint: quinn::Endpoint, accepted: mpsc::Sender<QuicConnection
             continue;
         };
         let (shared, accepted) = (Arc::clone(&handshakes), accepted.clone());
-        let shaking = tokio::spawn(async move {
+        let task = tokio::spawn(async move {
             let established = match incoming.accept() {
                 Ok(connecting) => timeout(HANDSHAKE_TIMEOUT, connecting).await.ok().and_then(Result::ok),
                 Err(_) => None,
@@ -350,8 +349,8 @@ async fn accept(endpoint: quinn::Endpoint, accepted: mpsc::Sender<QuicConnection
                 drop(accepted.send(connection).await);
             }
         });
-        // It waits for the lock at its end, so it is not forgotten before it is known.
-        waiting.running.insert(number, shaking.abort_handle());
+        // The task needs the lock to remove its entry, so the removal cannot precede this insertion.
+        waiting.running.insert(number, task.abort_handle());
     }
 }
 
@@ -372,13 +371,13 @@ fn transport(limits: Limits) -> TransportConfig {
     transport
 }
 
-/// Where others on the same network most likely reach a socket.
+/// The address at which peers on the same network can most likely reach a socket bound to `bound`.
 #[must_use]
 pub fn reachable(bound: SocketAddr) -> SocketAddr {
     if !bound.ip().is_unspecified() {
         return bound;
     }
-    // Connecting a datagram socket sends nothing, but has the system choose the address that it would send from.
+    // Connecting a UDP socket sends nothing, but makes the OS choose a source address.
     let source = |any: IpAddr, example: IpAddr| {
         let socket = UdpSocket::bind((any, 0)).ok()?;
         socket.connect((example, 9)).ok()?;
@@ -390,10 +389,10 @@ pub fn reachable(bound: SocketAddr) -> SocketAddr {
     SocketAddr::new(ip.unwrap_or(Ipv4Addr::LOCALHOST.into()), bound.port())
 }
 
-/// Binds the socket of a node. `[::]` stands for both families, or for IPv4 on a machine without IPv6.
+/// Binds a node's UDP socket. `[::]` is dual-stack, and falls back to IPv4 on a machine without IPv6.
 ///
 /// # Errors
-/// What the system says.
+/// If the OS reports an error.
 pub fn bind_socket(listen: SocketAddr) -> io::Result<UdpSocket> {
     let is_both = listen.ip() == Ipv6Addr::UNSPECIFIED;
     let socket = match socket2::Socket::new(socket2::Domain::for_address(listen), socket2::Type::DGRAM, None)
@@ -404,7 +403,7 @@ pub fn bind_socket(listen: SocketAddr) -> io::Result<UdpSocket> {
     if is_both {
         socket.set_only_v6(false)?;
     }
-    // Systems cap it silently; less is slower, not wrong.
+    // The OS may silently cap the size. A smaller buffer only costs throughput.
     drop(socket.set_recv_buffer_size(RECEIVE_BUFFER));
     socket.set_nonblocking(true)?;
     socket.bind(&listen.into())?;
@@ -442,7 +441,7 @@ mod tests {
     #[tokio::test]
     async fn a_dead_address_holds_up_none_behind_it() {
         let (mine, other) = (link(1), link(2));
-        // Takes packets and answers none.
+        // Receives packets but never replies.
         let dead = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let (silent, alive) = (dead.local_addr().unwrap(), other.local_address().unwrap());
         for order in [vec![silent, alive], vec![alive, silent], vec![silent, silent, silent, alive]] {

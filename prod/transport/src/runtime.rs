@@ -7,8 +7,7 @@ use std::io;
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
 
-/// Tokio as openraft's adapter has it, except that blocking work goes to tokio's pool of threads instead of a thread of
-/// its own each time.
+/// openraft's tokio adapter, except that blocking work runs on tokio's thread pool instead of a new thread per call.
 #[derive(Debug)]
 pub struct Runtime(TokioRuntime);
 

@@ -1,4 +1,4 @@
-//! One connection: a stream for each channel in each direction, opened when it is first needed.
+//! A QUIC connection with one lazily opened stream per channel and direction.
 
 use core::fmt;
 use core::time::Duration;
@@ -20,13 +20,13 @@ use zipnet_link::transport::{Address, Channel, Connection, LinkError, LinkVersio
 use super::framing::{Deframer, channel_byte, header};
 use super::{Limits, tls};
 
-/// The peer broke the rules of [`super::framing`].
+/// The close code for a violation of [`super::framing`].
 const PROTOCOL_VIOLATION: u32 = 1;
 
-/// How long a closed connection waits until what was queued has arrived and the other end has let go.
+/// How long a closing connection waits for queued messages to be delivered and for the peer to close.
 const LINGER: Duration = Duration::from_millis(500);
 
-/// Arrived messages that wait to be received.
+/// The capacity of the inbound message queue.
 const INBOUND_MAX: usize = 16;
 
 /// An established connection.
@@ -41,24 +41,24 @@ struct Inner {
     quic: quinn::Connection,
     limits: Limits,
     outgoing: Mutex<Outgoing>,
-    /// Bytes that wait to be sent, on all channels.
+    /// The number of bytes queued for sending, across all channels.
     queued: Arc<AtomicUsize>,
     inbound: tokio::sync::Mutex<mpsc::Receiver<(Channel, Bytes)>>,
     shared: Arc<Shared>,
 }
 
-/// What the tasks of a connection know of each other.
+/// State shared by the tasks of a connection.
 #[derive(Debug, Default)]
 struct Shared {
-    /// The peer is held to no more than what messages need at all.
+    /// Whether the size and rate limits for untrusted peers are lifted.
     trusted: AtomicBool,
-    /// The peer has sent everything that it had to say.
+    /// Whether the peer has finished its control stream, and so has nothing more to send.
     finished: AtomicBool,
-    /// Wakes the task that accepts streams when that is so.
+    /// Wakes the stream and datagram tasks when `finished` is set.
     done: Notify,
-    /// Channels whose stream was opened by the peer.
+    /// The channels for which the peer has opened a stream.
     opened: Mutex<BTreeSet<Channel>>,
-    /// How the peer broke the rules, if that is why the connection is closed.
+    /// The protocol violation that closed the connection, if any.
     violation: Mutex<Option<Violation>>,
 }
 
@@ -70,7 +70,7 @@ struct Outgoing {
 }
 
 impl QuicConnection {
-    /// Takes a connection whose handshake is done. `None` if the peer has shown no key.
+    /// Wraps a connection after its handshake. Returns `None` if the peer presented no key.
     pub(super) fn new(quic: quinn::Connection, dialled: Option<Address>, limits: Limits) -> Option<Self> {
         let (peer, version) = (tls::peer(&quic)?, tls::version(&quic)?);
         let mut exporter = [0; 32];
@@ -79,7 +79,7 @@ impl QuicConnection {
         let shared = Arc::new(Shared::default());
         drop(tokio::spawn(accept_streams(quic.clone(), arrived.clone(), Arc::clone(&shared), limits)));
         drop(tokio::spawn(read_datagrams(quic.clone(), arrived, Arc::clone(&shared))));
-        let whom_this_node_sought_out = dialled.is_some();
+        let is_outbound = dialled.is_some();
         let connection = Self(Arc::new(Inner {
             peer,
             version,
@@ -92,7 +92,7 @@ impl QuicConnection {
             inbound: tokio::sync::Mutex::new(inbound),
             shared,
         }));
-        if whom_this_node_sought_out {
+        if is_outbound {
             connection.trust();
         }
         Some(connection)
@@ -150,7 +150,7 @@ impl Connection for QuicConnection {
         if outgoing.closed || quic.close_reason().is_some() {
             return Err(LinkError::Closed(close_code(quic)));
         }
-        // A message that is longer than the queue goes through an empty one.
+        // An empty queue accepts any message, even one that exceeds the queue limit.
         let waiting = queued.load(Ordering::Relaxed);
         if waiting > 0 && waiting.saturating_add(len) > limits.queue(shared.trusted.load(Ordering::Relaxed)) {
             return Err(LinkError::Full);
@@ -183,7 +183,7 @@ impl Connection for QuicConnection {
 }
 
 impl Inner {
-    /// Lets what was queued arrive, then closes. Does nothing the second time.
+    /// Delivers the queued messages, then closes the connection. Idempotent.
     fn close(&self, code: u32) {
         let writers = {
             let mut outgoing = lock(&self.outgoing);
@@ -192,7 +192,7 @@ impl Inner {
             core::mem::take(&mut outgoing.writers)
         };
         if writers.is_empty() {
-            // Closed before, or nothing was ever sent: a second close changes nothing.
+            // Either `close` was already called, or nothing was ever sent. Closing twice has no effect.
             if self.quic.close_reason().is_none() && self.queued.load(Ordering::Relaxed) == 0 {
                 self.quic.close(VarInt::from_u32(code), b"");
             }
@@ -203,7 +203,7 @@ impl Inner {
             let delivered = async {
                 drop(join_all(writers).await);
                 if !shared.finished.load(Ordering::Relaxed) {
-                    // What arrived may not have been read yet: the other end closes once it has.
+                    // The peer may not have read the delivered data yet. It closes the connection once it has.
                     drop(quic.closed().await);
                 }
             };
@@ -223,7 +223,7 @@ impl Drop for Inner {
     }
 }
 
-/// Writes the messages of one channel in order, until the queue ends or the connection does.
+/// Writes one channel's messages in order, until the queue or the connection closes.
 async fn write(
     quic: quinn::Connection,
     channel: Channel,
@@ -232,7 +232,7 @@ async fn write(
     queued: Arc<AtomicUsize>,
 ) {
     let Ok(mut stream) = quic.open_uni().await else { return };
-    // Heartbeats pass vectors, and vectors pass snapshots.
+    // Heartbeats take priority over vectors, and vectors over snapshots.
     let priority = match channel {
         Channel::Control | Channel::Consensus => 2,
         Channel::Protocol | Channel::Datagram => 1,
@@ -256,7 +256,7 @@ async fn write(
     }
 }
 
-/// Takes the streams that the peer opens.
+/// Spawns a reader for each stream that the peer opens.
 async fn accept_streams(
     quic: quinn::Connection,
     arrived: mpsc::Sender<(Channel, Bytes)>,
@@ -294,7 +294,7 @@ async fn read(
     loop {
         let chunk = match stream.read_chunk(limits.chunk(), true).await {
             Ok(Some(chunk)) => chunk.bytes,
-            // A message may be cut off only by a connection that breaks.
+            // Only a broken connection may truncate a message; a finished stream may not.
             Ok(None) if !deframer.is_between_messages() => return Err(Violation::CutOff),
             Ok(None) => break,
             Err(_) => return Ok(()),
@@ -304,7 +304,7 @@ async fn read(
             throttle.pass(chunk.len(), limits).await;
         }
         let before = deframer.channel();
-        deframer.push(chunk, |channel| longest(channel, trusted, limits), &mut messages)?;
+        deframer.push(chunk, |channel| message_limit(channel, trusted, limits), &mut messages)?;
         let Some(channel) = deframer.channel() else { continue };
         if before.is_none() && !lock(&shared.opened).insert(channel) {
             return Err(Violation::SecondStream);
@@ -315,7 +315,7 @@ async fn read(
             }
         }
     }
-    // A connection says goodbye by ending the channel that it began with.
+    // A peer signals a graceful close by finishing the control stream, the first one that it opened.
     if deframer.channel() == Some(Channel::Control) {
         shared.finished.store(true, Ordering::Relaxed);
         shared.done.notify_waiters();
@@ -324,15 +324,15 @@ async fn read(
     Ok(())
 }
 
-/// How long a message of a channel may be.
-fn longest(channel: Channel, trusted: bool, limits: Limits) -> usize {
+/// The maximum message size on a channel.
+fn message_limit(channel: Channel, trusted: bool, limits: Limits) -> usize {
     match channel {
         Channel::Control => FRAME_BYTES_MAX,
         Channel::Consensus | Channel::Bulk | Channel::Protocol | Channel::Datagram => {
             if trusted {
                 MESSAGE_BYTES_MAX
             } else {
-                limits.stranger_message()
+                limits.untrusted_message()
             }
         }
     }
@@ -350,17 +350,17 @@ async fn read_datagrams(
             () = shared.done.notified() => return,
         };
         let Ok(datagram) = datagram else { return };
-        // Datagrams may be lost, so they never hold up what may not.
+        // Datagrams are unreliable, so drop them when the queue is full rather than delay reliable messages.
         if let Err(mpsc::error::TrySendError::Closed(_)) = arrived.try_send((Channel::Datagram, datagram)) {
             return;
         }
     }
 }
 
-/// Lets bytes pass at a steady rate and a second's worth at once (the generic cell rate algorithm).
+/// Limits the byte rate, with a burst of one second's worth (the generic cell rate algorithm).
 #[derive(Debug, Default)]
 struct Throttle {
-    /// When everything that has passed would have passed at the steady rate.
+    /// The theoretical arrival time: when all bytes so far would have arrived at the steady rate.
     due: Option<Instant>,
 }
 
@@ -369,7 +369,7 @@ impl Throttle {
 
     async fn pass(&mut self, bytes: usize, limits: Limits) {
         let now = Instant::now();
-        let due = self.due.map_or(now, |due| due.max(now)) + limits.stranger_time(bytes);
+        let due = self.due.map_or(now, |due| due.max(now)) + limits.untrusted_time(bytes);
         self.due = Some(due);
         if let Some(early) = due.checked_sub(Self::BURST).filter(|early| *early > now) {
             sleep_until(early).await;
@@ -377,7 +377,7 @@ impl Throttle {
     }
 }
 
-/// The code that the other end gave; 0 if it gave none.
+/// The peer's application close code, or 0 if there is none.
 fn close_code(quic: &quinn::Connection) -> u32 {
     match quic.close_reason() {
         Some(ConnectionError::ApplicationClosed(close)) => {

@@ -1,7 +1,7 @@
-//! Messages on a stream.
+//! Length-prefixed framing of messages on a stream.
 //!
-//! A stream carries one channel in one direction. Its first byte names the channel; then every message is its length, four
-//! bytes with the highest first, and its bytes.
+//! A stream carries one channel in one direction. Its first byte identifies the channel. Each message follows as a
+//! four-byte big-endian length and a body.
 //!
 //! ```text
 //! ┌─────────┬────────┬───────────┬────────┬──────────
@@ -13,10 +13,10 @@
 use bytes::{Buf, Bytes, BytesMut};
 use zipnet_link::transport::{Channel, Violation};
 
-/// The bytes of a length.
+/// The size of the length prefix.
 const HEADER: usize = 4;
 
-/// The byte that stands for a channel; none for what needs no stream.
+/// The stream tag of a channel, or `None` for datagrams, which use no stream.
 #[must_use]
 pub const fn channel_byte(channel: Channel) -> Option<u8> {
     match channel {
@@ -28,7 +28,7 @@ pub const fn channel_byte(channel: Channel) -> Option<u8> {
     }
 }
 
-/// The channel that a byte stands for.
+/// The channel that a stream tag identifies.
 #[must_use]
 pub const fn channel_of(byte: u8) -> Option<Channel> {
     match byte {
@@ -40,18 +40,18 @@ pub const fn channel_of(byte: u8) -> Option<Channel> {
     }
 }
 
-/// What stands before a message of this many bytes; none if it is longer than a length can say.
+/// The length prefix for a message of `len` bytes, or `None` if `len` does not fit in it.
 #[must_use]
 pub fn header(len: usize) -> Option<[u8; HEADER]> {
     u32::try_from(len).ok().map(u32::to_be_bytes)
 }
 
-/// A message is longer than it may be, or the stream names no channel.
+/// A framing error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Malformed {
-    /// The length that it announces.
+    /// The declared length exceeds the limit.
     TooLong(u32),
-    /// The byte that should name a channel.
+    /// The stream tag identifies no channel.
     NoChannel(u8),
 }
 
@@ -64,12 +64,12 @@ impl From<Malformed> for Violation {
     }
 }
 
-/// Takes the bytes of a stream apart into messages. What is kept is never more than what has arrived.
+/// Splits a stream into messages. It buffers only received bytes, and never allocates for a declared length.
 #[derive(Debug, Default)]
 pub struct Deframer {
     channel: Option<Channel>,
-    /// The beginning of a message, its length included.
-    begun: BytesMut,
+    /// The incomplete message, including its length prefix.
+    partial: BytesMut,
 }
 
 impl Deframer {
@@ -79,11 +79,11 @@ impl Deframer {
         self.channel
     }
 
-    /// Takes in what arrived, and gives the messages that are complete by that. `limit` says how long a message of a
-    /// channel may be, and is asked before anything of the message is kept.
+    /// Consumes `chunk` and appends the completed messages to `out`. `limit` gives a channel's maximum message size,
+    /// which is checked before any of the body is buffered.
     ///
     /// # Errors
-    /// If the stream is not made of messages within the limit. It cannot be read any further.
+    /// If the stream tag is unknown or a message exceeds the limit. The stream is unusable afterwards.
     pub fn push(
         &mut self,
         mut chunk: Bytes,
@@ -100,8 +100,8 @@ impl Deframer {
         };
         let limit = limit(channel);
         loop {
-            if self.begun.is_empty()
-                && let Some(len) = announced(&chunk, limit)?
+            if self.partial.is_empty()
+                && let Some(len) = declared_len(&chunk, limit)?
                 && chunk.len() - HEADER >= len
             {
                 // Whole messages are not copied.
@@ -109,21 +109,21 @@ impl Deframer {
                 out.push(chunk.split_to(len));
                 continue;
             }
-            let wanted = match announced(&self.begun, limit)? {
+            let wanted = match declared_len(&self.partial, limit)? {
                 Some(len) => HEADER + len,
                 None => HEADER,
             };
-            let taken = chunk.split_to(chunk.len().min(wanted - self.begun.len()));
-            self.begun.extend_from_slice(&taken);
-            if self.begun.len() < wanted {
+            let taken = chunk.split_to(chunk.len().min(wanted - self.partial.len()));
+            self.partial.extend_from_slice(&taken);
+            if self.partial.len() < wanted {
                 return Ok(());
             }
-            // Only the length is known by now, unless the message is empty.
-            if let Some(len) = announced(&self.begun, limit)?
-                && self.begun.len() == HEADER + len
+            // If only the prefix was just completed, the body is still missing, unless it is empty.
+            if let Some(len) = declared_len(&self.partial, limit)?
+                && self.partial.len() == HEADER + len
             {
-                self.begun.advance(HEADER);
-                out.push(core::mem::take(&mut self.begun).freeze());
+                self.partial.advance(HEADER);
+                out.push(core::mem::take(&mut self.partial).freeze());
             }
             if chunk.is_empty() {
                 return Ok(());
@@ -131,20 +131,20 @@ impl Deframer {
         }
     }
 
-    /// Whether the stream may end here: no message is cut off.
+    /// Whether the stream can end here without truncating a message.
     #[must_use]
     pub fn is_between_messages(&self) -> bool {
-        self.begun.is_empty()
+        self.partial.is_empty()
     }
 }
 
-/// The length that stands at the beginning, if it is all there.
-fn announced(bytes: &[u8], limit: usize) -> Result<Option<usize>, Malformed> {
+/// Parses and checks the length prefix. Returns `None` if it is incomplete.
+fn declared_len(bytes: &[u8], limit: usize) -> Result<Option<usize>, Malformed> {
     let Some(header) = bytes.first_chunk::<HEADER>() else { return Ok(None) };
-    let announced = u32::from_be_bytes(*header);
-    match usize::try_from(announced) {
+    let declared_len = u32::from_be_bytes(*header);
+    match usize::try_from(declared_len) {
         Ok(len) if len <= limit => Ok(Some(len)),
-        Ok(_) | Err(_) => Err(Malformed::TooLong(announced)),
+        Ok(_) | Err(_) => Err(Malformed::TooLong(declared_len)),
     }
 }
 

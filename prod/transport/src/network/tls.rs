@@ -1,7 +1,7 @@
-//! TLS 1.3 with raw public keys (RFC 7250): the key of a node is its [`PeerId`], and there is nothing else to check.
+//! TLS 1.3 with raw public keys (RFC 7250). A node's key is its [`PeerId`], so there is no chain or name to verify.
 //!
-//! No certificate is parsed. Whoever completes the handshake has proven to hold the key; whether that peer is welcome is
-//! decided by the hellos that follow.
+//! No certificate is parsed. The handshake proves that the peer holds its key; the hello exchange that follows decides
+//! whether to admit it.
 
 use std::sync::Arc;
 
@@ -19,22 +19,22 @@ use zipnet_core::id::PeerId;
 use zipnet_core::key::Identity;
 use zipnet_link::transport::LinkVersion;
 
-/// The name that TLS wants for the other end. It says nothing: the key does.
+/// A placeholder for the server name that TLS requires. Peers are identified by their keys.
 pub(super) const SERVER_NAME: &str = "zipnet";
 
-/// An ed25519 key as `SubjectPublicKeyInfo` (RFC 8410), up to its 32 bytes.
+/// The DER prefix of an ed25519 `SubjectPublicKeyInfo` (RFC 8410). The 32-byte key follows it.
 const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
-/// An ed25519 seed as PKCS#8 (RFC 8410), up to its 32 bytes.
+/// The DER prefix of an ed25519 PKCS#8 private key (RFC 8410). The 32-byte seed follows it.
 const PKCS8_PREFIX: [u8; 16] =
     [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 
-/// How this node answers dials.
+/// The TLS configuration for inbound connections.
 pub(super) fn server(identity: &Identity) -> quinn::crypto::rustls::QuicServerConfig {
-    quinn::crypto::rustls::QuicServerConfig::try_from(answering(identity)).expect(SUPPORTED)
+    quinn::crypto::rustls::QuicServerConfig::try_from(server_config(identity)).expect(SUPPORTED)
 }
 
-fn answering(identity: &Identity) -> rustls::ServerConfig {
+fn server_config(identity: &Identity) -> rustls::ServerConfig {
     let mut config = rustls::ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect(SUPPORTED)
@@ -46,7 +46,7 @@ fn answering(identity: &Identity) -> rustls::ServerConfig {
     config
 }
 
-/// How this node dials.
+/// The TLS configuration for outbound connections.
 pub(super) fn client(identity: &Identity) -> quinn::crypto::rustls::QuicClientConfig {
     let mut config = rustls::ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
@@ -59,20 +59,20 @@ pub(super) fn client(identity: &Identity) -> quinn::crypto::rustls::QuicClientCo
     quinn::crypto::rustls::QuicClientConfig::try_from(config).expect(SUPPORTED)
 }
 
-/// Who is at the other end, as the handshake has proven; `None` if the connection shows no such key.
+/// The authenticated peer, or `None` if it presented no ed25519 key.
 pub(super) fn peer(connection: &quinn::Connection) -> Option<PeerId> {
     let certificates = connection.peer_identity()?.downcast::<Vec<CertificateDer<'static>>>().ok()?;
     raw_key(certificates.first()?).map(PeerId)
 }
 
-/// The version that the handshake has negotiated.
+/// The link version negotiated through ALPN.
 pub(super) fn version(connection: &quinn::Connection) -> Option<LinkVersion> {
     let chosen =
         connection.handshake_data()?.downcast::<quinn::crypto::rustls::HandshakeData>().ok()?.protocol?;
     LinkVersion::ALL.into_iter().find(|version| version.alpn() == chosen)
 }
 
-/// The ALPN list. The end that answers picks the first of its own list that the dialling end offers.
+/// The ALPN list. The accepting side picks the first entry of its own list that the dialling side offers.
 fn protocols() -> Vec<Vec<u8>> {
     LinkVersion::ALL.map(|version| version.alpn().to_vec()).into()
 }
@@ -215,10 +215,10 @@ mod tests {
 
     use super::*;
 
-    /// A ticket would let whoever has it come back without its key, and early data could be sent twice.
+    /// A session ticket would let its holder reconnect without the key, and early data could be replayed.
     #[test]
     fn no_connection_is_resumed_and_none_begins_with_data() {
-        let config = answering(&Identity::from_secret(&NodeSecret::from_bytes([7; 32])));
+        let config = server_config(&Identity::from_secret(&NodeSecret::from_bytes([7; 32])));
         assert_eq!((config.send_tls13_tickets, config.max_early_data_size), (0, 0));
         assert!(!config.session_storage.can_cache());
         assert!(!config.ticketer.enabled());

@@ -9,12 +9,13 @@ use zipnet_link::transport::Address;
 
 use super::QuicLink;
 
-/// Failed dials after which the first warning comes, and the number between later ones: about five minutes.
-const FIRST: u32 = 3;
-const AGAIN: u32 = 60;
+/// The number of failed dials that triggers the first warning.
+const FIRST_WARNING: u32 = 3;
+/// The number of failed dials between later warnings: about five minutes.
+const WARNING_INTERVAL: u32 = 60;
 
-/// Counts failed dials of the bootstrap peers. A single one is normal; a name that does not resolve, a closed port or
-/// another peer at the address is for the operator to fix.
+/// Counts failed dials of bootstrap peers. A single failure is normal. Repeated ones need the operator: the name does
+/// not resolve, the port is closed, or a different peer has the address.
 #[derive(Debug)]
 pub struct Unanswered {
     link: QuicLink,
@@ -22,31 +23,31 @@ pub struct Unanswered {
 }
 
 impl Unanswered {
-    /// No dial has failed yet.
+    /// Tracks the addresses in `bootstrap`.
     #[must_use]
     pub fn new(link: QuicLink, bootstrap: &[PeerAddress]) -> Self {
         let addresses = bootstrap.iter().filter_map(|peer| peer.address.clone());
         Self { link, failed: Mutex::new(addresses.map(|address| (address, 0)).collect()) }
     }
 
-    /// The warning that an event is worth.
+    /// Counts `event` if it is a failed dial, and returns a warning if one is due.
     pub fn observe(&self, event: &Event) -> Option<String> {
         let Event::DialFailed { peer, address } = event else { return None };
         let mut failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
         let times = failed.get_mut(address)?;
         let why = self.link.why_unreachable(address)?;
         *times = times.saturating_add(1);
-        (*times == FIRST || *times % AGAIN == 0).then(|| {
+        (*times == FIRST_WARNING || *times % WARNING_INTERVAL == 0).then(|| {
             let peer = peer.map_or_else(|| "unknown".to_owned(), |peer| peer.short());
             format!("failed to reach peer={peer} at {address}, {times} times so far: {why}; trying again")
         })
     }
 
-    /// The failures that were too few for a warning, for a caller that gives up.
+    /// Describes the failures that have not triggered a warning yet, for a caller that stops retrying.
     #[must_use]
     pub fn unreported(&self) -> Vec<String> {
         let failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
-        let quiet = failed.iter().filter(|(_, times)| **times < FIRST).map(|(address, _)| address);
+        let quiet = failed.iter().filter(|(_, times)| **times < FIRST_WARNING).map(|(address, _)| address);
         quiet
             .filter_map(|at| Some(format!("failed to reach {at}: {}", self.link.why_unreachable(at)?)))
             .collect()
