@@ -1,6 +1,5 @@
 //! Which instance, by whom it is found, and whom to trust.
 
-use core::fmt;
 use core::num::NonZeroU32;
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -38,20 +37,9 @@ pub struct Config {
 }
 
 /// Every mistake in a configuration, a line each.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
 pub struct Mistakes(pub Vec<ConfigError>);
-
-impl fmt::Display for Mistakes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, mistake) in self.0.iter().enumerate() {
-            let separator = if place == 0 { "" } else { "\n" };
-            write!(f, "{separator}{mistake}")?;
-        }
-        Ok(())
-    }
-}
-
-impl core::error::Error for Mistakes {}
 
 impl Config {
     /// Of the instance of this name, like `acme.mixer.mainnet`. Unless more is said: a fresh identity, nobody to start

@@ -31,19 +31,10 @@ impl fmt::Display for Position {
 }
 
 /// A text is no [`Position`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected <log>:<round>:<digest>, with 64 hexadecimal digits for the log and for the digest")]
 #[non_exhaustive]
 pub struct NoPosition;
-
-impl fmt::Display for NoPosition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(
-            "expected <log>:<round>:<digest>, with 64 hexadecimal digits for the log and for the digest",
-        )
-    }
-}
-
-impl core::error::Error for NoPosition {}
 
 impl FromStr for Position {
     type Err = NoPosition;

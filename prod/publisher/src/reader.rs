@@ -1,6 +1,5 @@
 //! Reading broadcasts.
 
-use core::fmt;
 use core::pin::Pin;
 use core::task::{Context, Poll};
 use std::collections::VecDeque;
@@ -260,10 +259,11 @@ impl Broadcast {
 }
 
 /// Something that a reader cannot vouch for.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Doubt {
     /// Nobody has given records that are wanted. The next broadcast does not follow the one before it. Rounds in between
     /// may have been abandoned as well.
+    #[error("records from {from} on are missing in log {}: the oldest available record is {oldest}", .log.short())]
     Missing {
         /// The log.
         log: LogId,
@@ -273,6 +273,11 @@ pub enum Doubt {
         oldest: Round,
     },
     /// Servers have signed two records of one round. This must never happen: the committee, or some of it, lies.
+    #[error(
+        "two signed records of {round} in log {}: {seen} and {other}, the latter signed by {}",
+        .log.short(),
+        .servers.iter().map(PeerId::short).collect::<Vec<_>>().join(", ")
+    )]
     Contradicted {
         /// The log.
         log: LogId,
@@ -289,6 +294,7 @@ pub enum Doubt {
         evidence: Vec<Contradiction>,
     },
     /// A peer sent a record or a signature that does not hold.
+    #[error("a record from {} was refused: {reason}", .from.short())]
     Refused {
         /// Why.
         reason: Refused,
@@ -296,37 +302,9 @@ pub enum Doubt {
         from: PeerId,
     },
     /// Whoever reads was too slow.
+    #[error("{lost} broadcasts were dropped: the application reads them too slowly")]
     Behind {
         /// How many items were lost.
         lost: u64,
     },
 }
-
-impl fmt::Display for Doubt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Missing { log, from, oldest } => write!(
-                f,
-                "records from {from} on are missing in log {}: the oldest available record is {oldest}",
-                log.short()
-            ),
-            Self::Contradicted { log, round, seen, other, servers, evidence: _ } => {
-                let servers: Vec<_> = servers.iter().map(PeerId::short).collect();
-                write!(
-                    f,
-                    "two signed records of {round} in log {}: {seen} and {other}, the latter signed by {}",
-                    log.short(),
-                    servers.join(", ")
-                )
-            }
-            Self::Refused { reason, from } => {
-                write!(f, "a record from {} was refused: {reason}", from.short())
-            }
-            Self::Behind { lost } => {
-                write!(f, "{lost} broadcasts were dropped: the application reads them too slowly")
-            }
-        }
-    }
-}
-
-impl core::error::Error for Doubt {}
