@@ -130,429 +130,232 @@ fn the_sample_is_right() {
     assert_eq!(all(GOOD), "ok");
 }
 
+/// Replaces the first occurrence of one text in [`GOOD`] with another.
+#[derive(Clone, Copy)]
+struct Edit(&'static str, &'static str);
+
+/// An edit and the diagnostic that it must cause.
+struct Case {
+    edit: Edit,
+    kind: Kind,
+    /// Line and column.
+    at: (u32, u32),
+    /// Substrings of the diagnostic's fields of the same names.
+    expected: &'static str,
+    found: &'static str,
+    suggestion: Option<&'static str>,
+}
+
+impl Edit {
+    fn reports(self, kind: Kind, at: (u32, u32)) -> Case {
+        Case { edit: self, kind, at, expected: "", found: "", suggestion: None }
+    }
+}
+
+impl Case {
+    fn says(self, expected: &'static str, found: &'static str) -> Self {
+        Self { expected, found, ..self }
+    }
+
+    fn suggests(self, suggestion: &'static str) -> Self {
+        Self { suggestion: Some(suggestion), ..self }
+    }
+}
+
 #[test]
 fn each_slip_is_named_where_it_stands() {
-    /// What is replaced, by what, and then: kind, line, column, a part of what was expected, of what was found, suggestion.
-    type Row = (&'static str, &'static str, Kind, u32, u32, &'static str, &'static str, Option<&'static str>);
-    let table: &[Row] = &[
-        ("schema = 1", "schema = 2", Kind::OutOfRange, 1, 10, "from 1 to 1", "2", None),
-        ("tags =", "tag =", Kind::UnknownKey, 3, 1, "one of the keys", "`tag`", Some("tags")),
-        ("do.stop", "do.stpo", Kind::UnknownVerb, 38, 4, "a verb of `step.do`", "`stpo`", Some("stop")),
-        (
-            "until.rounds-finalized",
-            "until.round-finalised",
-            Kind::UnknownVerb,
-            32,
-            7,
-            "a verb of `step.until`",
-            "`round-finalised`",
-            Some("rounds-finalized"),
-        ),
-        (
-            "always.agreement",
-            "always.agrement",
-            Kind::UnknownVerb,
-            51,
-            8,
-            "a verb of `expect.always`",
-            "`agrement`",
-            Some("agreement"),
-        ),
-        (
-            "always.agreement",
-            "allways.agreement",
-            Kind::UnknownKey,
-            51,
-            1,
-            "one of the keys",
-            "`allways`",
-            Some("always"),
-        ),
-        ("signal =", "signl =", Kind::UnknownKey, 38, 35, "node, signal, within", "`signl`", Some("signal")),
-        ("\"TERM\"", "\"TREM\"", Kind::UnknownWord, 38, 44, "TERM, KILL", "`TREM`", Some("TERM")),
-        (
-            "\"server:each\", signal",
-            "\"server-9\", signal",
-            Kind::UnknownNode,
-            38,
-            20,
-            "a server from server-1 to server-3",
-            "`server-9`",
-            Some("server-1"),
-        ),
-        (
-            "\"server:each\", signal",
-            "\"sever-2\", signal",
-            Kind::UnknownNode,
-            38,
-            20,
-            "a node of the topology",
-            "`sever-2`",
-            Some("server-2"),
-        ),
-        (
-            "for_each = \"server\"\n",
-            "",
-            Kind::UnknownNode,
-            37,
-            20,
-            "only in a step with `for_each`",
-            "`server:each`",
-            None,
-        ),
-        (
-            "for_each = \"server\"",
-            "for_each = \"servers\"",
-            Kind::UnknownWord,
-            37,
-            12,
-            "a role or a list of nodes",
-            "`servers`",
-            Some("server"),
-        ),
-        (
-            "clients = 24",
-            "clients = 24\ndown = \"server:all\"",
-            Kind::Unreachable,
-            38,
-            12,
-            "no step before this one starts any",
-            "`server`",
-            None,
-        ),
-        (
+    let table = [
+        Edit("schema = 1", "schema = 2").reports(Kind::OutOfRange, (1, 10)).says("from 1 to 1", "2"),
+        Edit("tags =", "tag =")
+            .reports(Kind::UnknownKey, (3, 1))
+            .says("one of the keys", "`tag`")
+            .suggests("tags"),
+        Edit("do.stop", "do.stpo")
+            .reports(Kind::UnknownVerb, (38, 4))
+            .says("a verb of `step.do`", "`stpo`")
+            .suggests("stop"),
+        Edit("until.rounds-finalized", "until.round-finalised")
+            .reports(Kind::UnknownVerb, (32, 7))
+            .says("a verb of `step.until`", "`round-finalised`")
+            .suggests("rounds-finalized"),
+        Edit("always.agreement", "always.agrement")
+            .reports(Kind::UnknownVerb, (51, 8))
+            .says("a verb of `expect.always`", "`agrement`")
+            .suggests("agreement"),
+        Edit("always.agreement", "allways.agreement")
+            .reports(Kind::UnknownKey, (51, 1))
+            .says("one of the keys", "`allways`")
+            .suggests("always"),
+        Edit("signal =", "signl =")
+            .reports(Kind::UnknownKey, (38, 35))
+            .says("node, signal, within", "`signl`")
+            .suggests("signal"),
+        Edit("\"TERM\"", "\"TREM\"")
+            .reports(Kind::UnknownWord, (38, 44))
+            .says("TERM, KILL", "`TREM`")
+            .suggests("TERM"),
+        Edit("\"server:each\", signal", "\"server-9\", signal")
+            .reports(Kind::UnknownNode, (38, 20))
+            .says("a server from server-1 to server-3", "`server-9`")
+            .suggests("server-1"),
+        Edit("\"server:each\", signal", "\"sever-2\", signal")
+            .reports(Kind::UnknownNode, (38, 20))
+            .says("a node of the topology", "`sever-2`")
+            .suggests("server-2"),
+        Edit("for_each = \"server\"\n", "")
+            .reports(Kind::UnknownNode, (37, 20))
+            .says("only in a step with `for_each`", "`server:each`"),
+        Edit("for_each = \"server\"", "for_each = \"servers\"")
+            .reports(Kind::UnknownWord, (37, 12))
+            .says("a role or a list of nodes", "`servers`")
+            .suggests("server"),
+        Edit("clients = 24", "clients = 24\ndown = \"server:all\"")
+            .reports(Kind::Unreachable, (38, 12))
+            .says("no step before this one starts any", "`server`"),
+        Edit(
             "within = \"60s\" }\n\n[[step]]\nid = \"swap\"",
             "within = \"3 parsecs\" }\n\n[[step]]\nid = \"swap\"",
-            Kind::WrongUnit,
-            32,
-            48,
-            "a duration with its unit",
-            "3 parsecs",
-            None,
-        ),
-        (
-            "within = \"5s\"",
-            "within = \"5 sec\"",
-            Kind::WrongUnit,
-            38,
-            61,
-            "a duration with its unit",
-            "5 sec",
-            Some("5s"),
-        ),
-        (
-            "within = \"5s\"",
-            "within = 5",
-            Kind::WrongUnit,
-            38,
-            61,
-            "a duration with its unit",
-            "the number 5 without a unit",
-            None,
-        ),
-        ("within = \"5s\"", "within = \"48h\"", Kind::OutOfRange, 38, 61, "at most 24h", "48h", None),
-        (
-            "within = \"5s\"",
-            "within = \"0.5ms\"",
-            Kind::OutOfRange,
-            38,
-            61,
-            "whole milliseconds",
-            "0.5ms",
-            None,
-        ),
-        ("within = \"5s\"", "within = true", Kind::WrongType, 38, 61, "a duration", "true", None),
-        ("count = 3", "count = 0", Kind::OutOfRange, 32, 36, "from 1 to 1000", "the number 0", None),
-        ("count = 3", "count = 1.5", Kind::WrongType, 32, 36, "a whole number", "the fraction 1.5", None),
-        ("permille = 660", "permille = 66000", Kind::OutOfRange, 21, 27, "from 0 to 1000", "66000", None),
-        (
-            "{ min = 1, max = 240 }",
-            "{ min = 9, max = 2 }",
-            Kind::OutOfRange,
-            21,
-            48,
-            "`min` not above `max`",
-            "an empty range",
-            None,
-        ),
-        (
-            "payload_bytes = { min = 1, max = 240 }",
-            "payload_bytes = 241",
-            Kind::OutOfRange,
-            21,
-            1,
-            "at most 240",
-            "241",
-            None,
-        ),
-        ("servers = 3", "servers = 0", Kind::ImpossibleTopology, 8, 11, "at least 1", "servers = 0", None),
-        (
-            "aggregators = 1",
-            "aggregators = 0",
-            Kind::ImpossibleTopology,
-            9,
-            15,
-            "at least 1",
-            "aggregators = 0",
-            None,
-        ),
-        (
-            "servers = 3",
-            "servers = 2",
-            Kind::ImpossibleTopology,
-            8,
-            1,
-            "waits for that many voters",
-            "never form a majority",
-            None,
-        ),
-        (
-            "servers = 3",
-            "servers = 2\nfirst_voters = 2",
-            Kind::ImpossibleTopology,
-            4,
-            11,
-            "at least 3 servers for this procedure",
-            "servers = 2",
-            None,
-        ),
-        (
-            "until.rounds-finalized = { count = 3, within = \"60s\" }",
-            "until.voters = { count = 4 }",
-            Kind::ImpossibleTopology,
-            32,
-            1,
-            "at most 3",
-            "4 servers",
-            None,
-        ),
-        (
-            "ZIPNET_MIN_PARTICIPANTS = \"2\"",
-            "ZIPNET_MIN_PARTICIPANTS = \"25\"",
-            Kind::ImpossibleTopology,
-            11,
-            11,
-            "at most 24",
-            "25",
-            None,
-        ),
-        (
-            "ZIPNET_MIN_PARTICIPANTS",
-            "ZIPNET_MIN_PARTICIPENTS",
-            Kind::UnknownVariable,
-            12,
-            1,
-            "a documented variable",
-            "`ZIPNET_MIN_PARTICIPENTS`",
-            Some("ZIPNET_MIN_PARTICIPANTS"),
-        ),
-        (
-            "[topology.env]",
-            "[topology.aggregator_env]",
-            Kind::UnknownVariable,
-            12,
-            1,
-            "a variable of the aggregator",
-            "only the server and the client read",
-            None,
-        ),
-        (
-            "ZIPNET_MIN_PARTICIPANTS = \"2\"",
-            "ZIPNET_ROUND_PERIOD = \"3\"",
-            Kind::WrongUnit,
-            12,
-            23,
-            "ZIPNET_ROUND_PERIOD",
-            "3",
-            None,
-        ),
-        (
-            "ZIPNET_MIN_PARTICIPANTS = \"2\"",
-            "ZIPNET_STATE_DIR = \"/tmp\"",
-            Kind::UnknownVariable,
-            12,
-            20,
-            "set for each node by the engine",
-            "/tmp",
-            None,
-        ),
-        (
-            "ZIPNET_MIN_PARTICIPANTS = \"2\"",
-            "ZIPNET_MIN_PARTICIPANTS = 2",
-            Kind::WrongType,
-            12,
-            27,
-            "as a string, as in a shell",
-            "the number 2",
-            None,
-        ),
-        (
-            "say = \"Stop the server with SIGTERM. It leaves within five seconds and says goodbye.\"\n",
-            "",
-            Kind::Missing,
-            34,
-            1,
-            "`say`",
-            "nothing",
-            None,
-        ),
-        (
+        )
+        .reports(Kind::WrongUnit, (32, 48))
+        .says("a duration with its unit", "3 parsecs"),
+        Edit("within = \"5s\"", "within = \"5 sec\"")
+            .reports(Kind::WrongUnit, (38, 61))
+            .says("a duration with its unit", "5 sec")
+            .suggests("5s"),
+        Edit("within = \"5s\"", "within = 5")
+            .reports(Kind::WrongUnit, (38, 61))
+            .says("a duration with its unit", "the number 5 without a unit"),
+        Edit("within = \"5s\"", "within = \"48h\"")
+            .reports(Kind::OutOfRange, (38, 61))
+            .says("at most 24h", "48h"),
+        Edit("within = \"5s\"", "within = \"0.5ms\"")
+            .reports(Kind::OutOfRange, (38, 61))
+            .says("whole milliseconds", "0.5ms"),
+        Edit("within = \"5s\"", "within = true")
+            .reports(Kind::WrongType, (38, 61))
+            .says("a duration", "true"),
+        Edit("count = 3", "count = 0")
+            .reports(Kind::OutOfRange, (32, 36))
+            .says("from 1 to 1000", "the number 0"),
+        Edit("count = 3", "count = 1.5")
+            .reports(Kind::WrongType, (32, 36))
+            .says("a whole number", "the fraction 1.5"),
+        Edit("permille = 660", "permille = 66000")
+            .reports(Kind::OutOfRange, (21, 27))
+            .says("from 0 to 1000", "66000"),
+        Edit("{ min = 1, max = 240 }", "{ min = 9, max = 2 }")
+            .reports(Kind::OutOfRange, (21, 48))
+            .says("`min` not above `max`", "an empty range"),
+        Edit("payload_bytes = { min = 1, max = 240 }", "payload_bytes = 241")
+            .reports(Kind::OutOfRange, (21, 1))
+            .says("at most 240", "241"),
+        Edit("servers = 3", "servers = 0")
+            .reports(Kind::ImpossibleTopology, (8, 11))
+            .says("at least 1", "servers = 0"),
+        Edit("aggregators = 1", "aggregators = 0")
+            .reports(Kind::ImpossibleTopology, (9, 15))
+            .says("at least 1", "aggregators = 0"),
+        Edit("servers = 3", "servers = 2")
+            .reports(Kind::ImpossibleTopology, (8, 1))
+            .says("waits for that many voters", "never form a majority"),
+        Edit("servers = 3", "servers = 2\nfirst_voters = 2")
+            .reports(Kind::ImpossibleTopology, (4, 11))
+            .says("at least 3 servers for this procedure", "servers = 2"),
+        Edit("until.rounds-finalized = { count = 3, within = \"60s\" }", "until.voters = { count = 4 }")
+            .reports(Kind::ImpossibleTopology, (32, 1))
+            .says("at most 3", "4 servers"),
+        Edit("ZIPNET_MIN_PARTICIPANTS = \"2\"", "ZIPNET_MIN_PARTICIPANTS = \"25\"")
+            .reports(Kind::ImpossibleTopology, (11, 11))
+            .says("at most 24", "25"),
+        Edit("ZIPNET_MIN_PARTICIPANTS", "ZIPNET_MIN_PARTICIPENTS")
+            .reports(Kind::UnknownVariable, (12, 1))
+            .says("a documented variable", "`ZIPNET_MIN_PARTICIPENTS`")
+            .suggests("ZIPNET_MIN_PARTICIPANTS"),
+        Edit("[topology.env]", "[topology.aggregator_env]")
+            .reports(Kind::UnknownVariable, (12, 1))
+            .says("a variable of the aggregator", "only the server and the client read"),
+        Edit("ZIPNET_MIN_PARTICIPANTS = \"2\"", "ZIPNET_ROUND_PERIOD = \"3\"")
+            .reports(Kind::WrongUnit, (12, 23))
+            .says("ZIPNET_ROUND_PERIOD", "3"),
+        Edit("ZIPNET_MIN_PARTICIPANTS = \"2\"", "ZIPNET_STATE_DIR = \"/tmp\"")
+            .reports(Kind::UnknownVariable, (12, 20))
+            .says("set for each node by the engine", "/tmp"),
+        Edit("ZIPNET_MIN_PARTICIPANTS = \"2\"", "ZIPNET_MIN_PARTICIPANTS = 2")
+            .reports(Kind::WrongType, (12, 27))
+            .says("as a string, as in a shell", "the number 2"),
+        Edit("say = \"Stop the server with SIGTERM. It leaves within five seconds and says goodbye.\"\n", "")
+            .reports(Kind::Missing, (34, 1))
+            .says("`say`", "nothing"),
+        Edit(
             "say = \"Stop the server with SIGTERM. It leaves within five seconds and says goodbye.\"",
             "say = \" \"",
-            Kind::Missing,
-            36,
-            7,
-            "`say`",
-            "an empty text",
-            None,
-        ),
-        (
-            "prose = \"Servers are replaced one by one.\"\n",
-            "",
-            Kind::Missing,
-            1,
-            1,
-            "`prose`",
-            "nothing",
-            None,
-        ),
-        (
-            "with = \"swap\"",
-            "with = \"sawp\"",
-            Kind::UnknownId,
-            44,
-            8,
-            "the id of a step",
-            "`sawp`",
-            Some("swap"),
-        ),
-        (
-            "with = \"swap\"",
-            "with = \"baseline\"",
-            Kind::Unreachable,
-            44,
-            8,
-            "`swap`, whose group is open here",
-            "`baseline`",
-            Some("swap"),
-        ),
-        (
-            "during = [\"swap\"]",
-            "during = [\"swop\"]",
-            Kind::UnknownId,
-            26,
-            11,
-            "the id of a step",
-            "`swop`",
-            Some("swap"),
-        ),
-        (
-            "during = \"swap\" }",
-            "during = \"swpa\" }",
-            Kind::UnknownId,
-            56,
-            40,
-            "the id of a step",
-            "`swpa`",
-            Some("swap"),
-        ),
-        (
-            "id = \"start-again\"",
-            "id = \"swap\"",
-            Kind::DuplicateId,
-            42,
-            6,
-            "a unique id",
-            "`swap` again",
-            None,
-        ),
-        (
-            "id = \"start-again\"",
-            "id = \"Start again\"",
-            Kind::UnknownId,
-            42,
-            6,
-            "lower-case",
-            "Start again",
-            None,
-        ),
-        (
-            "rotations-and-upgrades#rolling-a-committee-server",
-            "procedures/restart-a-sever",
-            Kind::UnknownWord,
-            4,
-            11,
-            "the name of a procedure page",
-            "sever",
-            Some("procedures/restart-a-server"),
-        ),
-        (
-            "max = \"20s\"",
-            "max = 20",
-            Kind::WrongUnit,
-            63,
-            7,
-            "a duration",
-            "the number 20 without a unit",
-            None,
-        ),
-        (
-            "metric = \"zipnet_round_stalled_seconds\"",
-            "metric = \"zipnet_round_stalled_second\"",
-            Kind::UnknownWord,
-            61,
-            10,
-            "one of",
-            "zipnet_round_stalled_second",
-            Some("zipnet_round_stalled_seconds"),
-        ),
-        (
-            "target = \"client:any\"",
-            "target = \"client:leader\"",
-            Kind::UnknownNode,
-            27,
-            23,
-            "only servers lead",
-            "`client:leader`",
-            None,
-        ),
-        (
+        )
+        .reports(Kind::Missing, (36, 7))
+        .says("`say`", "an empty text"),
+        Edit("prose = \"Servers are replaced one by one.\"\n", "")
+            .reports(Kind::Missing, (1, 1))
+            .says("`prose`", "nothing"),
+        Edit("with = \"swap\"", "with = \"sawp\"")
+            .reports(Kind::UnknownId, (44, 8))
+            .says("the id of a step", "`sawp`")
+            .suggests("swap"),
+        Edit("with = \"swap\"", "with = \"baseline\"")
+            .reports(Kind::Unreachable, (44, 8))
+            .says("`swap`, whose group is open here", "`baseline`")
+            .suggests("swap"),
+        Edit("during = [\"swap\"]", "during = [\"swop\"]")
+            .reports(Kind::UnknownId, (26, 11))
+            .says("the id of a step", "`swop`")
+            .suggests("swap"),
+        Edit("during = \"swap\" }", "during = \"swpa\" }")
+            .reports(Kind::UnknownId, (56, 40))
+            .says("the id of a step", "`swpa`")
+            .suggests("swap"),
+        Edit("id = \"start-again\"", "id = \"swap\"")
+            .reports(Kind::DuplicateId, (42, 6))
+            .says("a unique id", "`swap` again"),
+        Edit("id = \"start-again\"", "id = \"Start again\"")
+            .reports(Kind::UnknownId, (42, 6))
+            .says("lower-case", "Start again"),
+        Edit("rotations-and-upgrades#rolling-a-committee-server", "procedures/restart-a-sever")
+            .reports(Kind::UnknownWord, (4, 11))
+            .says("the name of a procedure page", "sever")
+            .suggests("procedures/restart-a-server"),
+        Edit("max = \"20s\"", "max = 20")
+            .reports(Kind::WrongUnit, (63, 7))
+            .says("a duration", "the number 20 without a unit"),
+        Edit("metric = \"zipnet_round_stalled_seconds\"", "metric = \"zipnet_round_stalled_second\"")
+            .reports(Kind::UnknownWord, (61, 10))
+            .says("one of", "zipnet_round_stalled_second")
+            .suggests("zipnet_round_stalled_seconds"),
+        Edit("target = \"client:any\"", "target = \"client:leader\"")
+            .reports(Kind::UnknownNode, (27, 23))
+            .says("only servers lead", "`client:leader`"),
+        Edit(
             "{ exit-code = { equals = 0 } }, ",
             "{ exit-code = { equals = 0 }, leaders = { exactly = 1 } }, ",
-            Kind::UnknownKey,
-            39,
-            40,
-            "one verb per table",
-            "`leaders`",
-            None,
-        ),
-        (
-            "p99 = \"150ms\"",
-            "p99 = \"10ms\"",
-            Kind::OutOfRange,
-            15,
-            11,
-            "`median` not above `p99`",
-            "impossible",
-            None,
-        ),
-        ("title = ", "title == ", Kind::Syntax, 2, 8, "TOML", "", None),
+        )
+        .reports(Kind::UnknownKey, (39, 40))
+        .says("one verb per table", "`leaders`"),
+        Edit("p99 = \"150ms\"", "p99 = \"10ms\"")
+            .reports(Kind::OutOfRange, (15, 11))
+            .says("`median` not above `p99`", "impossible"),
+        Edit("title = ", "title == ").reports(Kind::Syntax, (2, 8)).says("TOML", ""),
     ];
     let mut wrong = String::new();
-    for (old, new, kind, line, column, expected, found, suggestion) in table {
+    for Case { edit: Edit(old, new), kind, at, expected, found, suggestion } in table {
         assert!(GOOD.contains(old), "the sample has no `{old}`");
         let text = GOOD.replacen(old, new, 1);
         let diagnostics = read("x.toml", &text).expect_err(new);
         let hit = diagnostics.iter().any(|d| {
-            d.kind == *kind
-                && (d.line, d.column) == (*line, *column)
+            d.kind == kind
+                && (d.line, d.column) == at
                 && d.expected.contains(expected)
                 && d.found.contains(found)
-                && d.suggestion.as_deref() == *suggestion
+                && d.suggestion.as_deref() == suggestion
         });
         if !hit {
-            wrong +=
-                &format!("`{new}` wants {kind:?} at {line}:{column} with {suggestion:?}:\n{}\n", all(&text));
+            wrong += &format!("`{new}` wants {kind:?} at {at:?} with {suggestion:?}:\n{}\n", all(&text));
         }
     }
     assert!(wrong.is_empty(), "{wrong}");
@@ -575,11 +378,7 @@ fn one_slip_is_one_error() {
 
 #[test]
 fn several_errors_come_in_one_go_and_in_the_order_of_the_file() {
-    let text = GOOD.replacen("tags =", "tag =", 1).replacen("do.stop", "do.stpo", 1).replacen(
-        "stat = \"p99\"",
-        "stat = \"p98\"",
-        1,
-    );
+    let text = GOOD.replace("tags =", "tag =").replace("do.stop", "do.stpo").replace("\"p99\"", "\"p98\"");
     let lines: Vec<u32> = read("x.toml", &text).expect_err("bad").iter().map(|d| d.line).collect();
     assert_eq!(lines, [3, 38, 62]);
 }

@@ -16,16 +16,18 @@ fn folder(name: &str) -> Vec<PathBuf> {
     list(&root().join(name)).expect("the folder is part of the repository")
 }
 
-fn load(path: &Path) -> Scenario {
-    let text = std::fs::read_to_string(path).expect("the file can be read");
+fn contents(path: &Path) -> String {
+    std::fs::read_to_string(path).expect("the file can be read")
+}
+
+/// Parses a file, or returns its diagnostics as text.
+fn try_load(path: &Path) -> Result<Scenario, String> {
     let name = path.strip_prefix(root()).unwrap_or(path).display().to_string();
-    match read(&name, &text) {
-        Ok(scenario) => scenario,
-        Err(diagnostics) => {
-            let all: Vec<String> = diagnostics.iter().map(ToString::to_string).collect();
-            panic!("{}", all.join("\n"));
-        }
-    }
+    read(&name, &contents(path)).map_err(|all| all.iter().map(|one| format!("{one}\n")).collect())
+}
+
+fn load(path: &Path) -> Scenario {
+    try_load(path).unwrap_or_else(|diagnostics| panic!("{diagnostics}"))
 }
 
 fn all() -> Vec<PathBuf> {
@@ -43,15 +45,7 @@ fn draws() -> impl FnMut(u64) -> u64 {
 
 #[test]
 fn every_file_is_right() {
-    let mut wrong = String::new();
-    for path in all() {
-        let text = std::fs::read_to_string(&path).expect("the file can be read");
-        if let Err(diagnostics) = read(&path.display().to_string(), &text) {
-            for diagnostic in diagnostics {
-                wrong += &format!("{diagnostic}\n\n");
-            }
-        }
-    }
+    let wrong: String = all().iter().filter_map(|path| try_load(path).err()).collect();
     assert!(wrong.is_empty(), "{wrong}");
 }
 
@@ -130,8 +124,7 @@ fn each_property_has_a_canary() {
 
 #[test]
 fn every_verb_is_used() {
-    let text: String =
-        all().iter().map(|path| std::fs::read_to_string(path).expect("the file can be read")).collect();
+    let text: String = all().iter().map(|path| contents(path)).collect();
     for table in verbs::tables() {
         let key = table.name.rsplit('.').next().expect("a place has a name");
         for verb in table.verbs {
@@ -147,8 +140,7 @@ fn every_verb_is_used() {
 
 #[test]
 fn every_verb_stands_in_the_guide() {
-    let guide = std::fs::read_to_string(root().join("../docs/reference/scenario-format.md"))
-        .expect("the guide is part of the repository");
+    let guide = contents(&root().join("../docs/reference/scenario-format.md"));
     for table in verbs::tables() {
         for verb in table.verbs {
             assert!(guide.contains(&format!("`{}`", verb.name)), "`{}` is not explained", verb.name);
@@ -256,7 +248,7 @@ proptest! {
         put in "[\\PC\n\"{}\\[\\]=.0-9-]{0,12}",
     ) {
         let files = all();
-        let text = std::fs::read_to_string(&files[file.index(files.len())]).expect("the file can be read");
+        let text = contents(&files[file.index(files.len())]);
         let chars: Vec<char> = text.chars().collect();
         let at = at.index(chars.len());
         let damaged: String = chars[..at]
