@@ -61,14 +61,8 @@ proptest! {
         scene.guest.form = Form::V5Td15;
         let whole = scene.bytes();
         let changed = change(whole.clone(), &changes);
-        let verdict = Verifier::new(scene.root.clone()).judge(
-            &changed,
-            &[scene.collateral()],
-            &scene.policy().unwrap(),
-            &scene.expected,
-            scene.now,
-        );
-        if verdict.is_ok() {
+        prop_assert!(scene.policy().is_ok());
+        if scene.verify(&changed, &[scene.collateral()]).is_ok() {
             prop_assert_eq!(signed_part(&changed), signed_part(&whole));
         }
     }
@@ -80,10 +74,8 @@ proptest! {
         scene.bulletin.levels[0].status = zipnet_tdx::tcb::Status::OutOfDate;
         let changed = change(scene.vendor.collateral(&scene.bulletin).into_bytes(), &changes);
         if let Ok(collateral) = Collateral::from_json(&String::from_utf8_lossy(&changed)) {
-            let verifier = Verifier::new(scene.root.clone());
-            let verdict =
-                verifier.judge(&scene.bytes(), &[collateral], &scene.policy().unwrap(), &scene.expected, scene.now);
-            prop_assert!(verdict.is_err());
+            prop_assert!(scene.policy().is_ok());
+            prop_assert!(scene.verify(&scene.bytes(), &[collateral]).is_err());
         }
     }
 

@@ -93,8 +93,12 @@ impl Scene {
     }
 
     pub(crate) fn judge(&self) -> Result<Attested, Refused> {
-        let verifier = Verifier::new(self.root.clone());
-        verifier.judge(&self.bytes(), &[self.collateral()], &self.policy()?, &self.expected, self.now)
+        self.verify(&self.bytes(), &[self.collateral()])
+    }
+
+    /// Verifies any quote and collateral against the scene's root, policy and time.
+    pub(crate) fn verify(&self, quote: &[u8], collateral: &[Collateral]) -> Result<Attested, Refused> {
+        Verifier::new(self.root.clone()).judge(quote, collateral, &self.policy()?, &self.expected, self.now)
     }
 }
 

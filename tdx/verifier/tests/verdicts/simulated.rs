@@ -12,161 +12,110 @@ use zipnet_tdx::refused::Reason;
 use zipnet_tdx::tcb::{Lift, Status};
 use zipnet_tdx::verifier::Verifier;
 use zipnet_tdx_mock::platform::{Build, Form, Guest, Machine};
-use zipnet_tdx_mock::vendor::{Level, Vendor};
+use zipnet_tdx_mock::vendor::{Level, Vendor, Version};
 
 use crate::scene::{IMAGE, ISSUED, NOW, SINCE, Scene, release};
 
-/// What is wrong, and what that is called.
-type Wrong = (&'static str, fn(&mut Scene), Reason);
+/// A defect, the reason for which it must be refused, and how to introduce it.
+type Wrong = (&'static str, Reason, fn(&mut Scene));
 
 const WRONG: &[Wrong] = &[
-    ("too many bytes", |scene| scene.quote = |quote| quote.resize(QUOTE_BYTES_MAX + 1, 0), Reason::TooLong),
-    (
-        "the last byte is missing",
-        |scene| scene.quote = |quote| quote.truncate(quote.len() - 1),
-        Reason::Undecodable,
-    ),
-    ("a byte behind the end", |scene| scene.quote = |quote| quote.push(1), Reason::Undecodable),
-    ("no quote", |scene| scene.quote = Vec::clear, Reason::Undecodable),
-    ("the quote of an enclave", |scene| scene.quote = |quote| quote[0] = 3, Reason::NotTdx),
-    ("time before the floor", |scene| scene.floor = NOW.after(1), Reason::ClockTurnedBack),
-    ("time before the manifest", |scene| scene.manifest.issued = NOW.after(1), Reason::ClockTurnedBack),
-    ("time before the collateral", |scene| scene.now = Date(ISSUED.0 - 1), Reason::CollateralFromTheFuture),
-    (
-        "a list of revoked certificates that is not valid yet",
-        |scene| scene.bulletin.pck_list.0 = NOW.after(1),
-        Reason::CollateralFromTheFuture,
-    ),
-    ("the next update is due", |scene| scene.now = scene.bulletin.next_update, Reason::CollateralExpired),
-    (
-        "a list of revoked certificates that is over",
-        |scene| scene.bulletin.pck_list.1 = NOW,
-        Reason::CollateralExpired,
-    ),
-    (
-        "the root's list of revoked certificates is over",
-        |scene| scene.bulletin.root_list.1 = NOW,
-        Reason::CollateralExpired,
-    ),
-    ("a machine of another kind", |scene| scene.build.fmspc = Fmspc([1; 6]), Reason::NoCollateral),
-    (
-        "collateral that was altered",
-        |scene| scene.collateral = |text| text.replace(r#"DataNumber\":20"#, r#"DataNumber\":21"#),
-        Reason::CollateralUnsound,
-    ),
-    ("the list of another issuer", |scene| scene.collateral = root_list_twice, Reason::CollateralUnsound),
-    ("another root", |scene| scene.root = Vendor::new(b"another", SINCE).root(), Reason::ForeignRoot),
-    (
-        "a machine below another root",
-        |scene| {
-            scene.quote = |quote| {
-                let vendor = Vendor::new(b"another", SINCE);
-                let machine = Machine::new(&vendor, "machine", Build::default());
-                *quote = machine.quote(&Guest::new(IMAGE), &Scene::new().expected);
-            };
-        },
-        Reason::ForeignRoot,
-    ),
-    (
-        "a machine whose certificate was revoked",
-        |scene| scene.bulletin.revoked = vec![scene.machine().serial()],
-        Reason::CertificateRevoked,
-    ),
-    ("a body that was altered", |scene| scene.quote = |quote| quote[48 + 136] ^= 1, Reason::BadSignature),
-    (
-        "another enclave's report",
-        |scene| scene.quote = |quote| quote[632 + 4 + 134] ^= 1,
-        Reason::BadSignature,
-    ),
-    ("an old quoting enclave", |scene| scene.build.enclave = 3, Reason::QuotingEnclave),
-    ("a debug guest", |scene| scene.guest.attributes[0] = 1, Reason::DebugTd),
-    ("a migratable guest", |scene| scene.guest.attributes[3] |= 0x20, Reason::MigratableTd),
-    ("a profiled guest", |scene| scene.guest.attributes[0] = 0x10, Reason::TdAttributes),
-    ("a guest without sept-ve-disable", |scene| scene.guest.attributes[3] = 0, Reason::TdAttributes),
-    ("an old TDX module", |scene| scene.guest.tdx[0] = 1, Reason::TdxModule),
-    ("a TDX module that nobody knows", |scene| scene.guest.tdx[1] = 9, Reason::TdxModule),
-    ("a platform older than every level", |scene| scene.build.sgx[0] = 3, Reason::BelowEveryLevel),
-    (
-        "a level that was revoked",
-        |scene| scene.bulletin.levels[0].status = Status::Revoked,
-        Reason::TcbRevoked,
-    ),
-    (
-        "a revoked level that the manifest would accept if it could",
-        |scene| {
-            scene.bulletin.modules[0].status = Status::Revoked;
-            scene.manifest.accepted_statuses = vec![Status::UpToDate, Status::OutOfDate];
-        },
-        Reason::TcbRevoked,
-    ),
-    (
-        "the quote of another process",
-        |scene| scene.said = ReportData::of(&UniqueId([1; 32]), &PeerId([2; 32]), &[9; 32]),
-        Reason::ReportData,
-    ),
-    ("an unknown image", |scene| scene.guest.mr_td = Measurement([0x12; 48]), Reason::UnknownMeasurement),
-    ("an empty list", |scene| scene.manifest.releases.clear(), Reason::UnknownMeasurement),
-    (
-        "a pinned register in which nothing was measured",
-        |scene| {
-            scene.guest.rtmr = [Measurement([0; 48]); 4];
-            scene.manifest.releases[0].rtmr1 = Some(Measurement([0x41; 48]));
-        },
-        Reason::RegisterAbsent,
-    ),
-    (
-        "another kernel",
-        |scene| scene.manifest.releases[0].rtmr1 = Some(Measurement([9; 48])),
-        Reason::RegisterDiffers,
-    ),
-    (
-        "another command line",
-        |scene| {
-            scene.manifest.releases[0].rtmr1 = Some(Measurement([0x41; 48]));
-            scene.manifest.releases[0].rtmr2 = Some(Measurement([0x41; 48]));
-        },
-        Reason::RegisterDiffers,
-    ),
-    ("a release too early", |scene| scene.manifest.releases[0].not_before = NOW.after(1), Reason::NotYet),
-    ("a release too late", |scene| scene.manifest.releases[0].not_after = Date(NOW.0 - 1), Reason::Retired),
-    (
-        "a number below the least one",
-        |scene| scene.manifest.evaluation_number_min = 21,
-        Reason::EvaluationNumber,
-    ),
-    ("out of date", |scene| scene.bulletin.levels[0].status = Status::OutOfDate, Reason::TcbStatus),
-    (
-        "an enclave out of date",
-        |scene| scene.bulletin.enclaves[0].status = Status::OutOfDate,
-        Reason::TcbStatus,
-    ),
-    ("nothing is accepted", |scene| scene.manifest.accepted_statuses.clear(), Reason::TcbStatus),
-    ("out of date for too long", |scene| out_of_date(scene, 3, 2), Reason::GraceOver),
-    (
-        "a weakness that is not accepted",
-        |scene| {
-            scene.bulletin.levels[0].advisories =
-                vec!["INTEL-SA-00001".to_owned(), "INTEL-SA-00002".to_owned()]
-        },
-        Reason::Advisory,
-    ),
-    (
-        "another machine",
-        |scene| scene.manifest.platforms = Some(vec![Platform([9; 16])]),
-        Reason::PlatformNotListed,
-    ),
-    ("no machine is listed", |scene| scene.manifest.platforms = Some(vec![]), Reason::PlatformNotListed),
-    ("a manifest without a signature", |scene| scene.file = unsigned, Reason::ManifestUnsigned),
-    (
-        "a manifest of another key",
-        |scene| scene.signer = ReleaseSecret::from_seed(&[8; 32]),
-        Reason::ManifestKey,
-    ),
-    (
-        "a manifest that was altered",
-        |scene| scene.file = |file| file.replace("\"number\": 1", "\"number\": 2"),
-        Reason::ManifestSignature,
-    ),
+    ("too many bytes", Reason::TooLong, |scene| scene.quote = |quote| quote.resize(QUOTE_BYTES_MAX + 1, 0)),
+    ("the last byte is missing", Reason::Undecodable, |scene| {
+        scene.quote = |quote| quote.truncate(quote.len() - 1)
+    }),
+    ("a byte behind the end", Reason::Undecodable, |scene| scene.quote = |quote| quote.push(1)),
+    ("no quote", Reason::Undecodable, |scene| scene.quote = Vec::clear),
+    ("the quote of an enclave", Reason::NotTdx, |scene| scene.quote = |quote| quote[0] = 3),
+    ("time before the floor", Reason::ClockTurnedBack, |scene| scene.floor = NOW.after(1)),
+    ("time before the manifest", Reason::ClockTurnedBack, |scene| scene.manifest.issued = NOW.after(1)),
+    ("time before the collateral", Reason::CollateralFromTheFuture, |scene| scene.now = Date(ISSUED.0 - 1)),
+    ("a list of revoked certificates that is not valid yet", Reason::CollateralFromTheFuture, |scene| {
+        scene.bulletin.pck_list.0 = NOW.after(1)
+    }),
+    ("the next update is due", Reason::CollateralExpired, |scene| scene.now = scene.bulletin.next_update),
+    ("a list of revoked certificates that is over", Reason::CollateralExpired, |scene| {
+        scene.bulletin.pck_list.1 = NOW
+    }),
+    ("the root's list of revoked certificates is over", Reason::CollateralExpired, |scene| {
+        scene.bulletin.root_list.1 = NOW
+    }),
+    ("a machine of another kind", Reason::NoCollateral, |scene| scene.build.fmspc = Fmspc([1; 6])),
+    ("collateral that was altered", Reason::CollateralUnsound, |scene| {
+        scene.collateral = |text| text.replace(r#"DataNumber\":20"#, r#"DataNumber\":21"#)
+    }),
+    ("the list of another issuer", Reason::CollateralUnsound, |scene| scene.collateral = root_list_twice),
+    ("another root", Reason::ForeignRoot, |scene| scene.root = Vendor::new(b"another", SINCE).root()),
+    ("a machine below another root", Reason::ForeignRoot, |scene| {
+        scene.quote = |quote| {
+            let vendor = Vendor::new(b"another", SINCE);
+            let machine = Machine::new(&vendor, "machine", Build::default());
+            *quote = machine.quote(&Guest::new(IMAGE), &Scene::new().expected);
+        };
+    }),
+    ("a machine whose certificate was revoked", Reason::CertificateRevoked, |scene| {
+        scene.bulletin.revoked = vec![scene.machine().serial()]
+    }),
+    ("a body that was altered", Reason::BadSignature, |scene| scene.quote = |quote| quote[48 + 136] ^= 1),
+    ("another enclave's report", Reason::BadSignature, |scene| {
+        scene.quote = |quote| quote[632 + 4 + 134] ^= 1
+    }),
+    ("an old quoting enclave", Reason::QuotingEnclave, |scene| scene.build.enclave = 3),
+    ("a debug guest", Reason::DebugTd, |scene| scene.guest.attributes[0] = 1),
+    ("a migratable guest", Reason::MigratableTd, |scene| scene.guest.attributes[3] |= 0x20),
+    ("a profiled guest", Reason::TdAttributes, |scene| scene.guest.attributes[0] = 0x10),
+    ("a guest without sept-ve-disable", Reason::TdAttributes, |scene| scene.guest.attributes[3] = 0),
+    ("an old TDX module", Reason::TdxModule, |scene| scene.guest.tdx[0] = 1),
+    ("a TDX module that nobody knows", Reason::TdxModule, |scene| scene.guest.tdx[1] = 9),
+    ("a platform older than every level", Reason::BelowEveryLevel, |scene| scene.build.sgx[0] = 3),
+    ("a level that was revoked", Reason::TcbRevoked, |scene| {
+        scene.bulletin.levels[0].status = Status::Revoked
+    }),
+    ("a revoked level that the manifest would accept if it could", Reason::TcbRevoked, |scene| {
+        scene.bulletin.modules[0].status = Status::Revoked;
+        scene.manifest.accepted_statuses = vec![Status::UpToDate, Status::OutOfDate];
+    }),
+    ("the quote of another process", Reason::ReportData, |scene| {
+        scene.said = ReportData::of(&UniqueId([1; 32]), &PeerId([2; 32]), &[9; 32])
+    }),
+    ("an unknown image", Reason::UnknownMeasurement, |scene| scene.guest.mr_td = Measurement([0x12; 48])),
+    ("an empty list", Reason::UnknownMeasurement, |scene| scene.manifest.releases.clear()),
+    ("a pinned register in which nothing was measured", Reason::RegisterAbsent, |scene| {
+        scene.guest.rtmr = [Measurement([0; 48]); 4];
+        scene.manifest.releases[0].rtmr1 = Some(Measurement([0x41; 48]));
+    }),
+    ("another kernel", Reason::RegisterDiffers, |scene| {
+        scene.manifest.releases[0].rtmr1 = Some(Measurement([9; 48]))
+    }),
+    ("another command line", Reason::RegisterDiffers, |scene| {
+        scene.manifest.releases[0].rtmr1 = Some(Measurement([0x41; 48]));
+        scene.manifest.releases[0].rtmr2 = Some(Measurement([0x41; 48]));
+    }),
+    ("a release too early", Reason::NotYet, |scene| scene.manifest.releases[0].not_before = NOW.after(1)),
+    ("a release too late", Reason::Retired, |scene| scene.manifest.releases[0].not_after = Date(NOW.0 - 1)),
+    ("a number below the least one", Reason::EvaluationNumber, |scene| {
+        scene.manifest.evaluation_number_min = 21
+    }),
+    ("out of date", Reason::TcbStatus, |scene| scene.bulletin.levels[0].status = Status::OutOfDate),
+    ("an enclave out of date", Reason::TcbStatus, |scene| {
+        scene.bulletin.enclaves[0].status = Status::OutOfDate
+    }),
+    ("nothing is accepted", Reason::TcbStatus, |scene| scene.manifest.accepted_statuses.clear()),
+    ("out of date for too long", Reason::GraceOver, |scene| out_of_date(scene, 3, 2)),
+    ("a weakness that is not accepted", Reason::Advisory, |scene| {
+        scene.bulletin.levels[0].advisories = vec!["INTEL-SA-00001".to_owned(), "INTEL-SA-00002".to_owned()]
+    }),
+    ("another machine", Reason::PlatformNotListed, |scene| {
+        scene.manifest.platforms = Some(vec![Platform([9; 16])])
+    }),
+    ("no machine is listed", Reason::PlatformNotListed, |scene| scene.manifest.platforms = Some(vec![])),
+    ("a manifest without a signature", Reason::ManifestUnsigned, |scene| scene.file = unsigned),
+    ("a manifest of another key", Reason::ManifestKey, |scene| {
+        scene.signer = ReleaseSecret::from_seed(&[8; 32])
+    }),
+    ("a manifest that was altered", Reason::ManifestSignature, |scene| {
+        scene.file = |file| file.replace("\"number\": 1", "\"number\": 2")
+    }),
 ];
 
 /// The platform went out of date some days ago, and the manifest gives it some.
@@ -193,7 +142,7 @@ fn unsigned(file: String) -> String {
 
 #[test]
 fn each_thing_that_is_wrong_is_refused_by_its_own_reason() {
-    for (what, spoil, reason) in WRONG {
+    for (what, reason, spoil) in WRONG {
         for form in [Form::V4, Form::V5, Form::V5Td15] {
             // The two places that are altered by their number are those of version 4.
             if form != Form::V4 && *reason == Reason::BadSignature {
@@ -207,7 +156,7 @@ fn each_thing_that_is_wrong_is_refused_by_its_own_reason() {
             assert!(!refused.have().is_empty() && !refused.need().is_empty(), "{what}: {refused}");
         }
     }
-    let shown: BTreeSet<_> = WRONG.iter().map(|(_, _, reason)| *reason).collect();
+    let shown: BTreeSet<_> = WRONG.iter().map(|(_, reason, _)| *reason).collect();
     let all: BTreeSet<_> = Reason::ALL.iter().copied().collect();
     // By this name goes what the library says in words that nobody has met yet.
     assert_eq!(all.difference(&shown).collect::<Vec<_>>(), [&Reason::NotVerified]);
@@ -277,11 +226,9 @@ fn collateral_is_taken_for_the_kind_of_platform() {
     let scene = Scene::new();
     let mut other = Scene::new();
     other.bulletin.fmspc = Fmspc([1; 6]);
-    let verifier = Verifier::new(scene.root.clone());
     let both = [other.collateral(), scene.collateral()];
-    let policy = scene.policy().unwrap();
-    assert!(verifier.judge(&scene.bytes(), &both, &policy, &scene.expected, NOW).is_ok());
-    let refused = verifier.judge(&scene.bytes(), &both[..1], &policy, &scene.expected, NOW).unwrap_err();
+    assert!(scene.verify(&scene.bytes(), &both).is_ok());
+    let refused = scene.verify(&scene.bytes(), &both[..1]).unwrap_err();
     assert_eq!(
         refused.to_string(),
         "no-collateral-for-platform: have collateral for [010101010101]; need for FMSPC 50806f000000; remedy: fetch \
@@ -292,21 +239,11 @@ fn collateral_is_taken_for_the_kind_of_platform() {
 #[test]
 fn a_refusal_says_by_how_much_and_in_which_component() {
     let mut scene = Scene::new();
-    let newer = Level {
-        sgx: {
-            let mut sgx = scene.build.sgx;
-            sgx[1] = 6;
-            sgx
-        },
-        pce: 13,
-        ..Level::default_at(ISSUED)
-    };
+    let mut newer = Level { sgx: scene.build.sgx, pce: 13, ..Level::default_at(ISSUED) };
+    newer.sgx[1] = 6;
     scene.bulletin.levels[0].status = Status::OutOfDate;
     scene.bulletin.levels.insert(0, newer);
-    scene
-        .bulletin
-        .enclaves
-        .insert(0, zipnet_tdx_mock::vendor::Version { svn: 8, ..scene.bulletin.enclaves[0].clone() });
+    scene.bulletin.enclaves.insert(0, Version { svn: 8, ..scene.bulletin.enclaves[0].clone() });
     let refused = scene.judge().unwrap_err();
     assert_eq!(refused.reason(), Reason::TcbStatus);
     for part in [

@@ -30,10 +30,13 @@ fn recovery() -> Timeline {
 
 /// What becomes of the machine on a day, with collateral of an earlier one.
 fn verdict(timeline: &Timeline, update: Update, fetched: Date, now: Date) -> Result<(), Reason> {
-    let mut scene = Scene::new();
-    scene.bulletin = timeline.fetch(fetched, update);
-    scene.now = now;
+    let scene = Scene { bulletin: timeline.fetch(fetched, update), now, ..Scene::new() };
     scene.judge().map(drop).map_err(|refused| refused.reason())
+}
+
+/// The standard collateral that would be fetched on this day.
+fn collateral(timeline: &Timeline, fetched: Date) -> Collateral {
+    Scene { bulletin: timeline.fetch(fetched, Update::Standard), ..Scene::new() }.collateral()
 }
 
 #[test]
@@ -50,9 +53,8 @@ fn the_early_collateral_tells_what_the_standard_one_will_refuse() {
         assert_eq!(verdict(&timeline, Update::Early, now, now), early, "day {number}");
     }
     // Collateral from before the day hides it, but not from a manifest that asks for the number.
-    let mut scene = Scene::new();
-    scene.bulletin = timeline.fetch(day(299), Update::Standard);
-    scene.now = day(301);
+    let mut scene =
+        Scene { bulletin: timeline.fetch(day(299), Update::Standard), now: day(301), ..Scene::new() };
     assert!(scene.judge().is_ok());
     scene.manifest.evaluation_number_min = 21;
     assert_eq!(scene.judge().unwrap_err().reason(), Reason::EvaluationNumber);
@@ -61,18 +63,14 @@ fn the_early_collateral_tells_what_the_standard_one_will_refuse() {
 #[test]
 fn who_stops_fetching_is_warned_a_week_before_the_first_refusal() {
     let timeline = Timeline::quiet(FMSPC, SINCE);
-    let collateral = |day| {
-        let scene = Scene::new();
-        Collateral::from_json(&scene.vendor.collateral(&timeline.fetch(day, Update::Standard))).unwrap()
-    };
-    let last = collateral(day(10));
+    let last = collateral(&timeline, day(10));
     let first = |condition: &dyn Fn(Date) -> bool| (10..100).find(|number| condition(day(*number))).unwrap();
     let warned = first(&|now| last.standing(now) != Standing::Ok);
     let refused = first(&|now| verdict(&timeline, Update::Standard, day(10), now).is_err());
     assert_eq!((warned, refused), (26, 40));
     assert!(warned + 7 <= refused);
     // Who fetches every day is never warned.
-    assert!((10..300).all(|number| collateral(day(number)).standing(day(number)) == Standing::Ok));
+    assert!((10..300).all(|number| collateral(&timeline, day(number)).standing(day(number)) == Standing::Ok));
 }
 
 #[test]
@@ -90,11 +88,7 @@ fn a_list_that_comes_late_refuses_nobody_before_the_old_one_is_over() {
         let now = day(number);
         assert_eq!(verdict(&timeline, Update::Standard, now, now), expected, "day {number}");
     }
-    let scene = Scene::new();
-    let on = |number| {
-        let bulletin = timeline.fetch(day(number), Update::Standard);
-        Collateral::from_json(&scene.vendor.collateral(&bulletin)).unwrap().standing(day(number))
-    };
+    let on = |number| collateral(&timeline, day(number)).standing(day(number));
     assert_eq!(
         (on(15), on(16), on(29), on(30), on(37)),
         (Standing::Ok, Standing::Soon, Standing::Soon, Standing::Expired, Standing::Ok)
