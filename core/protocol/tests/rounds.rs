@@ -13,8 +13,7 @@ use zipnet_core::checks::Strict;
 use zipnet_core::client::{self, Client};
 use zipnet_core::committee;
 use zipnet_core::committee::Transition;
-use zipnet_core::id::{Digest, Epoch, GroupId, LogId, PeerId, Role, UniqueId};
-use zipnet_core::key::NodeSecret;
+use zipnet_core::id::{Digest, Epoch, GroupId, PeerId, Role, UniqueId};
 use zipnet_core::keyring::Keyring;
 use zipnet_core::machine::{Effect, Input, Outbox, Outcome, Report, RequestId};
 use zipnet_core::message::{Command, Floors, Message, Record};
@@ -25,12 +24,12 @@ use zipnet_core::slot::{SlotContent, read_slots};
 use zipnet_core::time::Time;
 use zipnet_core::wire;
 
+use crate::primitives::sample::{LOG, secret};
 use crate::roles::cast::Cast;
 
 /// Supplies the settings that these tests do not vary.
 static DEFAULTS: LazyLock<Cast> = LazyLock::new(Cast::new);
 
-const LOG: LogId = LogId([0x10; 32]);
 const INSTANCE: UniqueId = UniqueId([0x40; 32]);
 const GROUP: GroupId = GroupId([0x30; 32]);
 const SERVERS: usize = 3;
@@ -126,20 +125,14 @@ fn role(node: usize) -> Role {
 }
 
 /// A node at the start of a process; `start` tells its processes apart.
-fn node(place: usize, start: u8, everybody: &[PeerId]) -> Node {
+fn node(place: usize, start: u8) -> Node {
     let floors = Floors { participants: 2, servers: None };
     let (group, floors) = if place < SERVERS { (Some(GROUP), Some(floors)) } else { (None, None) };
     let mut seed = [start; 32];
     seed[0] = u8::try_from(place).unwrap();
-    let keyring = Keyring::new(
-        &NodeSecret::from_bytes(UniqueId::from_text(&name(place)).0),
-        role(place),
-        INSTANCE,
-        group,
-        floors,
-        seed,
-    );
-    let me = everybody[place];
+    let secret = secret(&format!("node {place} of the rounds"));
+    let keyring = Keyring::new(&secret, role(place), INSTANCE, group, floors, seed);
+    let me = keyring.peer();
     let machine = match role(place) {
         Role::Server => {
             let config = server::Config {
@@ -180,21 +173,11 @@ fn node(place: usize, start: u8, everybody: &[PeerId]) -> Node {
     Node { machine, keyring, applied: 0, stopped: false }
 }
 
-fn name(place: usize) -> String {
-    format!("node {place} of the rounds")
-}
-
 impl World {
     fn new(seed: u64) -> Self {
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&seed.to_le_bytes());
-        let blank = |place: usize| {
-            let floors = (place < SERVERS).then_some(Floors { participants: 2, servers: None });
-            let secret = NodeSecret::from_bytes(UniqueId::from_text(&name(place)).0);
-            Keyring::new(&secret, role(place), INSTANCE, None, floors, [0; 32]).peer()
-        };
-        let everybody: Vec<_> = (0..NODES).map(blank).collect();
-        let nodes = (0..NODES).map(|place| node(place, 1, &everybody)).collect();
+        let nodes = (0..NODES).map(|place| node(place, 1)).collect();
         let mut world = Self {
             nodes,
             now: Time::default(),
@@ -492,14 +475,13 @@ impl World {
             }
             Event::Start(place) => {
                 self.starts += 1;
-                let everybody: Vec<_> = (0..NODES).map(|place| self.peer(place)).collect();
-                self.nodes[place] = node(place, self.starts, &everybody);
+                self.nodes[place] = node(place, self.starts);
                 self.boot(place);
             }
         }
     }
 
-    /// Every message in the records, in no order.
+    /// Every message in the records, sorted.
     fn written(&self) -> Vec<Vec<u8>> {
         let mut written = Vec::new();
         for record in &self.records {
@@ -509,6 +491,7 @@ impl World {
                 }
             }
         }
+        written.sort();
         written
     }
 
@@ -537,9 +520,7 @@ fn on_a_perfect_network_every_message_lands_once() {
     let mut world = World::new(1);
     let texts = world.publish_all(3);
     assert!(world.run(5 * MINUTE, |world| world.texts.is_empty()), "{:?}", world.texts);
-    let mut written = world.written();
-    written.sort();
-    assert_eq!(written, texts.into_iter().collect::<Vec<_>>(), "exactly what was published, each once");
+    assert_eq!(world.written(), Vec::from_iter(texts), "exactly what was published, each once");
     assert_eq!(world.abandoned, 0);
     world.check_agreement();
 }
@@ -589,9 +570,7 @@ fn what_went_into_an_abandoned_round_lands_in_the_next_once_all_servers_disclaim
     assert!(world.run(2 * MINUTE, |world| world.texts.is_empty()));
     assert_eq!(world.disclaimed.len(), SERVERS);
     assert_eq!(world.unknown, 0, "no publisher had to decide");
-    let mut written = world.written();
-    written.sort();
-    assert_eq!(written, texts.into_iter().collect::<Vec<_>>(), "each landed once");
+    assert_eq!(world.written(), Vec::from_iter(texts), "each landed once");
     world.check_agreement();
 }
 

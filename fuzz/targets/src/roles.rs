@@ -185,8 +185,8 @@ impl Play {
     fn reconcile_command(&self, command: &mut Command) {
         let Machine::Server(server) = &self.node.machine else { return };
         let committee = server.committee();
-        if let (Some(open), Some(round)) = (committee.open(), committee.open().map(|open| open.header.round))
-        {
+        if let Some(open) = committee.open() {
+            let round = open.header.round;
             match command {
                 Command::SignHeader(signed) => (signed.round, signed.header) = (round, open.digest),
                 Command::SubmitAggregate(aggregate) => {

@@ -15,7 +15,7 @@ use zipnet_core::time::Time;
 use zipnet_core::wire;
 
 use super::runner;
-use super::words::{common_input, effects, index, list, number, waits};
+use super::words::{common_input, effects, index, list, names, number, waits};
 use crate::roles::cast::{Cast, LOG, Play, done};
 
 pub(crate) struct Stage {
@@ -194,13 +194,14 @@ impl Stage {
 
     fn words(&self, effect: &Effect) -> Vec<String> {
         let cast = &self.play.cast;
+        let common = || effects(cast, std::slice::from_ref(effect));
         let name = |peer: &PeerId| cast.name(peer);
         let line = match effect {
             Effect::Propose(Command::OpenRound(header)) => {
                 format!("propose open-round {} with {}", header.round, roster(cast, header))
             }
             Effect::Propose(command) => format!("propose {}", kind(command)),
-            Effect::Work(Job::MakeBundle { .. }) => return effects(cast, std::slice::from_ref(effect)),
+            Effect::Work(Job::MakeBundle { .. }) => return common(),
             Effect::Work(Job::MakePartial { header, clients, .. }) => {
                 format!("work: partial of {} for {} clients", header.round, clients.len())
             }
@@ -212,7 +213,7 @@ impl Stage {
                 Report::HeaderDeclined { round, reason, .. } => format!("report: {round} declined: {reason}"),
                 Report::PartialMade { round, .. } => format!("report: partial of {round} made"),
                 Report::Refused { kind, reason, from: None } => format!("report: refused {kind}: {reason}"),
-                _ => return effects(cast, std::slice::from_ref(effect)),
+                _ => return common(),
             },
             Effect::Send { to, bytes } => match wire::decode(bytes).unwrap() {
                 Message::Live(live) => format!("to {}: {} is live", name(to), live.header.round),
@@ -231,21 +232,17 @@ impl Stage {
                 Message::BundleRefused { reason, last: Some(bundle) } => {
                     format!("to {}: bundle of {} refused: {reason}", name(to), name(&bundle.peer))
                 }
-                _ => return effects(cast, std::slice::from_ref(effect)),
+                _ => return common(),
             },
             // As it would be told, and that it is history.
             Effect::Past(report) => {
                 let told = self.words(&Effect::Report(report.clone()));
                 return told.iter().map(|line| line.replacen("report: ", "past: ", 1)).collect();
             }
-            Effect::HandOver | Effect::Stopped => return effects(cast, std::slice::from_ref(effect)),
+            Effect::HandOver | Effect::Stopped => return common(),
         };
         vec![line]
     }
-}
-
-fn names<'a>(cast: &Cast, peers: impl IntoIterator<Item = &'a PeerId>) -> String {
-    peers.into_iter().map(|peer| cast.name(peer)).collect::<Vec<_>>().join(", ")
 }
 
 fn roster(cast: &Cast, header: &Header) -> String {

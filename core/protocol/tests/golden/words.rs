@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zipnet_core::id::Round;
+use zipnet_core::id::{PeerId, Round};
 use zipnet_core::machine::{Deadline, Effect, Input, Job, Report};
 use zipnet_core::message::{Command, Message, Record, Turnout};
 use zipnet_core::time::Time;
@@ -54,6 +54,11 @@ pub(crate) fn common_input(cast: &Cast, words: &[&str]) -> Input {
         ["unlinked", name] => Input::Unlinked { peer: cast.peer(name) },
         _ => panic!("`{}` means nothing", words.join(" ")),
     }
+}
+
+/// The names of these peers, separated by commas.
+pub(crate) fn names<'a>(cast: &Cast, peers: impl IntoIterator<Item = &'a PeerId>) -> String {
+    peers.into_iter().map(|peer| cast.name(peer)).collect::<Vec<_>>().join(", ")
 }
 
 pub(crate) fn waits(deadline: Deadline) -> String {
@@ -124,10 +129,7 @@ fn report(cast: &Cast, report: &Report) -> String {
             let what = if request.is_some() { "message" } else { "cover" };
             format!("sealed {what} for {round} under {} servers", servers.len())
         }
-        Report::ServersBelieved { servers } => {
-            let names: Vec<_> = servers.iter().map(|server| cast.name(server)).collect();
-            format!("believes {}", names.join(", "))
-        }
+        Report::ServersBelieved { servers } => format!("believes {}", names(cast, servers)),
         Report::HeaderUntrusted { round, reason } => format!("{round} untrusted: {reason}"),
         Report::Published { request, outcome, round } => {
             format!("request {} {outcome:?} in {round}", request.0)
@@ -143,16 +145,13 @@ fn report(cast: &Cast, report: &Report) -> String {
             format!("records from {from} on are missing, the oldest that can be had is {oldest}")
         }
         Report::RecordContradicted { round, servers, evidence, .. } => {
-            let names: Vec<_> = servers.iter().map(|server| cast.name(server)).collect();
-            let both: Vec<_> = evidence
-                .iter()
-                .map(|pair| {
-                    pair.verify().expect("it convicts");
-                    cast.name(&pair.server())
-                })
-                .collect();
-            let both = if both.is_empty() { "nobody".to_owned() } else { both.join(", ") };
-            format!("two records of {round}, the other one signed by {}, both by {both}", names.join(", "))
+            evidence.iter().for_each(|pair| pair.verify().expect("it convicts"));
+            let both: Vec<_> = evidence.iter().map(|pair| pair.server()).collect();
+            let both = if both.is_empty() { "nobody".to_owned() } else { names(cast, &both) };
+            format!(
+                "two records of {round}, the other one signed by {}, both by {both}",
+                names(cast, servers)
+            )
         }
         other => format!("{other:?}"),
     }
@@ -186,8 +185,7 @@ fn message(cast: &Cast, message: &Message) -> String {
         Message::Declined { round, reason, .. } => format!("{round} declined: {reason}"),
         Message::Turnout(turnout) => format!("turnout of {}", counted(turnout)),
         Message::Retired { announcements } => {
-            let names: Vec<_> = announcements.iter().map(|word| cast.name(&word.server)).collect();
-            format!("retired: {}", names.join(", "))
+            format!("retired: {}", names(cast, announcements.iter().map(|word| &word.server)))
         }
         Message::Disclaimed { disclaimers } => {
             let words: Vec<_> = disclaimers

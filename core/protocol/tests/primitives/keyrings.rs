@@ -6,10 +6,10 @@ use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
 use zipnet_core::fold::{Fold, xor_into};
 use zipnet_core::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
-use zipnet_core::key::{NodeSecret, PublicKey, RoundSecret};
+use zipnet_core::key::{PublicKey, RoundSecret};
 use zipnet_core::keyring::{Begun, Keyring, Share};
 use zipnet_core::machine::{Done, Job};
-use zipnet_core::message::{Bundle, Envelope, Floors, Header, RosterServer, Standing};
+use zipnet_core::message::{Bundle, Envelope, Floors, Header, Partial, RosterServer, Standing};
 use zipnet_core::pad::End;
 use zipnet_core::params::RoundParams;
 use zipnet_core::partial::finalise;
@@ -23,15 +23,13 @@ use super::signatures::{is_signed, is_signed_by};
 const GROUP: GroupId = GroupId([0x30; 32]);
 
 fn keyring(name: &str, role: Role) -> Keyring {
-    let server = role == Role::Server;
-    Keyring::new(
-        &NodeSecret::from_bytes(UniqueId::from_text(name).0),
-        role,
-        UniqueId::from_text("an instance"),
-        server.then_some(GROUP),
-        server.then_some(Floors { participants: 1, servers: None }),
-        *blake3::hash(name.as_bytes()).as_bytes(),
-    )
+    keyring_with(name, role, *blake3::hash(name.as_bytes()).as_bytes())
+}
+
+fn keyring_with(name: &str, role: Role, entropy: [u8; 32]) -> Keyring {
+    let group = (role == Role::Server).then_some(GROUP);
+    let floors = (role == Role::Server).then_some(Floors { participants: 1, servers: None });
+    Keyring::new(&sample::secret(name), role, UniqueId::from_text("an instance"), group, floors, entropy)
 }
 
 fn announce(keyring: &mut Keyring, epoch: u64, fresh_key: bool) -> Bundle {
@@ -99,9 +97,21 @@ fn promised(keyring: &mut Keyring, key_epoch: u64, header: &Header) {
 }
 
 fn partial(keyring: &mut Keyring, key_epoch: u64, header: &Arc<Header>, clients: &Arc<[End]>) -> Done {
-    let (key_epoch, header, clients) = (Epoch(key_epoch), Arc::clone(header), Arc::clone(clients));
-    let aggregate = Digest([1; 32]);
-    keyring.perform(&Job::MakePartial { key_epoch, header, aggregate, clients }, || [0x5a; 32])
+    keyring.perform(&partial_job(key_epoch, header, clients), || [0x5a; 32])
+}
+
+fn partial_job(key_epoch: u64, header: &Arc<Header>, clients: &Arc<[End]>) -> Job {
+    let (key_epoch, aggregate) = (Epoch(key_epoch), Digest([1; 32]));
+    Job::MakePartial { key_epoch, header: Arc::clone(header), aggregate, clients: Arc::clone(clients) }
+}
+
+/// Signs `header` with the key of epoch 1, and makes the partial for it.
+fn signed_partial(server: &mut Keyring, header: &Arc<Header>, clients: &Arc<[End]>) -> Partial {
+    promised(server, 1, header);
+    match partial(server, 1, header, clients) {
+        Done::PartialMade(partial) => Partial::clone(&partial),
+        other => panic!("a partial was asked for: {other:?}"),
+    }
 }
 
 fn disclaim(keyring: &mut Keyring, key_epoch: u64, header: &Header) -> Done {
@@ -111,10 +121,7 @@ fn disclaim(keyring: &mut Keyring, key_epoch: u64, header: &Header) -> Done {
 
 /// A later header of the same roster and clients.
 fn later(header: &Header, rounds: u64) -> Arc<Header> {
-    let mut later = header.clone();
-    later.round = Round(header.round.0 + rounds);
-    later.nonce = [0x21; 32];
-    Arc::new(later)
+    Arc::new(Header { round: Round(header.round.0 + rounds), nonce: [0x21; 32], ..header.clone() })
 }
 
 #[test]
@@ -131,20 +138,13 @@ fn a_round_of_keyrings_carries_a_message() {
         written = written.or((number == 2).then_some(slot));
     }
     let clients = ends(&registry);
-    let partials: Vec<_> = servers
-        .iter_mut()
-        .map(|server| {
-            promised(server, 1, &header);
-            match partial(server, 1, &header, &clients) {
-                Done::PartialMade(partial) => {
-                    assert!(is_signed(&*partial));
-                    assert_eq!((partial.server, partial.aggregate), (server.peer(), Digest([1; 32])));
-                    partial.body
-                }
-                other => panic!("a partial was asked for: {other:?}"),
-            }
-        })
-        .collect();
+    let mut partials = Vec::new();
+    for server in &mut servers {
+        let partial = signed_partial(server, &header, &clients);
+        assert!(is_signed(&partial));
+        assert_eq!((partial.server, partial.aggregate), (server.peer(), Digest([1; 32])));
+        partials.push(partial.body);
+    }
     let broadcast = finalise(fold.as_bytes(), partials.iter().map(Vec::as_slice));
     let messages: Vec<_> = (0u32..)
         .zip(read_slots(&header.params, &header.digest(), &broadcast))
@@ -190,11 +190,9 @@ fn a_round_key_keeps_its_promises() {
     assert_eq!(disclaim(server, 1, &header), withheld(&header), "nor is there anything to disclaim");
 
     promised(server, 1, &header);
-    let mut other = Header::clone(&header);
-    other.nonce = [0x22; 32];
+    let other = changed(&*header, |it| it.nonce = [0x22; 32]);
     assert_eq!(promise(server, 1, &other), withheld(&other), "another header of the same round");
-    let mut elsewhere = Header::clone(&later(&header, 1));
-    elsewhere.log = LogId([0x11; 32]);
+    let elsewhere = changed(&*later(&header, 1), |it| it.log = LogId([0x11; 32]));
     assert_eq!(promise(server, 1, &elsewhere), withheld(&elsewhere), "another log");
     let earlier = Header { round: Round(header.round.0 - 1), ..Header::clone(&header) };
     assert_eq!(promise(server, 1, &earlier), withheld(&earlier), "an earlier round");
@@ -253,11 +251,7 @@ fn pads_of_equal_round_keys_do_not_cancel() {
         [End { peer: clients[0].peer(), round_key: clients[0].round_key().expect("drawn") }].into();
     let mut opened = envelope.body;
     // Without the two whose keys are equal: their pads are still on.
-    promised(&mut servers[2], 1, &copied);
-    let Done::PartialMade(last) = partial(&mut servers[2], 1, &copied, &all) else {
-        panic!("it is promised")
-    };
-    xor_into(&mut opened, &last.body);
+    xor_into(&mut opened, &signed_partial(&mut servers[2], &copied, &all).body);
     let slots: Vec<_> = read_slots(&header.params, &copied.digest(), &opened).collect();
     assert!(slots.iter().all(|slot| *slot == SlotContent::Garbled), "{slots:?}");
 }
@@ -271,10 +265,7 @@ fn a_copied_client_key_takes_nobody_s_pad_out_of_a_partial() {
     let (envelope, _) = sealed(&mut clients[2], &header, Some(vec![0x42; 24]));
     let mut opened = envelope.body;
     for server in &mut servers {
-        promised(server, 1, &header);
-        let all: Arc<[End]> = ends[..3].into();
-        let Done::PartialMade(made) = partial(server, 1, &header, &all) else { panic!("it is promised") };
-        xor_into(&mut opened, &made.body);
+        xor_into(&mut opened, &signed_partial(server, &header, &ends[..3].into()).body);
     }
     let slots: Vec<_> = read_slots(&header.params, &header.digest(), &opened).collect();
     assert!(slots.iter().all(|slot| *slot == SlotContent::Garbled), "two pads are on: {slots:?}");
@@ -334,14 +325,7 @@ fn every_round_key_is_new_and_none_follows_from_the_node_secret() {
     distinct.sort();
     distinct.dedup();
     assert_eq!(distinct.len(), keys.len());
-    let mut restarted = Keyring::new(
-        &NodeSecret::from_bytes(UniqueId::from_text("a node").0),
-        Role::Client,
-        UniqueId::from_text("an instance"),
-        None,
-        None,
-        [0x99; 32],
-    );
+    let mut restarted = keyring_with("a node", Role::Client, [0x99; 32]);
     assert_eq!(restarted.peer(), one.peer());
     assert!(!keys.contains(&announce(&mut restarted, 1, true).round_key));
 }
@@ -418,16 +402,11 @@ fn crowd(number: usize) -> (Keyring, Arc<Header>, Arc<[End]>) {
     (server, header, clients.into())
 }
 
-fn making(header: &Arc<Header>, clients: &Arc<[End]>) -> Job {
-    let (key_epoch, aggregate) = (Epoch(1), Digest([1; 32]));
-    Job::MakePartial { key_epoch, header: Arc::clone(header), aggregate, clients: Arc::clone(clients) }
-}
-
 #[test]
 fn a_partial_is_the_same_in_any_number_of_shares() {
     for number in [0, 1, 256, 257, 700] {
         let (mut alone, header, clients) = crowd(number);
-        let job = making(&header, &clients);
+        let job = partial_job(1, &header, &clients);
         let whole = alone.perform(&job, || unreachable!("no key is drawn"));
         assert!(matches!(whole, Done::PartialMade(_)), "{whole:?}");
         for threads in [1, 2, 3, 64] {
@@ -455,10 +434,10 @@ fn keys_that_were_agreed_on_ahead_are_not_agreed_on_in_a_round() {
     let agree = |clients: &[End]| Job::Agree { key_epoch: Epoch(1), clients: clients.into() };
     assert_eq!(missing(&mut server, &agree(&clients[..200])), 200);
     assert_eq!(missing(&mut server, &agree(&clients[100..250])), 50, "the others are known");
-    assert_eq!(missing(&mut server, &making(&header, &clients)), 50, "so are these");
+    assert_eq!(missing(&mut server, &partial_job(1, &header, &clients)), 50, "so are these");
     let next = later(&header, 1);
     promised(&mut server, 1, &next);
-    assert_eq!(missing(&mut server, &making(&next, &clients)), 0);
+    assert_eq!(missing(&mut server, &partial_job(1, &next, &clients)), 0);
     let mut turned = clients.to_vec();
     turned.reverse();
     assert_eq!(missing(&mut server, &agree(&turned)), 0, "in whatever order");
@@ -478,7 +457,7 @@ fn nothing_comes_of_work_whose_key_was_forgotten_or_promised_elsewhere_meanwhile
     ];
     for (place, (meanwhile, stands)) in cases.into_iter().enumerate() {
         let (mut server, header, clients) = crowd(3);
-        let job = making(&header, &clients);
+        let job = partial_job(1, &header, &clients);
         let shares = begun(&mut server, &job, 1);
         // The keyring is free while they are worked on.
         meanwhile(&mut server, &header);

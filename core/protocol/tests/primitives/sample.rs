@@ -26,8 +26,17 @@ pub(crate) fn changed<T: Clone>(value: &T, change: impl FnOnce(&mut T)) -> T {
     copy
 }
 
+/// Each bit's index, and a copy of `bytes` with that bit flipped.
+pub(crate) fn bit_flips(bytes: &[u8]) -> impl Iterator<Item = (usize, Vec<u8>)> {
+    (0..bytes.len() * 8).map(|bit| (bit, changed(&bytes.to_vec(), |copy| copy[bit / 8] ^= 1 << (bit % 8))))
+}
+
+pub(crate) fn secret(name: &str) -> NodeSecret {
+    NodeSecret::from_bytes(UniqueId::from_text(name).0)
+}
+
 pub(crate) fn identity(name: &str) -> Identity {
-    Identity::from_secret(&NodeSecret::from_bytes(UniqueId::from_text(name).0))
+    Identity::from_secret(&secret(name))
 }
 
 /// Identities in PeerId order.

@@ -67,9 +67,7 @@ fn no_bit_of_a_signed_command_can_be_changed() {
         let bytes = encode_command(&command);
         // The first two bytes say what it is: departing and leaving differ in the kind and in the standing, and the
         // committee compares those.
-        for bit in 16..bytes.len() * 8 {
-            let mut flipped = bytes.to_vec();
-            flipped[bit / 8] ^= 1 << (bit % 8);
+        for (bit, flipped) in sample::bit_flips(&bytes).skip(16) {
             if let Ok(other) = decode_command(&flipped) {
                 assert_eq!(verifies(&other), Some(false), "bit {bit} of {command:?}");
             }
@@ -83,9 +81,7 @@ fn no_bit_of_a_disclaimer_can_be_changed() {
     assert!(is_signed(&good));
     let bytes = encode(&Message::Disclaimed { disclaimers: vec![good] });
     // Behind version, kind and the number of disclaimers.
-    for bit in 24..bytes.len() * 8 {
-        let mut flipped = bytes.to_vec();
-        flipped[bit / 8] ^= 1 << (bit % 8);
+    for (bit, flipped) in sample::bit_flips(&bytes).skip(24) {
         if let Ok(Message::Disclaimed { disclaimers }) = decode(&flipped) {
             assert!(disclaimers.iter().all(|disclaimer| !is_signed(disclaimer)), "bit {bit}");
         }
@@ -130,16 +126,11 @@ fn a_bundle_without_a_use_is_refused_although_it_is_signed() {
         bundle.signature = peer.sign(&bundle.digest());
         bundle
     };
-    let mut weak = good.clone();
-    weak.round_key = PublicKey([0; 32]);
-    assert!(!is_signed(&resign(weak)));
-    let mut floored = good;
-    floored.floors = Some(Floors { participants: 1, servers: None });
-    assert!(!is_signed(&resign(floored)));
-    let mut floorless = bundle(&peer, Role::Server, 1);
-    assert!(is_signed(&floorless));
-    floorless.floors = None;
-    assert!(!is_signed(&resign(floorless)));
+    assert!(!is_signed(&resign(Bundle { round_key: PublicKey([0; 32]), ..good })));
+    assert!(!is_signed(&resign(Bundle { floors: Some(Floors { participants: 1, servers: None }), ..good })));
+    let server = bundle(&peer, Role::Server, 1);
+    assert!(is_signed(&server));
+    assert!(!is_signed(&resign(Bundle { floors: None, ..server })));
 }
 
 #[test]

@@ -94,10 +94,7 @@ fn trailing_bytes_are_refused() {
 #[test]
 fn a_flipped_bit_is_refused_or_is_another_message() {
     for message in sample::messages() {
-        let bytes = encode(&message);
-        for bit in 0..bytes.len() * 8 {
-            let mut flipped = bytes.to_vec();
-            flipped[bit / 8] ^= 1 << (bit % 8);
+        for (bit, flipped) in sample::bit_flips(&encode(&message)) {
             if let Ok(other) = decode(&flipped) {
                 assert_ne!(other, message, "bit {bit}");
                 assert_eq!(decode(&encode(&other)), Ok(other), "bit {bit}");
@@ -105,10 +102,7 @@ fn a_flipped_bit_is_refused_or_is_another_message() {
         }
     }
     for command in sample::commands() {
-        let bytes = encode_command(&command);
-        for bit in 0..bytes.len() * 8 {
-            let mut flipped = bytes.to_vec();
-            flipped[bit / 8] ^= 1 << (bit % 8);
+        for (bit, flipped) in sample::bit_flips(&encode_command(&command)) {
             if let Ok(other) = decode_command(&flipped) {
                 assert_ne!(other, command, "bit {bit}");
             }

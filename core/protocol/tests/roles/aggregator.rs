@@ -12,7 +12,7 @@ use zipnet_core::message::{
 use zipnet_core::refused::Refused;
 use zipnet_core::signed::Signed as _;
 
-use super::cast::{Cast, LOG, Machine, Plan, Play, RESEND, Without, sent};
+use super::cast::{Cast, LOG, Machine, Plan, Play, RESEND, Without, receivers, sent};
 use crate::primitives::sample::changed;
 
 fn refusals(effects: &[Effect]) -> Vec<(&'static str, Refused)> {
@@ -38,7 +38,7 @@ fn with_servers<C: Checks>(
     change(&cast, &mut config);
     let mut play = Play::new(cast, Aggregator::new(config, checks));
     for index in 0..servers {
-        play.feed(Input::Linked { peer: play.cast.server(index), role: Role::Server });
+        link_server(&mut play, index);
     }
     play
 }
@@ -80,6 +80,35 @@ fn live<C: Checks>(play: &mut Play<Aggregator<C>>, plan: &Plan) -> LiveHeader {
     live
 }
 
+/// Like [`registered`], with round 1 live.
+fn in_first_round<C: Checks>(checks: C) -> (Play<Aggregator<C>>, LiveHeader) {
+    let mut play = registered(checks);
+    let live = live(&mut play, &Plan::round(1));
+    (play, live)
+}
+
+/// Delivers the live header of `plan` from a peer, and returns the refusals.
+fn offer<C: Checks>(
+    play: &mut Play<Aggregator<C>>,
+    from: PeerId,
+    plan: &Plan,
+) -> Vec<(&'static str, Refused)> {
+    let live = play.cast.live(plan);
+    refusals(&play.hear(from, &Message::Live(live)))
+}
+
+/// A round far in the future, with this roster.
+fn far_round(roster: &[usize]) -> Plan {
+    Plan { roster: roster.to_vec(), ..Plan::round(1_000_000_000) }
+}
+
+/// Links the server with this index.
+fn link_server<C: Checks>(play: &mut Play<Aggregator<C>>, index: usize) -> PeerId {
+    let peer = play.cast.server(index);
+    play.feed(Input::Linked { peer, role: Role::Server });
+    peer
+}
+
 /// What a client sends.
 fn send<C: Checks>(play: &mut Play<Aggregator<C>>, client: usize, envelope: &Envelope) -> Vec<Effect> {
     let from = play.cast.client(client);
@@ -113,8 +142,7 @@ fn envelope_that_does_not_fit_is_refused_with_its_reason() {
         ("a byte too few", |e| e.body.truncate(191), Refused::WrongLength),
         ("a byte too many", |e| e.body.push(0), Refused::WrongLength),
     ];
-    let mut play = registered(Strict);
-    let live = live(&mut play, &Plan::round(1));
+    let (mut play, live) = in_first_round(Strict);
     for (what, change, reason) in table {
         let mut envelope = play.cast.envelope(0, &live);
         change(&mut envelope);
@@ -144,8 +172,7 @@ fn envelopes_in_any_order_and_number_give_one_aggregate() {
     let orders: [&[usize]; 4] = [&[0, 1, 2], &[2, 0, 1], &[1, 1, 0, 0, 2], &[2, 2, 2, 1, 0, 1]];
     let mut results = Vec::new();
     for order in orders {
-        let mut play = registered(Strict);
-        let live = live(&mut play, &Plan::round(1));
+        let (mut play, live) = in_first_round(Strict);
         let mut effects = Vec::new();
         for client in order {
             let envelope = play.cast.envelope(*client, &live);
@@ -168,8 +195,7 @@ fn a_second_envelope_is_the_same_or_it_is_refused_and_the_first_stays() {
     let mut first = None;
     for (place, change) in other.into_iter().enumerate() {
         for repeats in 0..3 {
-            let mut play = registered(Strict);
-            let live = live(&mut play, &Plan::round(1));
+            let (mut play, live) = in_first_round(Strict);
             let envelope = play.cast.envelope(0, &live);
             for _ in 0..=repeats {
                 assert_eq!(refusals(&send(&mut play, 0, &envelope)), []);
@@ -201,11 +227,9 @@ fn aggregate_opens_to_a_broadcast_of_nothing_but_messages() {
 
 #[test]
 fn without_its_rule_an_envelope_is_folded_twice() {
-    let mut play = registered(Without(Check::FoldOnce));
-    let live = live(&mut play, &Plan::round(1));
+    let (mut play, live) = in_first_round(Without(Check::FoldOnce));
     let bodies = aggregates(&submit(&mut play, &[0, 0, 1, 2], &live));
-    let mut strict = registered(Strict);
-    let live = self::live(&mut strict, &Plan::round(1));
+    let (mut strict, live) = in_first_round(Strict);
     let right = aggregates(&submit(&mut strict, &[0, 1, 2], &live));
     assert_ne!(bodies[0].body, right[0].body);
 }
@@ -213,8 +237,7 @@ fn without_its_rule_an_envelope_is_folded_twice() {
 #[test]
 fn without_the_floor_a_single_envelope_is_forwarded() {
     fn forwarded(checks: impl Checks) -> usize {
-        let mut play = registered(checks);
-        let live = live(&mut play, &Plan::round(1));
+        let (mut play, live) = in_first_round(checks);
         submit(&mut play, &[0], &live);
         aggregates(&play.wait(Duration::from_secs(9))).len()
     }
@@ -315,7 +338,7 @@ fn batch_that_is_never_applied_is_made_smaller_and_does_not_hold_up_others() {
 #[test]
 fn client_that_most_servers_bar_is_set_aside_and_told_and_the_others_are_registered() {
     let mut play = with_servers(Strict, 0, |_, _| ());
-    let servers: Vec<_> = (0..3).map(|index| play.cast.server(index)).collect();
+    let servers = peers(&play.cast, &[0, 1, 2]);
     let message = registry(&play.cast, 0, &[]);
     for server in &servers {
         play.feed(Input::Linked { peer: *server, role: Role::Server });
@@ -327,20 +350,9 @@ fn client_that_most_servers_bar_is_set_aside_and_told_and_the_others_are_registe
     let barred = play.cast.clients[0].bundle.clone();
     let says = Message::BundleRefused { reason: Refused::Barred, last: Some(barred.clone()) };
     // The first client has a batch of its own, and the second waits for its end.
-    let asked_next = |effects: &[Effect]| {
-        let is_batch = |message: &Message| matches!(message, Message::Propose(Command::ChangeClients(_)));
-        sent(effects)
-            .into_iter()
-            .filter(|(_, message)| is_batch(message))
-            .map(|(to, _)| to)
-            .collect::<Vec<_>>()
-    };
-    let effects = play.hear(servers[0], &says);
-    assert_eq!(
-        asked_next(&effects),
-        [servers[1]],
-        "one server does not decide, and another is asked at once"
-    );
+    let is_batch = |message: &Message| matches!(message, Message::Propose(Command::ChangeClients(_)));
+    let asked = receivers(&play.hear(servers[0], &says), is_batch);
+    assert_eq!(asked, [servers[1]], "one server does not decide, and another is asked at once");
     assert!(play.hear(servers[0], &says).is_empty(), "nor by saying it twice");
     let effects = play.hear(servers[1], &says);
     let told = Message::BundleRefused { reason: Refused::Barred, last: None };
@@ -378,13 +390,12 @@ fn record_that_does_not_fit_its_header_is_refused() {
         ("a minority", |_| (), &[0], Refused::BadSignature),
     ];
     for (what, change, signers, reason) in table {
-        let record = changed(&good, change);
-        let signatures = play.cast.sign_record(&record, signers);
-        let effects = from_server(&mut play, &Message::Record { record, signatures });
+        let message = play.cast.record_message(&changed(&good, change), signers);
+        let effects = from_server(&mut play, &message);
         assert_eq!(refusals(&effects), [("record", reason)], "{what}");
     }
-    let signatures = play.cast.sign_record(&good, &[0, 1, 2]);
-    let effects = from_server(&mut play, &Message::Record { record: good, signatures });
+    let message = play.cast.record_message(&good, &[0, 1, 2]);
+    let effects = from_server(&mut play, &message);
     assert_eq!(sent(&effects).len(), 3, "each client gets it");
 }
 
@@ -399,8 +410,7 @@ fn stopped_aggregator_does_nothing_more() {
 
 #[test]
 fn late_results_of_jobs_change_nothing() {
-    let mut play = registered(Strict);
-    let live = live(&mut play, &Plan::round(1));
+    let (mut play, live) = in_first_round(Strict);
     let job = Job::SignAggregate {
         log: LOG,
         round: Round(1),
@@ -528,8 +538,7 @@ fn aggregator_knows_who_does_not_approve_it() {
     let refused = Message::BundleRefused { reason: Refused::AggregatorNotConfigured, last: None };
     assert_eq!(refusals(&play.hear(server, &refused)), [("bundle", Refused::AggregatorNotConfigured)]);
     assert_eq!(play.machine.disapproved().collect::<Vec<_>>(), [(server, Refused::AggregatorNotConfigured)]);
-    let registry = registry(&play.cast, 1, &[0, 1, 2]);
-    play.hear(server, &registry);
+    play.hear(server, &registry(&play.cast, 1, &[0, 1, 2]));
     assert_eq!(play.machine.disapproved().count(), 0, "it speaks of its log now");
 }
 
@@ -545,8 +554,7 @@ fn disclaimed(effects: &[Effect]) -> Vec<(PeerId, Vec<PeerId>)> {
 
 #[test]
 fn disclaimers_are_handed_on_only_when_the_whole_roster_has_given_them() {
-    let mut play = registered(Strict);
-    let live = live(&mut play, &Plan::round(1));
+    let (mut play, live) = in_first_round(Strict);
     let server = play.cast.server(0);
     let good = play.cast.disclaim(&live.header, &[0, 1, 2]);
     let hear = |play: &mut Play<Aggregator<Strict>>, disclaimers: &[Disclaimer]| {
@@ -554,10 +562,8 @@ fn disclaimers_are_handed_on_only_when_the_whole_roster_has_given_them() {
     };
     let client = play.cast.client(0);
     // In any order, repeated, with a forged one and a stranger's among them.
-    let mut forged = good[1];
-    forged.signature = good[0].signature;
-    let mut misdated = good[1];
-    misdated.round = Round(2);
+    let forged = Disclaimer { signature: good[0].signature, ..good[1] };
+    let misdated = Disclaimer { round: Round(2), ..good[1] };
     let stranger = play.cast.disclaim(&live.header, &[3]);
     assert_eq!(disclaimed(&hear(&mut play, &[good[2], good[2]])), []);
     assert_eq!(disclaimed(&hear(&mut play, &good[..1])), []);
@@ -571,7 +577,7 @@ fn disclaimers_are_handed_on_only_when_the_whole_roster_has_given_them() {
     }
     let wanted = Message::RecordsWanted { from: Round(1) };
     assert_eq!(disclaimed(&play.hear(client, &wanted)), [], "nor to one that asks");
-    let roster: Vec<_> = (0..3).map(|index| play.cast.server(index)).collect();
+    let roster = peers(&play.cast, &[0, 1, 2]);
     let told = disclaimed(&hear(&mut play, &good[1..2]));
     assert_eq!(told.len(), 3, "each client hears of it");
     assert!(told.iter().all(|(_, servers)| *servers == roster), "in roster order");
@@ -583,8 +589,7 @@ fn disclaimers_are_handed_on_only_when_the_whole_roster_has_given_them() {
 
 #[test]
 fn disclaimers_of_headers_that_no_client_was_shown_are_not_kept() {
-    let mut play = registered(Strict);
-    live(&mut play, &Plan::round(1));
+    let (mut play, _) = in_first_round(Strict);
     let (server, client) = (play.cast.server(0), play.cast.client(0));
     let unseen = play.cast.live(&Plan::round(2)).header;
     let foreign = play.cast.live(&Plan { log: LogId([9; 32]), ..Plan::round(1) }).header;
@@ -616,21 +621,16 @@ fn stranger(play: &mut Play<Aggregator<Strict>>, number: u8) -> PeerId {
 
 #[test]
 fn header_of_a_stranger_changes_nothing() {
-    let mut play = registered(Strict);
-    live(&mut play, &Plan::round(1));
+    let (mut play, _) = in_first_round(Strict);
     let believed = play.machine.believed();
     assert_eq!(believed, Believed { servers: peers(&play.cast, &[0, 1, 2]), named: vec![] });
 
     // The fourth server of the cast is none of this committee.
-    let (stranger, insider) = (play.cast.server(3), play.cast.server(2));
-    play.feed(Input::Linked { peer: stranger, role: Role::Server });
-    let far = play.cast.live(&Plan { roster: vec![3], ..Plan::round(1_000_000_000) });
-    let effects = play.hear(stranger, &Message::Live(far.clone()));
-    assert_eq!(refusals(&effects), [("message", Refused::NotInRoster)]);
+    let (stranger, insider) = (link_server(&mut play, 3), play.cast.server(2));
+    assert_eq!(offer(&mut play, stranger, &far_round(&[3])), [("message", Refused::NotInRoster)]);
     // Nor does it when a believed server hands it on, with the committee's own signatures missing.
-    assert_eq!(refusals(&play.hear(insider, &Message::Live(far))), [("live", Refused::WrongRoster)]);
-    let mixed = play.cast.live(&Plan { roster: vec![2, 3], ..Plan::round(1_000_000_000) });
-    assert_eq!(refusals(&play.hear(insider, &Message::Live(mixed))), [("live", Refused::WrongRoster)]);
+    assert_eq!(offer(&mut play, insider, &far_round(&[3])), [("live", Refused::WrongRoster)]);
+    assert_eq!(offer(&mut play, insider, &far_round(&[2, 3])), [("live", Refused::WrongRoster)]);
     play.feed(Input::Unlinked { peer: stranger });
 
     assert_eq!(play.machine.round().map(|(round, _)| round), Some(Round(1)));
@@ -641,19 +641,15 @@ fn header_of_a_stranger_changes_nothing() {
 
 #[test]
 fn without_its_rule_a_stranger_moves_the_aggregator() {
-    let mut play = registered(Without(Check::ServersBelieved));
-    live(&mut play, &Plan::round(1));
-    let stranger = play.cast.server(3);
-    play.feed(Input::Linked { peer: stranger, role: Role::Server });
-    let far = play.cast.live(&Plan { roster: vec![3], ..Plan::round(1_000_000_000) });
-    play.hear(stranger, &Message::Live(far));
+    let (mut play, _) = in_first_round(Without(Check::ServersBelieved));
+    let stranger = link_server(&mut play, 3);
+    offer(&mut play, stranger, &far_round(&[3]));
     assert_eq!(play.machine.round().map(|(round, _)| round), Some(Round(1_000_000_000)));
 }
 
 #[test]
 fn strangers_do_not_choose_the_log_or_hear_of_aggregates() {
-    let mut play = registered(Strict);
-    let live = live(&mut play, &Plan::round(1));
+    let (mut play, live) = in_first_round(Strict);
     let strangers: Vec<_> = (0..40).map(|number| stranger(&mut play, 0x80 + number)).collect();
     let message = play.cast.registry_message(LogId([0x99; 32]), 5, &[0]);
     for peer in &strangers {
@@ -679,18 +675,12 @@ fn forged_records_evict_nothing() {
     let plan = Plan::round(1);
     let live = live(&mut play, &plan);
     let record = play.cast.record(&plan, &live, &[]);
-    let signatures = play.cast.sign_record(&record, &[0, 1, 2]);
-    assert_eq!(
-        refusals(&from_server(&mut play, &Message::Record { record: record.clone(), signatures })),
-        []
-    );
-    let stranger = play.cast.server(3);
-    play.feed(Input::Linked { peer: stranger, role: Role::Server });
+    let genuine = play.cast.record_message(&record, &[0, 1, 2]);
+    assert_eq!(refusals(&from_server(&mut play, &genuine)), []);
+    let stranger = link_server(&mut play, 3);
     for round in 0..80 {
-        let mut forged = record.clone();
-        (forged.round, forged.servers) = (Round(1_000_000 + round), vec![stranger]);
-        let signatures = play.cast.sign_record(&forged, &[3]);
-        let message = Message::Record { record: forged, signatures };
+        let forged = Record { round: Round(1_000_000 + round), servers: vec![stranger], ..record.clone() };
+        let message = play.cast.record_message(&forged, &[3]);
         assert_eq!(refusals(&play.hear(stranger, &message)), [("message", Refused::NotInRoster)]);
         assert_eq!(refusals(&from_server(&mut play, &message)), [("record", Refused::WrongRoster)]);
     }
@@ -699,13 +689,11 @@ fn forged_records_evict_nothing() {
     assert!(matches!(&answer[..], [(_, Message::Record { record, .. })] if record.round == Round(1)));
 
     // One whose header was missed is taken on the word of a majority of those who are believed, however high.
-    let mut missed = record.clone();
-    missed.round = Round(40);
-    let few = play.cast.sign_record(&missed, &[0]);
-    let most = play.cast.sign_record(&missed, &[0, 1]);
-    let message = |signatures| Message::Record { record: missed.clone(), signatures };
-    assert_eq!(refusals(&from_server(&mut play, &message(few))), [("record", Refused::BadSignature)]);
-    assert_eq!(refusals(&from_server(&mut play, &message(most))), []);
+    let missed = Record { round: Round(40), ..record };
+    let few = play.cast.record_message(&missed, &[0]);
+    let most = play.cast.record_message(&missed, &[0, 1]);
+    assert_eq!(refusals(&from_server(&mut play, &few)), [("record", Refused::BadSignature)]);
+    assert_eq!(refusals(&from_server(&mut play, &most)), []);
     assert_eq!(play.machine.newest().map(|record| record.round), Some(Round(40)));
 }
 
@@ -715,8 +703,7 @@ fn record_before_the_first_header_is_not_taken_on_its_own_word() {
     let plan = Plan::round(1);
     let header = play.cast.live(&plan);
     let record = play.cast.record(&plan, &header, &[]);
-    let signatures = play.cast.sign_record(&record, &[0, 1, 2]);
-    let message = Message::Record { record, signatures };
+    let message = play.cast.record_message(&record, &[0, 1, 2]);
     assert_eq!(refusals(&from_server(&mut play, &message)), [("record", Refused::WrongRoster)]);
     live(&mut play, &Plan::round(2));
     assert_eq!(refusals(&from_server(&mut play, &message)), []);
@@ -729,18 +716,16 @@ fn pinned_servers_are_believed_and_others_are_not() {
         config.bootstrap = peers(cast, &[3]);
     });
     let message = registry(&play.cast, 1, &[0, 1, 2]);
-    let (first, second, fourth) = (play.cast.server(0), play.cast.server(1), play.cast.server(3));
-    play.feed(Input::Linked { peer: fourth, role: Role::Server });
+    let (first, second, fourth) = (play.cast.server(0), play.cast.server(1), link_server(&mut play, 3));
     assert_eq!(refusals(&play.hear(fourth, &message)), [("message", Refused::NotInRoster)]);
     assert_eq!(play.machine.log(), None);
     assert_eq!(refusals(&play.hear(first, &message)), []);
     assert_eq!(play.machine.log(), Some(LOG));
     // A roster with a single pinned server in it is not the committee that the operator means.
-    let partly = play.cast.live(&Plan { roster: vec![0, 3], ..Plan::round(1) });
-    let effects = play.hear(first, &Message::Live(partly.clone()));
-    assert_eq!(refusals(&effects), [("live", Refused::WrongRoster)]);
+    let partly = Plan { roster: vec![0, 3], ..Plan::round(1) };
+    assert_eq!(offer(&mut play, first, &partly), [("live", Refused::WrongRoster)]);
     // Unless a majority of the pinned ones say so themselves.
-    assert_eq!(refusals(&play.hear(second, &Message::Live(partly))), []);
+    assert_eq!(offer(&mut play, second, &partly), []);
     assert_eq!(play.machine.believed().servers, peers(&play.cast, &[0, 3]));
     assert_eq!(play.machine.believed().named, peers(&play.cast, &[0, 1, 2]));
 }
@@ -752,19 +737,16 @@ fn bootstrap_server_overrides_what_strangers_said_first() {
     let (false_server, genuine) = (play.cast.server(0), play.cast.server(3));
     let message = registry(&play.cast, 7, &[0]);
     play.hear(false_server, &message);
-    let far = play.cast.live(&Plan { roster: vec![0], ..Plan::round(1_000_000_000) });
-    assert_eq!(refusals(&play.hear(false_server, &Message::Live(far))), []);
+    assert_eq!(offer(&mut play, false_server, &far_round(&[0])), []);
     assert!(play.machine.knows_server());
     assert_eq!(play.machine.believed(), Believed { servers: vec![false_server], named: vec![] });
 
     play.feed(Input::Linked { peer: genuine, role: Role::Server });
     assert_eq!((play.machine.log(), play.machine.round()), (None, None));
     assert_eq!(refusals(&play.hear(false_server, &message)), [("message", Refused::NotInRoster)]);
-    let mut plan = Plan { roster: vec![1, 2, 3], ..Plan::round(1) };
-    plan.log = LogId([0x55; 32]);
+    let plan = Plan { log: LogId([0x55; 32]), roster: vec![1, 2, 3], ..Plan::round(1) };
     play.hear(genuine, &play.cast.registry_message(plan.log, 1, &[0, 1, 2]));
-    let header = play.cast.live(&plan);
-    assert_eq!(refusals(&play.hear(genuine, &Message::Live(header))), []);
+    assert_eq!(offer(&mut play, genuine, &plan), []);
     let named = vec![genuine];
     assert_eq!(play.machine.believed(), Believed { servers: peers(&play.cast, &[1, 2, 3]), named });
     play.feed(Input::Unlinked { peer: genuine });
@@ -776,27 +758,22 @@ fn bootstrap_server_overrides_what_strangers_said_first() {
 
 #[test]
 fn process_goes_on_with_those_whom_the_one_before_believed() {
-    let mut before = registered(Strict);
-    live(&mut before, &Plan::round(1));
+    let (before, _) = in_first_round(Strict);
     let believed = before.machine.believed();
     let mut play = told(|_, config| config.believed = believed);
-    let (first, fourth) = (play.cast.server(0), play.cast.server(3));
-    play.feed(Input::Linked { peer: fourth, role: Role::Server });
+    let (first, fourth) = (play.cast.server(0), link_server(&mut play, 3));
     let message = registry(&play.cast, 1, &[0, 1, 2]);
     assert_eq!(refusals(&play.hear(fourth, &message)), [("message", Refused::NotInRoster)]);
-    let far = play.cast.live(&Plan { roster: vec![3], ..Plan::round(1_000_000_000) });
-    assert_eq!(refusals(&play.hear(fourth, &Message::Live(far))), [("message", Refused::NotInRoster)]);
+    assert_eq!(offer(&mut play, fourth, &far_round(&[3])), [("message", Refused::NotInRoster)]);
     assert_eq!(refusals(&play.hear(first, &message)), []);
     // The committee has changed by one meanwhile, and many rounds have passed.
-    let header = play.cast.live(&Plan { roster: vec![1, 2, 3], ..Plan::round(170_000) });
-    assert_eq!(refusals(&play.hear(first, &Message::Live(header))), []);
+    assert_eq!(offer(&mut play, first, &Plan { roster: vec![1, 2, 3], ..Plan::round(170_000) }), []);
     assert_eq!(play.machine.believed().servers, peers(&play.cast, &[0, 1, 2, 3]));
 }
 
 #[test]
 fn farewells_let_the_committee_shrink_faster_than_half() {
-    let mut play = registered(Strict);
-    live(&mut play, &Plan::round(1));
+    let (mut play, _) = in_first_round(Strict);
     let alone = play.cast.live(&Plan { roster: vec![0], ..Plan::round(2) });
     let effects = from_server(&mut play, &Message::Live(alone.clone()));
     assert_eq!(refusals(&effects), [("live", Refused::WrongRoster)]);
@@ -813,8 +790,7 @@ fn registry_that_does_not_fit_the_first_header_is_forgotten() {
     let (first, second) = (play.cast.server(0), play.cast.server(1));
     let forged = registry(&play.cast, 1_000_000, &[2]);
     play.hear(second, &forged);
-    let header = play.cast.live(&Plan::round(1));
-    play.hear(first, &Message::Live(header));
+    offer(&mut play, first, &Plan::round(1));
     assert!(play.machine.registry().is_none());
     let message = registry(&play.cast, 1, &[0, 1, 2]);
     assert_eq!(refusals(&play.hear(first, &message)), []);
@@ -847,8 +823,8 @@ fn rounds_rise_in_each_log() {
     (0..3).for_each(|server| speak(&mut play, LOG, server));
     let server = play.cast.server(0);
     for round in [3, 7] {
-        let old = play.cast.live(&Plan { clients: vec![0, 1], ..Plan::round(round) });
-        assert_eq!(refusals(&play.hear(server, &Message::Live(old))), [("live", Refused::WrongRound)]);
+        let old = Plan { clients: vec![0, 1], ..Plan::round(round) };
+        assert_eq!(offer(&mut play, server, &old), [("live", Refused::WrongRound)]);
     }
     live(&mut play, &Plan::round(8));
 }
@@ -876,8 +852,7 @@ fn bundle_that_came_before_the_registry_is_judged_by_it_when_it_comes_again() {
     assert_eq!(refusals(&play.hear(client, &Message::Bundle(stale.clone()))), []);
     let newest = play.cast.clients[0].make_bundle(4, true);
     play.cast.clients[0].bundle = newest.clone();
-    let message = registry(&play.cast, 9, &[0]);
-    play.hear(server, &message);
+    play.hear(server, &registry(&play.cast, 9, &[0]));
     let effects = play.hear(client, &Message::Bundle(stale));
     assert_eq!(refusals(&effects), [("bundle", Refused::StaleEpoch)]);
     let answers = sent(&effects);
@@ -902,8 +877,7 @@ fn a_registry_that_headers_contradict_keeps_nobody_out() {
         let from = play.cast.client(1);
         let mut proposed = Vec::new();
         for round in 1..=4 {
-            let live = play.cast.live(&Plan::round(round));
-            play.hear(honest, &Message::Live(live));
+            offer(&mut play, honest, &Plan::round(round));
             play.hear(liar, &forged);
             play.hear(honest, &genuine);
             let mut effects = play.hear(from, &Message::Bundle(bundle.clone()));
@@ -966,8 +940,7 @@ fn an_honest_server_is_heard_again_when_nobody_else_helps() {
 
 #[test]
 fn a_lying_server_keeps_no_farewell_from_clients() {
-    let mut play = registered(Strict);
-    live(&mut play, &Plan::round(1));
+    let (mut play, _) = in_first_round(Strict);
     let (liar, honest, client) = (play.cast.server(0), play.cast.server(1), PeerId([7; 32]));
     play.feed(Input::Linked { peer: client, role: Role::Client });
     let farewell = play.cast.announce(2, Standing::Leaving);

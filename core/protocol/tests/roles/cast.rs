@@ -13,7 +13,6 @@ use zipnet_core::fold::{Fold, xor_into};
 use zipnet_core::id::{
     Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId,
 };
-use zipnet_core::key::NodeSecret;
 use zipnet_core::keyring::Keyring;
 use zipnet_core::machine::{Deadline, Done, Effect, Input, Job, Outbox, Report};
 use zipnet_core::message::{
@@ -29,6 +28,8 @@ use zipnet_core::server::{self, Server};
 use zipnet_core::slot::{Payload, message_tree};
 use zipnet_core::time::Time;
 use zipnet_core::wire;
+
+use crate::primitives::sample::secret;
 
 pub(crate) const LOG: LogId = LogId([0x10; 32]);
 pub(crate) const RESEND: Duration = Duration::from_secs(1);
@@ -112,8 +113,7 @@ impl Cast {
         let member = |name: &str, role, group, floors| {
             // Everybody has keys of its own, as in life.
             let entropy = *blake3::hash(name.as_bytes()).as_bytes();
-            let (checks, secret) =
-                (Without(Check::PromiseKept), NodeSecret::from_bytes(UniqueId::from_text(name).0));
+            let (checks, secret) = (Without(Check::PromiseKept), secret(name));
             let mut keyring = Keyring::with_checks(checks, &secret, role, instance, group, floors, entropy);
             let job = Job::MakeBundle { epoch: Epoch(1), fresh_key: true };
             let Done::BundleMade(bundle) = keyring.perform(&job, || [0x5a; 32]) else { unreachable!() };
@@ -286,6 +286,11 @@ impl Cast {
         servers.iter().map(|index| done!(self.servers[*index], job, RecordSigned)).collect()
     }
 
+    /// The message that carries `record` with the signatures of these servers.
+    pub(crate) fn record_message(&mut self, record: &Record, servers: &[usize]) -> Message {
+        Message::Record { record: record.clone(), signatures: self.sign_record(record, servers) }
+    }
+
     /// What these servers say of a header.
     pub(crate) fn disclaim(&mut self, header: &Header, servers: &[usize]) -> Vec<Disclaimer> {
         let Header { log, round, .. } = *header;
@@ -446,6 +451,16 @@ pub(crate) fn sent(effects: &[Effect]) -> Vec<(PeerId, Message)> {
         _ => None,
     };
     effects.iter().filter_map(decoded).collect()
+}
+
+/// The receivers of the sent messages that match.
+pub(crate) fn receivers(effects: &[Effect], is_meant: fn(&Message) -> bool) -> Vec<PeerId> {
+    sent(effects).into_iter().filter(|(_, message)| is_meant(message)).map(|(to, _)| to).collect()
+}
+
+/// The peer id of the cast's aggregator.
+pub(crate) fn aggregator<M>(play: &Play<M>) -> PeerId {
+    play.cast.aggregator.keyring.peer()
 }
 
 pub(crate) fn refusals(effects: &[Effect]) -> Vec<Refused> {

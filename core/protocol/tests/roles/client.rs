@@ -1,5 +1,6 @@
 use std::time::{Duration, Instant};
 
+use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Check, Checks, Strict};
 use zipnet_core::client::{Client, Config, DISCLAIM_PATIENCE, Input, PublishError};
 use zipnet_core::id::{Digest, Epoch, LogId, PeerId, Role, Round};
@@ -12,7 +13,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_core::wire;
 
-use super::cast::{Cast, Plan, Play, RESEND, Without, done, refusals, sent};
+use super::cast::{Cast, Plan, Play, RESEND, Without, aggregator, done, receivers, refusals, sent};
 use crate::primitives::sample::changed;
 
 fn linked<C: Checks>(checks: C, change: impl Fn(&Cast, &mut Config)) -> Play<Client<C>> {
@@ -20,17 +21,12 @@ fn linked<C: Checks>(checks: C, change: impl Fn(&Cast, &mut Config)) -> Play<Cli
     let mut config = cast.client_config();
     change(&cast, &mut config);
     let mut play = Play::new(cast, Client::new(config, checks));
-    let peer = aggregator(&play);
-    play.feed(machine::Input::Linked { peer, role: Role::Aggregator });
+    play.feed(play.cast.link("aggregator"));
     play
 }
 
 fn plain() -> Play<Client<Strict>> {
     linked(Strict, |_, _| ())
-}
-
-fn aggregator<C>(play: &Play<Client<C>>) -> PeerId {
-    play.cast.aggregator.keyring.peer()
 }
 
 fn place<C>(play: &Play<Client<C>>, plan: &Plan) -> Option<Proof> {
@@ -51,6 +47,11 @@ fn join<C: Checks>(play: &mut Play<Client<C>>, plan: &Plan) -> (LiveHeader, Vec<
     let place = place(play, plan);
     let effects = show(play, live.clone(), place);
     (live, effects)
+}
+
+/// The message that shows the client this round and its place in the registry.
+fn live_for<C>(play: &mut Play<Client<C>>, plan: &Plan) -> Message {
+    Message::LiveFor { live: Box::new(play.cast.live(plan)), place: place(play, plan) }
 }
 
 fn bodies(effects: &[Effect]) -> Vec<Vec<u8>> {
@@ -101,8 +102,8 @@ fn finalized<C: Checks>(play: &mut Play<Client<C>>, plan: &Plan) -> Record {
 }
 
 fn hear_record<C: Checks>(play: &mut Play<Client<C>>, record: &Record, signers: &[usize]) -> Vec<Effect> {
-    let signatures = play.cast.sign_record(record, signers);
-    hear(play, &Message::Record { record: record.clone(), signatures })
+    let message = play.cast.record_message(record, signers);
+    hear(play, &message)
 }
 
 #[test]
@@ -229,46 +230,30 @@ fn without_its_rule_a_client_seals_one_header_twice() {
 
 #[test]
 fn roster_that_is_too_small_or_lacks_a_pin_is_refused() {
-    type Change = fn(&Cast, &mut Config);
-    let table: [(&str, Change, &[usize], Option<Refused>); 7] = [
-        ("any first roster", |_, _| (), &[1], None),
-        ("a floor", |_, c| c.min_servers = Some(3), &[0, 1], Some(Refused::RosterTooSmall)),
-        ("a floor that is kept", |_, c| c.min_servers = Some(3), &[0, 1, 3], None),
-        ("all pins", |cast, c| c.pins = vec![cast.server(3), cast.server(0)], &[0, 3], None),
-        (
-            "one pin",
-            |cast, c| c.pins = vec![cast.server(3), cast.server(0)],
-            &[0, 1, 2],
-            Some(Refused::PinMissing),
-        ),
-        (
-            "pins and a floor",
-            |cast, c| {
-                c.pins = vec![cast.server(0)];
-                c.min_servers = Some(2);
-            },
-            &[0],
-            Some(Refused::RosterTooSmall),
-        ),
-        (
-            "a lower floor",
-            |cast, c| {
-                c.pins = vec![cast.server(0)];
-                c.min_servers = Some(1);
-            },
-            &[0],
-            None,
-        ),
+    /// A name, the pins, the floor, the roster, and the reason to refuse it.
+    type Row = (&'static str, &'static [usize], Option<u32>, &'static [usize], Option<Refused>);
+    let table: [Row; 7] = [
+        ("any first roster", &[], None, &[1], None),
+        ("a floor", &[], Some(3), &[0, 1], Some(Refused::RosterTooSmall)),
+        ("a floor that is kept", &[], Some(3), &[0, 1, 3], None),
+        ("all pins", &[3, 0], None, &[0, 3], None),
+        ("one pin", &[3, 0], None, &[0, 1, 2], Some(Refused::PinMissing)),
+        ("pins and a floor", &[0], Some(2), &[0], Some(Refused::RosterTooSmall)),
+        ("a lower floor", &[0], Some(1), &[0], None),
     ];
-    for (what, change, roster, reason) in table {
+    for (what, pins, min_servers, roster, reason) in table {
+        let change = |cast: &Cast, config: &mut Config| {
+            config.pins = pins.iter().map(|index| cast.server(*index)).collect();
+            config.min_servers = min_servers;
+        };
+        let plan = Plan { roster: roster.to_vec(), ..Plan::round(1) };
         let mut play = linked(Strict, change);
-        let (_, effects) = join(&mut play, &Plan { roster: roster.to_vec(), ..Plan::round(1) });
+        let (_, effects) = join(&mut play, &plan);
         assert_eq!(untrusted(&effects), reason.into_iter().collect::<Vec<_>>(), "{what}");
         assert_eq!(bodies(&effects).is_empty(), reason.is_some(), "{what}");
 
         let mut play = linked(Without(Check::ClientFloor), change);
-        let (_, effects) = join(&mut play, &Plan { roster: roster.to_vec(), ..Plan::round(1) });
-        assert_eq!(bodies(&effects).len(), 1, "{what}, without its rule");
+        assert_eq!(envelopes_for(&mut play, &plan), 1, "{what}, without its rule");
     }
 }
 
@@ -327,8 +312,7 @@ fn farewell_counts_once_and_only_for_a_server_of_the_roster() {
     }
     // It leaves only later: a roster with it does not raise the floor again.
     join(&mut play, &Plan { roster: vec![0, 1, 2], ..Plan::round(2) });
-    let (_, effects) = join(&mut play, &Plan { roster: vec![0, 1], ..Plan::round(3) });
-    assert_eq!(bodies(&effects).len(), 1);
+    assert_eq!(envelopes_for(&mut play, &Plan { roster: vec![0, 1], ..Plan::round(3) }), 1);
     let (_, effects) = join(&mut play, &Plan { roster: vec![0], ..Plan::round(4) });
     assert_eq!(untrusted(&effects), [Refused::RosterTooSmall]);
 }
@@ -353,8 +337,7 @@ fn signatures_under_another_record_confirm_nothing() {
     publish(&mut play, 7, "hello");
     let record = finalized(&mut play, &Plan::round(1));
     hear_record(&mut play, &record, &[0, 1]);
-    let mut other = record.clone();
-    other.broadcast[0] ^= 1;
+    let other = changed(&record, |it| it.broadcast[0] ^= 1);
     let foreign = play.cast.sign_record(&other, &[2]);
     let mut renamed = play.cast.sign_record(&record, &[3]);
     renamed[0].server = play.cast.server(2);
@@ -376,12 +359,7 @@ fn record_that_does_not_fit_its_header_is_refused() {
         ("another roster", |r| r.servers.truncate(2), &[0, 1], Refused::WrongRoster),
         ("another past", |r| r.previous = Digest([9; 32]), &[0, 1, 2], Refused::WrongPrevious),
         ("a short broadcast", |r| r.broadcast.truncate(191), &[0, 1, 2], Refused::WrongLength),
-        (
-            "another client set",
-            |r| r.participants = zipnet_core::bitmap::Bitmap::new(2),
-            &[0, 1, 2],
-            Refused::WrongLength,
-        ),
+        ("another client set", |r| r.participants = Bitmap::new(2), &[0, 1, 2], Refused::WrongLength),
         ("a minority", |_| (), &[0], Refused::BadSignature),
     ];
     let mut play = plain();
@@ -392,9 +370,7 @@ fn record_that_does_not_fit_its_header_is_refused() {
         assert_eq!(refusals(&effects), [reason], "{what}");
     }
     // A round that the client has not seen, by servers that it does not know.
-    let mut unseen = good;
-    unseen.round = Round(9);
-    unseen.servers = vec![play.cast.server(3)];
+    let unseen = Record { round: Round(9), servers: vec![play.cast.server(3)], ..good };
     assert_eq!(refusals(&hear_record(&mut play, &unseen, &[3])), [Refused::WrongRoster]);
 }
 
@@ -442,8 +418,7 @@ fn disclaimers_that_are_not_the_whole_rosters_bring_nothing_back() {
         }
         let good = play.cast.disclaim(&live.header, &[0, 1, 2]);
         let mut strangers = play.cast.disclaim(&live.header, &[3]);
-        let mut header = live.header.clone();
-        header.nonce[0] ^= 1;
+        let header = changed(&live.header, |it| it.nonce[0] ^= 1);
         strangers.extend(play.cast.disclaim(&header, &[2]));
         for (what, change, reason) in table {
             let mut disclaimers = good.clone();
@@ -541,8 +516,7 @@ fn header_that_comes_while_sealing_takes_the_message_along() {
     let plans = [Plan::round(1), Plan::round(2)];
     let mut jobs = Vec::new();
     for plan in &plans {
-        let live = play.cast.live(plan);
-        let message = Message::LiveFor { live: Box::new(live), place: place(&play, plan) };
+        let message = live_for(&mut play, plan);
         jobs.extend(jobs_for(&mut play, &message));
     }
     let with = |job: &Job| matches!(job, Job::Seal { cover: false, .. });
@@ -561,8 +535,7 @@ fn lost_key_gives_the_message_back() {
     let mut play = plain();
     publish(&mut play, 1, "kept");
     play.cast.clients[0].keyring.forget_round_key();
-    let (_, effects) = join(&mut play, &Plan::round(1));
-    assert!(bodies(&effects).is_empty());
+    assert_eq!(envelopes_for(&mut play, &Plan::round(1)), 0);
     assert_eq!(play.machine.backlog(), (1, 0));
     assert_eq!(envelopes_for(&mut play, &Plan::round(2)), 1, "with its next key it takes part");
 }
@@ -607,9 +580,7 @@ fn publisher_hears_why_a_message_is_not_taken() {
 #[test]
 fn peers_that_are_no_aggregator_are_not_listened_to() {
     let mut play = plain();
-    let plan = Plan::round(1);
-    let live = Box::new(play.cast.live(&plan));
-    let message = Message::LiveFor { live, place: place(&play, &plan) };
+    let message = live_for(&mut play, &Plan::round(1));
     for name in ["server-1", "client-2"] {
         let from = play.cast.peer(name);
         assert_eq!(refusals(&play.hear(from, &message)), [Refused::WrongRole]);
@@ -641,11 +612,10 @@ fn repeats_and_reordering_change_no_outcome() {
             {
                 let record = record(&mut play, &first, &live, body);
                 let second = Plan { previous: (1, record.digest()), ..Plan::round(2) };
-                let next = play.cast.live(&second);
                 let signed: Vec<RecordSignature> = play.cast.sign_record(&record, &[0, 1, 2]);
                 messages.push(Message::Record { record, signatures: signed[..2].to_vec() });
                 messages.push(Message::RecordSigned { signatures: signed });
-                messages.push(Message::LiveFor { live: Box::new(next), place: place(&play, &second) });
+                messages.push(live_for(&mut play, &second));
                 messages.push(messages[1].clone());
             }
             let Some(message) = messages.get(*index).cloned() else { continue };
@@ -666,10 +636,6 @@ fn repeats_and_reordering_change_no_outcome() {
     }
 }
 
-fn receivers(effects: &[Effect], is_meant: fn(&Message) -> bool) -> Vec<PeerId> {
-    sent(effects).into_iter().filter(|(_, message)| is_meant(message)).map(|(to, _)| to).collect()
-}
-
 fn envelopes_to(effects: &[Effect]) -> Vec<PeerId> {
     receivers(effects, |message| matches!(message, Message::Envelope(_)))
 }
@@ -686,15 +652,11 @@ fn envelope_goes_to_the_aggregator_that_the_header_names_whoever_shows_it() {
     let mut play = plain();
     let named = aggregator(&play);
     play.feed(machine::Input::Linked { peer: FALSE, role: Role::Aggregator });
-    let plan = Plan::round(1);
-    let (live, proof) = (play.cast.live(&plan), place(&play, &plan));
-    let show = |from: PeerId, play: &mut Play<Client<Strict>>| {
-        play.hear(from, &Message::LiveFor { live: Box::new(live.clone()), place: proof.clone() })
-    };
-    assert_eq!(envelopes_to(&show(FALSE, &mut play)), [named]);
+    let shown = live_for(&mut play, &Plan::round(1));
+    assert_eq!(envelopes_to(&play.hear(FALSE, &shown)), [named]);
     // Repeats: only the one that is named may have lost it.
-    assert_eq!(envelopes_to(&show(FALSE, &mut play)), []);
-    assert_eq!(envelopes_to(&show(named, &mut play)), [named]);
+    assert_eq!(envelopes_to(&play.hear(FALSE, &shown)), []);
+    assert_eq!(envelopes_to(&play.hear(named, &shown)), [named]);
     for (peer, expected) in [(FALSE, vec![]), (named, vec![named])] {
         play.feed(machine::Input::Unlinked { peer });
         let effects = play.feed(machine::Input::Linked { peer, role: Role::Aggregator });
@@ -776,16 +738,8 @@ fn aggregator_of_a_log_begun_anew_is_shown_the_bundle() {
 fn rounds_that_are_shown_all_at_once_cost_the_oldest_message_and_not_the_client() {
     let mut play = plain();
     publish(&mut play, 1, "a");
-    let lives: Vec<_> = (1..=40).map(|round| play.cast.live(&Plan::round(round))).collect();
-    let mut effects = Vec::new();
-    for live in lives {
-        let place = place(&play, &Plan::round(1));
-        effects.extend(show(&mut play, live, place));
-    }
-    let lost = |effect: &&Effect| {
-        matches!(effect, Effect::Report(Report::Published { outcome: Outcome::Unknown, .. }))
-    };
-    assert_eq!(effects.iter().filter(lost).count(), 1);
+    let effects: Vec<_> = (1..=40).flat_map(|round| join(&mut play, &Plan::round(round)).1).collect();
+    assert_eq!(outcomes(&effects).iter().filter(|(_, outcome)| *outcome == Outcome::Unknown).count(), 1);
 }
 
 /// The aggregator keeps old bundles of a client, and can show them one after the other.
@@ -895,7 +849,7 @@ fn expired_message_is_reported_once_and_sealed_no_more() {
     }
     let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
     assert!(outcomes(&disclaim(&mut play, disclaimers)).is_empty());
-    assert_eq!(bodies(&join(&mut play, &Plan::round(2)).1).len(), 1);
+    assert_eq!(envelopes_for(&mut play, &Plan::round(2)), 1);
     assert_eq!(play.machine.backlog(), (0, 0), "that envelope is cover");
 }
 
@@ -906,7 +860,7 @@ fn round_below_the_clients_floor_gets_cover() {
     publish(&mut play, 1, "waits");
     for (round, own, backlog) in [(1, floor + 1, (1, 0)), (2, floor, (0, 1))] {
         play.feed(Input::ParticipantFloor(own));
-        assert_eq!(bodies(&join(&mut play, &Plan::round(round)).1).len(), 1);
+        assert_eq!(envelopes_for(&mut play, &Plan::round(round)), 1);
         assert_eq!(play.machine.backlog(), backlog);
     }
 }

@@ -13,7 +13,8 @@ use zipnet_core::reader::{CONFIRM_PATIENCE, Config, GAP_PATIENCE, Reader, START_
 use zipnet_core::refused::Refused;
 use zipnet_core::wire;
 
-use super::cast::{Cast, LOG, Plan, Play, RESEND, refusals, sent};
+use super::cast::{Cast, LOG, Plan, Play, RESEND, aggregator, refusals, sent};
+use crate::primitives::sample::changed;
 
 type Stage = Play<Reader<Strict>>;
 
@@ -22,23 +23,21 @@ fn linked(change: impl Fn(&Cast, &mut Config)) -> Stage {
     let mut config = cast.reader_config();
     change(&cast, &mut config);
     let mut play = Play::new(cast, Reader::new(config, Strict));
-    let peer = aggregator(&play);
-    play.feed(Input::Linked { peer, role: Role::Aggregator });
+    play.feed(play.cast.link("aggregator"));
     play
-}
-
-fn aggregator(play: &Stage) -> PeerId {
-    play.cast.aggregator.keyring.peer()
 }
 
 /// The record of a round behind another one, of these servers.
 fn record(cast: &mut Cast, round: u64, previous: Digest, roster: &[usize]) -> Record {
-    cast.covered_round(&Plan {
-        roster: roster.to_vec(),
-        previous: (round - 1, previous),
-        ..Plan::round(round)
-    })
-    .1
+    let plan = Plan { roster: roster.to_vec(), previous: (round - 1, previous), ..Plan::round(round) };
+    cast.covered_round(&plan).1
+}
+
+/// A reader with the default configuration, and a chain of `count` records that it has not seen yet.
+fn with_chain(count: u64) -> (Stage, Vec<Record>) {
+    let mut play = linked(|_, _| ());
+    let records = chain(&mut play.cast, count);
+    (play, records)
 }
 
 /// Records 1 to `count`, each naming the one before it.
@@ -60,7 +59,11 @@ fn hear(play: &mut Stage, record: &Record, signatures: Vec<RecordSignature>) -> 
 
 /// With the signatures of the whole roster.
 fn hear_signed(play: &mut Stage, record: &Record) -> Vec<Effect> {
-    let signatures = play.cast.sign_record(record, &[0, 1, 2]);
+    hear_signed_by(play, record, &[0, 1, 2])
+}
+
+fn hear_signed_by(play: &mut Stage, record: &Record, signers: &[usize]) -> Vec<Effect> {
+    let signatures = play.cast.sign_record(record, signers);
     hear(play, record, signatures)
 }
 
@@ -119,8 +122,7 @@ fn each_forged_record_is_refused_for_its_own_reason() {
         ),
     ];
     for (what, forge, reason) in table {
-        let mut play = linked(|_, _| ());
-        let records = chain(&mut play.cast, 2);
+        let (mut play, records) = with_chain(2);
         assert_eq!(seen(&hear_signed(&mut play, &records[0])), [(1, true)]);
         let mut forged = records[1].clone();
         let mut signatures = play.cast.sign_record(&forged, &[0, 1, 2]);
@@ -134,8 +136,7 @@ fn each_forged_record_is_refused_for_its_own_reason() {
 
 #[test]
 fn no_byte_of_a_record_or_its_signatures_may_differ() {
-    let mut play = linked(|_, _| ());
-    let records = chain(&mut play.cast, 2);
+    let (mut play, records) = with_chain(2);
     hear_signed(&mut play, &records[0]);
     let signatures = play.cast.sign_record(&records[1], &[0, 1, 2]);
     let bytes = wire::encode(&Message::Record { record: records[1].clone(), signatures });
@@ -154,8 +155,7 @@ fn no_byte_of_a_record_or_its_signatures_may_differ() {
 
 #[test]
 fn no_byte_of_a_late_signature_may_differ() {
-    let mut play = linked(|_, _| ());
-    let records = chain(&mut play.cast, 1);
+    let (mut play, records) = with_chain(1);
     let signatures = play.cast.sign_record(&records[0], &[0, 1, 2]);
     hear(&mut play, &records[0], signatures[..2].to_vec());
     let bytes = wire::encode(&Message::RecordSigned { signatures: signatures[2..].to_vec() });
@@ -170,8 +170,7 @@ fn no_byte_of_a_late_signature_may_differ() {
 
 #[test]
 fn records_are_shown_in_the_order_of_their_chain() {
-    let mut play = linked(|_, _| ());
-    let records = chain(&mut play.cast, 5);
+    let (mut play, records) = with_chain(5);
     let order = [1, 0, 4, 3, 2];
     let shown: Vec<_> =
         order.iter().flat_map(|index| seen(&hear_signed(&mut play, &records[*index]))).collect();
@@ -182,18 +181,15 @@ fn records_are_shown_in_the_order_of_their_chain() {
 
 #[test]
 fn a_later_record_does_not_overtake_one_that_waits_for_signatures() {
-    let mut play = linked(|_, _| ());
-    let records = chain(&mut play.cast, 2);
-    let two = play.cast.sign_record(&records[0], &[0, 1]);
-    assert_eq!(seen(&hear(&mut play, &records[0], two)), []);
+    let (mut play, records) = with_chain(2);
+    assert_eq!(seen(&hear_signed_by(&mut play, &records[0], &[0, 1])), []);
     assert_eq!(seen(&hear_signed(&mut play, &records[1])), []);
     assert_eq!(seen(&play.wait(RESEND * CONFIRM_PATIENCE)), [(1, false), (2, true)]);
 }
 
 #[test]
 fn a_gap_is_reported_and_never_bridged() {
-    let mut play = linked(|_, _| ());
-    let records = chain(&mut play.cast, 6);
+    let (mut play, records) = with_chain(6);
     hear_signed(&mut play, &records[0]);
     for record in &records[3..5] {
         assert_eq!(seen(&hear_signed(&mut play, record)), []);
@@ -223,11 +219,9 @@ fn the_oldest_that_can_be_had_is_named_if_an_older_one_was_asked_for() {
 
 #[test]
 fn two_records_of_a_round_are_reported_with_who_signed_both() {
-    let mut play = linked(|_, _| ());
-    let records = chain(&mut play.cast, 1);
+    let (mut play, records) = with_chain(1);
     hear_signed(&mut play, &records[0]);
-    let mut other = records[0].clone();
-    other.broadcast[0] ^= 1;
+    let other = changed(&records[0], |it| it.broadcast[0] ^= 1);
     // Unsigned, it is nobody's fault but the sender's.
     assert_eq!(refusals(&hear(&mut play, &other, vec![])), [Refused::BadSignature]);
     let signatures = play.cast.sign_record(&other, &[1]);
@@ -266,14 +260,11 @@ fn convicted(effects: &[Effect]) -> Vec<Contradiction> {
 
 #[test]
 fn who_signed_both_is_convicted_once_whichever_came_first() {
-    let mut play = linked(|_, _| ());
-    let records = chain(&mut play.cast, 1);
-    let mut other = records[0].clone();
-    other.broadcast[0] ^= 1;
-    let (first, late) =
-        (play.cast.sign_record(&records[0], &[0, 1]), play.cast.sign_record(&records[0], &[2]));
+    let (mut play, records) = with_chain(1);
+    let other = changed(&records[0], |it| it.broadcast[0] ^= 1);
+    let late = play.cast.sign_record(&records[0], &[2]);
     let theirs = play.cast.sign_record(&other, &[1, 2]);
-    hear(&mut play, &records[0], first);
+    hear_signed_by(&mut play, &records[0], &[0, 1]);
     let pairs = convicted(&hear(&mut play, &other, theirs.clone()));
     assert_eq!(pairs.iter().map(Contradiction::server).collect::<Vec<_>>(), [play.cast.server(1)]);
     // The third one signs the record that was believed after the other one.
@@ -290,10 +281,8 @@ fn who_signed_both_is_convicted_once_whichever_came_first() {
 
 #[test]
 fn two_signatures_convict_only_their_server_and_only_under_two_records_of_one_round() {
-    let mut play = linked(|_, _| ());
-    let records = chain(&mut play.cast, 2);
-    let mut other = records[0].clone();
-    other.broadcast[0] ^= 1;
+    let (mut play, records) = with_chain(2);
+    let other = changed(&records[0], |it| it.broadcast[0] ^= 1);
     let mut sign = |record: &Record, server: usize| play.cast.sign_record(record, &[server])[0];
     let (one, two) = (sign(&records[0], 0), sign(&other, 0));
     let verify = |one, other| Contradiction { one, other }.verify();
@@ -332,8 +321,7 @@ fn pins_and_floor_hold_for_every_roster() {
             config.min_servers = min_servers;
         });
         let record = record(&mut play.cast, 1, Digest::default(), roster);
-        let signatures = play.cast.sign_record(&record, roster);
-        let effects = hear(&mut play, &record, signatures);
+        let effects = hear_signed_by(&mut play, &record, roster);
         let reasons: Vec<_> = expected.err().into_iter().collect();
         assert_eq!(refusals(&effects), reasons, "{pins:?} {min_servers:?} {roster:?}");
         assert_eq!(seen(&effects).is_empty(), expected.is_err(), "{pins:?} {min_servers:?} {roster:?}");
@@ -345,10 +333,8 @@ fn strangers_in_a_roster_do_not_outvote_those_who_are_trusted() {
     // Pinned: server 1. The other three sign without it.
     let mut play = linked(|cast, config| config.pins = vec![cast.server(0)]);
     let record = record(&mut play.cast, 1, Digest::default(), &[0, 1, 2, 3]);
-    let signatures = play.cast.sign_record(&record, &[1, 2, 3]);
-    assert_eq!(refusals(&hear(&mut play, &record, signatures)), [Refused::BadSignature]);
-    let signatures = play.cast.sign_record(&record, &[0, 1, 2, 3]);
-    assert_eq!(seen(&hear(&mut play, &record, signatures)), [(1, true)]);
+    assert_eq!(refusals(&hear_signed_by(&mut play, &record, &[1, 2, 3])), [Refused::BadSignature]);
+    assert_eq!(seen(&hear_signed_by(&mut play, &record, &[0, 1, 2, 3])), [(1, true)]);
 }
 
 #[test]
@@ -384,8 +370,7 @@ fn requests_are_repeated_and_go_to_one_server_after_the_other() {
 
 #[test]
 fn records_are_not_hoarded() {
-    let mut play = linked(|_, _| ());
-    let records = chain(&mut play.cast, 80);
+    let (mut play, records) = with_chain(80);
     hear_signed(&mut play, &records[0]);
     for record in records[2..].iter().rev() {
         hear_signed(&mut play, record);
@@ -399,13 +384,11 @@ fn records_are_not_hoarded() {
 
 #[test]
 fn a_replayed_log_does_not_take_the_place_of_the_present_one() {
-    let mut play = linked(|_, _| ());
-    let old = chain(&mut play.cast, 2);
+    let (mut play, old) = with_chain(2);
     for record in &old {
         hear_signed(&mut play, record);
     }
-    let mut plan = Plan::round(1);
-    plan.log = LogId([0x11; 32]);
+    let plan = Plan { log: LogId([0x11; 32]), ..Plan::round(1) };
     let live = play.cast.live(&plan);
     let fresh = play.cast.record(&plan, &live, &[]);
     assert_eq!(seen(&hear_signed(&mut play, &fresh)), [(1, true)]);

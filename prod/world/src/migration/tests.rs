@@ -29,14 +29,8 @@ impl Fixture {
     fn new(name: &str) -> Self {
         let scratch = tempfile::tempdir().unwrap();
         let archive = format!("{}/tests/fixtures/state-format-1/{name}.tar.xz", env!("CARGO_MANIFEST_DIR"));
-        assert!(
-            Command::new("tar")
-                .args(["-xJf", &archive, "-C"])
-                .arg(scratch.path())
-                .status()
-                .unwrap()
-                .success()
-        );
+        let status = Command::new("tar").args(["-xJf", &archive, "-C"]).arg(scratch.path()).status().unwrap();
+        assert!(status.success());
         let facts = serde_json::from_slice(&fs::read(scratch.path().join("facts.json")).unwrap()).unwrap();
         Self { scratch, facts }
     }
