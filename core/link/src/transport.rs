@@ -3,12 +3,16 @@
 use core::fmt;
 use core::future::Future;
 use core::net::IpAddr;
+use core::time::Duration;
 
 use bytes::Bytes;
 use zipnet_core::id::PeerId;
 
 /// The longest address. A DNS name may have 253 characters, but server names are far shorter.
 pub const ADDRESS_LEN_MAX: usize = 200;
+
+/// A connection breaks after this long without any packet from the peer.
+pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where a node can be reached: `host:port` in production.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]

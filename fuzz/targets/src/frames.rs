@@ -15,7 +15,7 @@ use zipnet_node::frame::{Farewell, Frame, Refusal};
 use zipnet_node::gossip::book::{
     DIGEST_LEN_MAX, ENTRIES_LEN_MAX, EntryRefused, PeerBook, PeerEntry, STRANGERS_MAX, Source,
 };
-use zipnet_node::world::Address;
+use zipnet_node::world::{Address, LinkVersion};
 
 use crate::Verdict;
 use crate::draw::{Draw, Script};
@@ -27,6 +27,9 @@ const EXPORTER: [u8; 32] = [7; 32];
 
 /// A frame has one encoding, and any hello can be judged.
 pub(crate) fn frame(bytes: &[u8]) -> Verdict {
+    if let Ok(Some(known)) = bounded(bytes, || Frame::decode_on(LinkVersion::V2, bytes)) {
+        assert!(bytes.starts_with(&known.encode()), "zipnet/2 skips more than trailing bytes of {known:?}");
+    }
     let Ok(frame) = bounded(bytes, || Frame::decode(bytes)) else { return Verdict::Refused };
     assert_eq!(frame.encode(), bytes, "{frame:?} has two encodings");
     if let Frame::Hello(hello) = &frame {

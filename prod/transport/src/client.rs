@@ -170,7 +170,8 @@ mod tests {
     fn start(variables: &[(&str, &str)]) -> Result<(bool, usize), StartupError> {
         let all = [("ZIPNET_INSTANCE", "acme"), ("ZIPNET_LISTEN", "127.0.0.1:0")].iter().chain(variables);
         let all = all.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        let (config, _) = Config::from_env(Role::Client, &all, Build::CURRENT).expect("it is valid");
+        let (config, _) = Config::from_env(Role::Client, &all, Build::CURRENT)
+            .unwrap_or_else(|mistakes| panic!("{mistakes:?}"));
         Embedded::new(config, &all).map(|client| (client.folder.is_some(), client.warnings.len()))
     }
 

@@ -26,7 +26,7 @@ use zipnet_core::key::Identity;
 use zipnet_core::time::Time;
 use zipnet_link::gossip::DATAGRAM_BYTES_MAX;
 use zipnet_link::limits::{self, Origin, PendingHandshakes};
-use zipnet_link::transport::{Address, Connection, Link, LinkError};
+use zipnet_link::transport::{Address, Connection, IDLE_TIMEOUT, Link, LinkError};
 
 mod connection;
 pub mod framing;
@@ -36,8 +36,6 @@ mod unanswered;
 pub use connection::QuicConnection;
 pub use unanswered::Unanswered;
 
-/// A connection is closed after this long without a packet from the peer.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection to a dead peer can appear alive. The first packet sent after the peer goes silent restarts the
 /// idle timer, and that happens with the next keep-alive at the latest.
 pub const DEAD_AFTER: Duration = Duration::from_secs(14);

@@ -8,6 +8,7 @@ use zipnet_core::id::{PeerId, Role};
 use zipnet_core::time::Time;
 use zipnet_link::endpoint::BACKOFF_MAX;
 use zipnet_link::host::Host;
+use zipnet_link::transport::IDLE_TIMEOUT;
 
 use super::ServerDriver;
 use crate::consensus;
@@ -20,8 +21,8 @@ use crate::members::{CAUGHT_UP_LAG, cut_links, farther_reaching};
 const TRANSFER_AFTER: Duration = Duration::from_secs(5);
 
 /// A link counts as cut after being down for this long. The server that reports reaching both ends may have died, and its
-/// own link takes ten seconds to time out.
-const CUT_AFTER: Duration = Duration::from_secs(11);
+/// own link has to time out first.
+const CUT_AFTER: Duration = IDLE_TIMEOUT.saturating_add(Duration::from_secs(1));
 
 const _: () = assert!(VOTERS_LEN_MAX * (32 + 10) < FRAME_BYTES_MAX, "voters with store ids fit a frame");
 const _: () = assert!(BACKOFF_MAX.as_millis() <= TRANSFER_AFTER.as_millis(), "a redial comes first");
