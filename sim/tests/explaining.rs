@@ -225,10 +225,10 @@ fn shrink_keeps_a_stop_of_the_wrong_server_unless_told_to_remove_actions() {
     let folder = Folder::new("wrong-server", &steps);
     folder.exits("shrink a.toml --seed 0 --jobs 1 --out kept.toml", 0);
     let kept = folder.read("kept.toml");
-    assert!(kept.contains("server-2") && !kept.contains("wipe"), "{kept}");
+    assert!(kept.contains("server-2") && kept.contains("wipe"), "{kept}");
     folder.exits("shrink a.toml --seed 0 --jobs 1 --out least.toml --remove-actions", 0);
     let least = folder.read("least.toml");
-    assert!(!least.contains("server-2"), "{least}");
+    assert!(!least.contains("server-2") && !least.contains("wipe"), "{least}");
 }
 
 #[test]

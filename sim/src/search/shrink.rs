@@ -79,9 +79,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         let out = flags.out.clone().unwrap_or_else(|| failing::named_after(&job.scenario, "shrunk"));
         flags.failing.prepare(&out)?;
         let mut shrinker = Shrinker::new(&job, flags.jobs.map_or_else(doctor::cores, usize::from))?;
-        if flags.remove_actions {
-            shrinker.written_steps = None;
-        }
+        shrinker.keeps_procedure &= !flags.remove_actions;
         // Write the unshrunk case first, to detect an unwritable path before hours of work.
         shrinker.write(&out)?;
         shrinker.shrink(flags.wall_budget);
@@ -130,8 +128,8 @@ pub(crate) struct Shrinker {
     case: Case,
     /// Removing any one of these makes the original run pass.
     mistakes: Vec<Suspect>,
-    /// How many steps the original run began, unless they were generated.
-    written_steps: Option<usize>,
+    /// Whether [`Procedure`] applies. Generated steps are there to be reduced.
+    keeps_procedure: bool,
     procedure: Option<Procedure>,
     jobs: usize,
     watch: Stopwatch,
@@ -145,7 +143,7 @@ impl Shrinker {
     /// Starts from a failing run. Prints an error if the run cannot be executed or passes.
     pub(crate) fn new(job: &Job, jobs: usize) -> Result<Self, Exit> {
         let scenario = selection::parse(&job.scenario, &job.text).map_err(failing::refuse)?;
-        let is_written = scenario.generated.is_none();
+        let keeps_procedure = scenario.generated.is_none();
         let (decided, _) = one::decided(&scenario, job.seed, job.extra);
         let scenario = simulated::resolve(&decided, job.seed).scenario().clone();
         let (failure, result) =
@@ -155,7 +153,7 @@ impl Shrinker {
             failure,
             case: Case { scenario, seed: job.seed, ends: Span::MAX }.as_made(result.as_ref()),
             mistakes: Vec::new(),
-            written_steps: result.as_ref().filter(|_| is_written).map(|result| result.steps.len()),
+            keeps_procedure,
             procedure: None,
             jobs,
             watch: Stopwatch::start(),
@@ -297,8 +295,7 @@ impl Shrinker {
         if self.mistakes.iter().any(is_in_steps) {
             self.mistakes.retain(|mistake| !mistake.is_routine());
         }
-        self.procedure =
-            self.written_steps.map(|begun| Procedure::new(&self.case.scenario, begun, &self.mistakes));
+        self.procedure = self.keeps_procedure.then(|| Procedure::new(&self.case.scenario, &self.mistakes));
     }
 
     /// Tries to drop message and disk timing, which makes up nearly all choices. That shifts every event, so a

@@ -58,7 +58,7 @@ pub(super) fn suspects(scenario: &Scenario) -> Vec<Suspect> {
 /// What shrinking preserves of a written procedure. An omission or a command for the wrong node is wrong only in relation
 /// to the other actions and to the number of nodes, and no rerun can tell which of them a reader needs.
 pub(super) struct Procedure {
-    /// The steps that the failing run began.
+    /// Including those after the failure, because the mistake may be their order.
     steps: Vec<Step>,
     nodes: [u32; Role::ALL.len()],
     /// No mistake was found that smaller cases can be checked against. Removing a wait could then introduce another one.
@@ -66,9 +66,8 @@ pub(super) struct Procedure {
 }
 
 impl Procedure {
-    pub(super) fn new(scenario: &Scenario, begun: usize, mistakes: &[Suspect]) -> Self {
-        let steps = scenario.steps.iter().take(begun).cloned().collect();
-        Self { steps, nodes: nodes(scenario), keeps_waits: mistakes.is_empty() }
+    pub(super) fn new(scenario: &Scenario, mistakes: &[Suspect]) -> Self {
+        Self { steps: scenario.steps.clone(), nodes: nodes(scenario), keeps_waits: mistakes.is_empty() }
     }
 
     /// Whether a scenario that was shrunk from this one still has all of it.
