@@ -53,7 +53,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
     let pending = if is_forced { identity::replace(world, me, committee, undoable).await? } else { None };
     let Settled { store, former, .. } = settle(host, me, committee, is_forced).await?;
     let own = RaftId { peer: me, store };
-    let had_place = former.is_some();
+    let was_member = former.is_some();
     if let Some(pending) = &pending {
         identity::found(world, own, [own].into(), pending.retired.clone()).await?;
     }
@@ -61,8 +61,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
     let inherited = pending.or_else(|| former.as_ref()?.inherited.clone());
     let founders = former.map(|former| former.founders()).filter(|founders| founders.contains(&own));
     let founders = founders.unwrap_or_default();
-    // There are no two majorities of those who had a vote, so nobody else has to be waited for. Whoever was alone has not
-    // had a committee yet.
+    // Two majorities of the former voters overlap, so one is enough. A single former voter was not a committee yet.
     let mut first_voters = usize::try_from(part.first_voters).unwrap_or(usize::MAX);
     // A migrated committee with an aggregator has had one, whatever its size.
     let was_in_use = inherited.as_ref().is_some_and(|inherited| inherited.aggregator.is_some());
@@ -105,7 +104,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
     lock(&member).opened(state.last_log.unwrap_or(0));
     // A former member of a committee never starts a log alone unless it is forced to, even if it has lost the voters' names.
     let alone = if checks.enforce(Check::FoundTogether) {
-        bootstrap.is_empty() && !had_place
+        bootstrap.is_empty() && !was_member
     } else {
         bootstrap.is_empty() || !founders.is_empty()
     };
