@@ -129,7 +129,15 @@ impl Running {
                 match news.recv().await {
                     Some(News::Linked(role)) if roles.contains(&role) => return true,
                     Some(News::Linked(_)) => {}
-                    Some(News::Refused(peer, reason)) => refused = Some((peer, reason)),
+                    Some(News::Refused(peer, reason)) => {
+                        // Another peer may still accept this node, so the error waits for the timeout.
+                        if refused.replace((peer, reason)).is_none_or(|(_, last)| last != reason) {
+                            warn.tell(&Warning::new(
+                                "refused",
+                                ConnectError::Refused { peer, reason }.to_string(),
+                            ));
+                        }
+                    }
                     // The node is gone, and with it whoever tells.
                     None => return false,
                 }

@@ -198,7 +198,11 @@ async fn whoever_can_not_connect_is_told_why() {
     let network = Network::start(Build { params, ..Build::CURRENT }).await;
 
     // The servers are of another build than this library.
-    let refused = Publisher::connect(network.config("other-build")).await.expect_err("other parameters");
+    let (sender, warnings) = std::sync::mpsc::channel();
+    let config = network.config("other-build").on_warning(move |warning| drop(sender.send(warning.clone())));
+    let refused = Publisher::connect(config).await.expect_err("other parameters");
+    let early: Vec<_> = warnings.try_iter().filter(|warning| warning.name() == "refused").collect();
+    assert_eq!(Vec::from_iter(early.iter().map(ToString::to_string)), [refused.to_string()]);
     assert!(matches!(refused, ConnectError::Refused { reason: Refusal::Parameters, .. }), "{refused}");
     let refused = Reader::connect(network.config("other-build")).await.expect_err("other parameters");
     assert!(matches!(refused, ConnectError::Refused { reason: Refusal::Parameters, .. }), "{refused}");
