@@ -74,7 +74,7 @@ pub(super) fn command() -> Command {
         ))
         .arg(
             flags::option("state-dir", "FOLDER")
-                .help("Folder for the address book [default: a temporary folder]"),
+                .help("Keep the address book in this folder [default: in memory]"),
         )
         .arg(flags::option("evidence", "FOLDER").help(
             "Write a file to this folder for each server that signed two different records for one round; \
