@@ -218,17 +218,17 @@ until.voters = { count = 2, within = "5s" }"#,
 #[test]
 fn shrink_keeps_a_stop_of_the_wrong_server_unless_told_to_remove_actions() {
     let steps = [
-        r#"do.stop = { node = "server-2" }"#,
+        r#"do = [{ restart = { node = "client-1" } }, { stop = { node = "server-2" } }]"#,
         r#"until.exited = { node = "server-3", code = 0, within = "10s" }"#,
         r#"do.wipe = { node = "server-3" }"#,
     ];
     let folder = Folder::new("wrong-server", &steps);
     folder.exits("shrink a.toml --seed 0 --jobs 1 --out kept.toml", 0);
     let kept = folder.read("kept.toml");
-    assert!(kept.contains("server-2") && kept.contains("wipe"), "{kept}");
+    assert!(["server-2", "restart", "wipe"].iter().all(|action| kept.contains(action)), "{kept}");
     folder.exits("shrink a.toml --seed 0 --jobs 1 --out least.toml --remove-actions", 0);
     let least = folder.read("least.toml");
-    assert!(!least.contains("server-2") && !least.contains("wipe"), "{least}");
+    assert!(!least.contains("restart") && !least.contains("wipe"), "{least}");
 }
 
 #[test]
