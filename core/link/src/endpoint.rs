@@ -50,7 +50,6 @@ use self::last_seen::Remembered;
 use self::links::HELLO_TIMEOUT;
 pub use self::links::{Entry, Gone, Linked, Links};
 pub use self::start::{RESEND, Startup};
-pub use self::view::Stalls;
 pub use self::written::Written;
 use crate::admit::counterparts::Counterparts;
 use crate::admit::duplicates::CHALLENGE;
@@ -85,6 +84,17 @@ struct Listener {
     gossip: Box<dyn FailureDetector>,
     /// The linked peers to which gossip has announced this node.
     contacts: BTreeSet<PeerId>,
+}
+
+/// What was logged about stalled rounds.
+#[derive(Debug)]
+pub struct Stalls {
+    /// The names of the causes. Empty while rounds finish.
+    logged: Vec<&'static str>,
+    /// When rounds last finished in time, or stalled for a known cause.
+    pub explained_at: Time,
+    /// When consensus was last unavailable. No node is blamed for delays before then.
+    pub unagreed_at: Time,
 }
 
 /// One node's connections and event loop. [`Startup`] makes one.

@@ -17,8 +17,7 @@ use super::evidence::Attesting;
 use super::inbox::{Inbox, LoopEvent, Mailbox};
 use super::last_seen::Remembered;
 use super::links::Links;
-use super::view::Stalls;
-use super::{Endpoint, Listener};
+use super::{Endpoint, Listener, Stalls};
 use crate::admit::counterparts::Counterparts;
 use crate::admit::{Admission, Duplicates, Own};
 use crate::config::{Config, Part, PeerAddress};
@@ -162,7 +161,7 @@ impl<H: Host> Startup<H> {
             listener,
             members: BTreeSet::new(),
             remembered: Remembered::new(known),
-            stalls: Stalls::new(now),
+            stalls: Stalls { logged: Vec::new(), explained_at: now, unagreed_at: now },
             started: now,
             housekeeping_at: now,
             announce_at: now,

@@ -1,7 +1,6 @@
 //! The part of the status page that all roles share, and the log lines about stalled rounds.
 
 use zipnet_core::id::Role;
-use zipnet_core::time::Time;
 
 use super::Endpoint;
 use super::evidence::NOTHING_SHOWN;
@@ -11,23 +10,6 @@ use crate::event::Event;
 use crate::frame::Refusal;
 use crate::host::Host;
 use crate::status::{Cause, View, causes};
-
-/// What was logged about stalled rounds.
-#[derive(Debug)]
-pub struct Stalls {
-    /// The names of the causes. Empty while rounds finish.
-    logged: Vec<&'static str>,
-    /// When rounds last finished in time, or stalled for a known cause.
-    pub explained_at: Time,
-    /// When consensus was last unavailable. No node is blamed for delays before then.
-    pub unagreed_at: Time,
-}
-
-impl Stalls {
-    pub(super) const fn new(now: Time) -> Self {
-        Self { logged: Vec::new(), explained_at: now, unagreed_at: now }
-    }
-}
 
 impl<H: Host> Endpoint<H> {
     /// Logs why rounds stall whenever the causes change, and logs when they resume.
