@@ -26,10 +26,24 @@ mod site;
 mod stopwatch;
 mod sweep;
 mod ui;
-mod util;
 pub mod world;
 
 pub use engine::generate;
 pub use search::strike;
 pub use site::simulated;
 pub use world::{chain, chance, disk, network, processor, random, runtime, watch};
+
+/// Small helpers that every layer uses.
+mod util {
+    use std::sync::{Mutex, MutexGuard, PoisonError};
+
+    /// Locks a mutex, ignoring poisoning: a run goes on after a node has panicked.
+    pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+        mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A length as the `u64` that results use.
+    pub(crate) fn count(len: usize) -> u64 {
+        u64::try_from(len).unwrap_or(u64::MAX)
+    }
+}
