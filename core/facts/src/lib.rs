@@ -12,6 +12,7 @@ pub mod duration;
 pub mod exit;
 pub mod fact;
 pub mod formats;
+pub mod guest;
 pub mod line;
 pub mod refusal;
 #[cfg(test)]
