@@ -1,13 +1,17 @@
 //! Where a process runs, as data: for nodes that are processes of their own and are told so in a file.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use zipnet_tdx::date::Date;
+use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::measurement::Measurement;
 
-use crate::platform::{Build, Guest, Machine};
+use crate::platform::{Build, FMSPC, Guest, Machine};
+use crate::timeline::{Timeline, Update};
 use crate::vendor::Vendor;
+
+/// When the vendors of [`Placement::new`] were founded: 2025-01-01. The date is part of their root certificates.
+const FOUNDED: Date = Date(1_735_689_600);
 
 /// A guest on a machine, and whose machine that is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +31,8 @@ pub struct Placement {
     pub debug: bool,
     /// What comes of asking for a quote.
     pub quotes: Quotes,
-    /// The file with the newest quote that any guest was given.
+    /// The file with the newest quote that any guest was given. Empty or omitted if quotes are not stored.
+    #[serde(default)]
     pub loot: PathBuf,
 }
 
@@ -44,6 +49,36 @@ pub enum Quotes {
 }
 
 impl Placement {
+    /// A guest on an up-to-date machine that makes quotes and stores none. Placements with the same vendor seed trust
+    /// each other.
+    #[must_use]
+    pub fn new(vendor: &[u8], machine: &str, image: Measurement) -> Self {
+        Self {
+            vendor: vendor.to_vec(),
+            since: FOUNDED,
+            machine: machine.to_owned(),
+            sgx: Build::default().sgx,
+            image,
+            debug: false,
+            quotes: Quotes::Made,
+            loot: PathBuf::new(),
+        }
+    }
+
+    /// The file in which quotes are stored, if there is one.
+    #[must_use]
+    pub fn quote_file(&self) -> Option<&Path> {
+        (!self.loot.as_os_str().is_empty()).then_some(&self.loot)
+    }
+
+    /// The vendor's collateral at this time, if it has never raised the TCB level or revoked a key. It was issued at
+    /// least half a day earlier, so that a slow clock accepts it, and is valid for 30 days from then.
+    #[must_use]
+    pub fn collateral(&self, now: Date) -> String {
+        let fetched = Date(now.0.saturating_sub(DAY / 2).max(self.since.0));
+        self.vendor().collateral(&Timeline::quiet(FMSPC, self.since).fetch(fetched, Update::Standard))
+    }
+
     /// The vendor.
     #[must_use]
     pub fn vendor(&self) -> Vendor {
