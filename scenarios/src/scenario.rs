@@ -113,6 +113,8 @@ pub struct Gated {
     pub image: Image,
     /// Who they are: they run in TDX guests, and judge others by the manifest.
     pub guests: Vec<NodeRef>,
+    /// The variables that their images measure in addition to those of the default images.
+    pub measured: Vec<&'static str>,
 }
 
 impl Deployment {

@@ -198,6 +198,8 @@ fn argument(row: &Row) -> Json {
 
 fn deployment(more: &[(&str, Json, bool)]) -> Json {
     let env = || Shape::Env.schema();
+    let variables = VARIABLES.iter().filter(|variable| !is_set_by_engine(variable));
+    let names: Vec<_> = variables.map(|variable| variable.name).collect();
     let mut fields = vec![
         ("servers", integer(1, 10_000), true),
         ("aggregators", integer(1, 10_000), true),
@@ -206,6 +208,7 @@ fn deployment(more: &[(&str, Json, bool)]) -> Json {
         ("readers", nodes(), false),
         ("image", Shape::Image.schema(), false),
         ("guests", nodes(), false),
+        ("measured", json!({ "type": "array", "items": { "enum": names }, "minItems": 1 }), false),
         ("first_voters", integer(1, 64), false),
         (
             "params",

@@ -175,7 +175,7 @@ verbs! {
         Stop = "stop" {
             /// The nodes.
             node: Nodes,
-            /// TERM allows a graceful shutdown, KILL does not. Neither loses a write.
+            /// TERM allows a graceful shutdown, KILL does not. Neither loses a write, but KILL cuts the power of a TDX guest.
             signal: Signal = "'TERM'",
             /// The timeout.
             within: Span = "'5s'",
@@ -250,6 +250,8 @@ verbs! {
             node: Nodes,
             /// The aggregator, up or down.
             aggregator: NodeRef,
+            /// Whether the servers must refuse, because their TDX image measures ZIPNET_AGGREGATOR.
+            refused: Option<bool>,
         }
         /// Refuses clients on these servers, or withdraws the refusal.
         Refuse = "refuse" {
@@ -292,7 +294,7 @@ verbs! {
             slot_bytes: Option<Int<32, 65536>>,
             /// Whether it applies commands as its signature declares.
             apply: Apply = "'same'",
-            /// The TDX image that contains it.
+            /// The TDX image that contains it. If omitted, a guest gets an image that no manifest admits.
             image: Option<Image>,
         }
         /// Changes the condition of the disks of nodes.

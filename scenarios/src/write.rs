@@ -236,6 +236,9 @@ fn write_deployment(page: &mut Page, deployment: &Deployment) {
     if let Some(gated) = &deployment.gated {
         page.key("image", gated.image.write());
         page.key("guests", Nodes(gated.guests.clone()).write());
+        if !gated.measured.is_empty() {
+            page.key("measured", Vec::from_iter(gated.measured.iter().map(ToString::to_string)).write());
+        }
     }
     page.line(&format!("first_voters = {}", deployment.first_voters));
     let params = deployment.params;

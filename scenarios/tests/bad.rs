@@ -97,6 +97,22 @@ fn images_are_admitted_where_nodes_run_in_guests_and_boot_them() {
 }
 
 #[test]
+fn an_image_measures_variables_that_a_scenario_can_set() {
+    let with = |lines: &str| all(&GOOD.replace("clients = 24\n", &format!("clients = 24\n{lines}\n")));
+    let measured = |name: &str| with(&format!("image = \"v1\"\nmeasured = [\"{name}\"]"));
+    assert_eq!(measured("ZIPNET_AGGREGATOR"), "ok");
+    for name in ["ZIPNET_AGREGATOR", "ZIPNET_STATE_DIR"] {
+        let found = measured(name);
+        assert!(
+            found.contains("expected a variable that a scenario can set") && found.contains(name),
+            "{found}"
+        );
+    }
+    let found = with("measured = [\"ZIPNET_AGGREGATOR\"]");
+    assert!(found.contains("`image` together with `measured`"), "{found}");
+}
+
+#[test]
 fn what_the_seed_adds_begins_with_the_nodes_as_they_are() {
     let with = |text: &str, actions: &str| {
         all(&text.replace("[[workload]]", &format!("[generated]\nactions = {actions}\n\n[[workload]]")))

@@ -641,7 +641,13 @@ impl<'a, S: Site> Run<'a, S> {
             draws: self.draws(),
             tuning: self.tuning(live),
             strike: None,
-            not_controlled: self.site.left_out().into_iter().chain(self.unfollowed()).collect(),
+            not_controlled: self
+                .site
+                .left_out()
+                .into_iter()
+                .chain(self.unfollowed())
+                .chain(self.ignored_settings())
+                .collect(),
             failure,
             checkpoints,
             window: Vec::new(),

@@ -4,6 +4,7 @@
 //! and collects their events. A site names whatever it cannot control or observe; nothing is skipped silently.
 
 pub(crate) mod cast;
+pub(crate) mod images;
 pub(crate) mod live;
 pub(crate) mod platforms;
 pub mod simulated;
@@ -26,9 +27,10 @@ use zipnet_reports::{Checkpoint, Counts, Related};
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::scenario::{Expectation, Image};
 use zipnet_scenarios::verbs::Always;
-use zipnet_scenarios::words::{self, Apply, Deviation, DiskFate, Update};
+use zipnet_scenarios::words::{self, Deviation, DiskFate, Update};
 
 use self::cast::{Cast, Hint, NodeId};
+pub(crate) use self::images::Upgrade;
 use self::wires::Paths;
 
 /// The backend that runs a procedure.
@@ -366,16 +368,6 @@ pub(crate) struct Started {
     pub(crate) liar: bool,
 }
 
-/// What is changed in another binary.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Upgrade {
-    pub(crate) wire_version: Option<u64>,
-    pub(crate) machine_version: Option<u64>,
-    pub(crate) num_slots: Option<u64>,
-    pub(crate) slot_bytes: Option<u64>,
-    pub(crate) apply: Apply,
-}
-
 /// A change to TDX platforms or to the attestation policy.
 #[derive(Clone, Debug)]
 pub(crate) enum PlatformChange {
@@ -406,6 +398,17 @@ pub(crate) enum Order {
     Approve(PeerId),
     /// Refuse a client, or do so no more.
     Refuse { client: PeerId, withdraw: bool },
+}
+
+impl Order {
+    /// The admin route that takes it.
+    pub(crate) fn path(&self) -> String {
+        match self {
+            Self::Approve(aggregator) => format!("/approve/{aggregator}"),
+            Self::Refuse { client, withdraw: false } => format!("/refuse/{client}"),
+            Self::Refuse { client, withdraw: true } => format!("/unrefuse/{client}"),
+        }
+    }
 }
 
 impl fmt::Display for Order {
@@ -475,6 +478,13 @@ impl From<Result<(), String>> for Judged {
 /// An operation that this site does not support, which makes the run inconclusive.
 #[derive(Clone, Debug)]
 pub(crate) struct Refusal(pub(crate) String);
+
+impl Refusal {
+    /// An action for guests names other nodes only.
+    pub(crate) fn no_guest() -> Self {
+        Self("none of these nodes runs in a TDX guest".to_owned())
+    }
+}
 
 /// Why a run does not go on.
 #[derive(Clone, Debug)]

@@ -89,6 +89,50 @@ fn rounds_are_finalized_and_counted() {
     assert_ne!(lines[0]["chain"], lines[1]["chain"], "two seeds do two things");
 }
 
+/// Runs [`SMALL`] with its servers in guests that measure the aggregator, and with one more step.
+fn in_guests(test: &str, step: &str) -> Value {
+    let guests = "image = \"v1\"\nmeasured = [\"ZIPNET_AGGREGATOR\"]\n[topology.server_env]";
+    let text = SMALL.replace("[topology.server_env]", guests).replace("count = 3", "count = 1");
+    let path = scratch(test).join("guests.toml");
+    std::fs::write(&path, format!("{text}[[step]]\nid = \"host\"\nsay = \"A host acts.\"\n{step}")).unwrap();
+    run(&[&path.display().to_string(), "--seed", "0"]).1.remove(0)
+}
+
+#[test]
+fn a_guest_ignores_the_hosts_value_of_a_measured_setting() {
+    let step = r#"
+do = [
+  { set-env = { node = "server-1", env = { ZIPNET_MIN_PARTICIPANTS = "1" } } },
+  { restart = { node = "server-1", signal = "KILL" } },
+]
+until.log-event = { node = "server-1", event = "round-finalized", since = "start", within = "90s" }
+check.metric = { node = "server-1", name = "zipnet_min_participants", equals = 2 }
+"#;
+    let line = in_guests("guest-setting", step);
+    assert_eq!(verdict(&line), "held", "{line}");
+    let ignored = line["not_controlled"][0].as_str().unwrap();
+    assert!(ignored.contains("ZIPNET_MIN_PARTICIPANTS of server-1 is measured with image v1"), "{ignored}");
+    assert_eq!(line["counts"]["crashes"], 1, "KILL cuts the power");
+}
+
+#[test]
+fn a_guest_refuses_to_approve_if_its_aggregator_is_measured() {
+    let line =
+        in_guests("guest-approve", r#"do.approve = { node = "server-1", aggregator = "aggregator-1" }"#);
+    let detail = line["failure"]["detail"].as_str().unwrap();
+    assert!(detail.contains("ZIPNET_AGGREGATOR is measured with image v1"), "{detail}");
+}
+
+#[test]
+fn a_guest_with_a_new_binary_needs_a_new_manifest() {
+    let step = r#"
+do = [{ upgrade = { node = "server-1" } }, { restart = { node = "server-1" } }]
+until.refused = { node = "server-1", reason = "measurement-unknown" }
+"#;
+    let line = in_guests("guest-binary", step);
+    assert_eq!(verdict(&line), "held", "{line}");
+}
+
 #[test]
 fn a_run_is_a_function_of_scenario_and_seed() {
     let path = scenario("repeat", "");

@@ -276,6 +276,7 @@ fn platform_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
     | Do::RaiseBar { .. }
     | Do::Revoke { .. }
     | Do::FetchCollateral { .. }
+    | Do::Approve { refused: Some(true), .. }
     | Do::Upgrade { image: Some(_), .. }) = act
     else {
         return;
@@ -304,7 +305,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
     };
     match act {
         Do::Retire { node, .. } => expect_role(Role::Server, slice::from_ref(node)),
-        Do::Approve { node, aggregator } => {
+        Do::Approve { node, aggregator, .. } => {
             expect_role(Role::Aggregator, slice::from_ref(aggregator));
             expect_role(Role::Server, &node.0);
         }

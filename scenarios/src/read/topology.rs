@@ -1,9 +1,11 @@
 //! Who there is: `[topology]` and `[[instance]]`.
 
+use zipnet_facts::VARIABLES;
+
 use super::tables::each;
 use crate::body::{Argument as _, Body};
 use crate::diagnostic::Kind;
-use crate::env::{Env, Setting};
+use crate::env::{Env, Setting, is_set_by_engine};
 use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::reader::{NODES_MAX, Sizes};
 use crate::scenario::{Deployment, Gated, Image, Params};
@@ -117,7 +119,13 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
 fn gated(body: &mut Body<'_, '_, '_>, name: &str) -> Option<Option<Gated>> {
     let image = body.take::<Option<Image>>("image", None);
     body.value("guests");
+    let measured = measured(body);
     let Some(image) = image? else {
+        if let Some(measured) = body.value("measured") {
+            let expected = "`image` together with `measured`: the image that measures these variables";
+            body.reader.error(Kind::Missing, measured.span(), expected, "nothing");
+            return None;
+        }
         if let Some(guests) = body.value("guests") {
             let expected = "`image` together with `guests`: the image that they boot";
             body.reader.error(Kind::Missing, guests.span(), expected, "nothing");
@@ -132,7 +140,23 @@ fn gated(body: &mut Body<'_, '_, '_>, name: &str) -> Option<Option<Gated>> {
             vec![NodeRef { instance, ..NodeRef::new(Role::Server, Which::All) }]
         }
     };
-    Some(Some(Gated { image, guests }))
+    Some(Some(Gated { image, guests, measured: measured? }))
+}
+
+/// The variables that `measured` names.
+fn measured(body: &mut Body<'_, '_, '_>) -> Option<Vec<&'static str>> {
+    let Some(value) = body.value("measured") else { return Some(Vec::new()) };
+    let known = || VARIABLES.iter().filter(|variable| !is_set_by_engine(variable)).map(|it| it.name);
+    let mut names = Vec::new();
+    for written in Vec::<String>::read(body.reader, value)? {
+        let name = known().find(|name| *name == written);
+        if name.is_none() {
+            let what = "a variable that a scenario can set";
+            body.reader.unknown(Kind::UnknownVariable, value.span(), what, &written, known());
+        }
+        names.push(name);
+    }
+    names.into_iter().collect()
 }
 
 fn params(body: &mut Body<'_, '_, '_>) -> Option<Params> {

@@ -7,7 +7,7 @@ use zipnet_facts::ExitCode;
 use zipnet_reports::Verdict;
 use zipnet_scenarios::env::Env;
 use zipnet_scenarios::node::{NodeRef, Nodes, Role};
-use zipnet_scenarios::scenario::{Bootstrap, Identity};
+use zipnet_scenarios::scenario::{Bootstrap, Identity, Image};
 use zipnet_scenarios::value::Span;
 use zipnet_scenarios::verbs::Do;
 use zipnet_scenarios::words::{Aspect, Disk, DiskFate, Reason, Signal, State, Word as _};
@@ -111,13 +111,20 @@ impl<S: Site> Run<'_, S> {
                     }
                 }
             }
-            Do::Approve { node, aggregator } => {
+            Do::Approve { node, aggregator, refused } => {
                 let servers = self.choose(node, Purpose::Act).await?;
                 let aggregator = self.choose_one(aggregator, Purpose::Look).await?;
                 let order = Order::Approve(self.site.cast().peer(aggregator));
                 for server in servers {
-                    self.order(server, &order, line).await?;
-                    self.machines.approvals.insert(server, aggregator);
+                    if *refused != Some(true) {
+                        self.order(server, &order, line).await?;
+                        self.machines.approvals.insert(server, aggregator);
+                    } else if self.site.cast().images.refusal(server, &order.path()).is_none() {
+                        let name = self.name(server);
+                        let detail =
+                            format!("expected a refusal, but {name} has no measured ZIPNET_AGGREGATOR");
+                        return Err(self.failed_on(Verdict::Violated, line, Some(server), detail));
+                    }
                 }
                 Ok(())
             }
@@ -162,19 +169,10 @@ impl<S: Site> Run<'_, S> {
                     num_slots: num_slots.map(|slots| slots.get()),
                     slot_bytes: slot_bytes.map(|bytes| bytes.get()),
                     apply: *apply,
+                    ..Upgrade::PATCH
                 };
                 let nodes = self.choose(node, Purpose::Install).await?;
-                for node in &nodes {
-                    let installed = self.site.install(*node, &upgrade);
-                    installed.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
-                }
-                match image {
-                    Some(image) => {
-                        self.machines.images.extend(nodes.iter().map(|node| (*node, image.clone())));
-                        self.change(&nodes, PlatformChange::Boot(image.clone()), act, line).await
-                    }
-                    None => Ok(()),
-                }
+                self.upgrade(&nodes, upgrade, image.as_ref(), act, line).await
             }
             Do::Disk { node, state } => {
                 for node in self.choose(node, Purpose::Install).await? {
@@ -203,6 +201,7 @@ impl<S: Site> Run<'_, S> {
             Do::Platform { node, state } => {
                 let nodes = self.choose(node, Purpose::Install).await?;
                 self.machines.platforms.extend(nodes.iter().map(|node| (*node, *state)));
+                nodes.iter().for_each(|node| self.site.cast_mut().images.set_platform(*node, *state));
                 self.change(&nodes, PlatformChange::State(*state), act, line).await
             }
             Do::Revoke { node } => {
@@ -229,6 +228,33 @@ impl<S: Site> Run<'_, S> {
                 Ok(())
             }
         }
+    }
+
+    /// Installs a binary. A guest gets it as part of an image.
+    async fn upgrade(
+        &mut self,
+        nodes: &[NodeId],
+        upgrade: Upgrade,
+        image: Option<&Image>,
+        act: &Do,
+        line: u32,
+    ) -> Going {
+        if image.is_some() && nodes.iter().all(|node| self.site.cast().image(*node).is_none()) {
+            return Err(self.impossible(act.verb(), line, Refusal::no_guest()));
+        }
+        for node in nodes {
+            let built = self.site.cast_mut().images.install(*node, image, upgrade);
+            let installed = self.site.install(*node, built.as_ref().map_or(&upgrade, |(_, binary)| binary));
+            installed.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
+            let Some((built, _)) = built else { continue };
+            if Some(&built) != image {
+                let name = self.name(*node);
+                self.remark(&format!("a new binary changes the MR_TD: {name} gets image {}", built.0));
+            }
+            self.machines.images.insert(*node, built.clone());
+            self.change(&[*node], PlatformChange::Boot(built), act, line).await?;
+        }
+        Ok(())
     }
 
     /// Changes what nodes run on, or what they judge that of others by.
@@ -314,9 +340,14 @@ impl<S: Site> Run<'_, S> {
         self.start(node, &hint)
     }
 
-    /// Ends a process without a word.
+    /// Sends SIGKILL. For a guest this is a power failure, because its page cache is lost with the virtual machine.
     fn kill(&mut self, node: NodeId) -> Going {
-        self.site.kill(node).map_err(|stop| self.stopped(stop))?;
+        let killed = if self.site.is_up(node) && self.site.cast().images.has_booted(node) {
+            self.site.crash(node, DiskFate::Torn)
+        } else {
+            self.site.kill(node)
+        };
+        killed.map_err(|stop| self.stopped(stop))?;
         self.is_over(node)
     }
 
@@ -440,8 +471,10 @@ impl<S: Site> Run<'_, S> {
     async fn order(&mut self, server: NodeId, order: &Order, line: u32) -> Going {
         let end = self.now().after(START_WAIT);
         loop {
-            let Err(said) = self.site.order(server, order) else { return Ok(()) };
-            if self.now() >= end {
+            let refusal = self.site.cast().images.refusal(server, &order.path());
+            let is_final = refusal.is_some();
+            let Some(said) = refusal.or_else(|| self.site.order(server, order).err()) else { return Ok(()) };
+            if is_final || self.now() >= end {
                 let detail = format!("{} does not accept the request {order}: {said}", self.name(server));
                 return Err(self.failed_on(Verdict::NotConverged, line, Some(server), detail));
             }

@@ -65,6 +65,7 @@ impl<S: Site> Run<'_, S> {
         for (state, nodes) in grouped(platforms.map(|(node, it)| (it.name(), *node))) {
             found.push(format!("the platform of {} is still in state {state}", self.names(&nodes)));
         }
+        found.extend(self.ignored_settings());
         found.extend(self.manifest_mismatches(&nodes));
         found.extend(self.short_deadlines(&nodes));
         let role = |node: &NodeId| ((cast.get(*node).home, cast.get(*node).role), *node);
@@ -107,6 +108,16 @@ impl<S: Site> Run<'_, S> {
             .chain(self.temporary_approvals())
             .chain(refusals)
             .collect()
+    }
+
+    /// The settings of hosts that had no effect on their guests.
+    pub(super) fn ignored_settings(&self) -> impl Iterator<Item = String> {
+        grouped(self.site.cast().images.ignored()).into_iter().map(|((name, image), nodes)| {
+            format!(
+                "{name} of {} is measured with image {image}, and the host's value is ignored",
+                self.names(&nodes)
+            )
+        })
     }
 
     pub(super) fn has_stale_settings(&self, node: NodeId) -> bool {

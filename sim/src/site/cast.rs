@@ -13,6 +13,7 @@ use zipnet_scenarios::env::SECRET_PREFIX;
 use zipnet_scenarios::node::{NodeRef, Role, Which};
 use zipnet_scenarios::scenario::{Deployment, Image};
 
+use crate::site::images::Images;
 use crate::world::random::Random;
 
 /// The index of a node among all nodes of the run.
@@ -24,6 +25,8 @@ pub(crate) struct Cast {
     members: Vec<Member>,
     deployments: Vec<Deployment>,
     secrets: Random,
+    /// The images of the nodes that run in TDX guests.
+    pub(crate) images: Images,
 }
 
 /// A node.
@@ -72,6 +75,7 @@ impl Cast {
         // A restarted node keeps its secrets, even in a branch that reseeds all other randomness.
         let secrets = secrets.in_all_branches();
         let mut members = Vec::new();
+        let mut images = Images::default();
         for (home, deployment) in scenario.deployments.iter().enumerate() {
             for role in Role::ALL {
                 for number in 1..=deployment.count(role) {
@@ -79,6 +83,9 @@ impl Cast {
                     let name = format!("{prefix}{role}-{number}");
                     let secret = secret(&secrets, &format!("node {name}"));
                     let env = deployment.env_of(role).0.into_iter();
+                    if deployment.image(role, number).is_some() {
+                        images.add_guest(members.len(), role, home, deployment);
+                    }
                     members.push(Member {
                         name,
                         home,
@@ -96,7 +103,7 @@ impl Cast {
                 }
             }
         }
-        Self { members, deployments: scenario.deployments.clone(), secrets }
+        Self { members, deployments: scenario.deployments.clone(), secrets, images }
     }
 
     /// How many nodes there are.

@@ -507,6 +507,7 @@ impl Site for Machines<'_> {
             return Err(self.uncontrolled("a reader among the nodes".to_owned()));
         }
         let mut env = self.cast.variables(node, hint, &|node| self.relay.advertises(node).to_string());
+        self.cast.images.boot(node, &mut env);
         env.insert("ZIPNET_LISTEN".to_owned(), self.relay.listens(node).to_string());
         env.insert("ZIPNET_ADVERTISE".to_owned(), self.relay.advertises(node).to_string());
         env.insert("ZIPNET_STATE_DIR".to_owned(), self.get(node).state.display().to_string());
@@ -658,7 +659,8 @@ impl Site for Machines<'_> {
         build.machine_version = upgrade.machine_version.unwrap_or(build.machine_version);
         build.params.num_slots = upgrade.num_slots.unwrap_or(build.params.num_slots);
         build.params.slot_bytes = upgrade.slot_bytes.unwrap_or(build.params.slot_bytes);
-        let patch = self.binaries.patch_of(build).filter(|_| build == first);
+        build.params.tag_len = upgrade.tag_len.unwrap_or(build.params.tag_len);
+        let patch = self.binaries.patch_of(build).filter(|_| build == first && !upgrade.is_original);
         let machine = self.get_mut(node);
         (machine.build, machine.patched) =
             patch.map_or((build, None), |(build, folder)| (build, Some(folder)));
@@ -702,12 +704,7 @@ impl Site for Machines<'_> {
     }
 
     fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String> {
-        let path = match order {
-            Order::Approve(aggregator) => format!("/approve/{aggregator}"),
-            Order::Refuse { client, withdraw: false } => format!("/refuse/{client}"),
-            Order::Refuse { client, withdraw: true } => format!("/unrefuse/{client}"),
-        };
-        match self.ask(server, &path, Some(&[])) {
+        match self.ask(server, &order.path(), Some(&[])) {
             Some(Answer { status: 200, .. }) => Ok(()),
             Some(Answer { status, body }) => Err(format!("{status} {}", body.trim())),
             None => Err("it does not answer".to_owned()),

@@ -266,7 +266,7 @@ impl Platforms {
     ) -> Result<Vec<NodeId>, Refusal> {
         let guests: Vec<_> = nodes.iter().copied().filter(|node| self.hosts.contains_key(node)).collect();
         if guests.is_empty() && !matches!(change, PlatformChange::RaiseBar(_) | PlatformChange::SkipDays(_)) {
-            return Err(Refusal("none of these nodes runs in a TDX guest".to_owned()));
+            return Err(Refusal::no_guest());
         }
         let today = self.published(now);
         match change {

@@ -554,6 +554,7 @@ impl Site for Machines {
 
     fn start(&mut self, node: NodeId, hint: &Hint) -> Result<Started, Refusal> {
         let mut env = self.cast.variables(node, hint, &|node| self.address(node));
+        self.cast.images.boot(node, &mut env);
         env.insert("ZIPNET_LISTEN".to_owned(), self.address(node));
         // The configuration would require a guest's manifest and collateral files. Here the node gets the values directly.
         let is_guest = self.platforms.as_ref().is_some_and(|platforms| platforms.is_guest(node));
@@ -759,7 +760,8 @@ impl Site for Machines {
         let own = build.params;
         let slots = upgrade.num_slots.map_or(own.num_slots(), small);
         let bytes = upgrade.slot_bytes.map_or(number(own.slot_bytes()), small);
-        build.params = RoundParams::new(slots, bytes, number(own.tag_len()))
+        let tag_len = upgrade.tag_len.map_or(number(own.tag_len()), small);
+        build.params = RoundParams::new(slots, bytes, tag_len)
             .map_err(|_| Refusal("the binary would have invalid round parameters".to_owned()))?;
         let machine = self.get_mut(node);
         machine.build = build;

@@ -50,7 +50,7 @@ impl Features {
             features.guests = if attests_clients { Role::ALL.to_vec() } else { vec![Role::Server] };
             features.images.extend(releases.then(|| "v1".to_owned()));
             let guests = features.guests.iter().map(|role| NodeRef::new(*role, Which::All)).collect();
-            main.gated = Some(Gated { image: Image("v1".to_owned()), guests });
+            main.gated = Some(Gated { image: Image("v1".to_owned()), guests, measured: Vec::new() });
             for env in
                 [&mut main.server_env, &mut main.aggregator_env].into_iter().filter(|_| attests_clients)
             {
