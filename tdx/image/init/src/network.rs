@@ -4,7 +4,6 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use rtnetlink::{Handle, LinkUnspec, RouteMessageBuilder, new_connection};
-use tokio::runtime::Builder;
 
 const LOOPBACK: &str = "lo";
 const CARD: &str = "eth0";
@@ -17,23 +16,17 @@ struct Description {
 }
 
 /// Brings up loopback, and the card as the text says, like `10.0.2.15/24 10.0.2.2`.
-pub(crate) fn set_up(text: &str) -> Result<(), String> {
+pub(crate) async fn set_up(text: &str) -> Result<(), String> {
     let description = read(text)?;
-    Builder::new_current_thread()
-        .enable_io()
-        .build()
-        .map_err(|reason| format!("start a runtime: {reason}"))?
-        .block_on(async {
-            let (connection, handle, _) =
-                new_connection().map_err(|reason| format!("open a netlink connection: {reason}"))?;
-            tokio::spawn(connection);
-            apply(&handle, &description).await
-        })
+    let (connection, handle, _) =
+        new_connection().map_err(|reason| format!("open a netlink connection: {reason}"))?;
+    tokio::spawn(connection);
+    apply(&handle, &description).await
 }
 
 fn read(text: &str) -> Result<Description, String> {
     let mut description = Description::default();
-    for word in text.split_whitespace() {
+    for word in text.trim_start_matches('\u{feff}').split_whitespace() {
         let wrong = || format!("read the network {word:?}: write it like 10.0.2.15/24 10.0.2.2");
         let (address, prefix) =
             word.split_once('/').map_or((word, None), |(address, len)| (address, Some(len)));
@@ -88,7 +81,7 @@ mod tests {
     #[test]
     fn a_network_is_addresses_and_gateways() {
         let ip = |text: &str| text.parse::<IpAddr>().expect("an address");
-        let both = read("10.0.2.15/24 10.0.2.2\nfd00::5/64 fd00::1\n");
+        let both = read("\u{feff}10.0.2.15/24 10.0.2.2\r\nfd00::5/64 fd00::1\n");
         let expected = Description {
             addresses: vec![(ip("10.0.2.15"), 24), (ip("fd00::5"), 64)],
             gateways: vec![ip("10.0.2.2"), ip("fd00::1")],
