@@ -26,6 +26,7 @@ mod doctor;
 mod imaging;
 mod measuring;
 pub mod platform;
+mod quote_service;
 mod releasing;
 mod standing;
 mod verifying;

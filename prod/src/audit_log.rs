@@ -238,7 +238,7 @@ fn is_ours(file: &fs::DirEntry) -> bool {
 
 /// Deletes the oldest audit logs, as far as they are too many or too old. Their names begin with the time. What another process
 /// deletes at the same moment, or what cannot be deleted, is no reason to write nothing.
-fn tidy(folder: &Path) -> io::Result<()> {
+pub(crate) fn tidy(folder: &Path) -> io::Result<()> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)?.flatten() {
         if let Ok(file) = entry.metadata()

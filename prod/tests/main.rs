@@ -9,6 +9,7 @@ mod deploy;
 mod durability;
 mod format_versions;
 mod gated;
+mod guest;
 mod hostile;
 mod layers;
 mod migration;

@@ -444,6 +444,8 @@ fn a_doctor_says_what_is_missing() {
         .assert_stdout("warning  quote service ");
 
     assert_eq!(fs::read(&saved).unwrap(), quote(&ReportData([0; 64])));
+    let report = tool(&[&guest[..], &["--format", "json"]].concat()).json();
+    assert_eq!(report["quote"], hex::encode(fs::read(&saved).unwrap()));
     fs::write(kernel.root.path().join("dev/tdx_guest"), "").unwrap();
     let listening = UnixListener::bind(&socket).unwrap();
     let said = tool(&guest);

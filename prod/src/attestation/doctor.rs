@@ -11,7 +11,7 @@ use zipnet_tdx::measurement::ReportData;
 use super::platform::Platform;
 use super::platform::kernel::REPORTS;
 use super::platform::service::{DEVICE, Service};
-use super::{Outcome, file_argument, line};
+use super::{Outcome, file_argument, line, quote_service};
 use crate::{files, flags};
 
 /// How long a test quote may take.
@@ -24,12 +24,6 @@ pub(super) fn command() -> Command {
             .value_parser(clap::value_parser!(PathBuf))
             .help("Root folder that contains dev and sys")
     };
-    let service = |default: &'static str| {
-        flags::option("quote-service", "ADDRESS")
-            .default_value(default)
-            .value_parser(clap::value_parser!(Service))
-            .help("The host's quote service: vsock:CID:PORT or unix:PATH")
-    };
     Command::new("doctor")
         .about("Check that a guest or host can produce quotes; exit code 1 if something is missing")
         .subcommand_required(true)
@@ -38,7 +32,11 @@ pub(super) fn command() -> Command {
             Command::new("guest")
                 .about("Check a TDX guest: device, configfs, quote service, and a test quote")
                 .arg(root())
-                .arg(service("vsock:2:4050"))
+                .arg(
+                    quote_service::argument()
+                        .default_value("vsock:2:4050")
+                        .help("The host's quote service: vsock:CID:PORT or unix:PATH"),
+                )
                 .arg(
                     file_argument(
                         "save",
@@ -53,7 +51,7 @@ pub(super) fn command() -> Command {
             Command::new("host")
                 .about("Check a TDX host: kernel, quoting enclaves, and quote service")
                 .arg(root())
-                .arg(service("unix:/var/run/tdx-qgs/qgs.socket"))
+                .arg(quote_service::argument())
                 .arg(flags::format_argument()),
         )
 }
@@ -70,9 +68,12 @@ struct Finding {
 pub(super) fn act(matches: &ArgMatches) -> Outcome {
     let (name, matches) = matches.subcommand().expect("clap requires one of the commands");
     let root = super::path(matches, "root");
-    let service: &Service = matches.get_one("quote-service").expect("it has a default");
-    let findings =
-        if name == "guest" { guest(root, service, matches.get_one("save")) } else { host(root, service) };
+    let service = quote_service::chosen(matches);
+    let (findings, quote) = if name == "guest" {
+        guest(root, service.expect("it has a default"), matches.get_one("save"))
+    } else {
+        (host(root, service.map_or_else(quote_service::usual, |service| vec![service.clone()])), None)
+    };
     let is_well = findings.iter().all(|finding| finding.found.is_ok() || !finding.is_needed);
     if flags::is_json(matches) {
         let values: Vec<_> = findings
@@ -82,7 +83,8 @@ pub(super) fn act(matches: &ArgMatches) -> Outcome {
                 json!({ "what": what, "ok": found.is_ok(), "needed": is_needed, "said": said })
             })
             .collect();
-        flags::print(&format!("{}\n", json!({ "ok": is_well, "findings": values })));
+        // A guest without a disk can hand its quote out only as text.
+        flags::print(&format!("{}\n", json!({ "ok": is_well, "findings": values, "quote": quote })));
     } else {
         let mut text = String::new();
         for Finding { what, found, is_needed } in &findings {
@@ -98,7 +100,8 @@ pub(super) fn act(matches: &ArgMatches) -> Outcome {
     Ok(u8::from(!is_well))
 }
 
-fn guest(root: &Path, service: &Service, save: Option<&PathBuf>) -> Vec<Finding> {
+/// The findings, and the test quote in hexadecimal.
+fn guest(root: &Path, service: &Service, save: Option<&PathBuf>) -> (Vec<Finding>, Option<String>) {
     let device = root.join(DEVICE);
     let reports = root.join(REPORTS);
     // Nobody has to be deceived with it: it is all zeros.
@@ -108,7 +111,8 @@ fn guest(root: &Path, service: &Service, save: Option<&PathBuf>) -> Vec<Finding>
             .map_err(|reason| format!("failed to write {}: {reason}", path.display())),
         None => Ok(()),
     };
-    vec![
+    let digits = quote.as_ref().ok().map(|(quote, _)| hex::encode(quote));
+    let findings = vec![
         Finding {
             what: "device",
             found: exists(&device, "this is not a TDX guest, or the module tdx-guest is not loaded"),
@@ -127,11 +131,16 @@ fn guest(root: &Path, service: &Service, save: Option<&PathBuf>) -> Vec<Finding>
             is_needed: true,
         },
         // A host may answer the kernel and not listen here; then a quote takes a second instead of milliseconds.
-        Finding { what: "quote service", found: reach(service), is_needed: false },
-    ]
+        Finding {
+            what: "quote service",
+            found: reach(vec![service.clone()], "quotes come through the kernel, which is slower"),
+            is_needed: false,
+        },
+    ];
+    (findings, digits)
 }
 
-fn host(root: &Path, service: &Service) -> Vec<Finding> {
+fn host(root: &Path, services: Vec<Service>) -> Vec<Finding> {
     let parameter = root.join("sys/module/kvm_intel/parameters/tdx");
     let kernel = match fs::read_to_string(&parameter) {
         Ok(text) if matches!(text.trim(), "Y" | "1") => Ok("KVM can start TDX guests".to_owned()),
@@ -150,7 +159,7 @@ fn host(root: &Path, service: &Service) -> Vec<Finding> {
         Finding { what: "kernel", found: kernel, is_needed: true },
         Finding { what: "enclaves", found: enclaves("sgx_enclave"), is_needed: true },
         Finding { what: "provisioning", found: enclaves("sgx_provision"), is_needed: true },
-        Finding { what: "quote service", found: reach(service), is_needed: true },
+        Finding { what: "quote service", found: reach(services, "start qgsd on the host"), is_needed: true },
     ]
 }
 
@@ -160,14 +169,8 @@ fn exists(path: &Path, remedy: &str) -> Result<String, String> {
     if path.exists() { Ok(shown.to_string()) } else { Err(format!("{shown} is missing: {remedy}")) }
 }
 
-/// Whether somebody listens. That it gives quotes is seen in a guest.
-fn reach(service: &Service) -> Result<String, String> {
-    let (place, helps) = match service {
-        Service::Unix(path) => (path.display().to_string(), "start qgsd on the host"),
-        Service::Vsock { cid, port } => (format!("vsock {cid}:{port}"), "configure qgsd to listen on vsock"),
-    };
-    match service.connect() {
-        Ok(_) => Ok(format!("listening at {place}")),
-        Err(reason) => Err(format!("nothing is listening at {place}: {reason}; {helps}")),
-    }
+/// Where the quote service listens, or else a message that ends with `advice`.
+fn reach(candidates: Vec<Service>, advice: &str) -> Result<String, String> {
+    let service = quote_service::find(candidates).map_err(|reason| format!("{reason}; {advice}"))?;
+    Ok(format!("listening at {}", quote_service::address(&service)))
 }
