@@ -18,6 +18,7 @@ use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, ReleaseKey, SignedManifest};
 use zipnet_tdx::quote::QUOTE_BYTES_MAX;
+pub use zipnet_transport::platform;
 use zipnet_world::attestation::{self, now};
 
 use crate::flags;
@@ -25,7 +26,6 @@ use crate::flags;
 mod doctor;
 mod imaging;
 mod measuring;
-pub mod platform;
 mod releasing;
 mod standing;
 mod verifying;

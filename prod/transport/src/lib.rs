@@ -5,8 +5,8 @@
 //! - [`runtime`], [`system`]: tasks, clocks and randomness.
 //! - [`folder`]: the state folder's lock and small files; [`addresses`]: the port and the peers that it remembers.
 //! - [`environment`], [`derivation`], [`attestation`]: settings, secrets and the attestation policy.
+//! - [`platform`]: quotes of the TDX guest that this process runs in.
 //! - [`startup`]: what any node does before it runs; [`client`]: runs a client or a reader.
-#![forbid(unsafe_code)]
 
 pub mod addresses;
 pub mod attestation;
@@ -15,6 +15,7 @@ pub mod derivation;
 pub mod environment;
 pub mod folder;
 pub mod network;
+pub mod platform;
 pub mod runtime;
 pub mod startup;
 pub mod system;

@@ -11,11 +11,12 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
-use zipnet_node::attestation::{self as node, Quoting};
+use zipnet_link::attestation::{self as node, Quoting};
 use zipnet_tdx::measurement::ReportData;
 use zipnet_tdx::quote::Quote;
 use zipnet_tdx::verifier::Verifier;
-use zipnet_world::attestation::Trust;
+
+use crate::attestation::Trust;
 
 pub mod kernel;
 pub mod service;
