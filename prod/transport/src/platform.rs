@@ -19,6 +19,9 @@ use zipnet_tdx::verifier::Verifier;
 use crate::attestation::Trust;
 
 pub mod kernel;
+#[cfg_attr(target_os = "linux", path = "platform/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "platform/unsupported.rs")]
+mod os;
 pub mod service;
 
 use service::{Report, Service};
@@ -132,6 +135,9 @@ pub enum QuoteError {
     /// The folder for entries is not there.
     #[error("{} is missing: mount configfs, and load the modules tsm and tdx-guest", .0.display())]
     NoReports(PathBuf),
+    /// The kernel has no provider of quotes.
+    #[error("this is not a TDX guest: its kernel has no quote provider")]
+    NotTdx,
     /// The kernel asks another platform.
     #[error("the platform is {0:?} and not {ours}: load the module tdx-guest", ours = kernel::PROVIDER)]
     Provider(String),
@@ -141,7 +147,9 @@ pub enum QuoteError {
     )]
     Empty,
     /// Somebody else wrote to the entry.
-    #[error("another process is using the configfs entry: its generation is {0}, not 1")]
+    #[error(
+        "another process is using the configfs entry: its generation is {0}, which is not that of this request"
+    )]
     Generation(String),
     /// The quote service refuses; its number for the reason.
     #[error("the quote service refuses with error {0:#x}: see its log on the host")]

@@ -91,7 +91,7 @@ impl From<Flaw> for Rejection {
             Flaw::Pending => (
                 "a node whose platform has not produced a quote yet",
                 "its quote",
-                "wait; if the problem persists, run `zipnet-tdx doctor` on that node",
+                "wait; if the problem persists, read that node's log",
             ),
             Flaw::Unjudged => (
                 "a quote on which the verifier crashed",

@@ -154,8 +154,7 @@ impl Attesting {
             }
             Err(reason) => {
                 let text = format!(
-                    "failed to {reason}; peers that ask this node for a quote get {}; retrying, see \
-                     zipnet-tdx doctor",
+                    "failed to {reason}; peers that ask this node for a quote get {}; retrying",
                     if self.quote.is_some() { "the previous one" } else { "none, and refuse this node" }
                 );
                 if self.no_quote.as_ref() != Some(&text) {

@@ -2,22 +2,19 @@
 //!
 //! The processor reports on the guest, in a form that only this machine can check; the service checks it and makes a quote of it. A
 //! message is its length in big endian, a header of 16 bytes, and two lengths with what they are of.
-#![expect(unsafe_code, reason = "the kernel hands out the processor's report over an ioctl only")]
 
 use core::str::FromStr;
-use std::fs::File;
 use std::io::{self, Read as _, Write as _};
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use nix::sys::socket::{AddressFamily, SockFlag, SockType, VsockAddr, connect, setsockopt, socket, sockopt};
-use nix::sys::time::{TimeVal, TimeValLike as _};
+use socket2::Socket;
 use zipnet_tdx::measurement::ReportData;
 use zipnet_tdx::quote::QUOTE_BYTES_MAX;
 
-use super::QuoteError;
+use super::{QuoteError, os};
 
 /// The device of a TDX guest, below the root.
 pub const DEVICE: &str = "dev/tdx_guest";
@@ -76,11 +73,7 @@ impl Service {
     pub fn connect(&self) -> io::Result<OwnedFd> {
         match self {
             Self::Unix(path) => UnixStream::connect(path).map(OwnedFd::from),
-            Self::Vsock { cid, port } => {
-                let ours = socket(AddressFamily::Vsock, SockType::Stream, SockFlag::SOCK_CLOEXEC, None)?;
-                connect(ours.as_raw_fd(), &VsockAddr::new(*cid, *port))?;
-                Ok(ours)
-            }
+            Self::Vsock { cid, port } => os::connect_vsock(*cid, *port),
         }
     }
 
@@ -90,11 +83,9 @@ impl Service {
     /// If nobody listens, or no quote comes.
     pub fn quote(&self, report: &Report, within: Duration) -> Result<Vec<u8>, QuoteError> {
         let failed = |reason| QuoteError::System("ask the quote service", reason);
-        let stream = self.connect().map_err(failed)?;
-        let patience = TimeVal::milliseconds(i64::try_from(within.as_millis()).unwrap_or(i64::MAX));
-        setsockopt(&stream, sockopt::SendTimeout, &patience).map_err(|reason| failed(reason.into()))?;
-        setsockopt(&stream, sockopt::ReceiveTimeout, &patience).map_err(|reason| failed(reason.into()))?;
-        let mut stream = File::from(stream);
+        let mut stream = Socket::from(self.connect().map_err(failed)?);
+        stream.set_write_timeout(Some(within)).map_err(failed)?;
+        stream.set_read_timeout(Some(within)).map_err(failed)?;
         stream.write_all(&request(report)).map_err(failed)?;
         let mut len = [0; 4];
         stream.read_exact(&mut len).map_err(failed)?;
@@ -138,32 +129,12 @@ fn read(answer: &[u8]) -> Result<Vec<u8>, QuoteError> {
     Ok(answer[PRELUDE..].to_vec())
 }
 
-/// `struct tdx_report_req` of the kernel.
-#[repr(C)]
-#[derive(Debug)]
-struct Request {
-    report_data: [u8; 64],
-    report: Report,
-}
-
-nix::ioctl_readwrite!(
-    /// `TDX_CMD_GET_REPORT0`.
-    get_report,
-    b'T',
-    1,
-    Request
-);
-
 /// Has the processor report on this guest.
 ///
 /// # Errors
 /// If this is no TDX guest.
 pub fn report(root: &Path, report_data: &ReportData) -> io::Result<Report> {
-    let device = File::open(root.join(DEVICE))?;
-    let mut request = Request { report_data: report_data.0, report: [0; 1024] };
-    // SAFETY: the kernel reads and writes a structure of this form, and keeps no pointer to it.
-    unsafe { get_report(device.as_raw_fd(), &raw mut request) }?;
-    Ok(request.report)
+    os::td_report(&root.join(DEVICE), report_data.0)
 }
 
 #[cfg(test)]
