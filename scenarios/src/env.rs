@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use toml::de::DeValue;
-use zipnet_facts::variable::Holds;
+use zipnet_facts::variable::{GATED_READERS, Holds};
 use zipnet_facts::{VARIABLES, Variable};
 
 use crate::argument::{node, quoted};
@@ -14,7 +14,11 @@ use crate::value::Span;
 
 /// Whether the engine sets a variable for each node, so that no scenario does: where a node lives, what it runs on, and how it
 /// speaks.
-pub(crate) const fn is_set_by_engine(variable: &Variable) -> bool {
+pub(crate) fn is_set_by_engine(variable: &Variable) -> bool {
+    // The property `admitted-images` allows no link with an unattested reader if clients are gated.
+    if variable.name == GATED_READERS {
+        return true;
+    }
     match variable.holds {
         Holds::SecretFile
         | Holds::File

@@ -161,7 +161,7 @@ impl fmt::Display for Refusal {
                 "it does not know the committee secret of this instance: check ZIPNET_COMMITTEE_SECRET, and whether \
                  another operator uses the same instance name"
             }
-            Self::Attestation => "its measurement is not accepted",
+            Self::Attestation => "its attestation evidence is missing or not accepted",
             Self::Retired => {
                 "its identity was retired: give the server a fresh ZIPNET_SECRET and add it again"
             }

@@ -223,6 +223,8 @@ variables! {
          that is not in force yet";
     GATED_CLIENTS = "ZIPNET_GATED_CLIENTS", DIALLED, Holds::Flag, Unset::Value("false"),
         "Require attestation from clients as well as servers";
+    GATED_READERS = "ZIPNET_GATED_READERS", DIALLED, Holds::Flag, Unset::Words("as ZIPNET_GATED_CLIENTS"),
+        "Require attestation from readers; false lets them read without it although clients need it";
     RUST_LOG = "RUST_LOG", ALL, Holds::Filter, Unset::Value("info"),
         "Log filter, such as info,zipnet_node=debug; the variable is RUST_LOG";
 }

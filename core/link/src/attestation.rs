@@ -19,8 +19,10 @@ pub struct Attestation {
     /// The verifier, if evidence is required. [`Handle::judge_by`](crate::control::Handle::judge_by) replaces it at run
     /// time.
     pub gate: Option<Arc<dyn Gate>>,
-    /// Whether clients and readers must present evidence too. Ignored without a gate.
+    /// Whether clients must present evidence too. Ignored without a gate.
     pub gates_clients: bool,
+    /// Whether readers are exempt from [`Self::gates_clients`].
+    pub exempts_readers: bool,
 }
 
 /// The evidence that a node presents about its platform.

@@ -6,6 +6,7 @@
 //! - `start`: construction; `inbox`: the queues; `check`: invariants
 //! - `handshake`, `links`: from a connection to a link; `frames`: what arrives
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
+//! - `readers`: what a peer may do that is exempt from attestation as a reader
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
 //! - `view`: the status page; `written`: small files
 
@@ -19,6 +20,7 @@ mod inbox;
 mod last_seen;
 mod links;
 mod peers;
+mod readers;
 mod start;
 mod view;
 mod written;
@@ -340,6 +342,7 @@ impl<H: Host> Endpoint<H> {
             self.closed(driver, id, None);
         }
         self.review_evidence(driver, now);
+        self.review_readers(driver);
         self.review_counterparts(driver, now);
         self.review_members(driver, now);
         self.promote_connections(driver);

@@ -2,7 +2,7 @@
 
 use zipnet_core::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{ATTESTATION, COLLATERAL, GATED_CLIENTS, MANIFEST, RELEASE_KEY};
+use zipnet_facts::variable::{ATTESTATION, COLLATERAL, GATED_CLIENTS, GATED_READERS, MANIFEST, RELEASE_KEY};
 
 use super::mistake::ConfigError;
 use super::reader::Reader;
@@ -47,6 +47,7 @@ impl Reader<'_> {
             );
         }
         attestation.gates_clients = self.role != Role::Client && self.flag(GATED_CLIENTS);
+        attestation.exempts_readers = self.exempts_readers(attestation.gates_clients);
         self.complete(attestation.gates_clients);
         if let (Some(manifest), Some(release_key), Some(collateral)) =
             (self.text(MANIFEST), release_key, self.text(COLLATERAL))
@@ -55,6 +56,21 @@ impl Reader<'_> {
             wanted.gate = Some(GateFiles { manifest, release_key, collateral });
         }
         (attestation, wanted)
+    }
+
+    /// Unless the variable is set, readers are gated whenever clients are.
+    fn exempts_readers(&mut self, gates_clients: bool) -> bool {
+        if self.role == Role::Client || self.text(GATED_READERS).is_none() {
+            return false;
+        }
+        let gates_readers = self.flag(GATED_READERS);
+        if gates_readers && !gates_clients {
+            self.refuse(
+                GATED_READERS,
+                format!("false unless {GATED_CLIENTS}=true, because any client can read"),
+            );
+        }
+        gates_clients && !gates_readers
     }
 
     /// These only work together. With one missing, the operator would not notice that no evidence is required.

@@ -3,8 +3,8 @@ use core::fmt;
 use zipnet_core::id::UNIVERSE;
 use zipnet_facts::variable::{
     self, AGGREGATOR, ALLOWED_SERVERS, ATTESTATION, COLLATERAL, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE,
-    FIRST_VOTERS, GATED_CLIENTS, MANIFEST, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG, RELEASE_KEY,
-    ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_FILE,
+    FIRST_VOTERS, GATED_CLIENTS, GATED_READERS, MANIFEST, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG,
+    RELEASE_KEY, ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_FILE,
 };
 
 use super::*;
@@ -122,6 +122,21 @@ fn who_may_be_a_server_is_read_from_its_own_variable() {
     let (config, warnings) = server(&[(SERVERS, HEX)]).expect("complete");
     assert_eq!(server_part(config).allowed, None, "a client's list means something else");
     assert!(sentences(&warnings)[0].ends_with("set ZIPNET_ALLOWED_SERVERS"));
+}
+
+#[test]
+fn readers_are_gated_like_clients_unless_exempted() {
+    let exempts = |clients, readers| {
+        let gate = [(MANIFEST, "/m"), (RELEASE_KEY, HEX), (COLLATERAL, "/c"), (ATTESTATION, "tdx")];
+        let config = server(&[&gate[..], &[(GATED_CLIENTS, clients), (GATED_READERS, readers)]].concat());
+        config.map(|(config, _)| config.attestation.exempts_readers).map_err(|errors| errors[0].to_string())
+    };
+    assert_eq!(exempts("true", ""), Ok(false));
+    assert_eq!(exempts("true", "true"), Ok(false));
+    assert_eq!(exempts("true", "false"), Ok(true));
+    assert_eq!(exempts("", "false"), Ok(false));
+    assert!(exempts("", "true").unwrap_err().contains("unless ZIPNET_GATED_CLIENTS=true"));
+    assert!(exempts("true", "some").unwrap_err().contains("expected true or false"));
 }
 
 #[test]

@@ -255,7 +255,7 @@ impl<H: Host> Endpoint<H> {
         let shown = heard.take_evidence();
         let role = heard.hello().role;
         let prover = Prover { exporter, role, peer: &peer, verifier: &self.own.peer };
-        let asks = self.config.attestation.asks();
+        let asks = self.asks_of(driver, &peer, shown.is_some());
         let examined = examine(shown.as_deref(), asks, &prover, &self.own.instance, self.host.checks());
         if let Some(entry) = self.links.get_mut(id) {
             driver.examined(entry, shown.as_deref(), examined.as_ref().ok().and_then(Option::as_ref));
@@ -377,7 +377,7 @@ impl<H: Host> Endpoint<H> {
     }
 
     /// Refuses a peer whose evidence is invalid or has expired.
-    fn reject(
+    pub(super) fn reject(
         &mut self,
         driver: &mut dyn Driver<H>,
         id: ConnectionId,

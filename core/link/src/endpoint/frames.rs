@@ -11,6 +11,7 @@ use zipnet_core::machine::Input;
 use super::Endpoint;
 use super::inbox::LoopEvent;
 use super::links::Entry;
+use super::readers::{is_readers_frame, is_readers_message};
 use crate::admit::ConnectionId;
 use crate::driver::Driver;
 use crate::event::Event;
@@ -76,6 +77,9 @@ impl<H: Host> Endpoint<H> {
             self.welcomed(driver, id);
         }
         match channel {
+            Channel::Protocol if self.is_read_only(id) && !is_readers_message(&message) => {
+                self.refuse_as_client(driver, id, peer);
+            }
             Channel::Protocol => self.feed(driver, Input::Received { from: peer, bytes: message }),
             Channel::Datagram if role == Role::Client => self.rejected("gossip", "wrong-role", peer),
             // Not counted as a rejection: an aggregator that is not approved yet may be honest.
@@ -105,6 +109,9 @@ impl<H: Host> Endpoint<H> {
                 self.rejected(frame.name(), "out-of-turn", peer);
             }
             return;
+        }
+        if !is_readers_frame(&frame) && self.is_read_only(id) {
+            return self.refuse_as_client(driver, id, peer);
         }
         let limit = match frame {
             Frame::Ping { .. } => Some((RequestKind::Ping, PINGS)),

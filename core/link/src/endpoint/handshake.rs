@@ -114,7 +114,8 @@ impl<H: Host> Endpoint<H> {
         if logs == Verdict::Yield {
             return;
         }
-        match admit(heard, self.config.attestation.asks(), judged, logs, self.host.checks()) {
+        let asks = self.asks_of(driver, &peer, judged.is_some());
+        match admit(heard, asks, judged, logs, self.host.checks()) {
             Ok(admitted) => {
                 if let Some(entry) = self.links.get_mut(id) {
                     entry.admit(admitted);

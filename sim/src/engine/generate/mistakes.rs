@@ -1,6 +1,6 @@
 //! Starts with one wrong setting that is then corrected, for every variable that a scenario can set.
 
-use zipnet_facts::variable::Holds;
+use zipnet_facts::variable::{GATED_READERS, Holds};
 use zipnet_facts::{VARIABLES, Variable};
 use zipnet_scenarios::node::Role;
 
@@ -16,6 +16,7 @@ fn wrong_values(variable: &Variable) -> &'static [&'static str] {
         Holds::Peers => &["client-1", "server-1"],
         Holds::Time => &["300ms", "300s"],
         Holds::Count { .. } => &["1", "30"],
+        Holds::Flag if variable.name == GATED_READERS => &[],
         Holds::Flag => &["true"],
         Holds::Filter => &["error"],
         Holds::SecretFile

@@ -34,7 +34,7 @@ impl Machines {
         begun.map_or_else(Attestation::default, |begun| {
             let is_absent = *lock(&begun.state) == words::Platform::Absent;
             let shows = if is_absent { Shows::Nothing } else { Shows::Quotes(Arc::new(Quoter(begun))) };
-            Attestation { shows, gate, gates_clients }
+            Attestation { shows, gate, gates_clients, ..Attestation::default() }
         })
     }
 
