@@ -4,7 +4,7 @@
 //! - [`network`]: authenticated connections over QUIC.
 //! - [`runtime`], [`system`]: tasks, clocks and randomness.
 //! - [`folder`]: the state folder's lock and small files; [`addresses`]: the port and the peers that it remembers.
-//! - [`environment`], [`derivation`], [`attestation`]: settings, secrets and the attestation policy.
+//! - [`environment`], [`settings`], [`derivation`], [`attestation`]: settings, secrets and the attestation policy.
 //! - [`platform`]: quotes of the TDX guest that this process runs in.
 //! - [`startup`]: what any node does before it runs; [`client`]: runs a client or a reader.
 
@@ -17,5 +17,6 @@ pub mod folder;
 pub mod network;
 pub mod platform;
 pub mod runtime;
+pub mod settings;
 pub mod startup;
 pub mod system;

@@ -1,0 +1,170 @@
+//! Merges the sources of a node's settings: a variable wins over the file of `ZIPNET_CONFIG`, and that over a systemd
+//! credential. Nodes and the library share it.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use zipnet_core::id::Role;
+use zipnet_facts::Variable;
+use zipnet_link::config::{ConfigError, is_plain_name, is_plain_value};
+
+use crate::environment::{self, Setting};
+
+/// The variable of `--config`, which no configuration holds.
+pub const CONFIG: &str = "ZIPNET_CONFIG";
+/// Where systemd puts the credentials of a unit.
+const CREDENTIALS: &str = "CREDENTIALS_DIRECTORY";
+/// Secrets that may be a credential, and its name.
+const CREDENTIAL_NAMES: [(&str, &str); 2] =
+    [("ZIPNET_SECRET", "zipnet-secret"), ("ZIPNET_COMMITTEE_SECRET", "zipnet-committee-secret")];
+
+/// Where a value comes from. The later wins.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Origin {
+    /// A file that systemd handed to the unit.
+    Credential(PathBuf),
+    /// The file of `--config`, and the line in it.
+    File(PathBuf, usize),
+    /// The environment.
+    Variable,
+    /// The command line.
+    Flag,
+}
+
+impl core::fmt::Display for Origin {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        match self {
+            Self::Credential(path) => write!(f, "credential {}", path.display()),
+            Self::File(path, line) => write!(f, "file {}, line {line}", path.display()),
+            Self::Variable => f.write_str("variable"),
+            Self::Flag => f.write_str("flag"),
+        }
+    }
+}
+
+/// Every value that was set, with its origin.
+#[derive(Clone, Default)]
+pub struct Sources {
+    /// By the name of the variable.
+    pub values: BTreeMap<String, (String, Origin)>,
+    /// About the lines of the file that are ignored.
+    pub warnings: Vec<String>,
+}
+
+impl core::fmt::Debug for Sources {
+    /// Values may be secrets.
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Sources").finish_non_exhaustive()
+    }
+}
+
+/// A configuration file that cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnreadableFile {
+    /// Its path, or a placeholder if that is unsafe to print.
+    pub path: String,
+    /// The error of the system, or each syntax error.
+    pub reasons: Vec<String>,
+}
+
+impl Sources {
+    /// Collects the credentials, the file and the variables of `environment`. `file` overrides `ZIPNET_CONFIG`.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub fn collect(
+        role: Role,
+        file: Option<PathBuf>,
+        environment: &BTreeMap<String, String>,
+    ) -> Result<Self, UnreadableFile> {
+        let mut settings = Self::default();
+        let set = |name: &str| environment.get(name).filter(|value| !value.is_empty());
+        if let Some(folder) = set(CREDENTIALS) {
+            for (variable, name) in CREDENTIAL_NAMES {
+                let path = Path::new(folder).join(name);
+                let reads = Variable::named(variable).is_some_and(|known| known.roles.contains(&role));
+                if reads && path.exists() {
+                    let file = format!("{variable}_FILE");
+                    settings.put(&file, path.display().to_string(), Origin::Credential(path.clone()));
+                }
+            }
+        }
+        if let Some(path) = file.or_else(|| set(CONFIG).map(PathBuf::from)) {
+            for set in read(&path)? {
+                let Setting { line, name, value } = &set;
+                if set.is_ours() && name != CONFIG {
+                    settings.put(name, value.clone(), Origin::File(path.clone(), *line));
+                    continue;
+                }
+                let name = if is_plain_name(name) { name } else { "the variable" };
+                settings.warnings.push(format!(
+                    "{}, line {line}: {name} is ignored: a name must begin with ZIPNET_ or be RUST_LOG",
+                    shown(&path)
+                ));
+            }
+        }
+        for (name, value) in environment {
+            let ours = name.starts_with("ZIPNET_") && name != CONFIG || name == "RUST_LOG";
+            if ours && !value.is_empty() {
+                settings.put(name, value.clone(), Origin::Variable);
+            }
+        }
+        Ok(settings)
+    }
+
+    /// Takes in a value from an origin that is stronger than all before it. A secret and the file that holds it are the
+    /// same setting: the stronger one replaces the other, and only two of one origin contradict each other.
+    pub fn put(&mut self, name: &str, value: String, origin: Origin) {
+        let twin = match name.strip_suffix("_FILE") {
+            Some(secret) => secret.to_owned(),
+            None => format!("{name}_FILE"),
+        };
+        // Lines of one file are of one origin.
+        let weaker = |other: &Origin| {
+            *other < origin && !matches!((other, &origin), (Origin::File(..), Origin::File(..)))
+        };
+        if self.values.get(&twin).is_some_and(|(_, other)| weaker(other)) {
+            self.values.remove(&twin);
+        }
+        self.values.insert(name.to_owned(), (value, origin));
+    }
+
+    /// The values without their origins.
+    #[must_use]
+    pub fn variables(&self) -> BTreeMap<String, String> {
+        self.values.iter().map(|(name, (value, _))| (name.clone(), value.clone())).collect()
+    }
+
+    /// For a mistake in the file, returns its line and removes the value, which may be a secret from another line.
+    #[must_use]
+    pub fn locate(&self, mistake: ConfigError) -> (Option<&Origin>, ConfigError) {
+        let name = match &mistake {
+            ConfigError::Unknown { variable, .. } => Some(variable.as_str()),
+            _ => mistake.variable(),
+        };
+        let Some((_, origin @ Origin::File(..))) = name.and_then(|name| self.values.get(name)) else {
+            return (None, mistake);
+        };
+        let mistake = match mistake {
+            ConfigError::Invalid { variable, expected, .. } => {
+                ConfigError::Invalid { variable, value: String::new(), expected }
+            }
+            other => other,
+        };
+        (Some(origin), mistake)
+    }
+}
+
+/// The variables that a file sets.
+fn read(path: &Path) -> Result<Vec<Setting>, UnreadableFile> {
+    let unreadable = |reasons| UnreadableFile { path: shown(path), reasons };
+    let text = std::fs::read(path).map_err(|reason| unreadable(vec![reason.to_string()]))?;
+    environment::read(&text)
+        .map_err(|mistakes| unreadable(mistakes.iter().map(ToString::to_string).collect()))
+}
+
+/// A path that was given, unless it is something else.
+fn shown(path: &Path) -> String {
+    let path = path.display().to_string();
+    if is_plain_value(&path) { path } else { "(not shown)".to_owned() }
+}
