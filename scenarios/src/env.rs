@@ -195,6 +195,7 @@ fn text_fits(reader: &mut Reader<'_>, variable: &Variable, text: &str, value: &V
     let name = variable.name;
     let is_label = |label: &str| !label.is_empty() && label.len() <= 32;
     let (kind, expected) = match variable.holds {
+        _ if name == GATED_READERS => (Kind::UnknownVariable, format!("nothing: {name} is not simulated")),
         _ if is_set_by_engine(variable) => {
             (Kind::UnknownVariable, format!("nothing: {name} is set for each node by the engine"))
         }
