@@ -2,10 +2,12 @@
 //! simulated vendor instead of Intel; everything else is what ships.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod library;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -48,13 +50,18 @@ fn be_a_node() {
     let set = |name| std::env::var_os(name).map(PathBuf::from);
     let (Some(role), Some(root), Some(kernel)) = (set(ROLE), set(ROOT), set(KERNEL)) else { return };
     let role = Role::ALL.into_iter().find(|known| role.as_os_str() == known.name()).unwrap();
+    let matches = flags::command(role).get_matches_from([flags::binary(role)]);
+    let code = process::act(role, &matches, &trust(&root, &kernel));
+    std::process::exit(code.into());
+}
+
+/// The simulated vendor's root in this file, and the simulated kernel in this folder.
+fn trust(root: &Path, kernel: &Path) -> Trust {
     let service = Service::Unix(kernel.join("no.socket"));
-    let platform = Platform { root: kernel, service, report: service::report };
+    let platform = Platform { root: kernel.to_owned(), service, report: service::report };
     #[expect(clippy::disallowed_methods, reason = "a test may have a root of its own")]
     let verifier = Verifier::new(fs::read(root).unwrap());
-    let matches = flags::command(role).get_matches_from([flags::binary(role)]);
-    let code = process::act(role, &matches, &Trust { verifier, platform: Some(Arc::new(platform)) });
-    std::process::exit(code.into());
+    Trust { verifier, platform: Some(Arc::new(platform)) }
 }
 
 /// The files that operators make with `zipnet-tdx` and fetch from Intel.

@@ -15,7 +15,9 @@ use zipnet_link::config::{
 };
 use zipnet_link::status::CONNECT_TIMEOUT;
 use zipnet_link::transport::Address;
-use zipnet_transport::environment;
+use zipnet_transport::attestation::Trust;
+use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile};
+use zipnet_transport::{environment, platform};
 
 use crate::position::Position;
 use crate::warning::{Warn, Warning};
@@ -33,7 +35,10 @@ pub struct Config {
     pub(crate) after: Option<Position>,
     /// About the variables, before any setter.
     warnings: Vec<NodeWarning>,
+    /// About the lines of the configuration file that are ignored.
+    file_warnings: Vec<String>,
     pub(crate) warn: Warn,
+    pub(crate) trust: Trust,
 }
 
 /// Every mistake in a configuration, a line each.
@@ -51,18 +56,25 @@ impl Config {
         Self::from_variables(&BTreeMap::from([("ZIPNET_INSTANCE".to_owned(), instance.to_owned())]))
     }
 
-    /// From the variables of this process that a client reads, as `docs/reference/settings.md` lists them.
+    /// Reads a client's settings as `zipnet-client` does; `docs/reference/settings.md` lists them. The variables of this
+    /// process win over the file that `ZIPNET_CONFIG` names, and that over `zipnet-secret` in `CREDENTIALS_DIRECTORY`.
     ///
     /// # Errors
     /// Every mistake in them.
     pub fn from_env() -> Result<Self, Mistakes> {
-        let mut variables = environment::of_process().map_err(Mistakes)?;
-        // ZIPNET_CONFIG names a file of the binaries.
-        variables.retain(|name, _| name.starts_with("ZIPNET_") && name != "ZIPNET_CONFIG");
-        Self::from_variables(&variables)
+        let unreadable = |UnreadableFile { path, reasons }| {
+            let mistake = |why| ConfigError::Unreadable { file: CONFIG, path: path.clone(), why };
+            Mistakes(reasons.into_iter().map(mistake).collect())
+        };
+        let environment = environment::of_process().map_err(Mistakes)?;
+        let sources = Sources::collect(Role::Client, None, &environment).map_err(unreadable)?;
+        let config = Self::from_variables(&sources.variables()).map_err(|Mistakes(mistakes)| {
+            Mistakes(mistakes.into_iter().map(|mistake| sources.locate(mistake).1).collect())
+        })?;
+        Ok(Self { file_warnings: sources.warnings, ..config })
     }
 
-    /// The same from a map. An empty value counts as unset; `…_FILE` variables are read.
+    /// From a map of variables alone. An empty value counts as unset; `…_FILE` variables are read.
     ///
     /// # Errors
     /// Every mistake in it.
@@ -78,7 +90,9 @@ impl Config {
             from: None,
             after: None,
             warnings,
+            file_warnings: Vec::new(),
             warn: Warn::default(),
+            trust: platform::trust(),
         })
     }
 
@@ -148,6 +162,23 @@ impl Config {
         self
     }
 
+    /// Presents quotes of the TDX guest that this program runs in, like `ZIPNET_ATTESTATION=tdx`. An instance that gates
+    /// its clients requires them; see `docs/operating/own-image.md`.
+    #[must_use]
+    pub const fn tdx_attestation(mut self) -> Self {
+        self.node.wanted.quotes = true;
+        self
+    }
+
+    /// Replaces the platform and Intel's root in zipnet's own tests. It is not part of the stable API, and no setting
+    /// leads here.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn trust_for_tests(mut self, trust: Trust) -> Self {
+        self.trust = trust;
+        self
+    }
+
     /// Where the socket is bound (UDP). Unless said otherwise, `[::]:0`: IPv4 and IPv6.
     #[must_use]
     pub fn listen(mut self, address: SocketAddr) -> Self {
@@ -198,7 +229,8 @@ impl Config {
     /// What is unsafe or doubtful in this configuration for a publisher, such as missing pins.
     #[must_use]
     pub fn warnings(&self) -> Vec<Warning> {
-        self.warnings.iter().map(|warning| Warning::new("config", warning)).collect()
+        let of_file = self.file_warnings.iter().map(|text| Warning::new("config", text));
+        of_file.chain(self.warnings.iter().map(|warning| Warning::new("config", warning))).collect()
     }
 
     /// The most bytes of a message.
@@ -219,6 +251,7 @@ impl Config {
 
     /// The same for a reader.
     pub(crate) fn reader(self) -> NodeConfig {
+        self.file_warnings.iter().for_each(|text| self.warn.tell(&Warning::new("config", text)));
         for warning in &self.warnings {
             let warning = if *warning == NodeWarning::NoPins { &NodeWarning::NoPinsToRead } else { warning };
             self.warn.tell(&Warning::new("config", warning));
@@ -265,6 +298,7 @@ mod tests {
             ("ZIPNET_MIN_SERVERS", "2"),
             ("ZIPNET_CADENCE", "3"),
             ("ZIPNET_MIN_PARTICIPANTS", "3"),
+            ("ZIPNET_ATTESTATION", "tdx"),
             ("ZIPNET_LISTEN", "127.0.0.1:0"),
             ("ZIPNET_STATE_DIR", "/tmp/state"),
         ];
@@ -273,7 +307,8 @@ mod tests {
         let (two, three) = (NonZeroU32::new(2).unwrap(), NonZeroU32::new(3).unwrap());
         let set = Config::new("acme.mainnet").unwrap().universe("elsewhere").bootstrap(peer.parse().unwrap());
         let set = set.server(PeerId([0xcd; 32])).min_servers(two).cadence(three).min_participants(three);
-        let set = set.listen("127.0.0.1:0".parse().unwrap()).state_dir(Path::new("/tmp/state"));
+        let set =
+            set.listen("127.0.0.1:0".parse().unwrap()).state_dir(Path::new("/tmp/state")).tdx_attestation();
         assert_eq!(format!("{set:?}"), format!("{read:?}"));
         let reader = set.from(Round(7)).reader();
         let Part::Reader(part) = reader.part else { panic!("a reader has its part") };

@@ -34,6 +34,7 @@
 //! - [`ConnectError`]: why neither could begin.
 #![forbid(unsafe_code)]
 
+mod attestation;
 mod config;
 mod position;
 mod publisher;

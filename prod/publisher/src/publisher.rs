@@ -13,6 +13,7 @@ use zipnet_core::id::{Role, Round};
 use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_facts::ExitCode;
 use zipnet_link::control;
+use zipnet_link::frame::Refusal;
 use zipnet_transport::client::expire_after;
 
 use crate::config::Config;
@@ -56,11 +57,12 @@ impl Publisher {
             Report::Sealed { .. } => _ = sealed.fetch_add(1, Ordering::Relaxed),
             _ => {}
         };
-        let warn = config.warn.clone();
+        let (warn, trust) = (config.warn.clone(), config.trust.clone());
         let config = config.publisher();
         let instance = config.instance.name().to_owned();
         let running =
-            Running::start(config, warn.clone(), timeout, &[Role::Aggregator], Box::new(output)).await?;
+            Running::start(config, trust, warn.clone(), timeout, &[Role::Aggregator], Box::new(output))
+                .await?;
         Ok(Self { running, instance, timeout, counted_in, last: AtomicU64::new(0), rounds, warn })
     }
 
@@ -68,7 +70,8 @@ impl Publisher {
     /// servers or clients opens no round, and a retired one never will.
     ///
     /// # Errors
-    /// [`ConnectError::ConnectTimeout`] after [`Config::connect_timeout`]; [`ConnectError::Ended`] if the client ended.
+    /// [`ConnectError::ConnectTimeout`] after [`Config::connect_timeout`], or [`ConnectError::Refused`] if a peer requires
+    /// attestation evidence that this publisher lacks; [`ConnectError::Ended`] if the client ended.
     pub async fn ready(&mut self) -> Result<(), ConnectError> {
         let waiting = self.counted_in.wait_for(|counted_in| *counted_in);
         let waited = tokio::time::timeout(self.timeout, waiting).await.map(|counted_in| counted_in.is_ok());
@@ -80,10 +83,14 @@ impl Publisher {
                 let in_order = Ended { code: stopped, reason: stopped.sentence().to_owned() };
                 Err(ConnectError::Ended(self.running.end().await.err().unwrap_or(in_order)))
             }
-            Err(_) => Err(ConnectError::ConnectTimeout {
-                instance: self.instance.clone(),
-                after: self.timeout,
-                answered: true,
+            // An instance that exempts readers from attestation refuses a publisher only after it has linked.
+            Err(_) => Err(match self.running.refusals.refused_by() {
+                Some(peer) => ConnectError::Refused { peer, reason: Refusal::Attestation },
+                None => ConnectError::ConnectTimeout {
+                    instance: self.instance.clone(),
+                    after: self.timeout,
+                    answered: true,
+                },
             }),
         }
     }

@@ -69,7 +69,7 @@ impl Reader {
     /// # Errors
     /// See [`ConnectError`]; after an error nothing runs any more.
     pub async fn connect(config: Config) -> Result<Self, ConnectError> {
-        let (timeout, warn) = (config.connect_timeout, config.warn.clone());
+        let (timeout, warn, trust) = (config.connect_timeout, config.warn.clone(), config.trust.clone());
         let log = config.after.map(|position| position.log);
         let config = config.reader();
         let params = config.build.params;
@@ -81,8 +81,8 @@ impl Reader {
                 lost = if sender.try_send(Seen { lost, sight }).is_ok() { 0 } else { lost.saturating_add(1) };
             }
         });
-        let running =
-            Running::start(config, warn.clone(), timeout, &[Role::Server, Role::Aggregator], output).await?;
+        let roles = [Role::Server, Role::Aggregator];
+        let running = Running::start(config, trust, warn.clone(), timeout, &roles, output).await?;
         Ok(Self { running, params, seen, ready: VecDeque::new(), log, warn })
     }
 

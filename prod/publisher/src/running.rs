@@ -12,10 +12,12 @@ use zipnet_link::control::{Exit, Handle, Output};
 use zipnet_link::event::Event;
 use zipnet_link::frame::Refusal;
 use zipnet_link::status;
+use zipnet_transport::attestation::Trust;
 use zipnet_transport::client::Embedded;
 use zipnet_transport::network::Unanswered;
 use zipnet_transport::startup::StartupError;
 
+use crate::attestation::{self, Refusals};
 use crate::config::Mistakes;
 use crate::warning::{Status, Warn, Warning};
 
@@ -40,7 +42,7 @@ pub enum ConnectError {
         answered: bool,
     },
     /// Whoever answered does not talk to this node, and nobody else did in time.
-    #[error("refused by {} ({}): {reason}", .peer.short(), .reason.name())]
+    #[error("refused by {} ({}): {}", .peer.short(), .reason.name(), refusal_text(*.reason))]
     Refused {
         /// Who.
         peer: PeerId,
@@ -50,6 +52,10 @@ pub enum ConnectError {
     /// The node ended before it was linked.
     #[error(transparent)]
     Ended(Ended),
+}
+
+fn refusal_text(reason: Refusal) -> String {
+    if reason == Refusal::Attestation { attestation::REMEDY.to_owned() } else { reason.to_string() }
 }
 
 fn timeout_text(instance: &str, after: &Duration, answered: bool) -> String {
@@ -78,6 +84,7 @@ pub struct Ended {
 #[derive(Debug)]
 pub(crate) struct Running {
     pub(crate) handle: Handle,
+    pub(crate) refusals: Arc<Refusals>,
     task: Option<JoinHandle<Exit>>,
 }
 
@@ -92,6 +99,7 @@ impl Running {
     /// Starts a node and waits for its first link with a peer of one of these roles.
     pub(crate) async fn start(
         config: NodeConfig,
+        trust: Trust,
         warn: Warn,
         timeout: Duration,
         roles: &[Role],
@@ -100,13 +108,16 @@ impl Running {
         let homes = ["HOME", "XDG_STATE_HOME"].into_iter();
         let environment =
             homes.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect();
-        let node = Embedded::new(config, &environment).map_err(ConnectError::Ground)?;
+        let node = Embedded::with_trust(config, &environment, trust).map_err(ConnectError::Ground)?;
         let instance = node.config.instance.name().to_owned();
         node.warnings.iter().for_each(|text| warn.tell(&Warning::new("config", text)));
         let unanswered = Arc::new(Unanswered::new(node.link.clone(), &node.config.bootstrap));
         let (told, mut news) = mpsc::unbounded_channel();
         let (dials, warnings) = (Arc::downgrade(&unanswered), warn.clone());
+        let refusals = Arc::new(Refusals::new(&node.config));
+        let observed = Arc::clone(&refusals);
         let observe = move |event: Event| {
+            observed.observe(&event).iter().for_each(|warning| warnings.tell(warning));
             let unreachable = unanswered.observe(&event).map(|text| Warning::new("unreachable", text));
             unreachable.or_else(|| warning_of(&event)).iter().for_each(|warning| warnings.tell(warning));
             let first = match &event {
@@ -122,7 +133,7 @@ impl Running {
             }
         };
         let (handle, task) = node.spawn(Arc::new(observe), output);
-        let mut running = Self { handle, task: Some(task) };
+        let mut running = Self { handle, refusals, task: Some(task) };
         let mut refused = None;
         let linked = async {
             loop {
@@ -131,7 +142,9 @@ impl Running {
                     Some(News::Linked(_)) => {}
                     Some(News::Refused(peer, reason)) => {
                         // Another peer may still accept this node, so the error waits for the timeout.
-                        if refused.replace((peer, reason)).is_none_or(|(_, last)| last != reason) {
+                        let is_new = refused.replace((peer, reason)).is_none_or(|(_, last)| last != reason);
+                        // `Refusals` has reported attestation in more detail.
+                        if is_new && reason != Refusal::Attestation {
                             warn.tell(&Warning::new(
                                 "refused",
                                 ConnectError::Refused { peer, reason }.to_string(),

@@ -212,6 +212,7 @@ const _: fn(Config, NonZeroU32) -> Config = Config::min_servers;
 const _: fn(Config, NonZeroU32) -> Config = Config::cadence;
 const _: fn(Config, SocketAddr) -> Config = Config::listen;
 const _: fn(Config, &Path) -> Config = Config::state_dir;
+const _: fn(Config) -> Config = Config::tdx_attestation;
 const _: fn(&Broadcast) -> Result<Vec<InclusionProof>, NoProof> = Broadcast::proofs;
 const _: fn(&Checkpoint, &Identity) -> Signature = Checkpoint::sign;
 const _: fn(&Checkpoint, &PeerId, &Signature, &Strict) -> bool = Checkpoint::is_signed;

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use zipnet::{Broadcast, Config, ConnectError, Doubt, ExitCode, Message, Position, Reader, Refused, Round};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    BOOTSTRAP, COLLATERAL, INSTANCE, MANIFEST, MIN_SERVERS, RELEASE_KEY, SERVERS, UNIVERSE,
+    ATTESTATION, BOOTSTRAP, COLLATERAL, INSTANCE, MANIFEST, MIN_SERVERS, RELEASE_KEY, SERVERS, UNIVERSE,
 };
 
 use super::message::{shown, slot};
@@ -28,8 +28,8 @@ const INFALLIBLE: &str = "writing to a string does not fail";
 
 /// Variables that have a flag here. Of the environment nothing else is read: a reader is nobody, whatever the nodes of this
 /// machine are.
-const READ: [&str; 8] =
-    [INSTANCE, UNIVERSE, BOOTSTRAP, SERVERS, MIN_SERVERS, MANIFEST, RELEASE_KEY, COLLATERAL];
+const READ: [&str; 9] =
+    [INSTANCE, UNIVERSE, BOOTSTRAP, SERVERS, MIN_SERVERS, ATTESTATION, MANIFEST, RELEASE_KEY, COLLATERAL];
 
 /// The command line.
 pub(super) fn command() -> Command {
@@ -464,6 +464,17 @@ mod tests {
         let mut tally = Tally::default();
         tally.take(&Err(Doubt::Refused { reason: Refused::BadSignature, from: PeerId([4; 32]) }));
         assert_eq!(tally.code(), 1);
+    }
+
+    #[test]
+    fn quotes_are_presented_by_flag_or_variable() {
+        let presents = |flags: &[&str], variable: &str| {
+            let matches = command().get_matches_from([&["tail", "--instance", "acme"], flags].concat());
+            let environment = BTreeMap::from([(ATTESTATION.to_owned(), variable.to_owned())]);
+            format!("{:?}", config(&matches, &environment, None).unwrap()).contains("quotes: true")
+        };
+        assert!(presents(&[], "tdx") && presents(&["--attestation", "tdx"], ""));
+        assert!(!presents(&[], "") && !presents(&["--attestation", "none"], "tdx"));
     }
 
     #[test]

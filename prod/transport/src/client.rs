@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use zipnet_core::checks::Strict;
 use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
-use zipnet_facts::ExitCode;
+use zipnet_facts::{ExitCode, Fact};
 use zipnet_link::config::{Config, Part};
 use zipnet_link::control::{Exit, Handle, Output};
 use zipnet_link::event::Event;
@@ -20,7 +20,7 @@ use crate::folder::{FolderError, StateFolder};
 use crate::network::{FAREWELL, QuicLink};
 use crate::runtime::Runtime;
 use crate::startup::{Prepared, StartupError, open_link};
-use crate::{derivation, system};
+use crate::{derivation, platform, system};
 
 /// A client or reader that has its port, and its state folder if it uses one.
 #[derive(Debug)]
@@ -44,9 +44,21 @@ impl Embedded {
     /// # Errors
     /// See [`StartupError`].
     pub fn new(config: Config, environment: &BTreeMap<String, String>) -> Result<Self, StartupError> {
+        Self::with_trust(config, environment, platform::trust())
+    }
+
+    /// Like [`Self::new`], with another platform or root than this machine's and Intel's.
+    ///
+    /// # Errors
+    /// See [`StartupError`].
+    pub fn with_trust(
+        config: Config,
+        environment: &BTreeMap<String, String>,
+        trust: Trust,
+    ) -> Result<Self, StartupError> {
         let (is_required, is_ephemeral) = (config.state_dir.is_some(), config.secret.is_none());
         let Prepared { mut config, identity, path, criteria, derivation_warnings: mut warnings } =
-            Prepared::new(config, environment, Trust::intel(), |_| None)?;
+            Prepared::new(config, environment, trust, |_| None)?;
         let place = path.as_ref().ok().cloned();
         let opened = (is_required || !is_ephemeral).then(|| Ok(open_folder(&path?, &config)?));
         let folder = match opened.transpose() {
@@ -75,8 +87,13 @@ impl Embedded {
         let Self { config, link, folder, criteria, .. } = self;
         let host = ClientHost { link, folder, started: Instant::now(), observe };
         let (handle, mut controls) = zipnet_link::control::control();
-        // Files that are not acceptable leave the policy unchanged.
-        let watching = criteria.map(|criteria| tokio::spawn(criteria.watch(handle.clone(), |_| {})));
+        let observe = Arc::clone(&host.observe);
+        let warn = move |fact| {
+            if let Fact::Warning { text } = fact {
+                observe(Event::Warned(text));
+            }
+        };
+        let watching = criteria.map(|criteria| tokio::spawn(criteria.watch(handle.clone(), warn)));
         let task = tokio::spawn(async move {
             let (Ok(exit) | Err(exit)) = match &config.part {
                 Part::Client(part) => client::run(&host, &config, part, &mut controls, output).await,

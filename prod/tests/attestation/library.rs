@@ -1,0 +1,176 @@
+//! The library and `zipnet tail` against an instance that gates its clients.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use tokio::runtime::Runtime;
+use tokio::time::timeout;
+use zipnet::{Config, ConnectError, Outcome, Publisher, Reader, Refusal};
+use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_tdx::date::Date;
+use zipnet_world::attestation::now;
+
+use super::{Desk, KERNEL, NEW, OLD, ROOT, trust};
+use crate::support::kernel::Kernel;
+use crate::support::{Instance, NAME, Node, PATIENCE, Process, secret_of, variables, zipnet};
+
+/// How long a peer that is refused keeps trying.
+const REFUSED_FOR: Duration = Duration::from_secs(4);
+
+fn config(bootstrap: &Node) -> Config {
+    let config = Config::new(NAME).unwrap().bootstrap(bootstrap.peer.parse().unwrap());
+    config.listen("127.0.0.1:0".parse().unwrap()).connect_timeout(PATIENCE)
+}
+
+fn secret(name: &str) -> NodeSecret {
+    NodeSecret::from_text(&secret_of(name), &zipnet_core::instance::Instance::new(NAME).unwrap())
+}
+
+#[track_caller]
+fn assert_refused(error: &ConnectError) {
+    assert!(matches!(error, ConnectError::Refused { reason: Refusal::Attestation, .. }), "{error}");
+}
+
+/// Publishes `text` through `publisher`, and waits until `reader` has it.
+async fn publish_and_read(publisher: &Publisher, reader: &mut Reader, text: &str) {
+    let read = async {
+        while publisher.send(text).await.unwrap().await.outcome != Outcome::Landed {}
+        loop {
+            let Ok(broadcast) = reader.next().await.unwrap() else { continue };
+            if broadcast.messages.iter().any(|message| message.trimmed() == text.as_bytes()) {
+                return;
+            }
+        }
+    };
+    timeout(PATIENCE, read).await.unwrap();
+}
+
+#[test]
+fn gated_clients_publish_and_read_with_quotes_only() {
+    let desk = Desk::new(1, &[NEW]);
+    let (old, new) = (desk.guest(OLD), desk.guest(NEW));
+    let instance = Instance::start(2, |node| desk.enrol(node, &new));
+    let server = &instance.servers[0];
+    let attested = |guest: &Kernel| {
+        config(server).tdx_attestation().trust_for_tests(trust(&desk.path("root"), guest.root.path()))
+    };
+    Runtime::new().unwrap().block_on(async {
+        let publisher = Publisher::connect(attested(&new)).await.unwrap();
+        let mut reader = Reader::connect(attested(&new)).await.unwrap();
+        publish_and_read(&publisher, &mut reader, "from a guest").await;
+
+        let error = Reader::connect(attested(&old).connect_timeout(REFUSED_FOR)).await.unwrap_err();
+        assert_refused(&error);
+    });
+
+    let tail = ["tail", "--instance", NAME, "--bootstrap", &server.peer, "--listen", "127.0.0.1:0"];
+    let refused = zipnet(&[&tail[..], &["--within", "4s"]].concat());
+    refused.assert_code(1).assert_stderr("this reader presents no attestation evidence");
+    let error = refused.stderr.lines().find(|line| line.starts_with("error")).unwrap();
+    assert!(
+        error.contains("ZIPNET_ATTESTATION=tdx") && error.contains("ZIPNET_GATED_READERS=false"),
+        "{error}"
+    );
+}
+
+#[test]
+fn exempt_readers_read_but_get_no_rights_of_a_client() {
+    let desk = Desk::new(1, &[NEW]);
+    let guest = desk.guest(NEW);
+    let instance = Instance::start(2, |node| {
+        desk.enrol(node, &guest);
+        if node.role != "client" {
+            node.set("ZIPNET_GATED_READERS", "false");
+        }
+    });
+    let (server, aggregator) = (&instance.servers[0], &instance.aggregator);
+    Runtime::new().unwrap().block_on(async {
+        let attested = trust(&desk.path("root"), guest.root.path());
+        let publisher = Publisher::connect(config(server).tdx_attestation().trust_for_tests(attested));
+        let mut reader = Reader::connect(config(server)).await.unwrap();
+        publish_and_read(&publisher.await.unwrap(), &mut reader, "for all to read").await;
+
+        // It links as a reader would, and is refused when it asks to be registered.
+        let unattested = config(aggregator).connect_timeout(REFUSED_FOR);
+        let error = match Publisher::connect(unattested).await {
+            Ok(mut publisher) => publisher.ready().await.unwrap_err(),
+            Err(error) => error,
+        };
+        assert_refused(&error);
+
+        // The secret of a registered client does not work without evidence.
+        for node in [server, aggregator] {
+            let outside = config(node).secret(secret(&instance.clients[0].name));
+            let outside = outside.state_dir(&desk.path(&node.name)).connect_timeout(REFUSED_FOR);
+            assert_refused(&Reader::connect(outside).await.unwrap_err());
+        }
+    });
+}
+
+const PROGRAM: &str = "attestation::library::a_program_reads_the_environment_of_an_image";
+
+/// In a process that was started as the program of an image, runs a publisher until the process is killed.
+#[expect(clippy::print_stderr, reason = "the test reads it")]
+fn be_the_program() {
+    let set = |name| std::env::var_os(name).map(PathBuf::from);
+    let (Some(root), Some(kernel)) = (set(ROOT), set(KERNEL)) else { return };
+    let config = Config::from_env().unwrap().trust_for_tests(trust(&root, &kernel)).connect_timeout(PATIENCE);
+    Runtime::new().unwrap().block_on(async {
+        let config = config.on_warning(|warning| eprintln!("warning: {warning}"));
+        let mut publisher = Publisher::connect(config).await.unwrap();
+        publisher.ready().await.unwrap();
+        eprintln!("program is ready");
+        std::future::pending::<()>().await;
+    });
+}
+
+#[test]
+fn a_program_reads_the_environment_of_an_image() {
+    be_the_program();
+    let desk = Desk::new(1, &[NEW]);
+    let guest = desk.guest(NEW);
+    // The nodes keep the first manifest.
+    fs::copy(desk.path("manifest.json"), desk.path("first.json")).unwrap();
+    let instance = Instance::start(2, |node| {
+        desk.enrol(node, &guest);
+        node.set("ZIPNET_MANIFEST", desk.text("first.json"));
+        if node.role == "aggregator" {
+            node.set("RUST_LOG", "info,zipnet_node::links=debug");
+        }
+    });
+    let server = &instance.servers[0];
+    let node_env = format!(
+        "ZIPNET_INSTANCE={NAME}\nZIPNET_BOOTSTRAP={}\nZIPNET_LISTEN=127.0.0.1:0\nZIPNET_ATTESTATION=none\nPATH=/\n",
+        server.peer
+    );
+    fs::write(desk.path("node.env"), node_env).unwrap();
+    fs::write(desk.path("zipnet-secret"), secret_of("program")).unwrap();
+    let manifest = desk.path("manifest.json");
+    let mut environment = desk.gate();
+    environment.extend(variables([
+        (ROOT, &desk.text("root")),
+        (KERNEL, &guest.root.path().display().to_string()),
+        ("ZIPNET_ATTESTATION", "tdx"),
+        ("ZIPNET_STATE_DIR", &desk.text("state")),
+        ("ZIPNET_CONFIG", &desk.text("node.env")),
+        ("CREDENTIALS_DIRECTORY", &desk.text("")),
+    ]));
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    let program = Process::start("program", command.args([PROGRAM, "--exact", "--nocapture"]), &environment);
+    program.wait_text("line 5: PATH is ignored");
+    // It is admitted, so the variable has won over the file's `none`.
+    program.wait_text("program is ready");
+    let peer = Identity::from_secret(&secret("program")).peer().short();
+    instance
+        .aggregator
+        .process()
+        .wait_for(0, "the identity of the credential", |line| line.raw.contains(&peer));
+
+    fs::write(&manifest, "{").unwrap();
+    program.wait_text("keeps its previous manifest and collateral");
+    fs::copy(desk.path("first.json"), &manifest).unwrap();
+    desk.release(Date(now().0 - 100), &[OLD]);
+    program.wait_text("measurement-unknown");
+}
