@@ -11,13 +11,17 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
-use zipnet_node::attestation::{self as node, Quoting};
+use zipnet_link::attestation::{self as node, Quoting};
 use zipnet_tdx::measurement::ReportData;
 use zipnet_tdx::quote::Quote;
 use zipnet_tdx::verifier::Verifier;
-use zipnet_world::attestation::Trust;
+
+use crate::attestation::Trust;
 
 pub mod kernel;
+#[cfg_attr(target_os = "linux", path = "platform/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "platform/unsupported.rs")]
+mod os;
 pub mod service;
 
 use service::{Report, Service};
@@ -131,6 +135,9 @@ pub enum QuoteError {
     /// The folder for entries is not there.
     #[error("{} is missing: mount configfs, and load the modules tsm and tdx-guest", .0.display())]
     NoReports(PathBuf),
+    /// The kernel has no provider of quotes.
+    #[error("this is not a TDX guest: its kernel has no quote provider")]
+    NotTdx,
     /// The kernel asks another platform.
     #[error("the platform is {0:?} and not {ours}: load the module tdx-guest", ours = kernel::PROVIDER)]
     Provider(String),
@@ -140,7 +147,9 @@ pub enum QuoteError {
     )]
     Empty,
     /// Somebody else wrote to the entry.
-    #[error("another process is using the configfs entry: its generation is {0}, not 1")]
+    #[error(
+        "another process is using the configfs entry: its generation is {0}, which is not that of this request"
+    )]
     Generation(String),
     /// The quote service refuses; its number for the reason.
     #[error("the quote service refuses with error {0:#x}: see its log on the host")]
