@@ -3,7 +3,7 @@
 //! - `measuring`: what MR_TD a firmware image will have
 //! - `verifying`: is this quote acceptable
 //! - `releasing`: release manifests
-//! - `standing`: how collateral and platforms stand
+//! - `standing`: how collateral and platforms stand; `fetching`: collateral from Intel or a cache
 //! - `imaging`: images, built and started
 //! - `doctor`: what a guest or a host lacks; [`platform`]: a quote from the platform
 //!
@@ -14,15 +14,17 @@ use std::process;
 
 use clap::{Arg, ArgMatches, Command};
 use zipnet_facts::ExitCode;
-use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral};
+use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral, Selection};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, ReleaseKey, SignedManifest};
 use zipnet_tdx::quote::QUOTE_BYTES_MAX;
+use zipnet_tdx::verifier::Verifier;
 use zipnet_world::attestation::{self, now};
 
 use crate::flags;
 
 mod doctor;
+mod fetching;
 mod imaging;
 mod measuring;
 pub mod platform;
@@ -30,8 +32,8 @@ mod releasing;
 mod standing;
 mod verifying;
 
-const EXIT_CODES: &str = "This tool downloads nothing: pass collateral as files. It uses the system clock \
-     unless --at is given.\n\nExit codes: 0 good; 1 refused, or action is needed soon; 2 expired or \
+const EXIT_CODES: &str = "Only `collateral fetch` downloads anything. The tool uses the system clock \
+     unless --at is given.\n\nExit codes: 0 good; 1 refused, not fetched, or action is needed soon; 2 expired or \
      refused today (collateral and tcb-status); 64 invalid arguments; 65 unreadable or malformed \
      file; 78 invalid or missing value.";
 
@@ -134,9 +136,17 @@ fn read_collateral(path: &Path) -> Result<Collateral, String> {
     Collateral::from_json(&text).map_err(|reason| format!("{}: failed to {reason}", path.display()))
 }
 
-/// All collateral of a flag.
+/// The newest valid collateral of a flag for each platform. Warns about forged files and ignored expired ones.
 fn read_all_collateral(matches: &ArgMatches, name: &str) -> Result<Vec<Collateral>, String> {
-    matches.get_many::<PathBuf>(name).into_iter().flatten().map(|path| read_collateral(path)).collect()
+    let paths = matches.get_many::<PathBuf>(name).into_iter().flatten();
+    let files = paths.map(|path| Ok((path.display().to_string(), read_collateral(path)?)));
+    let Selection { selected, forged, warnings, .. } =
+        Selection::new(&Verifier::intel(), files.collect::<Result<_, String>>()?, time(matches));
+    warnings.iter().for_each(|text| flags::say(&format!("warning: {text}")));
+    // A forged file stays if its platform has no other, so that the verdict names what is wrong with it.
+    let is_alone = |one: &Collateral| selected.iter().all(|other| other.fmspc() != one.fmspc());
+    let alone: Vec<_> = forged.into_iter().map(|(_, collateral, _)| collateral).filter(is_alone).collect();
+    Ok(selected.into_iter().map(Collateral::from).chain(alone).collect())
 }
 
 fn read_manifest(path: &Path) -> Result<SignedManifest, String> {

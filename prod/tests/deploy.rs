@@ -187,6 +187,22 @@ fn units_do_not_start_a_node_again_where_that_does_not_help() {
 }
 
 #[test]
+fn the_collateral_timer_is_packaged_and_its_service_is_hardened_like_a_node() {
+    let service = include_str!("../deploy/systemd/zipnet-collateral@.service");
+    let node = include_str!("../deploy/systemd/zipnet-client@.service");
+    let prefixes = ["Protect", "Private", "SystemCall", "Capability", "NoNewPrivileges"];
+    let hardening = node.lines().filter(|line| prefixes.iter().any(|prefix| line.starts_with(prefix)));
+    let hardening: Vec<_> = hardening.collect();
+    assert!(hardening.len() > 15, "{hardening:?}");
+    for line in hardening {
+        assert!(service.lines().any(|own| own == line), "{line}");
+    }
+    assert!(include_str!("../deploy/systemd/zipnet-collateral@.timer").contains("\nOnCalendar=daily\n"));
+    assert!(include_str!("../Cargo.toml").contains("deploy/systemd/*.timer"));
+    assert!(include_str!("../deploy/debian/prerm").contains("'zipnet-collateral@*.timer'"));
+}
+
+#[test]
 fn what_ships_is_what_the_benches_measure() {
     let workspace = include_str!("../../Cargo.toml");
     let profile = |name: &str| -> BTreeSet<String> {

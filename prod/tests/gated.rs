@@ -254,6 +254,14 @@ fn a_gated_committee_links_with_released_images_and_parts_from_those_that_are_wi
         };
         second.until("it says so", |told| told.criteria.iter().any(taken)).await;
 
+        // Forged collateral changes nothing.
+        let path = scene.files.path().join("standard.json");
+        let genuine = fs::read_to_string(&path).unwrap();
+        fs::write(&path, genuine.replacen(&Date(scene.now.0 - DAY).to_string(), &scene.now.to_string(), 1))
+            .unwrap();
+        first.keeps("collateral-unsound").await;
+        fs::write(&path, genuine).unwrap();
+
         // Neither half a manifest nor an older one changes anything.
         let whole = fs::read(scene.manifest()).unwrap();
         fs::write(scene.manifest(), &whole[..whole.len() / 2]).unwrap();

@@ -3,6 +3,7 @@
 mod attestation;
 mod audit;
 mod cluster;
+mod collateral;
 mod compat;
 mod containers;
 mod deploy;

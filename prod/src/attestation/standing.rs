@@ -13,14 +13,20 @@ use zipnet_tdx::tcb::Status;
 use zipnet_tdx::verifier::{Genuine, Verifier};
 
 use super::{
-    Outcome, at_argument, file_argument, key_argument, line, read_all_collateral, read_collateral,
+    Outcome, at_argument, fetching, file_argument, key_argument, line, read_all_collateral, read_collateral,
     read_manifest, read_quote, span, time,
 };
 use crate::flags;
 
 pub(super) fn collateral_command() -> Command {
     Command::new("collateral")
-        .about("Show when each part of the collateral expires, as OK, SOON or EXPIRED (exit code 0, 1 or 2)")
+        .about(
+            "Verify collateral and show when each part expires, as OK, SOON or EXPIRED (exit code 0, 1 or 2), \
+             or fetch it")
+        .subcommand(fetching::command())
+        .args_conflicts_with_subcommands(true)
+        .subcommand_negates_reqs(true)
+        .disable_help_subcommand(true)
         .arg(
             file_argument("file", "FILE", "Collateral files")
                 .action(ArgAction::Append)
@@ -34,12 +40,17 @@ pub(super) fn collateral_command() -> Command {
 /// Lists the parts of collateral.
 ///
 /// # Errors
-/// If a file cannot be read.
+/// If a file cannot be read, or fails verification.
 pub(super) fn collateral(matches: &ArgMatches) -> Outcome {
+    if let Some(matches) = matches.subcommand_matches("fetch") {
+        return fetching::fetch(matches);
+    }
     let now = time(matches);
     let (mut text, mut values, mut worst) = (String::new(), Vec::new(), Standing::Ok);
     for path in matches.get_many::<PathBuf>("file").into_iter().flatten() {
-        let collateral = read_collateral(path)?;
+        let collateral = Verifier::intel()
+            .verify_collateral(read_collateral(path)?)
+            .map_err(|refused| format!("{}: {refused}", path.display()))?;
         let standing = collateral.standing(now);
         worst = worst.max(standing);
         let (fmspc, number) = (collateral.fmspc(), collateral.evaluation_number());

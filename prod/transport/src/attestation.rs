@@ -14,10 +14,11 @@ use zipnet_facts::variable::{ATTESTATION, COLLATERAL, MANIFEST};
 use zipnet_link::attestation::{Platform, Shows};
 use zipnet_link::config::{Config, GateFiles};
 use zipnet_link::control::Handle;
-use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral};
+use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral, Selection};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::gate::TdxGate;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, ReleaseKey, SignedManifest};
+use zipnet_tdx::measurement::Fmspc;
 use zipnet_tdx::verifier::Verifier;
 
 /// How often the files are polled for changes.
@@ -49,6 +50,16 @@ pub struct Criteria {
     verifier: Verifier,
     /// The file contents behind the policy in force.
     current: Contents,
+    loaded: Loaded,
+}
+
+/// What was found while the collateral in force was loaded.
+#[derive(Clone, Debug, Default)]
+struct Loaded {
+    platforms: Vec<Fmspc>,
+    warnings: Vec<String>,
+    /// When a file that was not valid yet becomes valid.
+    reload_at: Option<Date>,
 }
 
 impl Criteria {
@@ -67,11 +78,19 @@ impl Criteria {
             config.attestation.shows = Shows::Quotes(platform);
         }
         let Some(files) = config.wanted.gate.clone() else { return Ok(None) };
-        let criteria = Self { current: Contents::read(&files)?, files, verifier: trust.verifier };
-        let gate = criteria.gate(&criteria.current, now())?;
+        let current = Contents::read(&files)?;
+        let mut criteria = Self { current, files, verifier: trust.verifier, loaded: Loaded::default() };
+        let (gate, loaded) = criteria.gate(&criteria.current, now())?;
+        criteria.loaded = loaded;
         let fact = fact(&gate, now());
         config.attestation.gate = Some(Arc::new(gate));
         Ok(Some((criteria, fact)))
+    }
+
+    /// A message for each collateral file that is ignored because it is forged or not valid at this time.
+    #[must_use]
+    pub fn warnings(&self) -> &[String] {
+        &self.loaded.warnings
     }
 
     /// Polls the files and applies changes until the node stops. An invalid change is logged once, and the previous
@@ -87,7 +106,7 @@ impl Criteria {
             if seen.replace(found.clone()).as_ref() != Some(&found) {
                 continue;
             }
-            if found.as_ref() == Ok(&self.current) {
+            if found.as_ref() == Ok(&self.current) && self.loaded.reload_at.is_none_or(|at| now() < at) {
                 logged = None;
                 continue;
             }
@@ -97,7 +116,10 @@ impl Criteria {
             };
             match applied {
                 None => return,
-                Some(Ok(fact)) => log(fact),
+                Some(Ok(fact)) => {
+                    self.warnings().iter().for_each(|text| log(Fact::Warning { text: text.clone() }));
+                    log(fact);
+                }
                 Some(Err(_)) if logged.as_ref() == Some(&found) => {}
                 Some(Err(message)) => {
                     log(Fact::Warning {
@@ -112,19 +134,19 @@ impl Criteria {
     /// Replaces the node's policy with one built from `contents`. Returns `None` if the node has stopped.
     async fn apply(&mut self, contents: Contents, handle: &Handle) -> Option<Result<Fact, String>> {
         let now = now();
-        let gate = match self.gate(&contents, now) {
-            Ok(gate) => gate,
+        let (gate, loaded) = match self.gate(&contents, now) {
+            Ok(built) => built,
             Err(message) => return Some(Err(message)),
         };
         let fact = fact(&gate, now);
         let applied = handle.judge_by(Arc::new(gate)).await?;
         Some(applied.map_err(|reason| format!("failed to {reason}")).map(|()| {
-            self.current = contents;
+            (self.current, self.loaded) = (contents, loaded);
             fact
         }))
     }
 
-    fn gate(&self, contents: &Contents, now: Date) -> Result<TdxGate, String> {
+    fn gate(&self, contents: &Contents, now: Date) -> Result<(TdxGate, Loaded), String> {
         let GateFiles { manifest: path, release_key, .. } = &self.files;
         let wrong = |reason: String| format!("{MANIFEST}={path}: {reason}");
         let manifest: SignedManifest =
@@ -133,12 +155,29 @@ impl Criteria {
         for (path, text) in &contents.collateral {
             let collateral = Collateral::from_json(text)
                 .map_err(|reason| format!("{COLLATERAL}: {}: failed to {reason}", path.display()))?;
-            if is_early(path) { early.push(collateral) } else { standard.push(collateral) }
+            let file = (path.display().to_string(), collateral);
+            if is_early(path) { early.push(file) } else { standard.push(file) }
         }
-        let gate = TdxGate::new(self.verifier.clone(), manifest, ReleaseKey(*release_key), standard, early)
+        let [standard, early] = [standard, early].map(|files| Selection::new(&self.verifier, files, now));
+        let platforms: Vec<_> = standard.selected.iter().map(|collateral| collateral.fmspc()).collect();
+        // A forged file must not leave the node without collateral, or replace the only file for a platform in use.
+        let loses_platform = self.loaded.platforms.iter().any(|fmspc| !platforms.contains(fmspc));
+        if let Some((name, _, refused)) = standard.forged.first()
+            && (platforms.is_empty() || loses_platform)
+        {
+            return Err(format!("{COLLATERAL}: {name}: {refused}"));
+        }
+        let warnings = standard.warnings.iter().chain(&early.warnings);
+        let loaded = Loaded {
+            platforms,
+            warnings: warnings.map(|text| format!("{COLLATERAL}: {text}")).collect(),
+            reload_at: standard.changes_at.into_iter().chain(early.changes_at).min(),
+        };
+        let (verifier, key) = (self.verifier.clone(), ReleaseKey(*release_key));
+        let gate = TdxGate::from_verified(verifier, manifest, key, standard.selected, early.selected)
             .map_err(|refused| wrong(refused.to_string()))?;
         gate.check(now).map_err(|refused| format!("{MANIFEST} and {COLLATERAL}: {refused}"))?;
-        Ok(gate)
+        Ok((gate, loaded))
     }
 }
 
@@ -178,7 +217,9 @@ impl Contents {
     }
 }
 
-fn is_early(path: &Path) -> bool {
+/// Whether nodes use this collateral file only for warnings, because it is not in force yet.
+#[must_use]
+pub fn is_early(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(EARLY_PREFIX))
 }
 

@@ -57,7 +57,7 @@ pub struct Prepared {
     pub path: Result<PathBuf, StartupError>,
     /// The attestation policy, if the node has one, and the event that describes it.
     pub criteria: Option<(Criteria, Fact)>,
-    /// Warnings about the derivation of text secrets.
+    /// Warnings about the derivation of text secrets, and about ignored collateral files.
     pub derivation_warnings: Vec<String>,
 }
 
@@ -73,7 +73,8 @@ impl Prepared {
         owner: ReadOwner,
     ) -> Result<Self, StartupError> {
         let criteria = Criteria::supply(&mut config, trust).map_err(StartupError::Attestation)?;
-        let derivation_warnings = derivation::choose(&mut config, environment, owner);
+        let mut derivation_warnings = derivation::choose(&mut config, environment, owner);
+        derivation_warnings.extend(criteria.iter().flat_map(|(criteria, _)| criteria.warnings()).cloned());
         let secret = config.secret.get_or_insert_with(|| Arc::new(NodeSecret::from_bytes(system::random())));
         let identity = Identity::from_secret(secret);
         let path = match &config.state_dir {

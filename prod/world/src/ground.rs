@@ -31,7 +31,7 @@ pub struct Ground {
     pub passing: Passing,
     /// What evidence is judged by, if it is asked for, and what is told of that. [`Criteria::watch`] follows the files.
     pub criteria: Option<(Criteria, Fact)>,
-    /// Warnings about the derivation of text secrets.
+    /// Warnings about the derivation of text secrets, and about ignored collateral files.
     pub derivation_warnings: Vec<String>,
 }
 

@@ -14,7 +14,7 @@ use zipnet_core::time::Time;
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::scenario::Image;
 use zipnet_scenarios::words::{self, Update};
-use zipnet_tdx::collateral::Collateral;
+use zipnet_tdx::collateral::{Collateral, Verified};
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::gate::TdxGate;
 use zipnet_tdx::manifest::{Manifest, Release, ReleaseKey, ReleaseSecret, SignedManifest};
@@ -73,10 +73,10 @@ struct Fetched {
     early: Option<Published>,
 }
 
-/// Collateral, both as published text and parsed.
+/// Collateral, both as published text and verified. It is verified once for all nodes.
 struct Published {
     text: String,
-    collateral: Collateral,
+    collateral: Verified,
 }
 
 /// The machine under a node.
@@ -239,7 +239,7 @@ impl Platforms {
         let verifier = Verifier::new(self.vendor.root());
         let standard = vec![standard.collateral.clone()];
         let early = early.iter().map(|early| early.collateral.clone()).collect();
-        let gate = TdxGate::new(verifier, manifest, self.release.public(), standard, early);
+        let gate = TdxGate::from_verified(verifier, manifest, self.release.public(), standard, early);
         Some(Arc::new(gate.expect("the key has signed it")))
     }
 
@@ -373,7 +373,8 @@ impl Platforms {
         let get = |set| {
             let text = self.vendor.collateral(&self.timeline.fetch(date, set));
             let collateral = Collateral::from_json(&text).expect("the vendor publishes collateral");
-            Published { text, collateral }
+            let verified = Verifier::new(self.vendor.root()).verify_collateral(collateral);
+            Published { text, collateral: verified.expect("the vendor has signed it") }
         };
         let differs = self.timeline.recoveries.iter().any(|recovery| recovery.standard > date);
         let fetched = Fetched { standard: get(Set::Standard), early: differs.then(|| get(Set::Early)) };

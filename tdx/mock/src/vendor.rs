@@ -17,6 +17,11 @@ pub(crate) const ENCLAVE_PRODUCT: u16 = 2;
 /// How long certificates are valid.
 const CERTIFICATE_DAYS: u64 = 30 * 365;
 
+/// The serial number of the certificate of the CA that issues PCK certificates.
+pub const PCK_CA_SERIAL: u64 = 2;
+/// The serial number of the certificate that signs TCB info and QE identity.
+pub const SIGNER_SERIAL: u64 = 3;
+
 const ROOT_KEY_ID: u8 = 0xa0;
 const PLATFORM_CA_KEY_ID: u8 = 0xa1;
 const SIGNER_KEY_ID: u8 = 0xa2;
@@ -49,7 +54,7 @@ impl Vendor {
             let issuer = Issuer::from_params(&root_params, &root_key);
             let signer = Template {
                 name: "Simulated SGX TCB Signing",
-                serial: 3,
+                serial: SIGNER_SERIAL,
                 key_id: SIGNER_KEY_ID,
                 is_ca: false,
                 valid,
@@ -69,6 +74,12 @@ impl Vendor {
     /// What it publishes, as a file of collateral.
     #[must_use]
     pub fn collateral(&self, bulletin: &Bulletin) -> String {
+        self.collateral_revoking(bulletin, &[])
+    }
+
+    /// The same, with these serial numbers in the root's CRL.
+    #[must_use]
+    pub fn collateral_revoking(&self, bulletin: &Bulletin, serials: &[u64]) -> String {
         let tcb_info = bulletin.tcb_info().to_string();
         let qe_identity = bulletin.qe_identity().to_string();
         let signed = |text: &str| hex::encode(self.signer_key.sign_raw(text.as_bytes()));
@@ -79,7 +90,7 @@ impl Vendor {
         let signers = pem(&[&self.signer, &self.root]);
         let file = json!({
             "pck_crl_issuer_chain": pem(&[&self.platform_ca, &self.root]),
-            "root_ca_crl": hex::encode(revoked(&root, ROOT_KEY_ID, bulletin.root_list, &[])),
+            "root_ca_crl": hex::encode(revoked(&root, ROOT_KEY_ID, bulletin.root_list, serials)),
             "pck_crl": hex::encode(revoked(&platform_ca, PLATFORM_CA_KEY_ID, bulletin.pck_list, &bulletin.revoked)),
             "tcb_info_issuer_chain": signers,
             "tcb_info": tcb_info,
@@ -126,7 +137,7 @@ fn root_template(valid: (Date, Date)) -> Template {
 fn platform_ca_template(valid: (Date, Date)) -> Template {
     Template {
         name: "Simulated SGX PCK Platform CA",
-        serial: 2,
+        serial: PCK_CA_SERIAL,
         key_id: PLATFORM_CA_KEY_ID,
         is_ca: true,
         valid,

@@ -5,6 +5,7 @@ use x509_cert::certificate::Rfc5280;
 use x509_cert::crl::CertificateList;
 use x509_cert::der::Decode as _;
 
+use crate::collateral::PckCa;
 use crate::date::Date;
 
 /// More certificates are in no chain of Intel's.
@@ -19,6 +20,16 @@ pub struct Certificate {
     pub issued: Date,
     /// Until when.
     pub until: Date,
+}
+
+impl Certificate {
+    /// The PCK CA that is the subject of this certificate, if any.
+    pub(crate) fn pck_ca(&self) -> Option<PckCa> {
+        let subject =
+            x509_cert::Certificate::from_der(&self.der).ok()?.tbs_certificate().subject().to_string();
+        let names = [("SGX PCK Platform CA", PckCa::Platform), ("SGX PCK Processor CA", PckCa::Processor)];
+        names.into_iter().find_map(|(name, ca)| subject.contains(name).then_some(ca))
+    }
 }
 
 /// The certificates of a chain in PEM, the first one first.

@@ -9,6 +9,14 @@ use serde::Serialize;
 use crate::certificate::{chain, list_of_revoked};
 use crate::date::{DAY, Date};
 use crate::measurement::Fmspc;
+use crate::refused::Refused;
+use crate::verifier::check_dates;
+
+mod selection;
+mod verified;
+
+pub use selection::Selection;
+pub use verified::Verified;
 
 /// The longest file that is read. Real ones have about 20 KB.
 pub const COLLATERAL_BYTES_MAX: usize = 1 << 20;
@@ -16,14 +24,35 @@ pub const COLLATERAL_BYTES_MAX: usize = 1 << 20;
 /// A part that has less time left than this is soon over, however long it is valid.
 const SOON: u64 = 30 * DAY;
 
-/// What is judged with, for one kind of platform. Its signatures are the verifier's business.
+/// What is judged with, for one kind of platform. Its signatures are not checked yet; see [`Verified`].
 #[derive(Clone)]
 pub struct Collateral {
     inner: QuoteCollateralV3,
     tcb_info: TcbInfo,
     qe_identity: QeIdentity,
     fmspc: Fmspc,
+    ca: Option<PckCa>,
     parts: Vec<Part>,
+}
+
+/// The CA that issues a platform's PCK certificate. Each has its own CRL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PckCa {
+    /// For platforms that register with Intel, such as multi-socket servers.
+    Platform,
+    /// For single processors.
+    Processor,
+}
+
+impl PckCa {
+    /// Its name in Intel's API.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Platform => "platform",
+            Self::Processor => "processor",
+        }
+    }
 }
 
 /// A part of collateral with a validity of its own.
@@ -74,7 +103,7 @@ impl Part {
 }
 
 impl Collateral {
-    /// Reads a file: a JSON object as Intel's libraries and `dcap-qvl` write it.
+    /// Reads a file: a JSON object as `zipnet-tdx collateral fetch` and `dcap-qvl` write it.
     ///
     /// A PCK chain in it is left out: each quote brings its own.
     ///
@@ -88,8 +117,8 @@ impl Collateral {
                 &format_args!("{} bytes exceed {COLLATERAL_BYTES_MAX}", text.len()),
             ));
         }
-        let mut inner: QuoteCollateralV3 =
-            serde_json::from_str(text).map_err(|reason| failed("the file", &reason))?;
+        let mut inner: QuoteCollateralV3 = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+            .map_err(|reason| failed("the file", &reason))?;
         inner.pck_certificate_chain = None;
         let tcb_info: TcbInfo =
             serde_json::from_str(&inner.tcb_info).map_err(|reason| failed("tcb_info", &reason))?;
@@ -127,13 +156,20 @@ impl Collateral {
             signer("QE identity signer", "qe_identity_issuer_chain", &inner.qe_identity_issuer_chain)?,
             signer("PCK CRL signer", "pck_crl_issuer_chain", &inner.pck_crl_issuer_chain)?,
         ];
-        Ok(Self { inner, tcb_info, qe_identity, fmspc, parts })
+        let ca = chain(inner.pck_crl_issuer_chain.as_bytes()).ok().and_then(|chain| chain[0].pck_ca());
+        Ok(Self { inner, tcb_info, qe_identity, fmspc, ca, parts })
     }
 
     /// The kind of platform that it is for.
     #[must_use]
     pub const fn fmspc(&self) -> Fmspc {
         self.fmspc
+    }
+
+    /// The issuer of its PCK CRL. Always known for [`Verified`] collateral.
+    #[must_use]
+    pub const fn ca(&self) -> Option<PckCa> {
+        self.ca
     }
 
     /// What it is made of, each with its time.
@@ -152,6 +188,34 @@ impl Collateral {
     #[must_use]
     pub fn evaluation_number(&self) -> u32 {
         self.tcb_info.tcb_evaluation_data_number.min(self.qe_identity.tcb_evaluation_data_number)
+    }
+
+    /// Checks that all parts are valid at a time.
+    ///
+    /// # Errors
+    /// With the first part that has expired or is not valid yet.
+    pub fn check_dates(&self, now: Date) -> Result<(), Refused> {
+        check_dates(&self.parts, now)
+    }
+
+    /// Collateral with the same value covers the same machines.
+    pub(crate) const fn platform(&self) -> (Fmspc, Option<PckCa>) {
+        (self.fmspc, self.ca)
+    }
+
+    /// When its newest part was issued.
+    pub(crate) fn issued(&self) -> Date {
+        self.parts.iter().map(|part| part.issued).max().unwrap_or_default()
+    }
+
+    /// Orders collateral for one platform from old to new: by the date of the TCB info, then by those of the other parts.
+    pub(crate) fn version(&self) -> (Vec<Date>, u32) {
+        (self.parts.iter().map(|part| part.issued).collect(), self.evaluation_number())
+    }
+
+    /// Like [`Self::version`], but what is valid at `now` ranks above what is not.
+    pub(crate) fn rank(&self, now: Date) -> (bool, (Vec<Date>, u32)) {
+        (self.standing(now) != Standing::Expired, self.version())
     }
 
     pub(crate) const fn inner(&self) -> &QuoteCollateralV3 {

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use zipnet_core::attestation::{Clearance, Clock, Edition, Gate, Rejection};
 
-use crate::collateral::Collateral;
+use crate::collateral::{Collateral, PckCa, Verified};
 use crate::date::Date;
 use crate::manifest::{Manifest, ReleaseKey, SignedManifest};
 use crate::measurement::ReportData;
 use crate::policy::{Policy, check_floor};
 use crate::refused::{Reason, Refused};
-use crate::verifier::{Attested, Verifier, check_dates};
+use crate::verifier::{Attested, Verifier};
 
 /// A release manifest, and the collateral at hand.
 #[derive(Clone, Debug)]
@@ -18,6 +18,7 @@ pub struct TdxGate {
     verifier: Verifier,
     policy: Policy,
     key: ReleaseKey,
+    /// Both come from [`Verified`] collateral only, because [`Gate::edition`] has nodes remember their dates.
     collateral: Vec<Collateral>,
     early: Vec<Collateral>,
 }
@@ -27,7 +28,7 @@ impl TdxGate {
     /// empty, it is said in time what the next collateral will refuse.
     ///
     /// # Errors
-    /// If the manifest is not signed, by another key, or not as it stands.
+    /// If the manifest is not signed, by another key, or not as it stands, or if any collateral fails verification.
     pub fn new(
         verifier: Verifier,
         manifest: SignedManifest,
@@ -35,8 +36,26 @@ impl TdxGate {
         collateral: Vec<Collateral>,
         early: Vec<Collateral>,
     ) -> Result<Self, Refused> {
+        let verify = |all: Vec<Collateral>| -> Result<Vec<_>, _> {
+            all.into_iter().map(|one| verifier.verify_collateral(one)).collect()
+        };
+        let (collateral, early) = (verify(collateral)?, verify(early)?);
+        Self::from_verified(verifier, manifest, key, collateral, early)
+    }
+
+    /// Like [`Self::new`], for collateral that `verifier` has already verified. The newest for each platform is kept.
+    ///
+    /// # Errors
+    /// If the manifest is unsigned, signed by another key, or altered.
+    pub fn from_verified(
+        verifier: Verifier,
+        manifest: SignedManifest,
+        key: ReleaseKey,
+        collateral: Vec<Verified>,
+        early: Vec<Verified>,
+    ) -> Result<Self, Refused> {
         let policy = Policy::new(manifest, &key, Date::default())?;
-        Ok(Self { verifier, policy, key, collateral, early })
+        Ok(Self { verifier, policy, key, collateral: newest(collateral), early: newest(early) })
     }
 
     /// Whether anything can be judged with this at a time, so that a mistake is found before it refuses everybody.
@@ -47,7 +66,7 @@ impl TdxGate {
         self.policy.check_time(now)?;
         let mut expired = Vec::new();
         for collateral in &self.collateral {
-            match check_dates(collateral.parts(), now) {
+            match collateral.check_dates(now) {
                 Err(refused) if refused.reason() == Reason::CollateralExpired => expired.push(refused),
                 checked => checked?,
             }
@@ -107,16 +126,26 @@ impl Gate for TdxGate {
         let mut numbers = BTreeMap::from([(format!("manifest:{}", self.key), manifest.number)]);
         let mut newest = manifest.issued;
         for collateral in &self.collateral {
+            // Earlier releases stored unverified dates as `collateral:FMSPC:PART`. These names differ, so that a forged
+            // date in an existing state folder does not lock out genuine collateral.
+            let (fmspc, ca) = (collateral.fmspc(), collateral.ca().map_or("", PckCa::name));
             for part in collateral.parts() {
-                let name = format!("collateral:{}:{}", collateral.fmspc(), part.name.replace(' ', "-"));
-                // Of two for one kind of platform either may be taken.
-                let number = numbers.entry(name).or_insert(part.issued.0);
-                *number = part.issued.0.min(*number);
+                numbers.insert(
+                    format!("collateral:{fmspc}:{ca}:{}", part.name.replace(' ', "-")),
+                    part.issued.0,
+                );
                 newest = newest.max(part.issued);
             }
         }
         Edition { newest: newest.0, numbers }
     }
+}
+
+/// The newest collateral for each platform. Keeping older ones as a fallback would bypass the rollback protection.
+fn newest(mut all: Vec<Verified>) -> Vec<Collateral> {
+    all.sort_by_key(|one| one.version());
+    let by_platform: BTreeMap<_, _> = all.into_iter().map(|one| (one.platform(), one.into())).collect();
+    by_platform.into_values().collect()
 }
 
 /// Whether the collateral is the reason, rather than what is judged with it.

@@ -7,13 +7,16 @@ use dcap_qvl::verify::QuoteVerifier;
 use dcap_qvl::{QuoteClaims, QuotePolicy};
 
 use crate::certificate::{self, Certificate};
-use crate::collateral::{Collateral, Part};
+use crate::collateral::{Collateral, Part, PckCa, Verified};
 use crate::date::Date;
 use crate::measurement::{Fmspc, Measurement, Platform, ReportData};
 use crate::policy::Policy;
 use crate::quote::Quote;
 use crate::refused::{Reason, Refused};
 use crate::tcb::{Shortfall, Status, module_version_min, shortfalls};
+
+/// Intel's SGX root CA. `dcap-qvl` has the same certificate, but does not export it.
+const INTEL_ROOT: &[u8] = include_bytes!("intel-root.der");
 
 /// Proof that a quote was judged and admitted. Only [`Verifier::judge`] makes one, and it cannot be copied.
 #[derive(Debug)]
@@ -153,10 +156,19 @@ impl Verifier {
         Self { root: Some(root) }
     }
 
+    /// Verifies the certificate chains, CRLs and signatures of collateral up to the root. Expiry is not checked.
+    ///
+    /// # Errors
+    /// With the first part that fails.
+    pub fn verify_collateral(&self, collateral: Collateral) -> Result<Verified, Refused> {
+        Verified::new(collateral, self.root.as_deref().unwrap_or(INTEL_ROOT))
+    }
+
     /// Whether a process that shows this quote is to be admitted: the quote is genuine, speaks for the process with this
     /// report data (see [`ReportData::of`]), and satisfies the policy.
     ///
-    /// `collateral` may hold one for each kind of platform; that of the quote's is taken.
+    /// The newest valid collateral for the quote's platform is used, and the quote is refused if that is forged.
+    /// [`crate::collateral::Selection`] filters out forged files.
     ///
     /// # Errors
     /// If not, with the first reason that was found. Whatever is missing is a reason.
@@ -184,13 +196,10 @@ impl Verifier {
     /// If not, with the first reason that was found.
     pub fn examine(&self, quote: &[u8], collateral: &[Collateral], now: Date) -> Result<Genuine, Refused> {
         let quote = Quote::read(quote)?;
-        let undecodable =
-            |what: &str| Refused::new(Reason::Undecodable, what, "the certificate chain of the platform");
-        let chain = certificate::chain(quote.chain()).map_err(undecodable)?;
-        let platform = parse_pck_extension(&chain[0].der)
-            .map_err(|_| undecodable("a first certificate that describes no platform"))?;
+        let (chain, platform, ca) = pck_chain(&quote)?;
         let fmspc = Fmspc(platform.fmspc);
-        let Some(collateral) = collateral.iter().find(|one| one.fmspc() == fmspc) else {
+        let candidates = collateral.iter().filter(|one| one.fmspc() == fmspc);
+        let Some(collateral) = candidates.max_by_key(|one| (one.ca() == ca, one.rank(now))) else {
             let kinds: Vec<_> = collateral.iter().map(|one| one.fmspc().to_string()).collect();
             let have = format_args!("collateral for [{}]", kinds.join(", "));
             return Err(Refused::new(Reason::NoCollateral, have, format_args!("for FMSPC {fmspc}")));
@@ -216,6 +225,27 @@ impl fmt::Debug for Verifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Verifier(..)")
     }
+}
+
+/// The FMSPC and PCK CA that a quote names, which select its collateral. Nothing is verified.
+///
+/// # Errors
+/// If the quote or its certificates cannot be read.
+pub fn platform_of(quote: &[u8]) -> Result<(Fmspc, PckCa), Refused> {
+    let (_, platform, ca) = pck_chain(&Quote::read(quote)?)?;
+    Ok((Fmspc(platform.fmspc), ca.ok_or_else(|| undecodable("a chain without a PCK CA"))?))
+}
+
+fn pck_chain(quote: &Quote<'_>) -> Result<(Vec<Certificate>, PckExtension, Option<PckCa>), Refused> {
+    let chain = certificate::chain(quote.chain()).map_err(undecodable)?;
+    let platform = parse_pck_extension(&chain[0].der)
+        .map_err(|_| undecodable("a first certificate that describes no platform"))?;
+    let ca = chain.get(1).and_then(Certificate::pck_ca);
+    Ok((chain, platform, ca))
+}
+
+fn undecodable(what: &str) -> Refused {
+    Refused::new(Reason::Undecodable, what, "the certificate chain of the platform")
 }
 
 /// Every part has its own time; the worst one is named before signatures are looked at.

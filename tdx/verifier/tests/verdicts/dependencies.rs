@@ -88,6 +88,10 @@ fn nothing_that_ships_is_built_with_the_simulated_platform() {
     for expected in ["zipnet-prod", "zipnet", "zipnet-node", "zipnet-tdx", "zipnet-world"] {
         assert!(shipped.contains(expected), "{expected} was looked at: {shipped:?}");
     }
+    // Only the command line fetches collateral.
+    let fetches = |member: &&&str| linked(member).iter().any(|id| name(id) == "ureq");
+    let fetching: BTreeSet<_> = members.iter().filter(fetches).map(|member| name(member)).collect();
+    assert!(fetching.contains("zipnet-prod") && !fetching.contains("zipnet"), "{fetching:?}");
     // The search finds what is there: the verifier's own tests have it.
     let verifier = members.iter().find(|member| name(member) == "zipnet-tdx").unwrap();
     let tests = list(&nodes[*verifier]["deps"]).map(|one| name(text(&one["pkg"])));

@@ -13,9 +13,9 @@ use zipnet_tdx::verifier::{Attested, Verifier};
 use crate::scene::Scene;
 
 pub(crate) const V4: &[u8] = include_bytes!("../data/v4_td10.quote.bin");
-const V4_COLLATERAL: &str = include_str!("../data/v4_td10.collateral.json");
+pub(crate) const V4_COLLATERAL: &str = include_str!("../data/v4_td10.collateral.json");
 pub(crate) const V5: &[u8] = include_bytes!("../data/v5_td15_azure_outdated.quote.bin");
-const V5_COLLATERAL: &str = include_str!("../data/v5_td15_azure_outdated.collateral.json");
+pub(crate) const V5_COLLATERAL: &str = include_str!("../data/v5_td15_azure_outdated.collateral.json");
 
 /// When the collateral of the first one was current.
 pub(crate) const V4_TIME: Date = Date(1_750_329_148);
