@@ -9,8 +9,8 @@ use std::process::{Child, Command, Stdio};
 use zipnet_reports::trace::{Header, Trace, Writer};
 use zipnet_reports::{Line, RunResult, Verdict};
 
-use crate::folder::Folder;
-use crate::support::{Said, has, has_all, root, shipped_text};
+use crate::folder::{Folder, HEALTHY};
+use crate::support::{Said, has, has_all, is_full_search, root, shipped_text};
 
 mod action;
 mod tutorials;
@@ -26,9 +26,14 @@ fn sweep(flags: &str) -> String {
     format!("run {COLD_START} {flags}")
 }
 
-/// The results of a sweep of [`COLD_START`] that passes, ordered by seed.
-fn passing(folder: &Folder, flags: &str) -> Vec<RunResult> {
-    let mut results = lines(&folder.exits(&sweep(&format!("{flags} --format json")), 0).out);
+/// A folder with [`HEALTHY`] as `a.toml`, for tests that need runs of any kind.
+fn healthy(name: &str) -> Folder {
+    Folder::new(&format!("sweep-{name}"), &[])
+}
+
+/// The results of a sweep that passes, ordered by seed.
+fn passing(folder: &Folder, arguments: &str) -> Vec<RunResult> {
+    let mut results = lines(&folder.exits(&format!("run {arguments} --format json"), 0).out);
     results.sort_by_key(|result| result.seed);
     results
 }
@@ -59,10 +64,10 @@ fn without_progress(text: &str) -> String {
 
 #[test]
 fn a_run_is_the_same_alone_in_a_sweep_and_with_any_number_of_jobs() {
-    let here = Folder::at(root());
-    let one_by_one = passing(&here, "--seeds 3 --jobs 1");
-    let together = passing(&here, "--seeds 3 --jobs 3");
-    let alone = passing(&here, "--seed 2");
+    let here = healthy("jobs");
+    let one_by_one = passing(&here, "a.toml --seeds 3 --jobs 1");
+    let together = passing(&here, "a.toml --seeds 3 --jobs 3");
+    let alone = passing(&here, "a.toml --seed 2");
     assert_eq!(one_by_one.len(), 3);
     let identity =
         |result: &RunResult| (result.seed, result.chain.clone(), result.events, result.simulated_s);
@@ -79,9 +84,9 @@ fn a_run_is_the_same_alone_in_a_sweep_and_with_any_number_of_jobs() {
 
 #[test]
 fn a_sweep_for_people_ends_with_its_tally() {
-    let Said { out: text, err, .. } = Folder::at(root()).exits(&sweep("--seeds 2 --check-determinism 1"), 0);
+    let Said { out: text, err, .. } = healthy("tally").exits("run a.toml --seeds 2 --check-determinism 1", 0);
     let line = text.lines().nth(1).unwrap();
-    assert!(line.starts_with("   PASS [") && line.ends_with("] runbooks/01-cold-start  2 passed"), "{text}");
+    assert!(line.starts_with("   PASS [") && line.ends_with("] a  2 passed"), "{text}");
     has(&text, "2 runs repeated to check determinism");
     assert_eq!(text.lines().last(), Some("2 passed, 0 failed"));
     assert!(!text.contains('\x1b'), "no colour off a terminal");
@@ -91,7 +96,7 @@ fn a_sweep_for_people_ends_with_its_tally() {
 #[test]
 fn the_artefacts_of_a_run_are_written() {
     let folder = Folder::with_scenarios("artefacts");
-    let results = passing(&folder, "--seed 1 --out out --junit junit.xml");
+    let results = passing(&folder, &format!("{COLD_START} --seed 1 --out out --junit junit.xml"));
     let own = "out/runbooks/01-cold-start/1";
     let result = RunResult::from_line(&folder.read(&format!("{own}/result.json"))).unwrap();
     assert_eq!((&result.chain, result.seed), (&results[0].chain, 1));
@@ -169,17 +174,67 @@ fn a_run_that_fails_is_shrunk_to_what_it_needs() {
 
 #[test]
 fn a_failure_is_explained() {
-    let (here, explain) = (Folder::at(root()), format!("explain {COLD_START} --seed 0 --futures 2"));
+    let (here, explain) = (Folder::empty("explained"), "explain a.toml --seed 0 --futures 2");
+    let clients = r#"down = ["client:all"]
+[topology.server_env]
+ZIPNET_MIN_PARTICIPANTS = "2"
+
+[[step]]
+id = "clients"
+say = "The clients start."
+do = [{ start = { node = "client:all", bootstrap = "server:any" } }, { wait = { for = "10s" } }]
+"#;
+    here.write(
+        "a.toml",
+        HEALTHY.replace("[topology.server_env]\nZIPNET_MIN_PARTICIPANTS = \"2\"\n", clients),
+    );
     let said = here.exits(&format!("{explain} --defect chain-records --wall-budget 1h"), 0).all();
     has_all(&said, &[CHAIN, "the causal chain:", "\n       0     0.000 s  ## 2"]);
     has(&said, "without the planted defect:\n ");
     has(&said, "without `start client:all bootstrap=\"server:any\"` in step clients");
     has(&said, "Chance has little to do with it");
-    here.exits_in(&explain, &[4], "it holds");
+    here.exits_in(explain, &[4], "it holds");
 }
+
+/// Fails in one of four runs. With this title, no run up to the first failure goes on after the last step.
+const FAILS_BY_CHANCE: &str = r#"schema = 1
+title = "Rounds are finalized"
+prose = "One of four clients is restarted, and it must not be the first."
+
+[topology]
+servers = 3
+aggregators = 1
+clients = 4
+
+[[step]]
+id = "boot"
+say = "The nodes boot."
+do.wait = { for = "100ms" }
+
+[[step]]
+id = "restart"
+say = "A client other than the first is restarted."
+do = [{ restart = { node = "client:any", signal = "KILL", down = "10ms" } }, { wait = { for = "100ms" } }]
+check.no-log-event = { node = "client-1", event = "booting" }
+"#;
 
 #[test]
 fn the_event_that_decided_a_run_is_found() {
+    let folder = Folder::empty("decided");
+    let assert_found = |input: &str| {
+        let sweep = folder.run(&format!("run {input} --seeds 40 --fail-fast --check-determinism 0")).out;
+        let (_, failed) = sweep.split_once(" seed ").expect("some seed fails");
+        let seed = failed.split_whitespace().next().unwrap();
+        let said = folder.run(&format!("explain {input} --seed {seed} --futures 4 --wall-budget 1h")).out;
+        has_all(&said, &["\n>", " of 4 runs fail before, "]);
+        assert!(!said.contains("The wall budget ran out"), "{said}");
+    };
+    folder.write("luck.toml", FAILS_BY_CHANCE);
+    assert_found("luck.toml");
+    if !is_full_search() {
+        return;
+    }
+
     // An envelope that arrives twice does harm here, and whether one does is a matter of chance.
     let text = shipped_text("canaries/fold-once.toml");
     let (text, _) = text.split_once("[canary]").unwrap();
@@ -188,24 +243,24 @@ fn the_event_that_decided_a_run_is_found() {
         has(&text, from);
         text.replace(from, to)
     });
-    let folder = Folder::empty("decided");
     folder.write("fold.toml", text);
-    let planted = "fold.toml --defect fold-once";
-    let sweep = folder.run(&format!("run {planted} --seeds 40 --fail-fast --check-determinism 0")).out;
-    let (_, failed) = sweep.split_once(" seed ").expect("some seed fails");
-    let seed = failed.split_whitespace().next().unwrap();
-    let said = folder.run(&format!("explain {planted} --seed {seed} --futures 4 --wall-budget 1h")).out;
-    has_all(&said, &["\n>", " of 4 runs fail before, "]);
-    assert!(!said.contains("The wall budget ran out"), "{said}");
+    assert_found("fold.toml --defect fold-once");
 }
 
 #[test]
 fn shards_are_judged_as_one_sweep() {
-    let folder = Folder::with_scenarios("shards");
+    let folder = Folder::empty("shards");
+    let fault = r#"
+[[fault]]
+id = "reset"
+say = "A connection breaks."
+times = 1
+do.reset = { target = "client-1", mean_gap = "1s" }
+"#;
+    folder.write("a.toml", [HEALTHY, fault].concat());
     let merge = |files, code| folder.exits(&format!("merge --format json --report page.html {files}"), code);
     for shard in ["1/2", "2/2"] {
-        let said = folder
-            .run(&format!("run scenarios/faults/cut-link.toml --seeds 5 --shard {shard} --format json"));
+        let said = folder.run(&format!("run a.toml --seeds 5 --shard {shard} --format json"));
         folder.write(&shard.replace('/', "of"), said.out);
     }
     let text = merge("1of2 2of2", 0).out;
@@ -226,31 +281,36 @@ fn shards_are_judged_as_one_sweep() {
 
 #[test]
 fn results_that_can_not_be_printed_are_an_error_and_a_closed_pipe_is_none() {
-    let here = Folder::at(root());
-    let (human, json) = (sweep("--seed 0 --format human"), sweep("--seed 0 --format json"));
-    for arguments in [&human, &json, "list scenarios/runbooks", "schema", "--help"] {
+    let here = healthy("unprinted");
+    let (human, json) = ("run a.toml --seed 0 --format human", "run a.toml --seed 0 --format json");
+    for arguments in [human, json, "list --builtin", "schema", "--help"] {
         let full = File::options().write(true).open("/dev/full").unwrap();
         let said = Said::of(here.command(arguments).stdout(full)).exits(1);
         has(&said.err, "error: failed to print: No space left on device");
     }
-    let mut sweep = spawn(&here, &sweep("--seeds 2 --format json"));
+    let mut sweep = spawn(&here, "run a.toml --seeds 2 --format json");
     drop(sweep.stdout.take());
     finish(sweep).exits(0);
 }
 
 #[test]
 fn what_can_not_be_written_is_said_before_the_sweep_or_costs_no_verdict() {
-    let folder = Folder::with_scenarios("unwritten");
+    let folder = healthy("unwritten");
     folder.write("no-folder", "");
-    assert_eq!(folder.exits(&sweep("--seed 0 --junit no-folder/junit.xml"), 78).out, "", "nothing was run");
+    assert_eq!(
+        folder.exits("run a.toml --seed 0 --junit no-folder/junit.xml", 78).out,
+        "",
+        "nothing was run"
+    );
 
     // Where a folder belongs, there is a file.
-    folder.write("out/runbooks/01-cold-start", "");
-    let full = folder.0.join("full/runbooks/01-cold-start/0");
+    folder.write("out/a", "");
+    let full = folder.0.join("full/a/0");
     fs::create_dir_all(&full).unwrap();
     std::os::unix::fs::symlink("/dev/full", full.join("events.log")).unwrap();
     for out in ["out", "full"] {
-        let Said { out, err, .. } = folder.exits(&sweep(&format!("--seed 0 --format json --out {out}")), 1);
+        let Said { out, err, .. } =
+            folder.exits(&format!("run a.toml --seed 0 --format json --out {out}"), 1);
         assert!(err.contains("error: failed to ") && !err.contains("a bug in the simulator"), "{err}");
         assert!(err.contains("results could not be written") && !err.contains("violated"), "{err}");
         assert_eq!(lines(&out).iter().map(|result| result.verdict).collect::<Vec<_>>(), [Verdict::Held]);
@@ -259,8 +319,7 @@ fn what_can_not_be_written_is_said_before_the_sweep_or_costs_no_verdict() {
 
 #[test]
 fn every_run_is_of_the_text_that_was_read_first() {
-    let folder = Folder::empty("saved-meanwhile");
-    folder.write("a.toml", shipped_text("runbooks/01-cold-start.toml"));
+    let folder = healthy("saved-meanwhile");
     let mut sweep = spawn(&folder, "run a.toml --seeds 6 --jobs 1 --check-determinism 1 --format json");
     let first = first_lines(&mut sweep, 1);
     folder.write("a.toml", "no scenario any more");
@@ -272,6 +331,27 @@ fn every_run_is_of_the_text_that_was_read_first() {
 #[test]
 fn a_run_that_ends_while_a_node_is_paused_has_its_verdict() {
     let folder = Folder::empty("paused");
+    let paused = r#"
+[[step]]
+id = "wait"
+say = "The time limit passes."
+do.wait = { for = "1m" }
+[[fault]]
+id = "frozen"
+say = "A server is frozen for longer than the run lasts."
+during = ["wait"]
+do.pause = { target = "server:any", mean_gap = "100ms", lasts = "1m" }
+[limits]
+time_limit = "15s"
+"#;
+    folder.write("a.toml", [HEALTHY, paused].concat());
+    let said = folder.exits("run a.toml --seeds 2 --check-determinism 0 --format json", 3);
+    let pauses: Vec<_> = lines(&said.out).iter().map(|result| result.faults["frozen"]).collect();
+    assert_eq!(pauses, [1, 1], "{}", said.err);
+    if !is_full_search() {
+        return;
+    }
+
     let soak = shipped_text("faults/soak.toml");
     let short = soak.replacen("time_limit = \"20m\"", "time_limit = \"100s\"", 1);
     assert_ne!(short, soak);
@@ -282,7 +362,7 @@ fn a_run_that_ends_while_a_node_is_paused_has_its_verdict() {
 
 #[test]
 fn killing_a_sweep_leaves_whole_lines_for_what_was_finished() {
-    let mut sweep = spawn(&Folder::at(root()), &sweep("--seeds 100000 --format json --jobs 2"));
+    let mut sweep = spawn(&healthy("killed"), "run a.toml --seeds 100000 --format json --jobs 2");
     let mut text = first_lines(&mut sweep, 3);
     sweep.kill().unwrap();
     sweep.wait().unwrap();
@@ -292,7 +372,7 @@ fn killing_a_sweep_leaves_whole_lines_for_what_was_finished() {
 
 #[test]
 fn an_interrupted_sweep_is_inconclusive_and_says_so() {
-    let mut sweep = spawn(&Folder::at(root()), &sweep("--seeds 100000 --format json --jobs 2"));
+    let mut sweep = spawn(&healthy("interrupted"), "run a.toml --seeds 100000 --format json --jobs 2");
     first_lines(&mut sweep, 1);
     Said::of(Command::new("kill").args(["-TERM", &sweep.id().to_string()])).exits(0);
     has(&finish(sweep).exits(3).err, "stopped early: the sweep was interrupted");
@@ -306,9 +386,10 @@ fn a_used_up_budget_is_inconclusive() {
 
 #[test]
 fn a_planted_source_of_chance_makes_a_repeated_run_diverge() {
+    let here = healthy("diverged");
     for defect in ["wall-clock-read", "map-iteration"] {
-        let arguments = sweep(&format!("--seeds 2 --check-determinism 1 --defect {defect}"));
-        let text = Folder::at(root()).exits(&arguments, 5).out;
+        let arguments = format!("run a.toml --seeds 2 --check-determinism 1 --defect {defect}");
+        let text = here.exits(&arguments, 5).out;
         has(&text, "determinism at event");
         assert!(text.contains("repeat  "), "both sides are shown: {text}");
     }
@@ -316,17 +397,17 @@ fn a_planted_source_of_chance_makes_a_repeated_run_diverge() {
 
 #[test]
 fn twenty_seeds_are_twenty_different_orders_of_events() {
-    let results = passing(&Folder::at(root()), "--seeds 20");
+    let results = passing(&healthy("twenty"), "a.toml --seeds 20 --check-determinism 0");
     let chains: BTreeSet<_> = results.iter().map(|result| &result.chain).collect();
     assert_eq!((results.len(), chains.len()), (20, 20));
 }
 
 #[test]
 fn a_planted_defect_changes_the_chain() {
-    let here = Folder::at(root());
-    let ordinary = passing(&here, "--seed 0");
+    let here = healthy("planted");
+    let ordinary = passing(&here, "a.toml --seed 0");
     for defect in ["flipped-byte", "swapped-deliveries", "extra-sync"] {
-        let said = here.run(&sweep(&format!("--seed 0 --format json --defect {defect}")));
+        let said = here.run(&format!("run a.toml --seed 0 --format json --defect {defect}"));
         let results = lines(&said.out);
         assert_eq!(results.len(), 1, "{defect}: {}", said.err);
         assert_ne!(results[0].chain, ordinary[0].chain, "{defect}");

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use zipnet_sim::random::Random;
 
-use crate::support::{Said, in_parallel, scratch, simulator};
+use crate::support::{Said, in_parallel, is_full_search, scratch, simulator};
 
 const SEEDS: u64 = 100;
 
@@ -172,21 +172,26 @@ fn failure(folder: &Path, seed: u64) -> Option<String> {
 #[test]
 fn a_deployment_comes_up_whatever_was_stopped_and_in_whatever_order_it_is_started() {
     let cases: Vec<Case> = (0..SEEDS).map(case).collect();
-    let count = |what: fn(&Case) -> bool| cases.iter().filter(|case| what(case)).count();
+    let seeds_of = |what: fn(&Case) -> bool| -> Vec<u64> {
+        (0..SEEDS).zip(&cases).filter(|(_, case)| what(case)).map(|(seed, _)| seed).collect()
+    };
+    // The sample is the first case of each kind.
+    let mut seeds: BTreeSet<u64> = if is_full_search() { (0..SEEDS).collect() } else { BTreeSet::new() };
     for drawn in [
-        count(|case| case.all_down && !case.rotated && !case.first_gone),
-        count(|case| case.all_down && !case.rotated && case.first_gone),
-        count(|case| case.rotated && !case.first_gone),
-        count(|case| case.rotated && case.first_gone),
-        count(|case| case.unannounced && case.all_down),
-        count(|case| case.unannounced && !case.all_down),
-        count(|case| !case.all_down),
-        count(|case| case.killed),
+        seeds_of(|case| case.all_down && !case.rotated && !case.first_gone),
+        seeds_of(|case| case.all_down && !case.rotated && case.first_gone),
+        seeds_of(|case| case.rotated && !case.first_gone),
+        seeds_of(|case| case.rotated && case.first_gone),
+        seeds_of(|case| case.unannounced && case.all_down),
+        seeds_of(|case| case.unannounced && !case.all_down),
+        seeds_of(|case| !case.all_down),
+        seeds_of(|case| case.killed),
     ] {
-        assert!(drawn >= 5, "too few of some kind are drawn: {drawn}");
+        assert!(drawn.len() >= 5, "too few of some kind are drawn: {drawn:?}");
+        seeds.insert(drawn[0]);
     }
     let folder = scratch("cold-start");
     let failures: Vec<_> =
-        in_parallel(0..SEEDS, |seed| failure(&folder, seed)).into_iter().flatten().collect();
-    assert!(failures.is_empty(), "{} of {SEEDS}:\n{}", failures.len(), failures.join("\n"));
+        in_parallel(seeds.iter(), |seed| failure(&folder, *seed)).into_iter().flatten().collect();
+    assert!(failures.is_empty(), "{} of {}:\n{}", failures.len(), seeds.len(), failures.join("\n"));
 }

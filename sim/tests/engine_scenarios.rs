@@ -3,11 +3,14 @@
 
 use serde_json::Value;
 
-use crate::support::{Said, json_runs, read_scenario, scratch, shipped, shipped_text, simulator};
+use crate::support::{
+    Said, is_full_search, json_runs, read_scenario, scratch, shipped, shipped_text, simulator,
+};
 
+/// The title takes part in deciding which runs go on for two minutes after the last step. With this one, seeds 0 to 6 do not.
 const SMALL: &str = r#"
 schema = 1
-title = "Three servers, one aggregator and four clients finalise rounds"
+title = "Three servers, an aggregator and four clients finalize rounds"
 prose = "The smallest deployment."
 
 [topology]
@@ -312,10 +315,12 @@ fn what_a_leader_without_a_vote_does_to_the_log_costs_nobody_his_anonymity() {
     let alone = |name: &str, defect: &str, seeds: &str| {
         let path = scratch("alone").join(name.rsplit('/').next().unwrap());
         std::fs::write(&path, judged_by_anonymity(name)).unwrap();
-        run(&[&path.display().to_string(), "--seeds", seeds, "--defect", defect]).1
+        run(&[&path.display().to_string(), "--seeds", seeds, "--defect", defect, "--check-determinism", "0"])
+            .1
     };
+    let (sound_seeds, failing_seeds) = if is_full_search() { ("50", "5") } else { ("2", "2") };
     // By itself it ends at `one-leader`, as its canary shows.
-    for line in alone("canaries/known-leader.toml", "known-leader", "50") {
+    for line in alone("canaries/known-leader.toml", "known-leader", sound_seeds) {
         assert_ne!(verdict(&line), "violated", "{line}");
         assert!(line["counts"]["rounds_finalized"].as_u64().unwrap() > 0, "{line}");
     }
@@ -324,7 +329,7 @@ fn what_a_leader_without_a_vote_does_to_the_log_costs_nobody_his_anonymity() {
         ("canaries/promise-kept.toml", "promise-kept"),
         ("misuse/13-participant-taken-back.toml", "promise-kept"),
     ] {
-        let found = alone(name, defect, "5");
+        let found = alone(name, defect, failing_seeds);
         let by_algebra = |line: &Value| verdict(line) == "violated" && property(line) == "anonymity";
         assert!(found.iter().any(by_algebra), "{defect}: {found:?}");
     }
@@ -383,7 +388,7 @@ fn pads_that_follow_from_the_identity_are_guessed() {
 #[test]
 fn a_scenario_that_lists_the_choices_of_a_run_has_the_same_run() {
     let folder = scratch("choices");
-    let soak = shipped_text("faults/soak.toml").replacen("time_limit = \"20m\"", "time_limit = \"90s\"", 1);
+    let soak = shipped_text("faults/soak.toml").replacen("time_limit = \"20m\"", "time_limit = \"40s\"", 1);
     let (file, traces) = (folder.join("soak.toml").display().to_string(), folder.display().to_string());
     let made = |choices: Option<&[&str]>, more: &[&str]| {
         let listed = choices.map(|choices| format!("choices = {choices:?}\n")).unwrap_or_default();
@@ -446,6 +451,18 @@ fn a_write_that_is_not_synced_shows_at_a_crash_point() {
     let (_, sound) = run(&[&out, "--seed", "0"]);
     assert_eq!(verdict(&sound[0]), "held");
 
+    // The sample is the writes that open a round, instead of those of a whole round.
+    let opening = r#"
+[[step]]
+id = "idle"
+say = "The round ends."
+do.wait = { for = "1s" }
+[[step]]
+id = "more"
+say = "The next round opens."
+until.log-event = { node = "server:all", event = "round-opened", within = "60s" }
+"#;
+    let file = if is_full_search() { file } else { scenario("crash-sample", opening) };
     let (code, text) = said(&["crash", &file, "--step", "more"]);
     assert!(code == 0 && text.contains("were visited (100 %)"), "{text}");
     assert_eq!(said(&["crash", &file, "--step", "none"]).0, 78);

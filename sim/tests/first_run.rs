@@ -133,12 +133,14 @@ fn every_output_is_checked_before_anything_runs() {
 #[test]
 fn a_green_sweep_has_a_line_for_each_scenario_and_counters_on_request() {
     let here = Folder::temporary();
-    let saved = here
-        .exits("run --builtin all-return --seeds 5 --jobs 2 --save-baseline b/base.jsonl --junit j/j.xml", 0);
+    let saved = here.exits(
+        "run --builtin invented-committee --seeds 5 --jobs 2 --save-baseline b/base.jsonl --junit j/j.xml",
+        0,
+    );
     matches(
         &saved.out,
         r"^Running 1 scenario, 2 runs at a time
-   PASS \[.{6}\] regressions/all-return  5 passed
+   PASS \[.{6}\] faults/invented-committee  5 passed
 
 Summary \[.{6}\] 1 scenario: 1 passed
  {17}5 runs: 5 passed
@@ -149,8 +151,10 @@ Summary \[.{6}\] 1 scenario: 1 passed
 $",
     );
     assert_written(&here, &["b/base.jsonl", "j/j.xml"]);
-    let verbose =
-        here.exits("run --builtin all-return --seeds 5 --baseline b/base.jsonl --verbose --color always", 0);
+    let verbose = here.exits(
+        "run --builtin invented-committee --seeds 5 --baseline b/base.jsonl --verbose --color always",
+        0,
+    );
     has(&verbose.out, "rounds finalized ");
     has(&verbose.out, "\x1b[32m\x1b[1m   PASS\x1b[0m");
     verbose.fits();

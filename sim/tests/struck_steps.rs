@@ -1,7 +1,8 @@
 //! Something goes wrong once in a step of a procedure that changes the committee: a server, the leader or the aggregator
 //! loses its power, is killed, cut off or frozen, and comes back. The procedure ends, and rounds go on.
 //!
-//! Two of three cases are run once. With `ZIPNET_STRUCK_SEEDS` every step is run over so many seeds, with another one struck in
+//! A sample of the cases is run once, and with `ZIPNET_FULL_SEARCH=1` all of them.
+//! With `ZIPNET_STRUCK_SEEDS` every step is run over so many seeds, with another one struck in
 //! each, and `ZIPNET_STRUCK_ONLY` takes the cases with this text in them:
 //! `ZIPNET_STRUCK_SEEDS=100 ZIPNET_STRUCK_ONLY=03-add cargo test struck_steps::`.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
@@ -12,7 +13,9 @@ use std::path::Path;
 use zipnet_sim::strike::{self, Case, Trouble};
 
 use crate::folder::Folder;
-use crate::support::{Said, in_parallel, json_runs, read_scenario, root, scratch, shipped, simulator};
+use crate::support::{
+    Said, in_parallel, is_full_search, json_runs, read_scenario, root, scratch, shipped, simulator,
+};
 
 /// The procedures.
 const PROCEDURES: [&str; 15] = [
@@ -94,40 +97,59 @@ fn sweep(name: &str, runs: &[(Struck, u64)]) -> BTreeMap<Trouble, usize> {
     came
 }
 
-/// The cases that are run, each with its seed, and whether they are the sample.
-#[expect(clippy::disallowed_methods, reason = "whoever runs this by hand says how much of it")]
-fn chosen() -> (Vec<(Struck, u64)>, bool) {
-    let Ok(seeds) = std::env::var("ZIPNET_STRUCK_SEEDS") else {
-        // Two of three, each once.
-        return (cases().into_iter().zip(0..).filter(|(_, seed)| seed % 3 > 0).collect(), true);
-    };
-    let seeds: u64 = seeds.parse().unwrap();
+/// The runs that `ZIPNET_STRUCK_SEEDS` and `ZIPNET_STRUCK_ONLY` ask for, if any.
+#[expect(clippy::disallowed_methods, reason = "selects the runs, and changes none of them")]
+fn requested() -> Option<Vec<(Struck, u64)>> {
+    let seeds: u64 = std::env::var("ZIPNET_STRUCK_SEEDS").ok()?.parse().unwrap();
     let only = std::env::var("ZIPNET_STRUCK_ONLY").unwrap_or_default();
     let mut steps: BTreeMap<_, Vec<Struck>> = BTreeMap::new();
     for case in cases().into_iter().filter(|case| format!("{case:?}").contains(&only)) {
         steps.entry((case.procedure, case.step.clone())).or_default().push(case);
     }
     let runs = steps.into_values().flat_map(|cases| (1_000..1_000 + seeds).zip(cases.into_iter().cycle()));
-    (runs.map(|(seed, case)| (case, seed)).collect(), false)
+    Some(runs.map(|(seed, case)| (case, seed)).collect())
 }
 
-#[test]
-fn procedures_end_whoever_is_struck_in_whichever_step() {
-    let (runs, is_sample) = chosen();
-    assert!(!runs.is_empty(), "no case is chosen");
-    let came = sweep("struck-steps", &runs);
-    if is_sample {
-        let steps: BTreeSet<_> = runs.iter().map(|(case, _)| (case.procedure, case.step.clone())).collect();
-        assert!(steps.len() > 50 && runs.len() > 150, "{} {}", steps.len(), runs.len());
-        assert_eq!(came.len(), Trouble::ALL.len(), "{came:?}");
-        let all: usize = came.values().sum();
-        assert!(all * 10 > runs.len() * 6, "the trouble hardly ever comes: {came:?}");
-        assert!(came.values().all(|times| *times > 10), "{came:?}");
+/// Makes evenly spaced runs, and then more until every kind of trouble has come.
+fn sweep_a_sample(runs: &[(Struck, u64)]) {
+    let sample: Vec<_> = runs.iter().skip(1).step_by(21).cloned().collect();
+    let came = sweep("struck-steps", &sample);
+    for missing in Trouble::ALL.into_iter().filter(|trouble| came.get(trouble).is_none_or(|runs| *runs == 0))
+    {
+        let draws_it = |(struck, seed): &&(Struck, u64)| {
+            strike::struck(&read_scenario(&shipped(struck.procedure)), &struck.case, *seed).0 == missing
+        };
+        let mut more = runs.iter().filter(draws_it);
+        let has_come = more.any(|run| sweep("struck-steps", std::slice::from_ref(run))[&missing] > 0);
+        assert!(has_come, "{missing:?} never comes");
     }
 }
 
 #[test]
+fn procedures_end_whoever_is_struck_in_whichever_step() {
+    if let Some(runs) = requested() {
+        assert!(!runs.is_empty(), "no case is chosen");
+        sweep("struck-steps", &runs);
+        return;
+    }
+    let runs: Vec<(Struck, u64)> = cases().into_iter().zip(0..).collect();
+    let steps: BTreeSet<_> = runs.iter().map(|(case, _)| (case.procedure, case.step.clone())).collect();
+    assert!(steps.len() > 50 && runs.len() > 150, "{} {}", steps.len(), runs.len());
+    if !is_full_search() {
+        sweep_a_sample(&runs);
+        return;
+    }
+    let came = sweep("struck-steps", &runs);
+    assert_eq!(came.len(), Trouble::ALL.len(), "{came:?}");
+    let all: usize = came.values().sum();
+    assert!(all * 10 > runs.len() * 6, "the trouble hardly ever comes: {came:?}");
+    assert!(came.values().all(|times| *times > 10), "{came:?}");
+}
+
+#[test]
 fn nothing_is_lost_when_every_disk_is_replaced_in_turn() {
-    Folder::at(root())
-        .exits("run scenarios/runbooks/17-replace-a-disk.toml --seeds 100 --check-determinism 0", 0);
+    let seeds = if is_full_search() { "100" } else { "1..3" };
+    let sweep =
+        format!("run scenarios/runbooks/17-replace-a-disk.toml --seeds {seeds} --check-determinism 0");
+    Folder::at(root()).exits(&sweep, 0);
 }

@@ -46,6 +46,12 @@ pub(crate) fn simulator() -> Command {
     command
 }
 
+/// Whether tests that search many cases run all of them, as in `.ci/nightly`, instead of a sample.
+#[expect(clippy::disallowed_methods, reason = "selects the runs, and changes none of them")]
+pub(crate) fn is_full_search() -> bool {
+    std::env::var_os("ZIPNET_FULL_SEARCH").is_some_and(|value| value == "1")
+}
+
 /// The exit code and output of a command.
 pub(crate) struct Said {
     pub(crate) code: i32,

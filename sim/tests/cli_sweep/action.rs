@@ -7,14 +7,12 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::COLD_START;
-use crate::folder::Folder;
+use crate::folder::{Folder, HEALTHY};
 use crate::support::{SIM, Said, has, has_all, root};
 
 #[test]
 fn shards_pass_only_together() {
-    let shard = |name, share| {
-        job(name, &[("seeds", "5"), ("scenarios", "scenarios/faults/cut-link.toml\n"), ("shard", share)], &[])
-    };
+    let shard = |name, share| job(name, &[("seeds", "5"), ("scenarios", "a.toml\n"), ("shard", share)], &[]);
     let (first, second) = (shard("first", "1/2"), shard("second", "2/2"));
     assert_eq!((first.code, second.code), (0, 0));
     assert_eq!(first.values["steps.prepare.outputs.artifact"], "scenarios.shard-1-of-2");
@@ -93,6 +91,7 @@ fn job(name: &str, inputs: &[(&str, &str)], earlier: &[&Job]) -> Job {
     let text = fs::read_to_string(action.join("action.yml")).unwrap();
     let (head, steps) = text.split_once("\n  steps:").unwrap();
     let folder = Folder::with_scenarios(&format!("action {name}"));
+    folder.write("a.toml", HEALTHY);
     let mut job = Job { folder, code: 0, values: BTreeMap::new() };
 
     let head: Vec<_> = head.lines().map(str::trim).collect();
