@@ -273,6 +273,10 @@ words! {
         SignAnything = "sign-anything",
         /// An aggregator stages rounds for each client, with the keys of the servers that deviate in the same way.
         StageRounds = "stage-rounds",
+        /// A server stays honest, but its host gives its identity key to the Byzantine nodes.
+        LeakIdentityKey = "leak-identity-key",
+        /// An aggregator uses leaked identity keys to tell clients that broadcast rounds were disclaimed, or left them out.
+        ForgeOutcomes = "forge-outcomes",
     }
 }
 
@@ -441,6 +445,8 @@ words! {
         AggregatorNotNamed = "aggregator-not-named",
         /// A client's participant floor is above that of the rounds.
         CoverOnly = "cover-only",
+        /// A client requires countersignatures, and does not get them.
+        NotCountersigned = "not-countersigned",
     }
 }
 
@@ -478,6 +484,8 @@ impl Deviation {
             | Self::InventCommittee
             | Self::SignAnything
             | Self::StageRounds
+            | Self::LeakIdentityKey
+            | Self::ForgeOutcomes
             | Self::SayNothing => &[],
         }
     }
@@ -707,6 +715,8 @@ words! {
         AggregatorNamed = "aggregator-named",
         /// A client writes in no round that allows fewer participants than its floor.
         ClientParticipantFloor = "client-participant-floor",
+        /// A client that requires countersignatures does not act on signatures of identity keys alone.
+        Countersigned = "countersigned",
     }
 }
 

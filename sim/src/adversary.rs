@@ -9,6 +9,7 @@
 //! - `replayer`: replay of old messages
 //! - `forger`: small changes to signed messages
 //! - `signed_mutator`, `forged_rounds`: validly signed forgeries, for servers and clients; built on `mutation` and `ring`
+//! - `hosts`: outcomes that are forged with the identity keys of honest TDX guests
 //! - `censor`: selective message omission
 //! - `quote_replay`: replay of attestation evidence
 //! - `stranger`: unregistered peers, and a server that sends arbitrary messages
@@ -41,6 +42,7 @@ mod byzantine_leader;
 mod censor;
 mod forged_rounds;
 mod forger;
+mod hosts;
 mod mutation;
 mod overheard;
 mod parts;
@@ -155,6 +157,9 @@ impl Liar {
                 .then(|| SignedMutator::new(random.fork("perjurer"), own, ring()));
             shared.forged_rounds = (deviation == Deviation::StageRounds)
                 .then(|| ForgedRounds::new(random.fork("theatre"), ring()));
+            if deviation == Deviation::LeakIdentityKey {
+                self.ring.join(shared.secret);
+            }
             shared.deviation = deviation;
         });
         let left_out = match deviation {
@@ -169,9 +174,9 @@ impl Liar {
         self.announced.copy(other.filter(|_| copies).map(Self::announced));
     }
 
-    /// Whether it deviates.
+    /// Whether it deviates. A guest whose host leaks its key does not, so all properties still apply to it.
     pub(crate) fn is_lying(&self) -> bool {
-        self.with(|shared| shared.deviation != Deviation::Honest)
+        self.with(|shared| !matches!(shared.deviation, Deviation::Honest | Deviation::LeakIdentityKey))
     }
 
     /// Turns message replay on or off.
@@ -307,6 +312,11 @@ impl Liar {
                 && let Some(play) = shared.forged_rounds.as_mut().and_then(|rounds| rounds.says(to, &message))
             {
                 return play;
+            }
+            if (shared.deviation, channel) == (Deviation::ForgeOutcomes, Channel::Protocol)
+                && let Some(forged) = hosts::forge(&message, &self.ring)
+            {
+                return forged;
             }
             if stranger::is_one(shared.deviation) {
                 return shared.stranger.says(shared.deviation, to, channel, &message);

@@ -86,6 +86,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::ProposalsJudged, "zipnet-canary:proposals-judged"),
     (Check::AggregatorNamed, "zipnet-canary:aggregator-named"),
     (Check::ClientParticipantFloor, "zipnet-canary:client-participant-floor"),
+    (Check::Countersigned, "zipnet-canary:countersigned"),
 ];
 
 /// The engine reads the clock of the machine that it runs on.

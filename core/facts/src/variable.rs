@@ -223,6 +223,8 @@ variables! {
          that is not in force yet";
     GATED_CLIENTS = "ZIPNET_GATED_CLIENTS", DIALLED, Holds::Flag, Unset::Value("false"),
         "Require attestation from clients as well as servers";
+    REQUIRE_COUNTERSIGNATURES = "ZIPNET_REQUIRE_COUNTERSIGNATURES", CLIENT, Holds::Flag, Unset::Value("false"),
+        "Trust a server's signatures only if its attested boot key countersigns them; needs a manifest";
     RUST_LOG = "RUST_LOG", ALL, Holds::Filter, Unset::Value("info"),
         "Log filter, such as info,zipnet_node=debug; the variable is RUST_LOG";
 }

@@ -45,7 +45,7 @@ pub async fn run<H: Host>(
         params: startup.own.params,
         pins: part.pins.iter().copied().collect(),
         min_servers: part.min_servers,
-        gates_servers: config.attestation.asks().servers,
+        gates_servers: config.attestation.asks().servers || part.requires_countersignatures,
         cadence: part.cadence,
         resend: RESEND,
         rekey_after: config.tuning.rekey(),
@@ -64,6 +64,10 @@ pub async fn run<H: Host>(
     };
     if part.min_participants > 1 {
         driver.runner.step(host, client::Input::ParticipantFloor(part.min_participants));
+        endpoint.run_effects(&mut driver);
+    }
+    if part.requires_countersignatures {
+        driver.runner.step(host, client::Input::RequireCountersignatures);
         endpoint.run_effects(&mut driver);
     }
     if let Some(message) = part.message.clone() {
@@ -220,6 +224,7 @@ impl<H: Host> Status<H> for ClientDriver<H> {
     fn progress(&self, now: Time, view: &mut View) {
         self.runner.progress(now, view);
         view.client_floors = self.runner.machine.round_floor().map(|floor| (self.min_participants, floor));
+        view.uncountersigned = self.runner.machine.uncountersigned().cloned();
         view.unpinned = self.is_unpinned;
     }
 

@@ -33,7 +33,7 @@ use zipnet_core::message::Floors;
 use zipnet_core::params::RoundParams;
 use zipnet_facts::variable::{
     ADVERTISE, ANNOUNCE_INTERVAL, AUDIT_LOG, BOOTSTRAP, CADENCE, FOLD_DEADLINE, FORMAT, INSTANCE, LISTEN,
-    MESSAGE, METRICS, RUST_LOG, SERVERS, STATE_DIR, STRANGERS_MAX, UNIVERSE,
+    MESSAGE, METRICS, REQUIRE_COUNTERSIGNATURES, RUST_LOG, SERVERS, STATE_DIR, STRANGERS_MAX, UNIVERSE,
 };
 
 pub use self::attesting::{GateFiles, Wanted};
@@ -175,6 +175,8 @@ pub struct ClientPart {
     pub min_servers: Option<u32>,
     /// `ZIPNET_MIN_PARTICIPANTS`: messages go only into rounds that require at least this many.
     pub min_participants: u32,
+    /// `ZIPNET_REQUIRE_COUNTERSIGNATURES`: servers' signatures count only if their boot keys countersign them.
+    pub requires_countersignatures: bool,
     /// `ZIPNET_MESSAGE`; `None`: cover traffic in every round.
     pub message: Option<String>,
     /// `ZIPNET_CADENCE`: a message in every round whose turn it is, cover in the others.
@@ -322,7 +324,7 @@ impl Config {
         }
     }
 
-    /// Like [`Self::from_env`] for a reader, which uses a client's variables except `ZIPNET_MESSAGE` and `ZIPNET_CADENCE`.
+    /// Like [`Self::from_env`] for a reader, which uses a client's variables except those that only concern publishing.
     ///
     /// # Errors
     /// Every mistake.
@@ -337,7 +339,7 @@ impl Config {
             }
         }
         let set = |name: &&str| env.get(*name).is_some_and(|value| !value.is_empty());
-        let unused = [MESSAGE, CADENCE].into_iter().filter(set);
+        let unused = [MESSAGE, CADENCE, REQUIRE_COUNTERSIGNATURES].into_iter().filter(set);
         warnings.extend(unused.map(|variable| Warning::UnusedByReader { variable }));
         Ok((config.into_reader(None), warnings))
     }

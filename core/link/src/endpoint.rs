@@ -295,6 +295,7 @@ impl<H: Host> Endpoint<H> {
                 Some(Effect::Send { to, bytes }) => {
                     self.links.send_to(&to, Channel::Protocol, Bytes::from_owner(bytes))
                 }
+                Some(Effect::Exchange { to, exchange }) => self.links.send_exchange(&to, &exchange),
                 Some(Effect::Work(job)) => done.extend(self.work(job)),
                 Some(Effect::Report(report)) => self.host.observe(Event::Core(report)),
                 Some(Effect::Past(report)) => self.host.observe(Event::Past(report)),

@@ -14,6 +14,7 @@
 //! | ping | | | | read | read | read |
 //! | pong | | | | | read | read |
 //! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
+//! | countersignatures, countersignatures-wanted | | | | | | read |
 //!
 //! A welcome is said once, so it is read while this end has not decided: whether what the other one has shown of its platform
 //! will do, or which of two connections to use. In the second case the other end may use the connection already, and ask over
@@ -24,11 +25,12 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use zipnet_core::attestation::{EVIDENCE_BYTES_MAX, QUOTE_BYTES_MAX};
+use zipnet_core::countersign::Exchange;
 use zipnet_core::id::{Digest, LogId, PeerId, RaftId, Role, StoreId, UniqueId};
 use zipnet_core::key::Signature;
 use zipnet_core::params::RoundParams;
 use zipnet_core::tree::Tree;
-use zipnet_core::wire::is_canonical;
+use zipnet_core::wire::{SERVERS_MAX, is_canonical};
 pub use zipnet_facts::{Farewell, Refusal};
 
 use crate::admit::counterparts::ASKED_MAX;
@@ -123,6 +125,8 @@ pub enum Frame {
     /// Answers a [`Frame::Ping`] with the nonce [`VITALS_WANTED`], before the pong. Never sent unasked: release 8f9bb1c does
     /// not know this kind.
     Vitals(Vitals),
+    /// Countersignatures, or a request for them. Only on `zipnet/2`.
+    Exchange(Exchange),
 }
 
 /// The nonce of a ping that asks for [`Frame::Vitals`].
@@ -255,6 +259,8 @@ const QUOTES_WANTED: u8 = 11;
 const QUOTE: u8 = 12;
 const CHECKPOINT: u8 = 13;
 const VITALS: u8 = 14;
+const COUNTERSIGNATURES: u8 = 15;
+const COUNTERSIGNATURES_WANTED: u8 = 16;
 
 impl Frame {
     /// The bytes of this frame.
@@ -273,6 +279,10 @@ impl Frame {
             Self::PeersWanted { have } => body(PEERS_WANTED, have),
             Self::Peers { entries } => body(PEERS, entries),
             Self::Vitals(vitals) => body(VITALS, vitals),
+            Self::Exchange(exchange) => match exchange {
+                Exchange::Signatures(set) => body(COUNTERSIGNATURES, set),
+                Exchange::Wanted(topic) => body(COUNTERSIGNATURES_WANTED, topic),
+            },
             Self::Welcome => body(WELCOME, &()),
             Self::Members { log, index, voters } => body(MEMBERS, &(log, index, voters)),
             Self::Reach { servers } => body(REACH, servers),
@@ -334,6 +344,12 @@ impl Frame {
                 signature,
             })?,
             VITALS => Self::Vitals(fields(rest, link)?),
+            COUNTERSIGNATURES if link > LinkVersion::V1 => {
+                Self::Exchange(Exchange::Signatures(fields(rest, link)?))
+            }
+            COUNTERSIGNATURES_WANTED if link > LinkVersion::V1 => {
+                Self::Exchange(Exchange::Wanted(fields(rest, link)?))
+            }
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -357,6 +373,8 @@ impl Frame {
             Self::Quote { .. } => "quote",
             Self::Checkpoint { .. } => "checkpoint",
             Self::Vitals(_) => "vitals",
+            Self::Exchange(Exchange::Signatures(_)) => "countersignatures",
+            Self::Exchange(Exchange::Wanted(_)) => "countersignatures-wanted",
         }
     }
 
@@ -378,7 +396,8 @@ impl Frame {
             | Self::QuotesWanted { .. }
             | Self::Quote { .. }
             | Self::Checkpoint { .. }
-            | Self::Vitals(_) => matches!(stage, Stage::Linked),
+            | Self::Vitals(_)
+            | Self::Exchange(_) => matches!(stage, Stage::Linked),
         }
     }
 
@@ -397,7 +416,9 @@ impl Frame {
             Self::QuotesWanted { peers } => peers.len() <= ASKED_MAX,
             Self::Vitals(vitals) => vitals.build.len() <= BUILD_LEN_MAX,
             Self::Quote { quote, .. } => quote.len() <= QUOTE_BYTES_MAX,
-            Self::HelloRefused { .. }
+            Self::Exchange(Exchange::Signatures(set)) => set.signatures.len() <= SERVERS_MAX,
+            Self::Exchange(Exchange::Wanted(_))
+            | Self::HelloRefused { .. }
             | Self::Welcome
             | Self::Ping { .. }
             | Self::Pong { .. }
@@ -423,6 +444,8 @@ fn fields<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8], link: LinkVersion
 
 #[cfg(test)]
 mod tests {
+    use zipnet_core::countersign::{Countersignatures, Kind, Topic};
+    use zipnet_core::id::Round;
     use zipnet_core::key::{Identity, NodeSecret};
 
     use super::*;
@@ -502,6 +525,27 @@ mod tests {
         assert_eq!(Frame::decode_on(LinkVersion::V2, &unknown), Ok(None));
         let padded_nonce = [FRAME_VERSION, PING, 0x80, 0, 7];
         assert_eq!(Frame::decode_on(LinkVersion::V2, &padded_nonce), Err(FrameError::Body));
+    }
+
+    #[test]
+    fn countersignatures_exist_only_on_version_2() {
+        let topic = Topic { log: LogId([6; 32]), round: Round(300), kind: Kind::Record };
+        let set = |servers| Countersignatures { topic, signatures: vec![(A, Signature([7; 64])); servers] };
+        let named = [&[6; 32][..], &[0xac, 2, 2]].concat();
+        for (exchange, bytes) in [
+            (Exchange::Signatures(set(1)), [&[1, 15][..], &named, &[1], &A.0, &[7; 64]].concat()),
+            (Exchange::Wanted(topic), [&[1, 16][..], &named].concat()),
+        ] {
+            let frame = Frame::Exchange(exchange);
+            assert_eq!(frame.encode(), bytes);
+            assert!(frame.is_read(Stage::Linked) && !frame.is_read(Stage::Used));
+            assert_eq!(Frame::decode_on(LinkVersion::V2, &bytes), Ok(Some(frame)));
+            assert_eq!(Frame::decode_on(LinkVersion::V1, &bytes), Err(FrameError::Kind(bytes[1])));
+            assert!((0..bytes.len()).all(|len| Frame::decode_on(LinkVersion::V2, &bytes[..len]).is_err()));
+        }
+        let decoded = |servers| Frame::decode_on(LinkVersion::V2, &body(COUNTERSIGNATURES, &set(servers)));
+        assert!(decoded(SERVERS_MAX).is_ok());
+        assert_eq!(decoded(SERVERS_MAX + 1), Err(FrameError::Limit));
     }
 
     #[test]

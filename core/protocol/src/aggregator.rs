@@ -13,12 +13,14 @@
 //! Whatever matters is repeated until its effect shows: the bundle until a server speaks of its log, a batch until it is
 //! in the registry, the aggregate until it is applied. A lost message costs time and nothing else.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::absences::Absences;
+use self::countersignatures::Relay;
 use self::live_round::LiveRound;
 use self::record_store::RecordStore;
 use self::replicas::Replicas;
@@ -42,6 +44,7 @@ use crate::time::Time;
 use crate::wire;
 
 mod absences;
+mod countersignatures;
 mod folding;
 mod live_round;
 mod participants;
@@ -157,6 +160,7 @@ pub struct Aggregator<C> {
     /// The newest live round of logs that this aggregator worked for before: there is no way back behind it.
     rounds: VecDeque<(LogId, Round)>,
     records: RecordStore,
+    relay: Option<Box<Relay>>,
     farewells: BTreeMap<PeerId, Verified<Announcement>>,
     stopped: bool,
 }
@@ -258,6 +262,7 @@ impl<C: Checks> Aggregator<C> {
             headers: VecDeque::new(),
             rounds: VecDeque::new(),
             records: RecordStore::default(),
+            relay: None,
             farewells: BTreeMap::new(),
             stopped: false,
         }
@@ -278,6 +283,11 @@ impl<C: Checks> Aggregator<C> {
             Input::Tick => {}
             Input::Received { from, bytes } => {
                 if let Err((kind, reason)) = self.received(from, &bytes, out) {
+                    out.refuse(kind, reason, from);
+                }
+            }
+            Input::Exchanged { from, exchange } => {
+                if let Err((kind, reason)) = self.exchanged(from, &exchange, out) {
                     out.refuse(kind, reason, from);
                 }
             }
@@ -438,6 +448,9 @@ impl<C: Checks> Aggregator<C> {
     fn unlinked(&mut self, peer: &PeerId) {
         if self.servers.remove(peer).is_some() {
             self.choose_log();
+        }
+        if let Some(relay) = &mut self.relay {
+            relay.unsubscribe(peer);
         }
         let client = self.clients.remove(peer);
         if let Some(client) = &client {

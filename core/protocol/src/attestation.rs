@@ -13,6 +13,7 @@ use core::fmt;
 use ed25519_dalek::{Signer, SigningKey};
 use sha2::{Digest as _, Sha512};
 
+use crate::countersign::Kind;
 use crate::digest::{Context, Fields};
 use crate::id::{Digest, PeerId, Role, UniqueId};
 use crate::key::{Signature, verify};
@@ -87,6 +88,12 @@ impl BootKey {
     pub fn vouch(&self, bundle: &Bundle) -> Boot {
         let signature = Signature(self.0.sign(&bundle.boot_digest().0).to_bytes());
         Boot { key: self.public(), signature }
+    }
+
+    /// Its countersignature, as `server`, of the value with the digest `covered`.
+    #[must_use]
+    pub fn countersign(&self, kind: Kind, server: &PeerId, covered: &Digest) -> Signature {
+        Signature(self.0.sign(&kind.digest(server, covered).0).to_bytes())
     }
 
     /// Evidence for one connection. Without a quote it says that there is none yet.

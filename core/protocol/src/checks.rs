@@ -122,6 +122,8 @@ pub enum Check {
     AggregatorNamed,
     /// A client with a participant floor sends only cover traffic in rounds that allow fewer participants.
     ClientParticipantFloor,
+    /// A client that requires countersignatures does not act on signatures of identity keys alone.
+    Countersigned,
 }
 
 /// A vector that a keyring has made, and what it made it of: for whoever judges from outside what a run gives away.

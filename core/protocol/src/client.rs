@@ -9,6 +9,7 @@
 //! later header, without asking only if the word of the whole roster shows that nobody can have read it: a record without
 //! the client in it, or the disclaimers of an abandoned header.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -19,6 +20,7 @@ use zeroize::Zeroize;
 
 use self::attestation::Attestations;
 use self::baseline::Baseline;
+use self::countersignatures::Requirement;
 use self::send_queue::{Phase, SendQueue};
 use crate::checks::Checks;
 use crate::committee::FAREWELLS_KEPT;
@@ -36,6 +38,7 @@ use crate::wire;
 
 mod attestation;
 mod baseline;
+mod countersignatures;
 mod header_policy;
 mod records;
 mod requests;
@@ -96,6 +99,9 @@ pub enum Input {
     /// Messages go only into rounds whose header requires at least this many participants (`ZIPNET_MIN_PARTICIPANTS`).
     /// Other rounds get cover traffic.
     ParticipantFloor(u32),
+    /// Headers, disclaimers and records count only with the [countersignatures](crate::countersign) of their whole roster
+    /// (`ZIPNET_REQUIRE_COUNTERSIGNATURES`). Implies [`Config::gates_servers`]. Given before the first link.
+    RequireCountersignatures,
     /// What came of the evidence of a server that was [to be judged](Client::to_be_judged).
     ServerJudged {
         /// Whose, and which round key it vouches for.
@@ -118,6 +124,7 @@ impl fmt::Debug for Input {
             Self::Publish { request, payload } => write!(f, "Publish({request:?}, {} bytes)", payload.len()),
             Self::Expire { request } => write!(f, "Expire({request:?})"),
             Self::ParticipantFloor(floor) => write!(f, "ParticipantFloor({floor})"),
+            Self::RequireCountersignatures => f.write_str("RequireCountersignatures"),
             Self::ServerJudged { server, admitted } => {
                 write!(f, "ServerJudged({:?}, {admitted})", server.peer)
             }
@@ -181,9 +188,10 @@ pub struct Client<C> {
     /// The highest round sealed, by log. Never forgotten.
     sealed: BTreeMap<LogId, Round>,
     baseline: Baseline,
-    /// A header whose roster could not be trusted yet; a farewell or a verdict that comes late may justify it.
+    /// A header whose roster could not be trusted yet; a late farewell, verdict or countersignature may justify it.
     held: Option<(PeerId, LiveHeader, Option<Proof>)>,
     attestations: Attestations,
+    requirement: Option<Box<Requirement>>,
     queue: SendQueue,
     /// Envelopes of `log` whose rounds have no confirmed record yet, by round and header.
     awaited: BTreeMap<(Round, Digest), Awaited>,
@@ -287,6 +295,7 @@ impl<C: Checks> Client<C> {
             baseline: Baseline::default(),
             held: None,
             attestations: Attestations::default(),
+            requirement: None,
             queue: SendQueue::default(),
             awaited: BTreeMap::new(),
             current: None,
@@ -317,6 +326,11 @@ impl<C: Checks> Client<C> {
                     out.refuse(kind, reason, from);
                 }
             }
+            Input::Common(machine::Input::Exchanged { from, exchange }) => {
+                if let Err((kind, reason)) = self.exchanged(from, &exchange, out) {
+                    out.refuse(kind, reason, from);
+                }
+            }
             Input::Common(machine::Input::Linked { peer, role }) => self.linked(peer, role, out),
             Input::Common(machine::Input::Unlinked { peer }) => {
                 self.aggregators.remove(&peer);
@@ -334,6 +348,7 @@ impl<C: Checks> Client<C> {
                 return self.check();
             }
             Input::ParticipantFloor(floor) => self.participant_floor = floor,
+            Input::RequireCountersignatures => self.require_countersignatures(),
             Input::ServerJudged { server, admitted } => {
                 self.attestations.verified(server, admitted);
                 // The header's sender did not cause this input, so no refusal is reported against it.
@@ -381,6 +396,9 @@ impl<C: Checks> Client<C> {
         }
         if self.wanted_records().is_some() {
             deadline = deadline.or(self.records_due, "a record");
+        }
+        if let Some(requirement) = &self.requirement {
+            deadline = deadline.or(requirement.due(), "countersignatures");
         }
         for until in self.awaited.values().filter_map(|awaited| awaited.disclaimed_until) {
             deadline = deadline.or(until, "the disclaimers of an abandoned round");
@@ -493,6 +511,9 @@ impl<C: Checks> Client<C> {
             Role::Server | Role::Client => return,
         }
         self.aggregators.insert(peer);
+        if let Some(requirement) = &mut self.requirement {
+            requirement.linked(self.now);
+        }
         match self.bundle.get().cloned() {
             Some(bundle) if self.enrolled => {
                 if self.addressees().contains(&peer) {
@@ -666,6 +687,7 @@ impl<C: Checks> Client<C> {
             out.send_all(&self.addressees(), &Message::Bundle(bundle));
         }
         self.request_records(out);
+        self.request_countersignatures(out);
     }
 
     /// Replaces the round key between rounds when it is due, and at any moment when it reaches its maximum age.

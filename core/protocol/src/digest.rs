@@ -109,6 +109,12 @@ contexts! {
     ReleaseManifest = "zipnet v1 release manifest",
     /// What stands first in the SHA-512 digest that a quote carries: [`crate::attestation::report_data`].
     ReportData = "zipnet v1 report data",
+    /// A header signature, signed by the boot key: [`crate::countersign::Kind::digest`].
+    HeaderCountersignature = "zipnet v1 header countersignature",
+    /// A disclaimer, likewise.
+    DisclaimerCountersignature = "zipnet v1 disclaimer countersignature",
+    /// A record, likewise.
+    RecordCountersignature = "zipnet v1 record countersignature",
 }
 
 /// What is left out of bitmaps.

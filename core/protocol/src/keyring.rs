@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 use crate::attestation::BootKey;
 use crate::bitmap::Bitmap;
 use crate::checks::{Check, Checks, Mixed, Mixture, Strict};
+use crate::countersign::{Countersignatures, Kind, Request, Topic};
 use crate::fold::xor_into;
 use crate::id::{Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use crate::key::{Identity, NodeSecret, PublicKey, RoundSecret, Signature};
@@ -53,7 +54,7 @@ pub struct Keyring<C = Strict> {
     instance: UniqueId,
     group: Option<GroupId>,
     floors: Option<Floors>,
-    /// Of a process whose platform can attest it: signs every round key.
+    /// Of a process whose platform can attest it: signs every round key, and countersigns.
     boot: Option<BootKey>,
     round: Option<RoundKeys>,
     keys: Random,
@@ -80,6 +81,8 @@ struct Promise {
     /// As it was signed: signed again, it is the same.
     refused: Bitmap,
     state: Given,
+    /// With a boot key: the digests of the aggregate and of the partial made for it, until a record is countersigned.
+    made: Option<Box<(Digest, Digest)>>,
 }
 
 /// What was given under a signed header.
@@ -252,7 +255,13 @@ impl<C: Checks> Keyring<C> {
                     body,
                     signature: Signature::default(),
                 };
-                partial.signature = self.identity.sign(&partial.digest());
+                let made = partial.digest();
+                partial.signature = self.identity.sign(&made);
+                if self.boot.is_some()
+                    && let Some(promise) = self.round.as_mut().and_then(|keys| keys.promise.as_mut())
+                {
+                    promise.made = Some(Box::new((*aggregate, made)));
+                }
                 Done::PartialMade(Box::new(partial))
             }
             _ => unreachable!("only heavy jobs have shares"),
@@ -296,6 +305,7 @@ impl<C: Checks> Keyring<C> {
                 disclaimer.signature = self.identity.sign(&disclaimer.signed_digest());
                 Done::Disclaimed(disclaimer)
             }
+            Job::Countersign(ref request) => Done::Countersigned(self.countersign(request)),
             Job::Announce { log, epoch, counter, standing } => {
                 let mut announcement = Announcement { log, server, epoch, counter, standing, signature };
                 announcement.signature = self.identity.sign(&announcement.signed_digest());
@@ -332,6 +342,33 @@ impl<C: Checks> Keyring<C> {
         }
     }
 
+    /// Countersigns only what the newest promise shows that this keyring has produced. The host can put other values into
+    /// the log under this node's identity.
+    fn countersign(&mut self, request: &Request) -> Option<Countersignatures> {
+        let (server, signature) = (self.peer(), Signature::default());
+        let promise = self.round.as_mut()?.promise.as_mut()?;
+        let Promise { log, round, header, .. } = *promise;
+        let (kind, covered) = match request {
+            Request::Header(named) if *named == header => {
+                let refused = promise.refused.clone();
+                let signed = HeaderSignature { log, round, header, server, refused, signature };
+                (Kind::Header, signed.signed_digest())
+            }
+            Request::Disclaimer(named) if *named == header && promise.state == Given::Disclaimer => {
+                (Kind::Disclaimer, Disclaimer { log, round, header, server, signature }.signed_digest())
+            }
+            Request::Record(record) if (record.log, record.round, record.header) == (log, round, header) => {
+                let (_, partial) =
+                    record.servers.iter().zip(&record.partials).find(|(of, _)| **of == server)?;
+                promise.made.take_if(|made| **made == (record.aggregate, *partial))?;
+                (Kind::Record, record.digest())
+            }
+            Request::Header(_) | Request::Disclaimer(_) | Request::Record(_) => return None,
+        };
+        let signatures = [(server, self.boot.as_ref()?.countersign(kind, &server, &covered))].into();
+        Some(Countersignatures { topic: Topic { log, round, kind }, signatures })
+    }
+
     /// Mixes randomness of the system into everything that is drawn later.
     fn stir(&mut self, entropy: [u8; 32]) {
         let entropy = Zeroizing::new(entropy);
@@ -359,7 +396,8 @@ impl<C: Checks> Keyring<C> {
                 return None;
             }
         }
-        keys.promise = Some(Promise { log, round, header, refused: refused.clone(), state: Given::Nothing });
+        keys.promise =
+            Some(Promise { log, round, header, refused: refused.clone(), state: Given::Nothing, made: None });
         Some(refused.clone())
     }
 

@@ -6,7 +6,8 @@
 //! [`partial`], over [`bitmap`]s of the client [`registry`]. Secrets are in [`key`] and used by the [`keyring`] only; what
 //! is signed stands in [`signing`], who has signed it is asked in [`signed`], what travels stands in [`wire`], and what convicts a
 //! server in [`evidence`]. What records were made of is kept in [`parts`]. What a process shows of its platform is
-//! [`attestation`]'s. Outsiders check the [`inclusion`] of a message in a [`tree`] against a [`checkpoint`].
+//! [`attestation`]'s, and its boot key can [`countersign`] what it signs.
+//! Outsiders check the [`inclusion`] of a message in a [`tree`] against a [`checkpoint`].
 //! A simulation follows each [`step`] of a machine. [`legacy`] reads the state of an earlier release.
 #![no_std]
 #![forbid(unsafe_code)]
@@ -31,6 +32,7 @@ pub mod checkpoint;
 pub mod checks;
 pub mod client;
 pub mod committee;
+pub mod countersign;
 pub mod digest;
 pub mod evidence;
 pub mod fold;

@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::bitmap::Bitmap;
 use crate::checkpoint::Note;
 use crate::committee::Transition;
+use crate::countersign::{self, Countersignatures, Exchange};
 use crate::evidence::Contradiction;
 use crate::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round};
 use crate::message::{
@@ -49,6 +50,13 @@ pub enum Input {
         /// An encoded [`crate::message::Message`].
         bytes: Bytes,
     },
+    /// Countersignatures, or a request for them, arrived over a link authenticated as `from`.
+    Exchanged {
+        /// The sender.
+        from: PeerId,
+        /// What arrived.
+        exchange: Arc<Exchange>,
+    },
     /// A peer can be reached. Repeated for a new link in the place of an old one.
     Linked {
         /// Who.
@@ -73,6 +81,7 @@ impl fmt::Debug for Input {
         match self {
             Self::Tick => f.write_str("Tick"),
             Self::Received { from, bytes } => write!(f, "Received({from:?}, {} bytes)", bytes.len()),
+            Self::Exchanged { from, .. } => write!(f, "Exchanged({from:?})"),
             Self::Linked { peer, role } => write!(f, "Linked({peer:?}, {role:?})"),
             Self::Unlinked { peer } => write!(f, "Unlinked({peer:?})"),
             Self::Done(_) => f.write_str("Done"),
@@ -91,6 +100,13 @@ pub enum Effect {
         to: PeerId,
         /// Encoded by [`crate::wire`].
         bytes: Arc<[u8]>,
+    },
+    /// Like [`Effect::Send`], but also lost if the link's version is `zipnet/1`.
+    Exchange {
+        /// The receiver.
+        to: PeerId,
+        /// What to send.
+        exchange: Arc<Exchange>,
     },
     /// Bring this command into the log: through consensus on the leader, as a [`crate::message::Message::Propose`] to
     /// the leader elsewhere. May get lost; machines repeat until they see it applied.
@@ -143,6 +159,14 @@ impl Outbox {
     pub(crate) fn send_all<'a>(&mut self, peers: impl IntoIterator<Item = &'a PeerId>, message: &Message) {
         let bytes = wire::encode(message);
         self.0.extend(peers.into_iter().map(|to| Effect::Send { to: *to, bytes: Arc::clone(&bytes) }));
+    }
+
+    /// Sends countersignatures, or a request for them, to these peers.
+    pub(crate) fn exchange<'a>(&mut self, peers: impl IntoIterator<Item = &'a PeerId>, exchange: Exchange) {
+        let exchange = Arc::new(exchange);
+        self.0.extend(
+            peers.into_iter().map(|to| Effect::Exchange { to: *to, exchange: Arc::clone(&exchange) }),
+        );
     }
 
     /// Reports that a peer's message was refused.
@@ -282,6 +306,8 @@ pub enum Job {
         /// Of the header.
         header: Digest,
     },
+    /// Server: has the boot key countersign something that this keyring has produced under its newest header.
+    Countersign(countersign::Request),
     /// Server: speaks about its own membership.
     Announce {
         /// The log.
@@ -377,6 +403,8 @@ pub enum Done {
     RecordSigned(RecordSignature),
     /// Of [`Job::Disclaim`].
     Disclaimed(Disclaimer),
+    /// Of [`Job::Countersign`]. `None` without a boot key, or if this keyring has not produced the value.
+    Countersigned(Option<Countersignatures>),
     /// Of [`Job::Announce`].
     Announced(Announcement),
     /// Of [`Job::Testify`].

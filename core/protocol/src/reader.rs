@@ -210,6 +210,7 @@ impl<C: Checks> Reader<C> {
                     out.refuse(kind, reason, from);
                 }
             }
+            Input::Exchanged { from, .. } => out.refuse("countersignatures", Refused::WrongRole, from),
             Input::Linked { peer, role } => self.linked(peer, role, out),
             Input::Unlinked { peer } => {
                 self.peers.remove(&peer);

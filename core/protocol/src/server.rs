@@ -9,6 +9,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use self::countersigning::Countersigning;
 use self::failure_detector::FailureDetector;
 use self::late_servers::LateServers;
 use self::presence::Presence;
@@ -28,6 +29,7 @@ use crate::retry::Retry;
 use crate::signed::Verified;
 use crate::time::Time;
 
+mod countersigning;
 mod failure_detector;
 mod history;
 mod late_servers;
@@ -220,6 +222,7 @@ pub struct Server<C> {
     bundle_made: Time,
     bundle_wanted: bool,
     promises: Promises,
+    countersigning: Option<Box<Countersigning>>,
     /// When this server saw the open round opened, or took over the leadership.
     opened_at: Time,
     /// When the leader last changed.
@@ -319,6 +322,7 @@ impl<C: Checks> Server<C> {
             bundle_made: Time::default(),
             bundle_wanted: false,
             promises: Promises::default(),
+            countersigning: None,
             opened_at: Time::default(),
             led_at: Time::default(),
             advanced_at: Time::default(),
@@ -354,6 +358,9 @@ impl<C: Checks> Server<C> {
         match input {
             Input::Common(machine::Input::Tick) => {}
             Input::Common(machine::Input::Received { from, bytes }) => self.received(from, &bytes, out),
+            Input::Common(machine::Input::Exchanged { from, exchange }) => {
+                self.exchanged(from, &exchange, out)
+            }
             Input::Common(machine::Input::Linked { peer, role }) => self.linked(peer, role, out),
             Input::Common(machine::Input::Unlinked { peer }) => {
                 self.links.remove(&peer);
@@ -670,6 +677,7 @@ impl<C: Checks> Server<C> {
             if !disclaimers.is_empty() {
                 out.send(peer, &Message::Disclaimed { disclaimers });
             }
+            self.resend_countersignatures(|_| true, out);
         }
     }
 
@@ -695,8 +703,12 @@ impl<C: Checks> Server<C> {
                 self.bundle = None;
                 self.bundle_wanted = false;
             }
-            Done::Agreed => {}
+            Done::Agreed | Done::Countersigned(None) => {}
+            Done::Countersigned(Some(own)) => self.countersigned(own, out),
             Done::BundleMade(bundle) => {
+                if bundle.boot.is_some() {
+                    self.countersigning.get_or_insert_default();
+                }
                 self.bundle = Some(bundle);
                 self.bundle_made = self.now;
                 self.bundle_wanted = false;
@@ -850,7 +862,10 @@ impl<C: Checks> Server<C> {
                     out.push(Effect::Propose(Command::SubmitAggregate(Aggregate::clone(aggregate))));
                 }
             }
-            (Want::Partial(_), Some(_)) => self.promises.attempt_partial(self.committee.open(), out),
+            (Want::Partial(_), Some(_)) => {
+                self.note_participants();
+                self.promises.attempt_partial(self.committee.open(), out);
+            }
             (Want::SignRecord(record), Some(log)) => {
                 let kept = self.committee.records().iter().find(|kept| kept.digest == record);
                 if let Some(kept) = kept {

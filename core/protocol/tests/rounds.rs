@@ -303,6 +303,7 @@ impl World {
                 }
                 Effect::Report(report) => self.note(place, report),
                 Effect::Past(report) => self.note_past(place, report),
+                Effect::Exchange { .. } => panic!("a node without attestation deals with countersignatures"),
                 Effect::HandOver => self.push(10, Event::Lead((place + 1) % SERVERS)),
                 Effect::Stopped => self.nodes[place].stopped = true,
             }

@@ -144,7 +144,7 @@ fn identifiers() {
                 "peer": prover.to_string(),
                 "state_key": hex(&*node.state_key()),
             },
-            "contexts": Context::ALL.iter().map(|context| context.text()).collect::<Vec<_>>(),
+            "contexts": released_contexts(),
         }),
     );
 }
@@ -539,6 +539,12 @@ fn wire() {
     // The set of clients is in the headers of `rounds.json`; an empty one has a root of zeros.
     let empty = ClientSet { version: RegistryVersion(0), count: 0, root: Digest([0; 32]) };
     assert_eq!(ClientRegistry::new().set(), empty);
+}
+
+/// The contexts of release 8f9bb1c, whose vectors are pinned. Those of countersignatures have known answers of their own.
+fn released_contexts() -> Vec<&'static str> {
+    let later = zipnet_core::countersign::Kind::ALL.map(|kind| kind.context());
+    Context::ALL.iter().filter(|context| !later.contains(context)).map(|context| context.text()).collect()
 }
 
 #[test]

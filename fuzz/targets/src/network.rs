@@ -199,6 +199,7 @@ impl Node {
                 match effect {
                     Effect::Work(job) => jobs.push_back(job),
                     other @ (Effect::Send { .. }
+                    | Effect::Exchange { .. }
                     | Effect::Propose(_)
                     | Effect::Report(_)
                     | Effect::Past(_)
@@ -413,6 +414,7 @@ impl Network {
                     self.send(place, self.leader, wire::encode(&Message::Propose(command)));
                 }
                 Effect::HandOver
+                | Effect::Exchange { .. }
                 | Effect::Stopped
                 | Effect::Report(_)
                 | Effect::Past(_)

@@ -296,6 +296,7 @@ impl Play {
                 }
                 Effect::Report(_)
                 | Effect::Past(_)
+                | Effect::Exchange { .. }
                 | Effect::HandOver
                 | Effect::Stopped
                 | Effect::Work(_) => {}

@@ -10,10 +10,11 @@
 //! - `log`: which commands count, and what follows from them
 //! - `server`, `aggregator`, `client`, `reader`: the roles
 //! - `disk`: what a server has stored when it says so
-//! - `turn`: one step of a machine; `words`: who has signed what
+//! - `turn`: one step of a machine; `words`, `countersignatures`: who has signed what
 
 mod aggregator;
 mod client;
+mod countersignatures;
 mod disk;
 mod log;
 mod reader;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use zipnet_core::id::PeerId;
+use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::key::{Identity, NodeSecret, Signature};
 use zipnet_core::message::{Command, Message, RecordSignature};
 use zipnet_core::signed::{Attributed, Signed};
@@ -77,6 +77,11 @@ impl Ring {
         }
     }
 
+    /// Signs a digest, if the signer's key is in the ring.
+    pub(super) fn sign_digest(&self, signer: &PeerId, digest: &Digest) -> Option<Signature> {
+        self.keys().get(signer).map(|key| key.sign(digest))
+    }
+
     fn sign_record(&self, one: &mut RecordSignature) {
         one.signature = self.keys().get(&one.server).map_or(one.signature, |key| one.checkpoint().sign(key));
     }
@@ -86,7 +91,7 @@ impl Ring {
     }
 
     fn signature_of(&self, signer: &PeerId, one: &impl Signed) -> Signature {
-        self.keys().get(signer).map_or(*one.signature(), |key| key.sign(&one.signed_digest()))
+        self.sign_digest(signer, &one.signed_digest()).unwrap_or(*one.signature())
     }
 
     fn keys(&self) -> MutexGuard<'_, BTreeMap<PeerId, Identity>> {

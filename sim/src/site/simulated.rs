@@ -558,6 +558,8 @@ impl Site for Machines {
         // The configuration would require a guest's manifest and collateral files. Here the node gets the values directly.
         let is_guest = self.platforms.as_ref().is_some_and(|platforms| platforms.is_guest(node));
         let gates_clients = is_guest && env.remove("ZIPNET_GATED_CLIENTS").is_some_and(|said| said == "true");
+        let requires =
+            is_guest && env.remove("ZIPNET_REQUIRE_COUNTERSIGNATURES").is_some_and(|said| said == "true");
         let now = self.simulation.now();
         self.starts += 1;
         self.cast.begins(node, &env);
@@ -623,6 +625,9 @@ impl Site for Machines {
         let attestation = self.attestation(node, gates_clients);
         if let Ok((config, _)) = &mut configured {
             config.attestation = attestation;
+            if let Part::Client(part) = &mut config.part {
+                part.requires_countersignatures = requires;
+            }
         }
         let machine = self.machines.get_mut(node).expect("machines are never taken away");
         let (handle, controls) = node::control();
@@ -778,7 +783,7 @@ impl Site for Machines {
         let other = others.find(|other| !self.get(*other).liar.is_lying());
         let random = self.simulation.random(&format!("lies {node}"));
         self.get(node).liar.deviate(deviation, other.map(|other| &self.get(other).liar), &random);
-        let lies = deviation != Deviation::Honest;
+        let lies = self.get(node).liar.is_lying();
         self.collector.lies(node, self.simulation.now(), lies);
         Ok(lies)
     }

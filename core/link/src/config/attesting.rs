@@ -2,7 +2,9 @@
 
 use zipnet_core::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{ATTESTATION, COLLATERAL, GATED_CLIENTS, MANIFEST, RELEASE_KEY};
+use zipnet_facts::variable::{
+    ATTESTATION, COLLATERAL, GATED_CLIENTS, MANIFEST, RELEASE_KEY, REQUIRE_COUNTERSIGNATURES,
+};
 
 use super::mistake::ConfigError;
 use super::reader::Reader;
@@ -55,6 +57,19 @@ impl Reader<'_> {
             wanted.gate = Some(GateFiles { manifest, release_key, collateral });
         }
         (attestation, wanted)
+    }
+
+    /// A countersignature is only worth something if a quote names its boot key, so the setting needs a manifest.
+    pub(super) fn requires_countersignatures(&mut self) -> bool {
+        let requires = self.flag(REQUIRE_COUNTERSIGNATURES);
+        // If some of the three are set, the others have been reported already.
+        let needed = [MANIFEST, RELEASE_KEY, COLLATERAL];
+        if requires && needed.into_iter().all(|variable| self.text(variable).is_none()) {
+            let incomplete =
+                |missing| ConfigError::Incomplete { variable: REQUIRE_COUNTERSIGNATURES, missing };
+            self.errors.extend(needed.into_iter().filter_map(Variable::named).map(incomplete));
+        }
+        requires
     }
 
     /// These only work together. With one missing, the operator would not notice that no evidence is required.

@@ -202,6 +202,7 @@ impl<'a> Reader<'a> {
             pins,
             min_servers: self.floor(MIN_SERVERS),
             min_participants: self.floor(MIN_PARTICIPANTS).unwrap_or_default(),
+            requires_countersignatures: self.requires_countersignatures(),
             message,
             cadence: self.number(CADENCE).unwrap_or_default(),
         }

@@ -165,6 +165,22 @@ fn what_asks_for_evidence_is_complete_or_a_mistake() {
 }
 
 #[test]
+fn requiring_countersignatures_needs_a_manifest() {
+    const REQUIRE: &str = zipnet_facts::variable::REQUIRE_COUNTERSIGNATURES;
+    let gate = [(MANIFEST, "manifest.json"), (RELEASE_KEY, HEX), (COLLATERAL, "collateral")];
+    let requires = |settings: &[(&str, &str)]| {
+        let (config, _) = client(settings).expect("complete");
+        matches!(config.part, Part::Client(part) if part.requires_countersignatures)
+    };
+    assert!(requires(&[&gate[..], &[(REQUIRE, "true")]].concat()));
+    assert!(!requires(&gate) && !requires(&[(REQUIRE, "false")]));
+    let errors = sentences(&client(&[(REQUIRE, "true")]).expect_err("no manifest"));
+    assert_eq!(errors.len(), 3);
+    assert_eq!(errors[0], format!("{REQUIRE} is set and {MANIFEST} is not: set {MANIFEST}=FILE as well"));
+    assert_eq!(client(&[(REQUIRE, "true"), gate[1], gate[2]]).expect_err("no manifest").len(), 1);
+}
+
+#[test]
 fn what_is_missing_is_named() {
     let errors =
         Config::from_env(Role::Server, &BTreeMap::new(), Build::CURRENT).expect_err("nothing is set");

@@ -138,6 +138,9 @@ impl<H: Host> Endpoint<H> {
             }
             Frame::Peers { entries } => self.learn(driver, peer, entries),
             Frame::Quote { peer: owner, quote } => self.quote_received(driver, peer, owner, quote),
+            Frame::Exchange(exchange) => {
+                self.feed(driver, Input::Exchanged { from: peer, exchange: exchange.into() })
+            }
             // The rest are frames that this role does not serve, or not for this peer.
             Frame::Reach { .. } if self.links.get(id).and_then(Entry::role) == Some(Role::Server) => {}
             Frame::Reach { .. } | Frame::QuotesWanted { .. } => {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use zipnet_core::countersign::Exchange;
 use zipnet_core::id::{LogId, PeerId, Role};
 use zipnet_core::time::Time;
 
@@ -16,7 +17,7 @@ use crate::admit::evidence::{Judged, Question};
 use crate::admit::{Admitted, ConnectionId, Heard};
 use crate::frame::{Farewell, Frame, Hello, Stage};
 use crate::limits::ConnectionLimits;
-use crate::transport::{Channel, Connection};
+use crate::transport::{Channel, Connection, LinkVersion};
 
 /// The time limit for the exchange of hellos.
 pub(super) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
@@ -324,10 +325,75 @@ impl<N: Connection> Links<N> {
         self.send_to(peer, Channel::Control, frame.encode().into());
     }
 
+    /// Sends countersignatures or a request for them, unless the link is `zipnet/1`: the peer would close it.
+    pub(super) fn send_exchange(&self, peer: &PeerId, exchange: &Exchange) {
+        if self.link(peer).is_some_and(|entry| entry.connection.version() >= LinkVersion::V2) {
+            self.send_frame(peer, &Frame::Exchange(exchange.clone()));
+        }
+    }
+
     /// Sends a message to a linked peer. Delivery is best effort: the sender retries.
     pub fn send_to(&self, peer: &PeerId, channel: Channel, message: Bytes) {
         if let Some(entry) = self.link(peer) {
             entry.connection.send(channel, message).unwrap_or_default();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use zipnet_core::countersign::{Kind, Topic};
+    use zipnet_core::id::Round;
+
+    use super::*;
+    use crate::sample::A;
+    use crate::transport::{Address, LinkError};
+
+    /// A connection that counts the messages sent on it.
+    #[derive(Clone)]
+    struct Counting(LinkVersion, Arc<AtomicUsize>);
+
+    impl Connection for Counting {
+        fn peer(&self) -> PeerId {
+            A
+        }
+
+        fn exporter(&self) -> [u8; 32] {
+            [0; 32]
+        }
+
+        fn dialled(&self) -> Option<Address> {
+            None
+        }
+
+        fn version(&self) -> LinkVersion {
+            self.0
+        }
+
+        fn send(&self, _: Channel, _: Bytes) -> Result<(), LinkError> {
+            self.1.fetch_add(1, Ordering::Relaxed);
+            Ok(())
+        }
+
+        async fn receive(&self) -> Result<(Channel, Bytes), LinkError> {
+            std::future::pending().await
+        }
+
+        fn close(&self, _: u32) {}
+    }
+
+    #[test]
+    fn no_countersignature_frame_is_sent_on_version_1() {
+        let wanted = Exchange::Wanted(Topic { log: LogId([6; 32]), round: Round(1), kind: Kind::Header });
+        for (version, expected) in [(LinkVersion::V1, 0), (LinkVersion::V2, 1)] {
+            let (mut links, sent) = (Links::new(ConnectionLimits::new(1)), Arc::new(AtomicUsize::new(0)));
+            let id = links.number();
+            links.add(Time(0), id, Counting(version, Arc::clone(&sent)), None);
+            links.links.insert(A, id);
+            links.send_exchange(&A, &wanted);
+            assert_eq!(sent.load(Ordering::Relaxed), expected, "{version:?}");
         }
     }
 }

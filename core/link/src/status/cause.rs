@@ -150,6 +150,8 @@ pub enum Cause {
     AggregatorNotNamed { in_log: PeerId, named: PeerId },
     /// The last round's participant floor is below the `floor` that a client requires for its messages.
     CoverOnly { floor: u32, round_floor: u32 },
+    /// A client requires countersignatures, and a header lacks those of the `missing` servers.
+    NotCountersigned { round: Round, missing: Vec<PeerId> },
 }
 
 impl Cause {
@@ -194,6 +196,7 @@ impl Cause {
         "majority-lost",
         "aggregator-not-named",
         "cover-only",
+        "not-countersigned",
     ];
 
     /// The stable name used in metrics, scripts and scenarios.
@@ -239,6 +242,7 @@ impl Cause {
             Self::MajorityLost(_) => "majority-lost",
             Self::AggregatorNotNamed { .. } => "aggregator-not-named",
             Self::CoverOnly { .. } => "cover-only",
+            Self::NotCountersigned { .. } => "not-countersigned",
         }
     }
 
@@ -252,6 +256,7 @@ impl Cause {
             Self::AggregatorNotNamed { in_log, named } => vec![*in_log, *named],
             Self::BundlesMissing(missing)
             | Self::MajorityLost(missing)
+            | Self::NotCountersigned { missing, .. }
             | Self::AggregateNotApplied { missing, .. }
             | Self::Declines { missing, .. } => missing.clone(),
             Self::AggregatorAway(aggregator) | Self::AggregatorUnreachable(aggregator) => vec![*aggregator],
@@ -497,6 +502,7 @@ fn of_client(view: &View) -> Vec<Cause> {
         let answers = view.aggregator.is_some_and(|aggregator| view.linked.contains(&aggregator));
         causes.push(Cause::ConnectTimeout { instance: view.instance.clone(), answers });
     }
+    let uncountersigned = view.uncountersigned.clone();
     match (view.aggregator, &view.declined) {
         (None, _) => causes.push(Cause::NoAggregatorKnown),
         (Some(aggregator), _) if !view.linked.contains(&aggregator) => {
@@ -516,9 +522,10 @@ fn of_client(view: &View) -> Vec<Cause> {
                 missing: if is_about_servers { declined.missing.clone() } else { Vec::new() },
             });
         }
-        (Some(_), _) if !view.enrolled => causes.push(Cause::NotEnrolled),
+        (Some(_), _) if !view.enrolled && uncountersigned.is_none() => causes.push(Cause::NotEnrolled),
         (Some(_), _) => {}
     }
+    causes.extend(uncountersigned.map(|(round, missing)| Cause::NotCountersigned { round, missing }));
     if causes.is_empty() && view.is_stalled() {
         causes.push(Cause::NoBroadcast);
     }
@@ -801,6 +808,13 @@ impl fmt::Display for Cause {
                  servers guarantee only {round_floor}; ask their operators to raise theirs, or lower this \
                  one"
             ),
+            Self::NotCountersigned { round, missing } => write!(
+                f,
+                "this client skips rounds because it sets ZIPNET_REQUIRE_COUNTERSIGNATURES: round {round} has \
+                 no valid countersignature of {}; check that these servers and the aggregator run a release \
+                 that sends them. If they do, a host may be forging its guest's signatures",
+                names(missing)
+            ),
             Self::NobodyLinked => f.write_str(
                 "no server and no aggregator is linked: check ZIPNET_BOOTSTRAP and ZIPNET_INSTANCE",
             ),
@@ -874,6 +888,7 @@ mod tests {
             Cause::MajorityLost(vec![peer(2), peer(3)]),
             Cause::AggregatorNotNamed { in_log: peer(8), named: peer(9) },
             Cause::CoverOnly { floor: 5, round_floor: 2 },
+            Cause::NotCountersigned { round, missing: vec![peer(2)] },
         ]
     }
 

@@ -66,6 +66,8 @@ pub struct View {
     pub missed_clients: u32,
     /// The participant floor of a client, and that of the last round in which it took part.
     pub client_floors: Option<(u32, u32)>,
+    /// The round that a client is skipping for lack of countersignatures, and the servers that lack one.
+    pub uncountersigned: Option<(Round, Vec<PeerId>)>,
     /// A reader's first round, and the log with its newest round if that is far from reaching it.
     pub behind_start: Option<(Round, LogId, Round)>,
     /// The open round.
@@ -246,6 +248,7 @@ impl View {
             declines: Vec::new(),
             missed_clients: 0,
             client_floors: None,
+            uncountersigned: None,
             behind_start: None,
             open: None,
             abandoned: None,

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use super::{Aggregator, HEADERS_KEPT, Known, LiveRound, reason};
 use crate::checks::Checks;
+use crate::countersign::{Kind, Topic};
 use crate::id::{Digest, PeerId};
 use crate::machine::{Handled, Outbox};
 use crate::message::{Envelope, Header, LiveHeader, Message, Turnout};
@@ -61,6 +62,7 @@ impl<C: Checks> Aggregator<C> {
             disclaimers: BTreeMap::new(),
         });
         self.records.expect(header.previous.round, self.now);
+        self.forward_countersignatures(Topic { log, round, kind: Kind::Header }, out);
         let previous = self.current.take();
         self.current =
             Some(LiveRound::new(live, digest, union, previous, self.now, self.config.fold_deadline));

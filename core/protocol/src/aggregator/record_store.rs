@@ -41,6 +41,10 @@ impl RecordStore {
         self.records.get(&round).map(|kept| kept.signed.digest)
     }
 
+    pub(super) fn roster_of(&self, round: Round) -> Option<&[PeerId]> {
+        self.records.get(&round).map(|kept| &kept.signed.record.servers[..])
+    }
+
     fn is_confirmed(&self, round: Round) -> bool {
         self.records.get(&round).is_some_and(|kept| kept.confirmed)
     }

@@ -40,6 +40,19 @@ impl Attestations {
         }
     }
 
+    /// Whether a header lists a known round key with another boot key. Results are kept by round key, so the other boot key
+    /// would inherit a result without having a quote.
+    pub(super) fn replaces_boot_key(&self, header: &Header) -> bool {
+        let key = |server: &RosterServer| server.boot.map(|boot| boot.key);
+        let conflicts = |known: &RosterServer| {
+            header
+                .servers
+                .iter()
+                .any(|listed| End::from(listed) == End::from(known) && key(listed) != key(known))
+        };
+        self.shown.iter().chain(&self.sealed).any(conflicts)
+    }
+
     /// Notes a header's roster, and returns whether all of it is admitted. `None`: none is rejected, and results are missing.
     pub(super) fn admit(&mut self, header: &Header, digest: Digest) -> Option<bool> {
         if self.shown != header.servers {

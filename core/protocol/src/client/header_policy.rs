@@ -84,6 +84,9 @@ impl<C: Checks> Client<C> {
             self.introduce_elsewhere(header.aggregator, out);
             return Err(if self.log.is_some() { Refused::WrongLog } else { Refused::NotInRegistry });
         }
+        if self.requirement.is_some() && self.attestations.replaces_boot_key(header) {
+            return Err(Refused::UnfitServer);
+        }
         if self.config.gates_servers && self.checks.enforce(Check::ServersJudged) {
             let admitted = self.attestations.admit(header, digest);
             if admitted != Some(true) {
@@ -91,6 +94,10 @@ impl<C: Checks> Client<C> {
                 // A missing result is no reason to decline: a restarted server is verified within moments.
                 return if admitted.is_none() { Ok(()) } else { Err(Refused::UnfitServer) };
             }
+        }
+        if !self.is_header_countersigned(&live, digest) {
+            self.held = Some((from, live, place));
+            return Ok(());
         }
         self.adopt_header(header, digest, out);
         let place = own.inspect_err(|_| self.enrolled = false)?;
@@ -184,6 +191,9 @@ impl<C: Checks> Client<C> {
         let cover = message.is_none();
         let payload = message.unwrap_or(&self.blank).clone();
         let header = Arc::new(header);
+        if let Some(requirement) = &mut self.requirement {
+            requirement.sealed_under(&header, digest);
+        }
         out.push(Effect::Work(Job::Seal { header: Arc::clone(&header), epoch, payload, cover }));
         self.current = Some(Current { header, digest, place, envelope: None, over: false });
     }

@@ -47,7 +47,7 @@ impl<C: Checks> Client<C> {
             self.records.pop_first();
         }
         let previous = record.previous;
-        if !signed.confirmed() {
+        if !signed.confirmed() || !self.is_record_countersigned(&record, digest) {
             out.report(Report::RecordSeen { record, digest, confirmed: false, note: signed.note().into() });
         }
         self.records.insert(round, Kept { digest, previous, unconfirmed: Some(signed) });
@@ -103,15 +103,18 @@ impl<C: Checks> Client<C> {
     }
 
     /// Tells what a record means, once the whole roster has signed it.
-    fn confirm(&mut self, round: Round, out: &mut Outbox) {
-        let Some(kept) = self.records.get_mut(&round) else { return };
-        let Some(confirmed) =
-            kept.unconfirmed.take_if(|signed| signed.confirmed() || !self.checks.enforce(Check::AllConfirm))
-        else {
+    pub(super) fn confirm(&mut self, round: Round, out: &mut Outbox) {
+        let Some(signed) = self.records.get(&round).and_then(|kept| kept.unconfirmed.as_ref()) else {
             return;
         };
-        let note = confirmed.note().into();
-        let (record, digest, previous) = (confirmed.record, kept.digest, kept.previous);
+        let (record, digest) = (Arc::clone(&signed.record), signed.digest);
+        let is_signed = signed.confirmed() || !self.checks.enforce(Check::AllConfirm);
+        if !is_signed || !self.is_record_countersigned(&record, digest) {
+            return;
+        }
+        let Some(kept) = self.records.get_mut(&round) else { return };
+        let Some(confirmed) = kept.unconfirmed.take() else { return };
+        let (note, previous) = (confirmed.note().into(), kept.previous);
         out.report(Report::RecordSeen { record: Arc::clone(&record), digest, confirmed: true, note });
         // Whatever lies between this record and the one before it was abandoned.
         let before = self.records.range(..round).find(|(_, earlier)| earlier.digest == previous);

@@ -99,6 +99,14 @@ impl<C: Checks> Client<C> {
         if !disclaimers.iter().all(|each| each.verified(&self.checks).is_ok()) {
             return refused(Refused::BadSignature);
         }
+        if self.are_disclaimers_countersigned(header, disclaimers) {
+            self.abandon(round, header, out);
+        }
+        Ok(())
+    }
+
+    /// Ends a round that its whole roster has disclaimed, and requeues the message that was sealed for it.
+    pub(super) fn abandon(&mut self, round: Round, header: Digest, out: &mut Outbox) {
         if let Some(current) = self.current.as_mut().filter(|current| current.digest == header) {
             // Also under cover, so that nobody can tell. A message that is being sealed goes back as well.
             current.over = true;
@@ -108,7 +116,6 @@ impl<C: Checks> Client<C> {
         if let Some(number) = awaited.and_then(|awaited| awaited.written) {
             self.queue.retry(number, round, out);
         }
-        Ok(())
     }
 
     pub(super) fn envelope_sealed(&mut self, envelope: Envelope, slot: u32, out: &mut Outbox) {

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use super::{Abandoned, LATE, Server, Want, kind};
 use crate::checks::{Check, Checks};
 use crate::committee::Transition;
+use crate::countersign::Request;
 use crate::id::{Digest, PeerId, Round};
 use crate::machine::{Abandonment, Outbox, Report};
 use crate::message::{Command, Message};
@@ -112,6 +113,7 @@ impl<C: Checks> Server<C> {
                     "the entries of a round make its record"
                 );
                 self.promises.finalized();
+                self.countersign_record(record, out);
                 self.forget_clients();
                 if self.checks.enforce(Check::LateForgiven) {
                     self.late.finalized();
@@ -200,7 +202,9 @@ impl<C: Checks> Server<C> {
             self.turnout.take_if(|_| !lacked);
         }
         self.forget_clients();
-        self.promises.abandoned(out);
+        if let Some(header) = self.promises.abandoned(out) {
+            self.countersign(Request::Disclaimer(header), out);
+        }
         // A round that was given up at once has missed nobody. One that was dragged out has, however short its last
         // wait was.
         let was_dragged = self.now.since(self.opened_at).saturating_mul(2) >= self.config.round_deadline;

@@ -146,8 +146,8 @@ impl Promises {
     }
 
     /// Ends the promise of an abandoned round. If it was signed and no partial was made, none ever will be, and a disclaimer
-    /// tells the clients so. Only the process that promised can know that.
-    pub(super) fn abandoned(&mut self, out: &mut Outbox) {
+    /// tells the clients so. Only the process that promised can know that. Returns the header that is being disclaimed.
+    pub(super) fn abandoned(&mut self, out: &mut Outbox) -> Option<Digest> {
         if let Some(Promise {
             header,
             key_epoch,
@@ -160,7 +160,9 @@ impl Promises {
         {
             self.disclaiming.insert(header);
             out.push(Effect::Work(Job::Disclaim { key_epoch, log: signed.log, round: signed.round, header }));
+            return Some(header);
         }
+        None
     }
 
     /// Keeps a signed disclaimer, and sends it to the aggregator if that is linked.

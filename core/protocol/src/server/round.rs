@@ -7,6 +7,7 @@ use super::{PendingAggregate, Server, Want};
 use crate::bitmap::Bitmap;
 use crate::checks::{Check, Checks};
 use crate::committee::{self, OpenRound};
+use crate::countersign::Request;
 use crate::id::{Digest, LogId, Round};
 use crate::machine::{Effect, Job, Outbox};
 use crate::message::{Command, Header, RosterServer};
@@ -86,9 +87,10 @@ impl<C: Checks> Server<C> {
             let floor = self.config.floors.participants;
             let enough =
                 applied.participants.count_ones() >= floor || !self.checks.enforce(Check::ParticipantFloor);
-            // The log may hold another signature in this server's name: its host knows the signing key.
+            // The log may hold another signature in this server's name: its host knows the signing key. It may even hold
+            // the aggregate before the keyring has returned this process's own signature.
             let as_signed =
-                promise.signature.iter().all(|own| applied.participants.is_disjoint(&own.refused));
+                promise.signature.as_ref().is_some_and(|own| applied.participants.is_disjoint(&own.refused));
             if !open.partials.contains_key(&me) && enough && as_signed {
                 wanted.push(Want::Partial(open.digest));
             }
@@ -168,6 +170,7 @@ impl<C: Checks> Server<C> {
                 let key_epoch = promise.key_epoch;
                 self.promises.signs_header(log, round);
                 out.push(Effect::Work(Job::SignHeader { key_epoch, log, round, header, refused }));
+                self.countersign(Request::Header(header), out);
             }
         }
     }

@@ -124,6 +124,7 @@ impl<C: Checks> Play<C> {
                     }
                     Effect::Propose(command) => self.proposed.push_back(command.clone()),
                     Effect::Send { .. }
+                    | Effect::Exchange { .. }
                     | Effect::Report(_)
                     | Effect::Past(_)
                     | Effect::HandOver
@@ -1053,6 +1054,7 @@ proptest! {
 }
 
 mod answering;
+mod countersigning;
 mod leading;
 mod leaving;
 mod promises;

@@ -239,7 +239,7 @@ impl Stage {
                 let told = self.words(&Effect::Report(report.clone()));
                 return told.iter().map(|line| line.replacen("report: ", "past: ", 1)).collect();
             }
-            Effect::HandOver | Effect::Stopped => return common(),
+            Effect::Exchange { .. } | Effect::HandOver | Effect::Stopped => return common(),
         };
         vec![line]
     }

@@ -77,6 +77,7 @@ fn effect(cast: &Cast, effect: &Effect) -> String {
         Effect::Send { to, bytes } => {
             format!("to {}: {}", cast.name(to), message(cast, &wire::decode(bytes).unwrap()))
         }
+        Effect::Exchange { to, exchange } => format!("to {}: {exchange:?}", cast.name(to)),
         Effect::Work(job) => format!("work: {}", self::job(cast, job)),
         Effect::Report(report) => format!("report: {}", self::report(cast, report)),
         Effect::Past(report) => format!("past: {}", self::report(cast, report)),

@@ -4,15 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use zipnet_core::client::{Config, Input};
+use zipnet_core::countersign::{Exchange, Kind};
 use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::machine::{self, Done, Job, Outcome, Report, RequestId};
 use zipnet_core::message::{Bundle, Disclaimer, Header, LiveHeader, Message, Proof, Record};
 use zipnet_core::pad::End;
 use zipnet_core::refused::Refused;
+use zipnet_core::signed::Signed;
 use zipnet_core::slot::{SlotContent, read_slots, trimmed};
 use zipnet_core::step;
 use zipnet_core::time::Time;
 
+use super::countersignatures::Required;
 use super::turn::{Broken, PAUSE_MAX, Turn, Verdict, exactly, need};
 use super::words::{Shown, disclaim, fits, is_farewell, is_live, is_signed, roster, signatures, signers};
 
@@ -41,7 +44,9 @@ struct Told {
     farewells: BTreeSet<(LogId, PeerId)>,
     verdicts: BTreeMap<End, bool>,
     signatures: Shown,
-    /// A header that a farewell or a verdict may still justify.
+    /// Set if it requires countersignatures.
+    required: Option<Required>,
+    /// A header that a farewell, a verdict or a countersignature may still justify.
     held: Option<(LiveHeader, Option<Proof>)>,
     /// The log, with the headers and records that it trusts.
     log: Option<LogId>,
@@ -148,6 +153,16 @@ impl Client {
                 });
             }
             Input::ParticipantFloor(floor) => told.participant_floor = *floor,
+            Input::RequireCountersignatures => told.required = Some(Required::default()),
+            Input::Common(machine::Input::Exchanged { from, exchange })
+                if told.aggregators.contains(from) =>
+            {
+                if let (Some(required), Exchange::Signatures(set)) = (&mut told.required, &**exchange) {
+                    required.add(set);
+                    self.disclaimed(&[]);
+                    return Ok(self.told.held.take());
+                }
+            }
             Input::ServerJudged { server, admitted } => {
                 told.verdicts.insert(*server, *admitted);
                 return Ok(told.held.take());
@@ -190,7 +205,7 @@ impl Client {
                 let confirms =
                     turn.reports().any(|report| matches!(report, Report::RecordSeen { confirmed: true, .. }));
                 need(
-                    confirms || !self.is_confirmation(message),
+                    confirms || self.told.required.is_some() || !self.is_confirmation(message),
                     "fails to confirm a record that has all signatures",
                 )?;
             }
@@ -251,6 +266,10 @@ impl Client {
             } else {
                 "the roster is too small"
             }));
+        }
+        let covered = live.signatures.iter().map(Signed::signed_digest);
+        if self.told.required.as_ref().is_some_and(|shown| !shown.confirm(Kind::Header, &header, covered)) {
+            return Err(Broken::from("part of the roster has not countersigned"));
         }
         self.trust(&header, digest, turn.now);
         self.own.enrolled = own.is_some();
@@ -342,7 +361,18 @@ impl Client {
     }
 
     fn disclaimed(&mut self, disclaimers: &[Disclaimer]) {
-        let is_meant = |envelope: &Envelope| disclaim(disclaimers, &envelope.header, envelope.digest);
+        let is_signed = |envelope: &Envelope| disclaim(disclaimers, &envelope.header, envelope.digest);
+        if let Some(required) = &mut self.told.required {
+            let sealed =
+                self.letters.iter().filter_map(|letter| letter.envelope.as_ref()).chain(&self.own.current);
+            sealed
+                .filter(|envelope| is_signed(envelope))
+                .for_each(|it| required.hold(it.digest, disclaimers));
+        }
+        let is_meant = |envelope: &Envelope| match &self.told.required {
+            Some(required) => required.is_disclaimed(&envelope.header, envelope.digest),
+            None => is_signed(envelope),
+        };
         self.own.is_needed &= !self.own.current.as_ref().is_some_and(is_meant);
         for letter in &mut self.letters {
             if letter.envelope.take_if(|envelope| is_meant(envelope)).is_some()
@@ -400,7 +430,7 @@ impl Client {
             self.own.is_needed &=
                 self.own.current.as_ref().is_some_and(|current| current.header.round != record.round);
         }
-        let Told { headers, records, .. } = &mut self.told;
+        let Told { headers, records, required, .. } = &mut self.told;
         keep(records, record.round, (digest, (!confirmed).then(|| Arc::clone(record))));
         let before = records
             .range(..record.round)
@@ -417,6 +447,12 @@ impl Client {
             if (envelope.header.round, envelope.digest) != (record.round, record.header) {
                 continue;
             }
+            need(
+                required
+                    .as_ref()
+                    .is_none_or(|it| it.confirm(Kind::Record, &envelope.header, core::iter::repeat(digest))),
+                "takes an outcome from a record that part of the roster has not countersigned",
+            )?;
             let slot = envelope.slot.and_then(|slot| {
                 read_slots(&self.config.params, &record.header, &record.broadcast).nth(slot as usize)
             });

@@ -6,7 +6,7 @@ use zipnet_core::message::Message;
 use zipnet_core::wire;
 use zipnet_node::consensus::codec;
 use zipnet_node::frame::Frame;
-use zipnet_node::world::Channel;
+use zipnet_node::world::{Channel, LinkVersion};
 
 use crate::world::chain::without_digests;
 
@@ -60,7 +60,9 @@ fn distinction(channel: Channel, message: &[u8]) -> [u8; 2] {
 /// What a message is, in one word.
 pub(super) fn name(channel: Channel, message: &[u8]) -> &'static str {
     let name = match channel {
-        Channel::Control => Frame::decode(message).ok().map(|frame| frame.name()),
+        Channel::Control => {
+            Frame::decode_on(LinkVersion::V2, message).ok().flatten().map(|frame| frame.name())
+        }
         Channel::Consensus | Channel::Bulk => codec::decode_frame(message).ok().map(|frame| frame.name()),
         Channel::Protocol => wire::decode(message).ok().map(|message| wire::name(&message)),
         Channel::Datagram => Some(GOSSIP),

@@ -1,0 +1,207 @@
+//! A client that requires countersignatures acts on a header, disclaimers or a record only once it has those of the whole
+//! roster. There is no exemption for a restarted server: a host could claim the restart.
+//!
+//! What is awaited and requested depends on the client's envelopes, never on their content.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::Client;
+use crate::checks::{Check, Checks};
+use crate::countersign::{Countersignatures, Exchange, Kind, Topic};
+use crate::id::{Digest, PeerId, Round};
+use crate::machine::{Handled, Outbox};
+use crate::message::{Disclaimer, Header, LiveHeader, Record, RosterServer};
+use crate::refused::Refused;
+use crate::retry::Retry;
+use crate::signed::Signed;
+use crate::time::Time;
+
+/// How many received sets are kept. They use another channel than what they cover, and usually arrive first.
+const RECENT_MAX: usize = 8;
+
+/// A server, and the digest of the value that its boot key has to countersign.
+type Claim = (RosterServer, Digest);
+
+/// Exists only in a client that requires countersignatures.
+#[derive(Default)]
+pub(super) struct Requirement {
+    /// The headers of the envelopes under way, by digest. They list the boot keys.
+    sealed: BTreeMap<Digest, Arc<Header>>,
+    pending: BTreeMap<Topic, Pending>,
+    /// Unverified, oldest first.
+    recent: VecDeque<Countersignatures>,
+    /// Whether the linked aggregators have been asked, so that they send later countersignatures unasked.
+    is_subscribed: bool,
+    /// See [`Client::uncountersigned`].
+    overdue: Option<(Round, Vec<PeerId>)>,
+}
+
+/// Something that is validly signed by the roster's identity keys, and waits for their boot keys.
+struct Pending {
+    header: Digest,
+    claims: Vec<Claim>,
+    missing: Vec<Claim>,
+    retry: Retry,
+}
+
+impl Pending {
+    fn add(&mut self, set: &Countersignatures, checks: &impl Checks) {
+        self.missing.retain(|(server, covered)| !set.confirms(server, covered, checks));
+    }
+
+    fn missing_servers(&self) -> Vec<PeerId> {
+        self.missing.iter().map(|(server, _)| server.peer).collect()
+    }
+}
+
+impl Requirement {
+    pub(super) fn sealed_under(&mut self, header: &Arc<Header>, digest: Digest) {
+        self.sealed.insert(digest, Arc::clone(header));
+    }
+
+    /// A new link has no subscription, and may replace one that lost messages.
+    pub(super) fn linked(&mut self, now: Time) {
+        self.is_subscribed = false;
+        self.pending.values_mut().for_each(|pending| pending.retry.due = now);
+    }
+
+    /// When countersignatures are requested next.
+    pub(super) fn due(&self) -> Time {
+        let incomplete = self.pending.values().filter(|pending| !pending.missing.is_empty());
+        incomplete.map(|pending| pending.retry.due).min().unwrap_or(Time::NEVER)
+    }
+}
+
+impl<C: Checks> Client<C> {
+    /// The last round whose header's countersignatures did not arrive in time, and the servers that lack one. `None` once a
+    /// header has all of them.
+    #[must_use]
+    pub fn uncountersigned(&self) -> Option<&(Round, Vec<PeerId>)> {
+        self.requirement.as_ref()?.overdue.as_ref()
+    }
+
+    pub(super) fn require_countersignatures(&mut self) {
+        // Without a verified quote, a boot key is just a key that the host may have made.
+        self.config.gates_servers = true;
+        if self.checks.enforce(Check::Countersigned) {
+            self.requirement.get_or_insert_default();
+        }
+    }
+
+    pub(super) fn is_header_countersigned(&mut self, live: &LiveHeader, digest: Digest) -> bool {
+        if self.requirement.is_none() {
+            return true;
+        }
+        let covered = live.signatures.iter().map(Signed::signed_digest);
+        let is_complete = self.is_countersigned(Kind::Header, &live.header, digest, covered);
+        if let Some(requirement) = self.requirement.as_mut().filter(|_| is_complete) {
+            requirement.overdue = None;
+        }
+        is_complete
+    }
+
+    /// `disclaimers` are those of the whole roster of a sealed header, in its order.
+    pub(super) fn are_disclaimers_countersigned(
+        &mut self,
+        header: Digest,
+        disclaimers: &[Disclaimer],
+    ) -> bool {
+        self.is_sealed_countersigned(Kind::Disclaimer, header, disclaimers.iter().map(Signed::signed_digest))
+    }
+
+    /// A record on which no envelope's outcome depends needs no countersignatures.
+    pub(super) fn is_record_countersigned(&mut self, record: &Record, digest: Digest) -> bool {
+        !self.awaited.contains_key(&(record.round, record.header))
+            || self.is_sealed_countersigned(Kind::Record, record.header, core::iter::repeat(digest))
+    }
+
+    fn is_sealed_countersigned(
+        &mut self,
+        kind: Kind,
+        digest: Digest,
+        covered: impl Iterator<Item = Digest>,
+    ) -> bool {
+        let Some(requirement) = &self.requirement else { return true };
+        let header = requirement.sealed.get(&digest).cloned();
+        header.is_some_and(|header| self.is_countersigned(kind, &header, digest, covered))
+    }
+
+    /// Whether each server of the header has countersigned its value of `covered`. If not, the rest are awaited.
+    fn is_countersigned(
+        &mut self,
+        kind: Kind,
+        header: &Header,
+        digest: Digest,
+        covered: impl Iterator<Item = Digest>,
+    ) -> bool {
+        let Some(requirement) = &mut self.requirement else { return true };
+        let topic = Topic { log: header.log, round: header.round, kind };
+        let claims: Vec<Claim> = header.servers.iter().copied().zip(covered).collect();
+        assert_eq!(claims.len(), header.servers.len(), "every server of the roster has to countersign");
+        if let Some(pending) = requirement.pending.get(&topic).filter(|pending| pending.claims == claims) {
+            return pending.missing.is_empty();
+        }
+        let due = if requirement.is_subscribed { self.now.after(self.config.resend) } else { self.now };
+        let mut pending = Pending { header: digest, missing: claims.clone(), claims, retry: Retry::at(due) };
+        for set in requirement.recent.iter().filter(|set| set.topic == topic) {
+            pending.add(set, &self.checks);
+        }
+        let is_complete = pending.missing.is_empty();
+        requirement.pending.insert(topic, pending);
+        is_complete
+    }
+
+    /// Verifies countersignatures that something waits for, and resumes it if they are complete.
+    pub(super) fn exchanged(&mut self, from: PeerId, exchange: &Exchange, out: &mut Outbox) -> Handled {
+        let requirement = self.requirement.as_mut().filter(|_| self.aggregators.contains(&from));
+        let (Exchange::Signatures(set), Some(requirement)) = (exchange, requirement) else {
+            return Err(("countersignatures", Refused::WrongRole));
+        };
+        if requirement.recent.len() == RECENT_MAX {
+            requirement.recent.pop_front();
+        }
+        requirement.recent.push_back(set.clone());
+        let Some(pending) = requirement.pending.get_mut(&set.topic) else { return Ok(()) };
+        pending.add(set, &self.checks);
+        let (Topic { round, kind, .. }, header) = (set.topic, pending.header);
+        match kind {
+            _ if !pending.missing.is_empty() => {}
+            // The header may have come from another peer, so no refusal is reported against this one.
+            Kind::Header => self.retry_held(out).unwrap_or_default(),
+            Kind::Disclaimer => self.abandon(round, header, out),
+            Kind::Record => self.confirm(round, out),
+        }
+        Ok(())
+    }
+
+    /// Forgets what nothing waits for any more, and requests the countersignatures that are due.
+    pub(super) fn request_countersignatures(&mut self, out: &mut Outbox) {
+        let Some(requirement) = self.requirement.as_deref_mut() else { return };
+        requirement.sealed.retain(|digest, header| {
+            self.awaited.contains_key(&(header.round, *digest))
+                || self.current.as_ref().is_some_and(|current| current.digest == *digest)
+        });
+        let held = self.held.as_ref().map(|(_, live, _)| (live.header.log, live.header.round));
+        requirement.pending.retain(|topic, pending| {
+            let is_awaited = match topic.kind {
+                Kind::Header => held == Some((topic.log, topic.round)),
+                Kind::Disclaimer | Kind::Record => self.awaited.contains_key(&(topic.round, pending.header)),
+            };
+            let is_incomplete = !pending.missing.is_empty();
+            let is_due = is_awaited && is_incomplete && pending.retry.due <= self.now;
+            // The first request on a link is made at once, so nothing is late by then.
+            let is_late = if is_awaited { is_due && requirement.is_subscribed } else { is_incomplete };
+            if topic.kind == Kind::Header && is_late {
+                requirement.overdue = Some((topic.round, pending.missing_servers()));
+            }
+            if is_due {
+                pending.retry.back_off(self.now, self.config.resend);
+                requirement.is_subscribed = true;
+                out.exchange(&self.aggregators, Exchange::Wanted(*topic));
+            }
+            is_awaited
+        });
+    }
+}
