@@ -18,8 +18,8 @@ use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral, Selection};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, ReleaseKey, SignedManifest};
 use zipnet_tdx::quote::QUOTE_BYTES_MAX;
-pub use zipnet_transport::platform;
 use zipnet_tdx::verifier::Verifier;
+pub use zipnet_transport::platform;
 use zipnet_world::attestation::{self, now};
 
 use crate::flags;

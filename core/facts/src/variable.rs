@@ -225,6 +225,8 @@ variables! {
         "Require attestation from clients as well as servers";
     GATED_READERS = "ZIPNET_GATED_READERS", DIALLED, Holds::Flag, Unset::Words("as ZIPNET_GATED_CLIENTS"),
         "Require attestation from readers; false lets them read without it although clients need it";
+    REQUIRE_COUNTERSIGNATURES = "ZIPNET_REQUIRE_COUNTERSIGNATURES", CLIENT, Holds::Flag, Unset::Value("false"),
+        "Trust a server's signatures only if its attested boot key countersigns them; needs a manifest";
     RUST_LOG = "RUST_LOG", ALL, Holds::Filter, Unset::Value("info"),
         "Log filter, such as info,zipnet_node=debug; the variable is RUST_LOG";
 }
