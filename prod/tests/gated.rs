@@ -73,6 +73,7 @@ impl Scene {
         let release = |image: &Measurement| Release {
             label: format!("v{}", image.0[0]),
             mr_td: *image,
+            rtmr0: None,
             rtmr1: None,
             rtmr2: None,
             not_before: Date(self.now.0 - DAY),

@@ -265,3 +265,14 @@ fn a_manifest_admits_the_same_and_is_signed_the_same() {
     let signed_again = output("zipnet-tdx", &["manifest", "sign", &unsigned, "--secret-file", &secret]);
     assert_eq!(json(&signed_again), json(&text("8f9bb1c/manifest/signed.json")));
 }
+
+#[test]
+fn a_manifest_of_format_2_keeps_its_pins_and_its_signature() {
+    let (signed, secret) = (fixture("manifest-2.json"), fixture("8f9bb1c/manifest/secret"));
+    let shown = json(&output("zipnet-tdx", &["manifest", "show", &signed, "--format=json"]));
+    assert_eq!(shown["signature_holds"], true);
+    assert_eq!(shown["grace_until"], "2026-06-01T00:00:00Z");
+    assert_eq!(shown["releases"][0]["release"]["rtmr0"][1], "a7".repeat(48));
+    let signed_again = output("zipnet-tdx", &["manifest", "sign", &signed, "--secret-file", &secret]);
+    assert_eq!(json(&signed_again), json(&text("manifest-2.json")));
+}

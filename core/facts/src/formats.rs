@@ -60,8 +60,8 @@ pub const LOG_LINES: Format<'static> = Format::new("log_lines", 1);
 pub const RECEIPT: Format<'static> = Format::new("receipt", 1);
 /// Files of `zipnet tail --evidence`.
 pub const EVIDENCE: Format<'static> = Format::new("evidence", 1);
-/// TDX release manifests.
-pub const MANIFEST: Format<'static> = Format::new("manifest", 1);
+/// TDX release manifests. One without `rtmr0` and `grace_until` is still written as version 1.
+pub const MANIFEST: Format<'static> = Format::new("manifest", 2).reads_from(1);
 /// Scenario files.
 pub const SCENARIO: Format<'static> = Format::new("scenario", 1);
 /// Traces of simulated runs. Version 1 has Rust debug text in place of typed effects.

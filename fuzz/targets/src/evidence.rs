@@ -51,6 +51,7 @@ static SCENE: LazyLock<Scene> = LazyLock::new(|| {
         releases: vec![Release {
             label: "v1".to_owned(),
             mr_td: image,
+            rtmr0: None,
             rtmr1: None,
             rtmr2: None,
             not_before: SINCE,

@@ -351,6 +351,7 @@ impl Platforms {
         let release = |Image(label): &Image| Release {
             label: label.clone(),
             mr_td: measurement(label),
+            rtmr0: None,
             rtmr1: None,
             rtmr2: None,
             not_before: issued,

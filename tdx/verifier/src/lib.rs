@@ -15,6 +15,7 @@
 //! - [`collateral`]: what Intel says about a kind of platform, and for how long.
 //! - [`tcb`]: how up to date a platform is, and in what it falls short.
 //! - [`firmware`]: what MR_TD a firmware image will have.
+//! - [`uki`]: the RTMR1 and RTMR2 that booting a unified kernel image will produce.
 //! - [`certificate`], [`date`], [`measurement`]: what these are made of.
 
 pub mod certificate;
@@ -28,4 +29,5 @@ pub mod policy;
 pub mod quote;
 pub mod refused;
 pub mod tcb;
+pub mod uki;
 pub mod verifier;

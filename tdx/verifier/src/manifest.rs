@@ -24,8 +24,8 @@ pub const MANIFEST_BYTES_MAX: usize = 256 << 10;
 const ENTRIES_MAX: usize = 1_000;
 /// The longest label, and the longest name of an advisory, in bytes.
 const LABEL_BYTES_MAX: usize = 100;
-/// The version of the file.
-pub const FORMAT: u32 = 1;
+/// The newest version of the file. Version 2 adds `rtmr0` and `grace_until`; see [`Manifest::format`].
+pub const FORMAT: u32 = 2;
 
 /// What is admitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +46,9 @@ pub struct Manifest {
     pub accepted_advisories: Vec<String>,
     /// How long after its date a level that is out of date will do, if its state is among those accepted.
     pub grace_days: u16,
+    /// The last moment at which an outdated level with an accepted status is admitted. It replaces `grace_days`,
+    /// which counts from a date that is often over a year old when Intel supersedes the level.
+    pub grace_until: Option<Date>,
 }
 
 /// An image that is admitted for a time.
@@ -56,6 +59,10 @@ pub struct Release {
     pub label: String,
     /// The firmware and what it commits to.
     pub mr_td: Measurement,
+    /// The accepted values of RTMR0, if it is pinned. RTMR0 covers the firmware's variables and the virtual machine
+    /// (memory layout, ACPI tables), so it differs by image, QEMU version and machine size.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rtmr0: Option<Vec<Measurement>>,
     /// The kernel, if it is pinned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rtmr1: Option<Measurement>,
@@ -66,6 +73,20 @@ pub struct Release {
     pub not_before: Date,
     /// The last moment.
     pub not_after: Date,
+}
+
+impl Release {
+    /// A release that pins only MR_TD.
+    #[must_use]
+    pub const fn new(label: String, mr_td: Measurement, not_before: Date, not_after: Date) -> Self {
+        Self { label, mr_td, rtmr0: None, rtmr1: None, rtmr2: None, not_before, not_after }
+    }
+}
+
+/// The one field that every version of the file has.
+#[derive(Deserialize)]
+struct Header {
+    format: u32,
 }
 
 /// As the file has it.
@@ -82,6 +103,8 @@ struct File {
     accepted_statuses: Vec<Status>,
     accepted_advisories: Vec<String>,
     grace_days: u16,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    grace_until: Option<Date>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     signed_by: Option<ReleaseKey>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -101,7 +124,16 @@ impl Manifest {
             accepted_statuses: Vec::new(),
             accepted_advisories: Vec::new(),
             grace_days: 0,
+            grace_until: None,
         }
+    }
+
+    /// The version in which it is written and signed: the oldest one that has all its fields, so that older nodes
+    /// read every manifest that they can enforce.
+    #[must_use]
+    pub fn format(&self) -> u32 {
+        let pins_rtmr0 = self.releases.iter().any(|release| release.rtmr0.is_some());
+        if pins_rtmr0 || self.grace_until.is_some() { 2 } else { 1 }
     }
 
     /// What the release key signs.
@@ -116,10 +148,11 @@ impl Manifest {
             accepted_statuses,
             accepted_advisories,
             grace_days,
+            grace_until,
         } = self;
         let mut fields = Fields::new(Context::ReleaseManifest);
         fields.u64(*number).u64(issued.0).count(releases.len());
-        for Release { label, mr_td, rtmr1, rtmr2, not_before, not_after } in releases {
+        for Release { label, mr_td, rtmr0: _, rtmr1, rtmr2, not_before, not_after } in releases {
             fields.vector(label.as_bytes()).vector(&mr_td.0);
             for register in [rtmr1, rtmr2] {
                 match register {
@@ -148,7 +181,26 @@ impl Manifest {
         for id in accepted_advisories {
             fields.vector(id.as_bytes());
         }
-        fields.u32(u32::from(*grace_days)).digest()
+        fields.u32(u32::from(*grace_days));
+        if self.format() == 1 {
+            return fields.digest();
+        }
+        // The fields above determine their own length, so no manifest of version 1 has these bytes.
+        fields.u32(self.format());
+        for release in releases {
+            match &release.rtmr0 {
+                None => fields.byte(0),
+                Some(values) => {
+                    let list = fields.byte(1).count(values.len());
+                    values.iter().fold(list, |list, value| list.vector(&value.0))
+                }
+            };
+        }
+        match grace_until {
+            None => fields.byte(0),
+            Some(date) => fields.byte(1).u64(date.0),
+        };
+        fields.digest()
     }
 
     /// Signs it.
@@ -174,17 +226,19 @@ impl Manifest {
             return fail(format!("{name} has {len} entries; the maximum is {ENTRIES_MAX}"));
         }
         for (place, release) in self.releases.iter().enumerate() {
-            let Release { label, mr_td, rtmr1, rtmr2, not_before, not_after } = release;
+            let Release { label, mr_td, rtmr0, rtmr1, rtmr2, not_before, not_after } = release;
             let name = format!("release {} ({})", place + 1, label.escape_debug());
             if !is_label(label) {
                 return fail(format!(
                     "{name}: a label must have 1 to {LABEL_BYTES_MAX} bytes, all of them visible characters"
                 ));
             }
-            if mr_td.is_zero()
-                || rtmr1.is_some_and(|one| one.is_zero())
-                || rtmr2.is_some_and(|one| one.is_zero())
-            {
+            if rtmr0.as_ref().is_some_and(|values| !(1..=ENTRIES_MAX).contains(&values.len())) {
+                return fail(format!(
+                    "{name}: rtmr0 must list 1 to {ENTRIES_MAX} values; omit it to accept any value"
+                ));
+            }
+            if rtmr0.iter().flatten().chain(rtmr1).chain(rtmr2).chain([mr_td]).any(Measurement::is_zero) {
                 return fail(format!("{name}: a register of zeros means that nothing was measured"));
             }
             if not_before >= not_after {
@@ -203,8 +257,14 @@ impl Manifest {
         if self.accepted_statuses.contains(&Status::Revoked) {
             return fail("accepted_statuses: Revoked cannot be accepted".to_owned());
         }
-        if self.grace_days > 0 && !self.accepted_statuses.iter().any(|status| status.is_out_of_date()) {
-            return fail("grace_days: has no effect unless accepted_statuses includes OutOfDate".to_owned());
+        let grace = match (self.grace_days, self.grace_until) {
+            (0, None) => return Ok(()),
+            (0, Some(_)) => "grace_until",
+            (_, None) => "grace_days",
+            (_, Some(_)) => return fail("grace_until replaces grace_days: set grace_days to 0".to_owned()),
+        };
+        if !self.accepted_statuses.iter().any(|status| status.is_out_of_date()) {
+            return fail(format!("{grace}: has no effect unless accepted_statuses includes OutOfDate"));
         }
         Ok(())
     }
@@ -231,11 +291,15 @@ impl SignedManifest {
         if text.len() > MANIFEST_BYTES_MAX {
             return Err(ManifestError(format!("{} bytes exceed {MANIFEST_BYTES_MAX}", text.len())));
         }
-        let file: File = serde_json::from_str(text).map_err(|reason| ManifestError(reason.to_string()))?;
-        if file.format != FORMAT {
-            let format = file.format;
-            return Err(ManifestError(format!("it has format {format}; this version reads {FORMAT}")));
+        let text = text.trim_start_matches('\u{feff}');
+        // First, so that a newer file is refused for its version and not for its fields.
+        if let Ok(Header { format }) = serde_json::from_str(text)
+            && !(1..=FORMAT).contains(&format)
+        {
+            return Err(ManifestError(format!("it has format {format}; this version reads 1 to {FORMAT}")));
         }
+        // Either version may have any field: drafts are edited by hand, and the signature covers the fields.
+        let file: File = serde_json::from_str(text).map_err(|reason| ManifestError(reason.to_string()))?;
         let signed = match (file.signed_by, file.signature) {
             (None, None) => None,
             (Some(key), Some(digits)) => {
@@ -259,6 +323,7 @@ impl SignedManifest {
             accepted_statuses: file.accepted_statuses,
             accepted_advisories: file.accepted_advisories,
             grace_days: file.grace_days,
+            grace_until: file.grace_until,
         };
         manifest.check()?;
         Ok(Self { manifest, signed })
@@ -276,9 +341,10 @@ impl SignedManifest {
             accepted_statuses,
             accepted_advisories,
             grace_days,
+            grace_until,
         } = self.manifest.clone();
         let file = File {
-            format: FORMAT,
+            format: self.manifest.format(),
             number,
             issued,
             releases,
@@ -287,6 +353,7 @@ impl SignedManifest {
             accepted_statuses,
             accepted_advisories,
             grace_days,
+            grace_until,
             signed_by: self.signed.map(|(key, _)| key),
             signature: self.signed.map(|(_, signature)| hex::encode(signature)),
         };

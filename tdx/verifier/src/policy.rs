@@ -1,5 +1,7 @@
 //! What is asked of a genuine quote: which image, on a platform in which state, at what time.
 
+use core::slice;
+
 use crate::date::{DAY, Date};
 use crate::manifest::{Manifest, Release, ReleaseKey, SignedManifest};
 use crate::measurement::Measurement;
@@ -94,6 +96,7 @@ impl Policy {
             accepted_statuses,
             accepted_advisories,
             grace_days,
+            grace_until,
             ..
         } = &self.manifest;
         if let Some(platforms) = platforms
@@ -128,10 +131,17 @@ impl Policy {
             ));
         }
         let grace = u64::from(*grace_days) * DAY;
-        let until = genuine.out_of_date.iter().map(|date| date.after(grace)).min().unwrap_or(Date(u64::MAX));
+        let is_outdated = genuine.status.is_out_of_date() || !genuine.out_of_date.is_empty();
+        let until = match grace_until {
+            Some(end) => is_outdated.then_some(*end),
+            None => genuine.out_of_date.iter().map(|date| date.after(grace)).min(),
+        };
+        let until = until.unwrap_or(Date(u64::MAX));
         if now > until {
-            let need =
-                format_args!("UpToDate since {until}: the manifest's grace period is {grace_days} days");
+            let need = match grace_until {
+                Some(_) => format!("UpToDate since {until}, when the manifest's grace period ended"),
+                None => format!("UpToDate since {until}: the manifest's grace period is {grace_days} days"),
+            };
             return Err(Refused::new(Reason::GraceOver, missing(), need));
         }
         let bad = |id: &&String| !accepted_advisories.contains(*id);
@@ -155,13 +165,17 @@ pub(crate) fn check_floor(floor: Date, now: Date) -> Result<(), Refused> {
 
 /// Whether a release of this MR_TD admits the guest.
 fn check_release(release: &Release, genuine: &Genuine, now: Date) -> Result<(), Refused> {
-    let Release { label, mr_td: _, rtmr1, rtmr2, not_before, not_after } = release;
-    let registers = [(1, rtmr1), (2, rtmr2)];
-    for (number, pinned) in
-        registers.iter().filter_map(|(number, pinned)| Some((*number, (*pinned).as_ref()?)))
-    {
+    let Release { label, mr_td: _, rtmr0, rtmr1, rtmr2, not_before, not_after } = release;
+    let registers =
+        [rtmr0.as_deref(), rtmr1.as_ref().map(slice::from_ref), rtmr2.as_ref().map(slice::from_ref)];
+    for (number, pinned) in registers.into_iter().enumerate() {
         let have: Measurement = genuine.rtmr[number];
-        let need = format_args!("{pinned} for {label}");
+        let need = match pinned {
+            None => continue,
+            Some(values) if values.contains(&have) => continue,
+            Some([value]) => format!("{value} for {label}"),
+            Some(values) => format!("one of the {} values listed for {label}", values.len()),
+        };
         if have.is_zero() {
             return Err(Refused::new(
                 Reason::RegisterAbsent,
@@ -169,9 +183,7 @@ fn check_release(release: &Release, genuine: &Genuine, now: Date) -> Result<(), 
                 need,
             ));
         }
-        if have != *pinned {
-            return Err(Refused::new(Reason::RegisterDiffers, format_args!("RTMR{number} {have}"), need));
-        }
+        return Err(Refused::new(Reason::RegisterDiffers, format_args!("RTMR{number} {have}"), need));
     }
     let have = format_args!("{label} on {now}");
     if now < *not_before {

@@ -1,9 +1,13 @@
 //! A quote as it is written. Nothing here is proven: whoever made the bytes chose them.
 
+use dcap_qvl::intel::parse_pck_extension;
 pub use zipnet_core::attestation::QUOTE_BYTES_MAX;
 
-use crate::measurement::{Measurement, ReportData};
+use crate::certificate;
+use crate::measurement::{Fmspc, Measurement, Platform, ReportData};
 use crate::refused::{Reason, Refused};
+
+pub mod text;
 
 const HEADER: usize = 48;
 const TD_10: usize = 584;
@@ -147,6 +151,19 @@ impl<'a> Quote<'a> {
     #[must_use]
     pub const fn chain(&self) -> &'a [u8] {
         self.chain
+    }
+
+    /// The platform type and the machine that the first certificate names.
+    ///
+    /// # Errors
+    /// If that is not a PCK certificate.
+    pub fn platform(&self) -> Result<(Fmspc, Platform), Refused> {
+        let refuse = |have| Refused::new(Reason::Undecodable, have, "the certificate chain of the platform");
+        let chain = certificate::chain(self.chain).map_err(refuse)?;
+        parse_pck_extension(&chain[0].der)
+            .ok()
+            .and_then(|pck| Some((Fmspc(pck.fmspc), Platform(pck.ppid.try_into().ok()?))))
+            .ok_or_else(|| refuse("a first certificate that describes no platform"))
     }
 
     fn register(&self, at: usize) -> Measurement {

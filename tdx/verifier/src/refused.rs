@@ -98,7 +98,9 @@ reasons! {
         "boot the image so that the kernel and its command line are measured; clouds that do not measure them cannot \
          run it";
     /// A register is not what the manifest pins.
-    RegisterDiffers = "register-differs", "boot the released kernel, initrd and command line with this firmware";
+    RegisterDiffers = "register-differs",
+        "boot the released kernel, initrd and command line with this firmware; for RTMR0, use a listed QEMU version \
+         and machine configuration, or add the value with `zipnet-tdx manifest new --rtmr0`";
     /// A release whose time has not come.
     NotYet = "release-not-yet", "run the image that the manifest admits today, or sign an earlier start date";
     /// A release whose time is over.

@@ -1,5 +1,6 @@
 //! Manifests: what is read, what is signed, and what is said about what is wrong.
 
+use serde_json::Value;
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, Manifest, ReleaseSecret, SignedManifest};
 use zipnet_tdx::measurement::{Measurement, Platform};
@@ -28,9 +29,46 @@ fn full() -> Manifest {
     }
 }
 
+fn format_2() -> Manifest {
+    let mut manifest = Manifest { grace_days: 0, grace_until: Some(Date(1_780_272_000)), ..full() };
+    manifest.releases[0].rtmr0 = Some(vec![Measurement([0xa6; 48]), Measurement([0xa7; 48])]);
+    manifest
+}
+
+#[test]
+fn only_a_manifest_with_new_fields_has_the_new_format() {
+    let text = |manifest: Manifest| manifest.sign(&secret()).unwrap().to_json();
+    let old = text(full());
+    assert!(old.contains("\"format\": 1") && !old.contains("rtmr0") && !old.contains("grace_until"), "{old}");
+    assert!(text(Manifest { grace_until: None, ..format_2() }).contains("\"format\": 2"));
+    assert!(text(Manifest { releases: Vec::new(), ..format_2() }).contains("\"format\": 2"));
+}
+
+#[test]
+fn new_fields_cannot_be_removed_or_moved() {
+    let signed: Value = serde_json::from_str(&format_2().sign(&secret()).unwrap().to_json()).unwrap();
+    let changes: [fn(&mut Value); 5] = [
+        |file| file["grace_until"] = "2026-06-02".into(),
+        |file| file["grace_until"] = Value::Null,
+        |file| file["releases"][0]["rtmr0"][1] = "a8".repeat(48).into(),
+        |file| file["releases"][1]["rtmr0"] = file["releases"][0]["rtmr0"].take(),
+        |file| {
+            file["format"] = 1.into();
+            file["grace_until"] = Value::Null;
+            file["releases"][0]["rtmr0"] = Value::Null;
+        },
+    ];
+    for change in changes {
+        let mut file = signed.clone();
+        change(&mut file);
+        let changed: SignedManifest = file.to_string().parse().unwrap();
+        assert_eq!(changed.open(&secret().public()).unwrap_err().reason(), Reason::ManifestSignature);
+    }
+}
+
 #[test]
 fn what_was_signed_is_what_is_read() {
-    for manifest in [Manifest::new(0, Date(0)), full()] {
+    for manifest in [Manifest::new(0, Date(0)), full(), format_2()] {
         let signed = manifest.clone().sign(&secret()).unwrap();
         let read: SignedManifest = signed.to_json().parse().unwrap();
         assert_eq!(read, signed);
@@ -42,7 +80,7 @@ fn what_was_signed_is_what_is_read() {
     }
     // The values are signed, not their spelling.
     let text = full().sign(&secret()).unwrap().to_json();
-    let spelt: SignedManifest = text.replace("\n", "\r\n    ").parse().unwrap();
+    let spelt: SignedManifest = format!("\u{feff}{}", text.replace("\n", "\r\n    ")).parse().unwrap();
     assert!(spelt.open(&secret().public()).is_ok());
 }
 
@@ -85,6 +123,21 @@ fn the_digest_is_what_the_page_says() {
         14_u32.to_le_bytes().to_vec(),
     ];
     assert_eq!(full().digest().0, blake3::derive_key("zipnet v1 release manifest", &fields.concat()));
+
+    let extension = [
+        0_u32.to_le_bytes().to_vec(),
+        2_u32.to_le_bytes().to_vec(),
+        vec![1],
+        word(2),
+        bytes(&[0xa6; 48]),
+        bytes(&[0xa7; 48]),
+        vec![0],
+        vec![1],
+        word(1_780_272_000),
+    ];
+    // Up to the days of grace, which are 0 here.
+    let fields = [fields[..fields.len() - 1].concat(), extension.concat()].concat();
+    assert_eq!(format_2().digest().0, blake3::derive_key("zipnet v1 release manifest", &fields));
 }
 
 #[test]
@@ -124,7 +177,11 @@ fn every_value_is_signed() {
 fn what_is_wrong_is_said() {
     let text = full().sign(&secret()).unwrap().to_json();
     let cases: &[(&str, &str, &str)] = &[
-        ("\"format\": 1", "\"format\": 2", "it has format 2; this version reads 1"),
+        ("\"format\": 1", "\"format\": 3, \"new\": 1", "it has format 3; this version reads 1 to 2"),
+        ("\"format\": 1", "\"format\": 0", "it has format 0"),
+        ("\"label\"", "\"rtmr0\": [], \"label\"", "rtmr0 must list 1 to 1000 values"),
+        ("\"label\"", &format!("\"rtmr0\": [\"{}\"], \"label\"", "00".repeat(48)), "a register of zeros"),
+        ("\"number\"", "\"grace_until\": \"2026-06-01\", \"number\"", "set grace_days to 0"),
         ("\"number\": 3", "\"numbr\": 3", "unknown field `numbr`"),
         ("\"number\": 3,", "", "missing field `number`"),
         ("\"issued\": \"2026-01-12T00:00:00Z\"", "\"issued\": \"today\"", "expected a date after 1970"),

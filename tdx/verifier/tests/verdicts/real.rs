@@ -42,6 +42,7 @@ pub(crate) fn v4_policy() -> Policy {
         releases: vec![Release {
             label: "real".to_owned(),
             mr_td: V4_MR_TD.parse().unwrap(),
+            rtmr0: None,
             rtmr1: Some(V4_RTMR1.parse().unwrap()),
             rtmr2: Some(V4_RTMR2.parse().unwrap()),
             not_before: Date(0),

@@ -106,6 +106,7 @@ pub(crate) fn release(label: &str, mr_td: Measurement) -> Release {
     Release {
         label: label.to_owned(),
         mr_td,
+        rtmr0: None,
         rtmr1: None,
         rtmr2: None,
         not_before: SINCE,

@@ -84,6 +84,17 @@ const WRONG: &[Wrong] = &[
         scene.guest.rtmr = [Measurement([0; 48]); 4];
         scene.manifest.releases[0].rtmr1 = Some(Measurement([0x41; 48]));
     }),
+    ("other ACPI tables", Reason::RegisterDiffers, |scene| {
+        scene.manifest.releases[0].rtmr0 = Some(vec![Measurement([8; 48]), Measurement([0x41; 48])])
+    }),
+    ("nothing in RTMR0", Reason::RegisterAbsent, |scene| {
+        scene.manifest.releases[0].rtmr0 = Some(vec![Measurement([0x40; 48])]);
+        scene.guest.rtmr[0] = Measurement([0; 48]);
+    }),
+    ("out of date after the end date", Reason::GraceOver, |scene| {
+        out_of_date(scene, 0, 0);
+        scene.manifest.grace_until = Some(Date(NOW.0 - 1));
+    }),
     ("another kernel", Reason::RegisterDiffers, |scene| {
         scene.manifest.releases[0].rtmr1 = Some(Measurement([9; 48]))
     }),
@@ -194,6 +205,13 @@ fn limits_belong_to_what_is_admitted() {
         ("its last second", |scene| scene.manifest.releases[0].not_after = NOW),
         ("zeros behind the end", |scene| scene.quote = |quote| quote.resize(QUOTE_BYTES_MAX, 0)),
         ("within its grace", |scene| out_of_date(scene, 3, 3)),
+        ("a listed RTMR0", |scene| {
+            scene.manifest.releases[0].rtmr0 = Some(vec![Measurement([8; 48]), Measurement([0x40; 48])])
+        }),
+        ("up to date after the end of the grace period", |scene| {
+            scene.manifest.accepted_statuses.push(Status::OutOfDate);
+            scene.manifest.grace_until = Some(SINCE);
+        }),
         ("an accepted weakness", |scene| {
             scene.bulletin.levels[0].advisories = vec!["INTEL-SA-00001".to_owned()];
             scene.manifest.accepted_advisories = vec!["INTEL-SA-00001".to_owned()];
@@ -219,6 +237,14 @@ fn limits_belong_to_what_is_admitted() {
             panic!("{what}: {refused}");
         }
     }
+}
+
+#[test]
+fn an_end_date_admits_a_level_of_any_age_until_then() {
+    let mut scene = Scene::new();
+    out_of_date(&mut scene, 500, 0);
+    scene.manifest.grace_until = Some(NOW);
+    assert_eq!(scene.judge().unwrap().until(), NOW.after(1));
 }
 
 #[test]
