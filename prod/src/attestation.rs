@@ -2,6 +2,7 @@
 //!
 //! - `measuring`: what MR_TD a firmware image will have
 //! - `verifying`: is this quote acceptable
+//! - `quoting`: what a quote contains
 //! - `releasing`: release manifests
 //! - `standing`: how collateral and platforms stand
 //! - `imaging`: images, built and started
@@ -17,15 +18,16 @@ use zipnet_facts::ExitCode;
 use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, ReleaseKey, SignedManifest};
-use zipnet_tdx::quote::QUOTE_BYTES_MAX;
 use zipnet_world::attestation::{self, now};
 
+use self::quoting::read_quote;
 use crate::flags;
 
 mod doctor;
 mod imaging;
 mod measuring;
 pub mod platform;
+mod quoting;
 mod releasing;
 mod standing;
 mod verifying;
@@ -55,6 +57,7 @@ pub fn main() -> process::ExitCode {
     let outcome = match matches.subcommand() {
         Some(("measure", matches)) => measuring::measure(matches),
         Some(("verify", matches)) => verifying::verify(matches),
+        Some(("quote", matches)) => quoting::act(matches),
         Some(("manifest", matches)) => releasing::act(matches),
         Some(("collateral", matches)) => standing::collateral(matches),
         Some(("tcb-status", matches)) => standing::tcb_status(matches),
@@ -78,6 +81,7 @@ fn command() -> Command {
         .arg_required_else_help(true)
         .subcommand(measuring::command())
         .subcommand(verifying::command())
+        .subcommand(quoting::command())
         .subcommand(releasing::command())
         .subcommand(standing::collateral_command())
         .subcommand(standing::tcb_status_command())
@@ -123,10 +127,6 @@ fn read(path: &Path, bytes_max: usize) -> Result<Vec<u8>, String> {
 fn read_text(path: &Path, bytes_max: usize) -> Result<String, String> {
     String::from_utf8(read(path, bytes_max)?)
         .map_err(|_| format!("failed to read {}: it is not a text file", path.display()))
-}
-
-fn read_quote(path: &Path) -> Result<Vec<u8>, String> {
-    read(path, QUOTE_BYTES_MAX)
 }
 
 fn read_collateral(path: &Path) -> Result<Collateral, String> {

@@ -11,6 +11,7 @@ mod format_versions;
 mod gated;
 mod hostile;
 mod layers;
+mod manifests;
 mod migration;
 mod mistakes;
 mod process;

@@ -446,7 +446,9 @@ fn a_release_key_is_not_repeated_wherever_it_stands() {
     let file = path.to_str().unwrap();
     let key = "ab".repeat(32);
     let time = "2026-01-12T00:00:00Z";
-    let commands: [&[&str]; 12] = [
+    let commands: [&[&str]; 14] = [
+        &["quote", "show", file],
+        &["manifest", "new", "--rtmr0", file],
         &["manifest", "sign", "--secret-file", file, file],
         &["manifest", "sign", "--secret-file", file, "/no/such/file"],
         &["manifest", "new", "--from", file],

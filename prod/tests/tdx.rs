@@ -23,24 +23,24 @@ use zipnet_tdx_mock::vendor::Vendor;
 
 /// When the collateral of the real quote was current.
 const THEN: &str = "2025-06-19T10:32:28Z";
-const MR_TD: &str =
+pub(crate) const MR_TD: &str =
     "91eb2b44d141d4ece09f0c75c2c53d247a3c68edd7fafe8a3520c942a604a407de03ae6dc5f87f27428b2538873118b7";
 const REPORT_DATA: &str = "9a9d48e7f6799642d3d1b34e1e5e1742d4bb02dd6ddd551862c1211d35c304f9\
     eca3efdbb481601c163cf52493d6e44aed55d51ec39b7e518fadb92c2b523f20";
 
-fn tool(arguments: &[&str]) -> Ended {
+pub(crate) fn tool(arguments: &[&str]) -> Ended {
     run("zipnet-tdx", arguments, &variables([]))
 }
 
 /// It did what it was asked, and said so.
-fn done(arguments: &[&str]) -> String {
+pub(crate) fn done(arguments: &[&str]) -> String {
     let Ended { code, stdout, stderr } = tool(arguments);
     assert_eq!((code, stderr.as_str()), (0, ""), "{arguments:?}: {stdout}");
     stdout
 }
 
 /// A file of a real quote.
-fn real(name: &str) -> String {
+pub(crate) fn real(name: &str) -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tdx/verifier/tests/data");
     folder.join(name).display().to_string()
 }
@@ -165,6 +165,42 @@ fn a_real_quote_is_judged() {
     assert_eq!(desk.verify("signed.json", &["--at", THEN]).code, 78);
     assert_eq!(desk.verify("signed.json", &["--any-process", "--att", THEN]).code, 64);
     assert_eq!(desk.verify("signed.json", &["--any-process", "--at", "now"]).code, 78);
+}
+
+#[test]
+fn a_quote_is_shown_as_unverified() {
+    let quote = real("v4_td10.quote.bin");
+    let out = done(&["quote", "show", &quote]);
+    assert!(out.lines().all(|line| line.len() <= 80), "{out}");
+    let mr_td = format!("\nMR_TD        {}\n             {}\nRTMR0 ", &MR_TD[..48], &MR_TD[48..]);
+    for part in [&mr_td, "\nFMSPC        b0c06f000000\n", " sept-ve-disable\n", "\nNothing was verified"] {
+        assert!(out.contains(part), "{part} is not in {out}");
+    }
+    let shown = tool(&["quote", "show", &quote, "--format", "json"]).json();
+    let verified =
+        Desk::new().verify("signed.json", &["--any-process", "--at", THEN, "--format", "json"]).json();
+    for name in ["mr_td", "rtmr", "report_data", "fmspc", "platform"] {
+        assert!(!shown[name].is_null() && shown[name] == verified["quote"][name], "{name}: {shown}");
+    }
+    assert_eq!((&shown["verified"], &shown["version"]), (&false.into(), &4.into()));
+}
+
+#[test]
+fn quotes_are_read_as_editors_save_them() {
+    let (binary, collateral) = (real("v4_td10.quote.bin"), real("v4_td10.collateral.json"));
+    let folder = TempDir::new().unwrap();
+    let file = text(&folder.path().join("quote.txt"));
+    let saved = format!("\u{feff}{{\"quote\": \"0x{}\"}}\r\n", hex::encode(fs::read(&binary).unwrap()));
+    let utf16 = |unit: fn(u16) -> [u8; 2]| saved.encode_utf16().flat_map(unit).collect::<Vec<_>>();
+    for content in [saved.as_bytes(), &utf16(u16::to_le_bytes), &utf16(u16::to_be_bytes)] {
+        fs::write(&file, content).unwrap();
+        assert_eq!(done(&["quote", "show", &file]), done(&["quote", "show", &binary]));
+        assert!(done(&["tcb-status", &file, "--collateral", &collateral, "--at", THEN]).contains("UpToDate"));
+    }
+    for (content, reason) in [("<html>", "not valid hex, base64 or JSON"), ("0400", "quote-unreadable")] {
+        fs::write(&file, content).unwrap();
+        tool(&["quote", "show", &file]).assert_code(65).assert_stderr(reason);
+    }
 }
 
 #[test]

@@ -2,27 +2,22 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgAction, ArgMatches, Command};
+use clap::{ArgMatches, Command};
 use serde_json::json;
 use zipnet_core::key::NodeSecret;
 use zipnet_node::config::parse_peer;
 use zipnet_tdx::date::Date;
-use zipnet_tdx::manifest::{
-    MANIFEST_BYTES_MAX, Manifest, Release, ReleaseKey, ReleaseSecret, SignedManifest,
-};
-use zipnet_tdx::measurement::Measurement;
-use zipnet_tdx::tcb::Status;
+use zipnet_tdx::manifest::{Release, ReleaseKey, ReleaseSecret};
 
 use super::{
     Outcome, at_argument, file_argument, key_argument, line, path, read_manifest, read_text, span, time,
 };
 use crate::{files, flags};
 
+mod drafting;
+
 pub(super) fn command() -> Command {
     let file = || file_argument("manifest", "FILE", "Manifest file").required(true);
-    let date = |name: &'static str, help: &'static str| {
-        flags::option(name, "TIME").value_parser(clap::value_parser!(Date)).help(help)
-    };
     Command::new("manifest")
         .about("Create, sign and check release manifests, which list the admitted images")
         .subcommand_required(true)
@@ -36,38 +31,7 @@ pub(super) fn command() -> Command {
                         .required(true),
                 ),
         )
-        .subcommand(
-            Command::new("new")
-                .about("Print an unsigned manifest, ready to edit and sign")
-                .arg(
-                    file_argument("from", "FILE", "Start from this manifest and increment its number")
-                        .long("from"),
-                )
-                .arg(
-                    flags::option("release", "LABEL=MR_TD")
-                        .action(ArgAction::Append)
-                        .requires_all(["not-before", "not-after"])
-                        .value_parser(release)
-                        .help("Admit an image; repeat the option for each page order"),
-                )
-                .arg(
-                    file_argument(
-                        "releases",
-                        "FILE",
-                        "Admit the images in a releases.json written by \
-                         `image build`; may be repeated",
-                    )
-                    .long("releases")
-                    .action(ArgAction::Append),
-                )
-                .arg(date("not-before", "Start of the validity period of these releases"))
-                .arg(date("not-after", "End of the validity period of these releases"))
-                .arg(flags::option("evaluation-number-min", "N").value_parser(clap::value_parser!(u32)).help(
-                    "Minimum TCB evaluation number of collateral [default: 0, or the value in \
-                             --from]",
-                ))
-                .arg(at_argument().help("Creation time of the manifest [default: now]")),
-        )
+        .subcommand(drafting::command())
         .subcommand(
             Command::new("sign").about("Sign a manifest and print it").arg(file()).arg(
                 file_argument("secret-file", "FILE", "File with the private release key")
@@ -98,18 +62,10 @@ pub(super) fn command() -> Command {
         )
 }
 
-fn release(text: &str) -> Result<(String, Measurement), String> {
-    let (label, digits) = text
-        .rsplit_once('=')
-        .ok_or("expected LABEL=MR_TD, like v1.2=4c7206f0…, with the value that `measure` prints")?;
-    let mr_td = digits.parse().map_err(|reason| format!("MR_TD: {reason}"))?;
-    Ok((label.to_owned(), mr_td))
-}
-
 pub(super) fn act(matches: &ArgMatches) -> Outcome {
     match matches.subcommand() {
         Some(("key", matches)) => key(matches),
-        Some(("new", matches)) => new(matches),
+        Some(("new", matches)) => drafting::new(matches),
         Some(("sign", matches)) => sign(matches),
         Some(("show", matches)) => show(matches),
         Some(("check", matches)) => check(matches),
@@ -123,51 +79,6 @@ fn key(matches: &ArgMatches) -> Outcome {
     files::create_secret(path, format!("{}\n", hex::encode(seed)).as_bytes())
         .map_err(|reason| format!("failed to write {}: {reason}", path.display()))?;
     flags::print(&format!("{}\n", ReleaseSecret::from_seed(&seed).public()));
-    Ok(0)
-}
-
-fn new(matches: &ArgMatches) -> Outcome {
-    let issued = time(matches);
-    let mut manifest = match matches.get_one::<PathBuf>("from") {
-        None => Manifest { accepted_statuses: vec![Status::UpToDate], ..Manifest::new(1, issued) },
-        Some(path) => {
-            let older = read_manifest(path)?.unproven().clone();
-            let number = older
-                .number
-                .checked_add(1)
-                .ok_or("the number of the --from manifest cannot be incremented")?;
-            Manifest { number, issued, ..older }
-        }
-    };
-    let mut added = Vec::new();
-    let dates = ["not-before", "not-after"].map(|name| matches.get_one::<Date>(name).copied());
-    if let [Some(not_before), Some(not_after)] = dates {
-        let releases = matches.get_many::<(String, Measurement)>("release").into_iter().flatten();
-        added.extend(releases.map(|(label, mr_td)| Release {
-            label: label.clone(),
-            mr_td: *mr_td,
-            rtmr1: None,
-            rtmr2: None,
-            not_before,
-            not_after,
-        }));
-    }
-    for path in matches.get_many::<PathBuf>("releases").into_iter().flatten() {
-        let releases: Vec<Release> = serde_json::from_str(&read_text(path, MANIFEST_BYTES_MAX)?)
-            .map_err(|reason| format!("{}: failed to read releases: {reason}", path.display()))?;
-        added.extend(releases);
-    }
-    // The same image again has another label, or is admitted for longer.
-    let measured = |release: &Release| (release.mr_td, release.rtmr1, release.rtmr2);
-    manifest.releases.retain(|older| !added.iter().any(|release| measured(release) == measured(older)));
-    manifest.releases.extend(added);
-    if let Some(number) = matches.get_one("evaluation-number-min") {
-        manifest.evaluation_number_min = *number;
-    }
-    let text = SignedManifest::from(manifest).to_json();
-    // What breaks a rule is said before anybody signs it.
-    let _read: SignedManifest = text.parse().map_err(|reason| format!("failed to {reason}"))?;
-    flags::print(&text);
     Ok(0)
 }
 
@@ -220,6 +131,8 @@ fn show(matches: &ArgMatches) -> Outcome {
             "accepted_statuses": manifest.accepted_statuses,
             "accepted_advisories": manifest.accepted_advisories,
             "grace_days": manifest.grace_days,
+            "grace_until": manifest.grace_until,
+            "format": manifest.format(),
         });
         flags::print(&format!("{value}\n"));
         return Ok(0);
@@ -237,6 +150,9 @@ fn show(matches: &ArgMatches) -> Outcome {
         let (word, when) = standing(release, now);
         line(&mut text, format_args!("  {word:<8}  {}, {when}", release.label));
         line(&mut text, format_args!("            MR_TD {}", release.mr_td));
+        for value in release.rtmr0.iter().flatten() {
+            line(&mut text, format_args!("            RTMR0 {value}"));
+        }
         for (name, register) in [("RTMR1", release.rtmr1), ("RTMR2", release.rtmr2)] {
             if let Some(register) = register {
                 line(&mut text, format_args!("            {name} {register}"));
@@ -247,10 +163,13 @@ fn show(matches: &ArgMatches) -> Outcome {
     let statuses = list(manifest.accepted_statuses.iter().map(ToString::to_string).collect());
     let platforms =
         manifest.platforms.as_ref().map_or("all".to_owned(), |platforms| platforms.len().to_string());
+    let grace = match manifest.grace_until {
+        Some(end) => format!("until {end}"),
+        None => format!("for {} days", manifest.grace_days),
+    };
     text.push_str(&format!(
-        "  statuses    {statuses}; out of date for {} days\n  advisories  {}\n  collateral  of evaluation number {} or more\n  \
+        "  statuses    {statuses}; out of date {grace}\n  advisories  {}\n  collateral  of evaluation number {} or more\n  \
          platforms   {platforms}\n",
-        manifest.grace_days,
         list(manifest.accepted_advisories.clone()),
         manifest.evaluation_number_min,
     ));

@@ -21,7 +21,7 @@ use crate::flags;
 pub(super) fn command() -> Command {
     Command::new("verify")
         .about("Verify a quote against Intel's root certificate, collateral, and a signed release manifest")
-        .arg(file_argument("quote", "QUOTE", "Quote file, as returned by the platform").required(true))
+        .arg(file_argument("quote", "QUOTE", "Quote file: binary, hex, base64 or JSON").required(true))
         .arg(
             file_argument(
                 "collateral",

@@ -83,7 +83,7 @@ pub(super) async fn candidates(path: &Path) -> Result<Vec<About>, String> {
         }
         content = output.stdout;
     }
-    let about: About = serde_json::from_str(&decode(&content)).map_err(|reason| {
+    let about: About = serde_json::from_str(&crate::files::decode(&content)).map_err(|reason| {
         failed(format!(
             "{}; pass a node's binary, or the output of its `build-info --format json`",
             crate::tool::misplaced(&reason)
@@ -115,16 +115,4 @@ async fn run(path: &Path, arguments: &[&str]) -> Result<Output, String> {
     let output = tokio::time::timeout(TIMEOUT, output).await;
     let output = output.map_err(|_| format!("timed out after {} s", TIMEOUT.as_secs()))?;
     output.map_err(|reason| format!("it cannot be run: {reason}"))
-}
-
-/// Decodes UTF-8, or UTF-16 with a byte order mark as PowerShell redirects output, and drops the mark.
-fn decode(content: &[u8]) -> String {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
-    };
-    match content {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest).into_owned(),
-    }
 }
