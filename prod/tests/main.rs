@@ -13,6 +13,7 @@ mod gated;
 mod guest;
 mod hostile;
 mod layers;
+mod manifests;
 mod migration;
 mod mistakes;
 mod process;
