@@ -156,7 +156,7 @@ pub enum Cause {
 
 impl Cause {
     /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 39] = [
+    pub const NAMES: [&'static str; 40] = [
         "not-in-committee",
         "no-quorum",
         "election",

@@ -167,7 +167,8 @@ impl Server {
     fn hear(&mut self, input: &Input, turn: &Turn<'_>) -> Verdict {
         let told = &mut self.told;
         match input {
-            Input::Common(machine::Input::Tick) | Input::StartLog { .. } => {}
+            Input::Common(machine::Input::Tick | machine::Input::Exchanged { .. })
+            | Input::StartLog { .. } => {}
             Input::Common(machine::Input::Received { .. }) => return self.receive(turn),
             Input::Common(machine::Input::Linked { peer, role }) => return self.link(*peer, *role, turn),
             Input::Common(machine::Input::Unlinked { peer }) => _ = told.links.remove(peer),
