@@ -181,7 +181,7 @@ fn what_asks_for_evidence_is_complete_or_a_mistake() {
 
 #[test]
 fn requiring_countersignatures_needs_a_manifest() {
-    const REQUIRE: &str = zipnet_facts::variable::REQUIRE_COUNTERSIGNATURES;
+    const REQUIRE: &str = REQUIRE_COUNTERSIGNATURES;
     let gate = [(MANIFEST, "manifest.json"), (RELEASE_KEY, HEX), (COLLATERAL, "collateral")];
     let requires = |settings: &[(&str, &str)]| {
         let (config, _) = client(settings).expect("complete");
