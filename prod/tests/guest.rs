@@ -68,6 +68,7 @@ impl Host {
             files: self.path("guest/files"),
             admin_socket: self.path("guest/node/admin.sock"),
             audit: self.path("guest/audit"),
+            quote_entry: self.path("guest/tsm"),
             measured: ["ZIPNET_AGGREGATOR".to_owned()].into(),
         };
         runtime.block_on(async {
@@ -82,8 +83,10 @@ impl Host {
 fn a_guest_takes_files_and_commands_and_returns_audit_logs_and_its_exit_code() {
     let (host, runtime) = (Host::new(IMAGE), Runtime::new().unwrap());
     (0..40).for_each(|number| host.write(&format!("host/collateral/{number:060}.json"), "old"));
-    let mut boot = host.boot(&["--emulated", "--cpus", "3"]);
+    host.write("guest/tsm/outblob", "a quote");
+    let mut boot = host.boot(&["--quote-service", &format!("unix:{}", host.text("qgs")), "--cpus", "3"]);
     let channel = host.connect(&runtime);
+    host.wait_for("state/quote.bin", Some("a quote"));
     assert!(host.qemu_arguments().contains(" -smp 3 "));
     assert_eq!(fs::read_dir(host.path("guest/files/collateral")).unwrap().count(), 40);
 

@@ -40,6 +40,8 @@ pub struct Access {
     pub admin_socket: PathBuf,
     /// The folder with audit logs.
     pub audit: PathBuf,
+    /// A configfs-tsm entry that only the channel uses.
+    pub quote_entry: PathBuf,
     /// The names of the settings that are measured with the image.
     pub measured: BTreeSet<String>,
 }
@@ -137,6 +139,7 @@ fn routes(channel: Arc<Channel>) -> Router {
         .route("/stop", advance(Phase::Stopping))
         .route("/power-off", advance(Phase::Off))
         .route("/exit", get(exit_code))
+        .route("/quote", get(quote))
         .route("/audit", get(list_audit_logs))
         .route("/audit/{name}", delete(remove_audit_log))
         .route("/audit/{name}/{offset}", get(read_audit_log))
@@ -157,6 +160,14 @@ async fn remove_file(channel: Shared, Path(name): Path<String>) -> Result<(), Fa
 async fn exit_code(channel: Shared) -> String {
     let code = channel.exit_code.subscribe().wait_for(Option::is_some).await.ok().and_then(|code| *code);
     code.unwrap_or(1).to_string()
+}
+
+/// The host must not choose the report data, or it could have a key of its own attested.
+async fn quote(channel: Shared) -> Result<Vec<u8>, Failure> {
+    let entry = channel.access.quote_entry.clone();
+    let take =
+        move || fs::write(entry.join("inblob"), [0; 64]).and_then(|()| fs::read(entry.join("outblob")));
+    Ok(tokio::task::spawn_blocking(take).await.map_err(io::Error::other)??)
 }
 
 /// A JSON object with the size of each audit log.

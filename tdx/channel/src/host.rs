@@ -69,6 +69,11 @@ impl Guest {
         Ok(serde_json::from_slice(&self.call(Method::GET, "/exit", Bytes::new()).await?)?)
     }
 
+    /// A quote of the guest that is bound to no process.
+    pub async fn quote(&self) -> io::Result<Bytes> {
+        self.call(Method::GET, "/quote", Bytes::new()).await
+    }
+
     /// Appends what is new in the guest's audit logs to the files in `folder`, and removes finished logs from the guest.
     /// While the node runs, its newest log is not finished.
     pub async fn collect_audit_logs(&self, folder: &Path, is_running: bool) -> io::Result<()> {

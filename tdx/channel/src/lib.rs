@@ -8,6 +8,7 @@
 //! | `PUT`, `DELETE /files/NAME` | changes a host file; after `/start`, only one that [`is_reloaded`] |
 //! | `POST /start`, `/stop`, `/power-off` | starts the node, stops it gracefully, and ends the guest |
 //! | `GET /exit` | waits for the node's exit code |
+//! | `GET /quote` | takes a quote with zeros as report data, which shows the registers but binds no key |
 //! | `GET /audit`, `/audit/NAME/OFFSET`, `DELETE /audit/NAME` | lists, reads and removes audit logs |
 //! | `/node/PATH` | goes to the node's admin socket, unless it would override a measured setting |
 

@@ -18,6 +18,7 @@ fn access(root: &TempDir, measured: &[&str]) -> Access {
         files: root.path().join("files"),
         admin_socket: root.path().join("admin.sock"),
         audit: root.path().join("audit"),
+        quote_entry: root.path().join("tsm"),
         measured: measured.iter().map(ToString::to_string).collect(),
     }
 }
@@ -143,6 +144,16 @@ async fn audit_logs_move_to_the_host_once_they_are_finished() {
     assert_eq!(fs::read_to_string(outside.join(second)).unwrap(), "begin, end");
     assert!(!inside.join(second).exists());
     assert_eq!(fs::read_dir(outside).unwrap().count(), 2, "nothing but audit logs comes out");
+}
+
+#[tokio::test]
+async fn the_host_gets_a_quote_that_binds_nothing() {
+    let pair = Pair::new(&[]).await;
+    pair.guest.quote().await.expect_err("this is no TDX guest");
+    fs::create_dir(pair.path("tsm")).unwrap();
+    fs::write(pair.path("tsm/outblob"), "quote").unwrap();
+    assert_eq!(pair.guest.quote().await.unwrap(), "quote");
+    assert_eq!(fs::read(pair.path("tsm/inblob")).unwrap(), [0; 64]);
 }
 
 #[tokio::test]

@@ -51,7 +51,7 @@ pub(super) fn command() -> Command {
         .arg(long(
             "state-dir",
             "FOLDER",
-            "Offer the node to `zipnet --state-dir FOLDER`, and collect its audit logs in FOLDER/audit",
+            "Offer the node to `zipnet --state-dir FOLDER`, and save its audit logs and quote.bin there",
         ))
         .arg(
             flags::switch("emulated")
@@ -194,6 +194,9 @@ async fn run(machine: &Machine<'_>, host: HostFolder, state_dir: Option<&Path>) 
                 Err(_) => return Err(io::Error::other("timed out waiting for the guest to boot")),
             },
         };
+        if let Some(folder) = state_dir.filter(|_| machine.service.is_some()) {
+            session::save_quote(&guest, folder).await;
+        }
         let code = session::run(&guest, host, state_dir, &mut signals).await?;
         let power_off = async {
             guest.power_off().await;

@@ -47,6 +47,7 @@ async fn run() -> Result<(), String> {
         files: HOST.into(),
         admin_socket: node::admin_socket(&settings),
         audit: AUDIT.into(),
+        quote_entry: system::HOST_QUOTE_ENTRY.into(),
         measured: settings.keys().cloned().collect(),
     };
     let channel = Channel::serve(system::open_control_port().await?, access);

@@ -23,6 +23,8 @@ const PARAMETERS: &str = "/etc/zipnet/cmdline";
 const STATE_SERIAL: &str = "zipnet-state";
 /// The configfs entry through which the node asks for quotes.
 const QUOTE_ENTRY: &str = "/sys/kernel/config/tsm/report/zipnet";
+/// The entry for the quote that the control channel offers.
+pub(crate) const HOST_QUOTE_ENTRY: &str = "/sys/kernel/config/tsm/report/host";
 
 /// Prepares everything that does not depend on the host's files.
 pub(crate) fn prepare() -> Result<(), String> {
@@ -111,6 +113,7 @@ fn grant_quotes() -> io::Result<()> {
     let device = Path::new("/dev/tdx_guest");
     if device.exists() {
         give_to_node(device)?;
+        fs::create_dir(HOST_QUOTE_ENTRY)?;
         fs::create_dir(QUOTE_ENTRY)?;
         give_to_node(&Path::new(QUOTE_ENTRY).join("inblob"))?;
     }

@@ -10,10 +10,28 @@ use zipnet_channel::host::Guest;
 
 use super::Signals;
 use super::host_folder::HostFolder;
-use crate::{admin, audit_log, flags};
+use crate::{admin, audit_log, files, flags};
 
 /// How often the host folder and the guest's audit logs are checked.
 const POLL: Duration = Duration::from_secs(2);
+
+/// How long a quote may delay the start of the node.
+const QUOTE_WITHIN: Duration = Duration::from_secs(10);
+
+/// Saves `quote.bin`. This comes before the node starts, because a gated node needs the collateral that it identifies.
+pub(super) async fn save_quote(guest: &Guest, state_dir: &Path) {
+    let path = state_dir.join("quote.bin");
+    let saved = async {
+        let quote = tokio::time::timeout(QUOTE_WITHIN, guest.quote()).await??;
+        if quote.is_empty() {
+            return Err(io::Error::other("the quote service returned nothing"));
+        }
+        files::replace(&path, &quote)
+    };
+    if let Err(reason) = saved.await {
+        flags::say(&format!("warning: failed to save a quote as {}: {reason}", path.display()));
+    }
+}
 
 /// Starts the node, and returns its exit code.
 pub(super) async fn run(
