@@ -1,16 +1,17 @@
 //! Mounts, drivers and devices.
 
 use std::fs::{self, File, OpenOptions};
-use std::io;
-use std::os::unix::fs::{OpenOptionsExt as _, lchown};
+use std::io::{self, Read as _};
+use std::net::Shutdown;
+use std::os::unix::fs::lchown;
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::kmod::{ModuleInitFlags, finit_module};
 use nix::mount::{MsFlags, mount, umount};
-use tokio::io::Join;
-use tokio::net::unix::pipe::{Receiver, Sender};
+use tokio::net::UnixStream;
 
 use crate::node::USER;
 use crate::{HOST, STATE, read, say};
@@ -56,21 +57,33 @@ pub(crate) fn release_state() {
 }
 
 /// Opens the control port. The host announces its name shortly after the driver has started.
-pub(crate) async fn open_control_port() -> Result<Join<Receiver, Sender>, String> {
-    let open = |device: &Path| {
-        let port =
-            OpenOptions::new().read(true).write(true).custom_flags(nix::libc::O_NONBLOCK).open(device)?;
-        let receiver = Receiver::from_file_unchecked(port.try_clone()?)?;
-        io::Result::Ok(tokio::io::join(receiver, Sender::from_file_unchecked(port)?))
-    };
+pub(crate) async fn open_control_port() -> Result<UnixStream, String> {
     for _ in 0..100 {
         if let Some(device) = find_device("/sys/class/virtio-ports", "name", zipnet_channel::PORT) {
-            return open(&device).map_err(|reason| format!("open the control port: {reason}"));
+            return bridge(&device).map_err(|reason| format!("open the control port: {reason}"));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     Err("find the control port: boot this image with zipnet-tdx of the same release or a newer one"
         .to_owned())
+}
+
+/// Connects the port to a socket, with blocking copies. Tokio's pipes cannot drive a port directly: they take a short read
+/// to mean that no more data is waiting.
+fn bridge(device: &Path) -> io::Result<UnixStream> {
+    let port = OpenOptions::new().read(true).write(true).open(device)?;
+    let (socket, ours) = std::os::unix::net::UnixStream::pair()?;
+    thread::spawn(move || {
+        // A read would fail until the host is connected, whereas a write waits for it.
+        io::copy(&mut (&socket).take(1), &mut &port)?;
+        thread::scope(|scope| {
+            scope.spawn(|| io::copy(&mut &socket, &mut &port));
+            drop(io::copy(&mut &port, &mut &socket));
+            socket.shutdown(Shutdown::Both)
+        })
+    });
+    ours.set_nonblocking(true)?;
+    UnixStream::from_std(ours)
 }
 
 fn attach(source: impl AsRef<Path>, kind: &str, target: &str, flags: MsFlags) -> Result<(), String> {
