@@ -39,6 +39,10 @@ pub(crate) fn measured_settings() -> Result<Settings, String> {
     for (name, value) in read(SETTINGS)?.lines().filter_map(|line| line.split_once('=')) {
         set(name, value.to_owned());
     }
+    // Readers follow clients by default, so the host must not exempt them either.
+    if let Some(gates_clients) = settings.get(variable::GATED_CLIENTS).cloned() {
+        settings.entry(variable::GATED_READERS.to_owned()).or_insert(gates_clients);
+    }
     Ok(settings)
 }
 
