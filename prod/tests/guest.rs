@@ -153,6 +153,22 @@ fn a_guest_that_does_not_boot_or_stop_is_a_failure() {
 }
 
 #[test]
+fn mistakes_on_the_host_are_reported_before_the_boot() {
+    let host = Host::new(IMAGE);
+    host.write("host/committee-secret", "misnamed");
+    host.write("raw.img", &"\0".repeat(4096));
+    for (disk, message) in
+        [("raw.img", "is not a raw ext4 image"), ("none.img", "failed to open the state disk")]
+    {
+        let mut boot = host.boot(&["--emulated", "--state", &host.text(disk)]);
+        boot.wait_text("nodes do not read committee-secret");
+        boot.wait_text(message);
+        boot.assert_exits(65);
+    }
+    assert!(!host.path(ARGUMENTS).exists());
+}
+
+#[test]
 fn an_image_without_a_control_channel_still_gets_its_files_and_the_chosen_quote_service() {
     let host = Host::new("ID=zipnet");
     let mut boot = host.boot(&["--quote-service", &format!("unix:{}", host.text("qgs"))]);

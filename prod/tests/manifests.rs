@@ -145,3 +145,16 @@ fn a_grace_period_gets_an_end_date() {
     assert_eq!(draft["grace_until"], "2026-06-01T00:00:00Z");
     assert_eq!(draft["accepted_statuses"], json!(["UpToDate", "OutOfDate"]));
 }
+
+#[test]
+fn dates_apply_to_the_named_image_and_are_never_ignored() {
+    let images = Images::new(["v1", "v2"]);
+    let draft = images.next(&["--releases", &images.file("old"), "--not-after", "2026-03-01"]).json();
+    let ends = |name: &str| -> Vec<_> {
+        let releases = draft["releases"].as_array().unwrap().iter();
+        let named = releases.filter(|release| release["label"].as_str().unwrap().starts_with(name));
+        named.map(|release| release["not_after"].as_str().unwrap()).collect()
+    };
+    assert_eq!([ends("v1"), ends("v2")], [["2026-03-01T00:00:00Z"; 2], ["2027-01-01T00:00:00Z"; 2]]);
+    images.next(&["--not-after", "2026-03-01"]).assert_code(65).assert_stderr("name the image");
+}

@@ -214,6 +214,8 @@ fn a_manifest_is_made_signed_shown_and_checked() {
     let signed = desk.file("signed.json");
     let out = done(&["manifest", "check", &signed, "--key", &desk.key, "--at", THEN]);
     assert_eq!(out, format!("manifest 1 is signed by {}, and admits v1\n", desk.key));
+    let early = tool(&["manifest", "check", &signed, "--key", &desk.key, "--at", "2024-12-31"]);
+    early.assert_code(1).assert_stdout("before its issue time");
     let out = done(&["manifest", "show", &signed, "--at", "2025-12-31"]);
     assert!(
         out.starts_with(&format!("manifest 1 of 2025-01-01T00:00:00Z, signed by {}\n", desk.key)),

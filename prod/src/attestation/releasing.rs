@@ -188,6 +188,10 @@ fn check(matches: &ArgMatches) -> Outcome {
             return Ok(1);
         }
     };
+    if now < manifest.issued {
+        flags::print(&format!("refused: nodes accept nothing before its issue time, {}\n", manifest.issued));
+        return Ok(1);
+    }
     if let Some(path) = matches.get_one::<PathBuf>("after") {
         let older = read_manifest(path)?.unproven().number;
         if manifest.number <= older {

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -89,6 +90,9 @@ pub(super) fn boot(matches: &ArgMatches) -> Outcome {
     let unreadable = |path: &Path, reason| format!("failed to read {}: {reason}", path.display());
     let has_channel = has_channel(&fs::read(&image).map_err(|reason| unreadable(&image, reason))?);
     let host = HostFolder::open(path(matches, "host"))?;
+    if let Some(disk) = matches.get_one::<PathBuf>("state") {
+        check_disk(disk)?;
+    }
     let state_dir = matches.get_one::<PathBuf>("state-dir");
     if state_dir.is_some() && !has_channel {
         flags::say(
@@ -99,7 +103,8 @@ pub(super) fn boot(matches: &ArgMatches) -> Outcome {
     let run = || {
         // `zipnet leave --wait` watches the lock.
         let folder = state_dir.map(|path| Folder::open(path)).transpose();
-        let folder = folder.map_err(|reason| format!("failed to {reason}"))?;
+        let folder = folder
+            .map_err(|reason| format!("failed to {reason}").replace("ZIPNET_STATE_DIR", "--state-dir"))?;
         let service = (!matches.get_flag("emulated")).then(|| find_quote_service(matches)).transpose()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(|reason| format!("failed to start a runtime: {reason}"))?.block_on(async {
@@ -122,6 +127,20 @@ pub(super) fn boot(matches: &ArgMatches) -> Outcome {
 fn has_channel(image: &[u8]) -> bool {
     let line = format!("\nZIPNET_CONTROL_PORT={}", zipnet_channel::PORT);
     memchr::memmem::find(image, line.as_bytes()).is_some()
+}
+
+/// The guest would report a disk without a file system only after booting, and less clearly.
+fn check_disk(path: &Path) -> Result<(), String> {
+    const MAGIC_OFFSET: u64 = 1080;
+    let (name, mut magic) = (path.display(), [0; 2]);
+    let disk =
+        fs::File::open(path).map_err(|reason| format!("failed to open the state disk {name}: {reason}"))?;
+    if disk.read_exact_at(&mut magic, MAGIC_OFFSET).is_err() || magic != [0x53, 0xef] {
+        return Err(format!(
+            "{name} is not a raw ext4 image: create a new state disk with `mkfs.ext4 FILE 4G`"
+        ));
+    }
+    Ok(())
 }
 
 /// An address that the operator chose is used even if nothing listens there yet.
@@ -178,6 +197,7 @@ async fn run(machine: &Machine<'_>, host: HostFolder, state_dir: Option<&Path>) 
     let socket = sockets.path().join("control");
     let listener = UnixListener::bind(&socket)?;
     let mut qemu = machine.start(&Wiring::Channel(&socket))?;
+    flags::say("booting the guest");
     let within: Duration = *machine.matches.get_one("within").expect("it has a default");
     let connecting = async { Guest::connect(listener.accept().await?.0).await };
     let ended = async {
@@ -213,6 +233,5 @@ async fn run(machine: &Machine<'_>, host: HostFolder, state_dir: Option<&Path>) 
 
 /// A temporary folder for sockets that only this user can reach.
 fn private_folder() -> io::Result<tempfile::TempDir> {
-    use std::os::unix::fs::PermissionsExt as _;
     tempfile::Builder::new().prefix("zipnet-").permissions(fs::Permissions::from_mode(0o700)).tempdir()
 }

@@ -5,6 +5,8 @@ use std::{fs, io};
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use serde_json::json;
+use zipnet_facts::Variable;
+use zipnet_facts::variable::STATE_DIR;
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::firmware::{FIRMWARE_BYTES_MAX, Firmware, Order};
 use zipnet_tdx::manifest::Release;
@@ -17,8 +19,18 @@ use crate::{files, flags};
 const RECIPE: &str = "tdx/image/build";
 /// The validity period of the entries in `releases.json`.
 const YEAR: u64 = 365 * DAY;
+const SETTINGS_BYTES_MAX: usize = 1 << 20;
 /// How many digits of MR_TD identify an image in its labels.
 const LABEL_DIGITS: usize = 8;
+
+const RECIPE_OPTIONS: &str = "\
+Options of the recipe:
+  --state-disk       Allow a state disk
+  --settings FILE    Measured settings [default: tdx/image/ROLE.env]
+  --release-key HEX  Require evidence, under manifests signed with this key
+  --node PROGRAM     Run this program instead of building the node
+  --argument WORD    A measured argument of the program; may be repeated
+  --init PROGRAM     Use this zipnet-init instead of building it";
 
 pub(super) fn command() -> Command {
     Command::new("build")
@@ -31,8 +43,9 @@ pub(super) fn command() -> Command {
                 .action(ArgAction::Append)
                 .trailing_var_arg(true)
                 .allow_hyphen_values(true)
-                .help("Options for tdx/image/build, such as --state-disk"),
+                .help("Options of the recipe, which are listed below"),
         )
+        .after_help(RECIPE_OPTIONS)
 }
 
 pub(super) fn build(matches: &ArgMatches) -> Outcome {
@@ -42,6 +55,10 @@ pub(super) fn build(matches: &ArgMatches) -> Outcome {
     let role = matches.get_one::<String>("role").expect("it is required");
     let folder = path(matches, "image");
     let more = matches.get_many::<String>("more").into_iter().flatten();
+    if let Some(settings) = more.clone().skip_while(|word| *word != "--settings").nth(1) {
+        check_settings(&files::decode(&read(Path::new(settings), SETTINGS_BYTES_MAX)?))
+            .map_err(|reason| format!("{settings}: {reason}"))?;
+    }
     let built = std::process::Command::new(RECIPE).arg(role).arg(folder).args(more).status();
     if !built.map_err(|reason| format!("failed to start {RECIPE}: {reason}"))?.success() {
         return Err(format!("{RECIPE} failed"));
@@ -50,6 +67,25 @@ pub(super) fn build(matches: &ArgMatches) -> Outcome {
     write_registers(folder)?;
     flags::print(&values);
     Ok(0)
+}
+
+/// A mistyped name would leave the setting to the host.
+fn check_settings(text: &str) -> Result<(), String> {
+    let assignments =
+        text.lines().filter_map(|line| line.split_once('=')).filter(|(left, _)| !left.contains('#'));
+    let names: Vec<_> = assignments.filter_map(|(left, _)| left.split_whitespace().last()).collect();
+    let is_unknown = |name: &&&str| {
+        name.to_ascii_uppercase().starts_with("ZIPNET_")
+            && **name != "ZIPNET_CONFIG"
+            && Variable::named(name).is_none()
+    };
+    if let Some(name) = names.iter().find(is_unknown) {
+        return Err(format!("{name} is not a setting"));
+    }
+    if !names.contains(&STATE_DIR) {
+        flags::say(&format!("warning: {STATE_DIR} is not measured, so the host must set it to /state/node"));
+    }
+    Ok(())
 }
 
 /// Writes `mrtd.hex`, `mrtd-plain.hex` and `releases.json`, and returns the text of the first.
@@ -121,6 +157,17 @@ mod tests {
         let name = format!("server {} {}", env!("CARGO_PKG_VERSION"), &plain[..8]);
         assert_eq!(releases[0].label, format!("{name} page-by-page"));
         assert_eq!(releases[1].label, format!("{name} adds-first"));
+    }
+
+    #[test]
+    fn a_mistyped_setting_is_an_error() {
+        assert_eq!(
+            check_settings("# ZIPNET_OLD=1\nOWN=ZIPNET_X\nexport ZIPNET_STATE_DIR = /state/node"),
+            Ok(())
+        );
+        for name in ["ZIPNET_MIN_PARTICPANTS", "zipnet_min_participants"] {
+            assert_eq!(check_settings(&format!("export {name}=5")), Err(format!("{name} is not a setting")));
+        }
     }
 
     #[test]

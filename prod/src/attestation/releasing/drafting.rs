@@ -38,13 +38,13 @@ pub(super) fn command() -> Command {
             file_argument(
                 "releases",
                 "FILE",
-                "Admit the images in a releases.json written by `image build`; may be repeated",
+                "Admit an image by its folder or releases.json from `image build`; may be repeated",
             )
             .long("releases")
             .action(ArgAction::Append),
         )
-        .arg(date("not-before", "Start of the validity period of these releases"))
-        .arg(date("not-after", "End of the validity period of these releases"))
+        .arg(date("not-before", "Start of the validity period of --release and --releases"))
+        .arg(date("not-after", "End of the validity period of --release and --releases"))
         .arg(flags::option("drop", "IMAGE").action(ArgAction::Append).requires("from").help(
             "Remove an image, given by its folder, releases.json, mrtd.hex, MR_TD or label; may be repeated",
         ))
@@ -93,7 +93,10 @@ pub(super) fn new(matches: &ArgMatches) -> Outcome {
     for argument in arguments("rtmr0") {
         pin_rtmr0(&mut manifest.releases, count, argument)?;
     }
-    if let Some(end) = matches.get_one("grace-until") {
+    if let Some(end) = matches.get_one::<Date>("grace-until") {
+        if *end < issued {
+            notes.push(format!("warning: the grace period has already ended, on {end}"));
+        }
         (manifest.grace_days, manifest.grace_until) = (0, Some(*end));
         if !manifest.accepted_statuses.iter().any(|status| status.is_out_of_date()) {
             manifest.accepted_statuses.push(Status::OutOfDate);
@@ -120,7 +123,12 @@ fn added(matches: &ArgMatches) -> Result<Vec<Release>, String> {
         added.extend(values.map(|(label, mr_td)| Release::new(label.clone(), *mr_td, not_before, not_after)));
     }
     for path in matches.get_many::<PathBuf>("releases").into_iter().flatten() {
-        let mut releases: Vec<Release> = read_json(path, "releases")?;
+        let path = if path.is_dir() { path.join("releases.json") } else { path.clone() };
+        let mut releases: Vec<Release> = read_json(&path, "releases")?;
+        for release in &mut releases {
+            release.not_before = dates[0].unwrap_or(release.not_before);
+            release.not_after = dates[1].unwrap_or(release.not_after);
+        }
         if matches.get_flag("pin-registers") {
             let Registers { rtmr1, rtmr2 } = read_json(&path.with_file_name("registers.json"), "registers")?;
             for release in &mut releases {
@@ -128,6 +136,11 @@ fn added(matches: &ArgMatches) -> Result<Vec<Release>, String> {
             }
         }
         added.extend(releases);
+    }
+    if added.is_empty() && dates != [None; 2] {
+        return Err(
+            "--not-before and --not-after apply to --release or --releases: name the image".to_owned()
+        );
     }
     Ok(added)
 }

@@ -114,8 +114,10 @@ fn check_kernel() -> Result<(), String> {
 fn load_modules() -> Result<(), String> {
     for path in read(MODULES)?.lines() {
         let module = File::open(path).map_err(|reason| format!("open {path}: {reason}"))?;
-        if let Err(reason) = finit_module(&module, c"", ModuleInitFlags::empty()) {
-            say(&format!("{path} is not loaded: {reason}"));
+        match finit_module(&module, c"", ModuleInitFlags::empty()) {
+            Ok(()) => {}
+            Err(Errno::ENODEV) if path.ends_with("/tdx-guest.ko") => say("this is not a trust domain"),
+            Err(reason) => say(&format!("{path} is not loaded: {reason}")),
         }
     }
     Ok(())

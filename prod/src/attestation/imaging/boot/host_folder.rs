@@ -12,6 +12,8 @@ use zipnet_channel::{COLLATERAL, FILE_BYTES_MAX, MANIFEST, is_reloaded};
 use crate::attestation::read;
 use crate::flags;
 
+const SECRETS: [&str; 2] = ["zipnet-secret", "zipnet-committee-secret"];
+
 pub(super) struct HostFolder {
     path: PathBuf,
     /// The files that the guest has, by their path inside the folder.
@@ -21,7 +23,13 @@ pub(super) struct HostFolder {
 impl HostFolder {
     pub(super) fn open(path: &Path) -> Result<Self, String> {
         let read = |name: String| Ok((name.clone(), read(&path.join(name), FILE_BYTES_MAX)?.into()));
-        let files = names(path)?.into_iter().map(read).collect::<Result<_, String>>()?;
+        let files: BTreeMap<_, Bytes> = names(path)?.into_iter().map(read).collect::<Result<_, String>>()?;
+        let settings = String::from_utf8_lossy(files.get("node.env").map_or(&[], |content| content));
+        for name in files.keys().filter(|name| name.contains("secret") && !settings.contains(*name)) {
+            if !SECRETS.contains(&name.as_str()) {
+                flags::say(&format!("warning: nodes do not read {name}, only {}", SECRETS.join(" and ")));
+            }
+        }
         Ok(Self { path: path.to_owned(), files })
     }
 
