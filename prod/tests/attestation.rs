@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use crate::support::attacker::{Attacker, address, hear, try_say};
 use crate::support::kernel::Kernel;
-use crate::support::{Instance, Line, Node, run, server_variables, until, variables};
+use crate::support::{Instance, Line, Node, Process, run, server_variables, until, variables};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -41,6 +41,8 @@ const NEW: Measurement = Measurement([0x22; 48]);
 const ROOT: &str = "TEST_ROOT";
 const KERNEL: &str = "TEST_KERNEL";
 const ROLE: &str = "TEST_ROLE";
+/// The subcommand that it runs, if any.
+const COMMAND: &str = "TEST_COMMAND";
 
 /// The test that the nodes are processes of.
 const NODE: &str = "attestation::an_instance_that_is_gated_throughout_follows_its_manifest";
@@ -50,7 +52,8 @@ fn be_a_node() {
     let set = |name| std::env::var_os(name).map(PathBuf::from);
     let (Some(role), Some(root), Some(kernel)) = (set(ROLE), set(ROOT), set(KERNEL)) else { return };
     let role = Role::ALL.into_iter().find(|known| role.as_os_str() == known.name()).unwrap();
-    let matches = flags::command(role).get_matches_from([flags::binary(role)]);
+    let matches = flags::command(role)
+        .get_matches_from([flags::binary(role)].into_iter().chain(std::env::var(COMMAND)));
     let code = process::act(role, &matches, &trust(&root, &kernel));
     std::process::exit(code.into());
 }
@@ -233,20 +236,37 @@ fn what_is_wrong_with_manifest_or_collateral_is_said_before_a_node_starts() {
         (|desk, _| desk.issue_collateral(now().after(DAY)), "collateral-from-the-future: "),
     ];
     let state = tempfile::tempdir().unwrap();
-    let check = |desk: &Desk, spoil: Spoil| {
+    let settings = |desk: &Desk| {
         let mut all = server_variables("server-1", &state.path().join("state"));
         all.extend(variables([("ZIPNET_ATTESTATION", "none")]));
         all.extend(desk.gate());
+        all
+    };
+    let check = |desk: &Desk, spoil: Spoil| {
+        let (mut all, root) = (settings(desk), desk.text("root"));
+        all.extend(variables([
+            (ROLE, "server"),
+            (COMMAND, "check"),
+            (ROOT, &root),
+            (KERNEL, &desk.text("none")),
+        ]));
         spoil(desk, &mut all);
-        run("server", &["check"], &all)
+        let mut own = std::process::Command::new(std::env::current_exe().unwrap());
+        Process::start("server", own.args([NODE, "--exact", "--nocapture"]), &all)
     };
     for (spoil, sentence) in cases {
         let desk = Desk::new(1, &[NEW]);
-        check(&desk, spoil).assert_stderr(sentence).assert_code(78);
+        let mut process = check(&desk, spoil);
+        process.wait_text(sentence);
+        process.assert_exits(78);
         assert!(!state.path().join("state").exists(), "nothing was written");
     }
     let desk = Desk::new(1, &[NEW]);
-    check(&desk, |_, _| {}).assert_code(0);
+    check(&desk, |_, _| {}).assert_exits(0);
+    // The shipped binary trusts only Intel's root.
+    run("server", &["check"], &settings(&desk))
+        .assert_stderr("standard.json: foreign-root: ")
+        .assert_code(78);
 }
 
 #[test]

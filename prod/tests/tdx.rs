@@ -214,7 +214,10 @@ fn a_manifest_is_made_signed_shown_and_checked() {
     let signed = desk.file("signed.json");
     let out = done(&["manifest", "check", &signed, "--key", &desk.key, "--at", THEN]);
     assert_eq!(out, format!("manifest 1 is signed by {}, and admits v1\n", desk.key));
-    let early = tool(&["manifest", "check", &signed, "--key", &desk.key, "--at", "2024-12-31"]);
+    let future = desk.file("future.json");
+    fs::write(&future, done(&["manifest", "new", "--from", &signed, "--at", "2999-01-01"])).unwrap();
+    fs::write(&future, done(&["manifest", "sign", &future, "--secret-file", &secret])).unwrap();
+    let early = tool(&["manifest", "check", &future, "--key", &desk.key]);
     early.assert_code(1).assert_stdout("before its issue time");
     let out = done(&["manifest", "show", &signed, "--at", "2025-12-31"]);
     assert!(

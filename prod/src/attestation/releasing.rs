@@ -188,7 +188,8 @@ fn check(matches: &ArgMatches) -> Outcome {
             return Ok(1);
         }
     };
-    if now < manifest.issued {
+    // `--at` may ask about the past of a manifest that is in order.
+    if now.max(super::now()) < manifest.issued {
         flags::print(&format!("refused: nodes accept nothing before its issue time, {}\n", manifest.issued));
         return Ok(1);
     }
