@@ -19,12 +19,17 @@ use zipnet_tdx::verifier::Verifier;
 use crate::attestation::Trust;
 
 pub mod kernel;
-#[cfg_attr(target_os = "linux", path = "platform/linux.rs")]
-#[cfg_attr(not(target_os = "linux"), path = "platform/unsupported.rs")]
-mod os;
+#[cfg(target_os = "linux")]
+mod linux;
 pub mod service;
+#[cfg(not(target_os = "linux"))]
+mod unsupported;
 
+#[cfg(target_os = "linux")]
+use linux as os;
 use service::{Report, Service};
+#[cfg(not(target_os = "linux"))]
+use unsupported as os;
 
 /// How long a quote for a node may take. After a minute, the node gives it up.
 const FOR_A_NODE: Duration = Duration::from_secs(50);
