@@ -9,8 +9,7 @@ use serde::Serialize;
 use crate::certificate::{chain, list_of_revoked};
 use crate::date::{DAY, Date};
 use crate::measurement::Fmspc;
-use crate::refused::Refused;
-use crate::verifier::check_dates;
+use crate::refused::{Reason, Refused};
 
 mod selection;
 mod verified;
@@ -244,6 +243,25 @@ impl fmt::Debug for Collateral {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("read collateral: {0}")]
 pub struct CollateralError(String);
+
+/// Every part has its own time; the worst one is named before signatures are looked at.
+pub(crate) fn check_dates<'a>(parts: impl IntoIterator<Item = &'a Part>, now: Date) -> Result<(), Refused> {
+    for Part { name, issued, until } in parts {
+        if now < *issued {
+            let need = format_args!("a time from {issued} on, when {name} was issued");
+            return Err(Refused::new(Reason::CollateralFromTheFuture, format_args!("the time {now}"), need));
+        }
+        if now >= *until {
+            let have = format_args!("{name}, valid before {until}");
+            return Err(Refused::new(
+                Reason::CollateralExpired,
+                have,
+                format_args!("one that is valid on {now}"),
+            ));
+        }
+    }
+    Ok(())
+}
 
 #[cfg(test)]
 mod tests {

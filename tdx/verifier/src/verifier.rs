@@ -7,7 +7,7 @@ use dcap_qvl::verify::QuoteVerifier;
 use dcap_qvl::{QuoteClaims, QuotePolicy};
 
 use crate::certificate::{self, Certificate};
-use crate::collateral::{Collateral, Part, PckCa, Verified};
+use crate::collateral::{Collateral, Part, PckCa, Verified, check_dates};
 use crate::date::Date;
 use crate::measurement::{Fmspc, Measurement, Platform, ReportData};
 use crate::policy::Policy;
@@ -246,25 +246,6 @@ fn pck_chain(quote: &Quote<'_>) -> Result<(Vec<Certificate>, PckExtension, Optio
 
 fn undecodable(what: &str) -> Refused {
     Refused::new(Reason::Undecodable, what, "the certificate chain of the platform")
-}
-
-/// Every part has its own time; the worst one is named before signatures are looked at.
-pub(crate) fn check_dates<'a>(parts: impl IntoIterator<Item = &'a Part>, now: Date) -> Result<(), Refused> {
-    for Part { name, issued, until } in parts {
-        if now < *issued {
-            let need = format_args!("a time from {issued} on, when {name} was issued");
-            return Err(Refused::new(Reason::CollateralFromTheFuture, format_args!("the time {now}"), need));
-        }
-        if now >= *until {
-            let have = format_args!("{name}, valid before {until}");
-            return Err(Refused::new(
-                Reason::CollateralExpired,
-                have,
-                format_args!("one that is valid on {now}"),
-            ));
-        }
-    }
-    Ok(())
 }
 
 fn genuine(
