@@ -229,6 +229,15 @@ facts! {
     GossipDead = "gossip-dead" {
         peer: PeerId,
     },
+    /// A newer statement of an operator is stored and in force.
+    StatementAccepted = "statement-accepted" {
+        /// The operator's public key.
+        operator: PeerId,
+        /// The statement's sequence number.
+        sequence: u64,
+        /// The servers that it names; none if the operator has resigned.
+        servers: Vec<PeerId>,
+    },
     /// This leader asks for a change of the Raft membership.
     MembershipChange = "membership-change" {
         /// Which.

@@ -62,6 +62,10 @@ pub const RECEIPT: Format<'static> = Format::new("receipt", 1);
 pub const EVIDENCE: Format<'static> = Format::new("evidence", 1);
 /// TDX release manifests. One without `rtmr0` and `grace_until` is still written as version 1.
 pub const MANIFEST: Format<'static> = Format::new("manifest", 2).reads_from(1);
+/// Instance descriptors.
+pub const DESCRIPTOR: Format<'static> = Format::new("descriptor", 1);
+/// Operator statements: in their own files, in descriptors and in state folders.
+pub const STATEMENT: Format<'static> = Format::new("statement", 1);
 /// Scenario files.
 pub const SCENARIO: Format<'static> = Format::new("scenario", 1);
 /// Traces of simulated runs. Version 1 has Rust debug text in place of typed effects.
@@ -75,7 +79,7 @@ pub const BASELINE: Format<'static> = Format::new("baseline", 1);
 pub const NETWORK: &[Format<'static>] = &[LINK, FRAME, GOSSIP, WIRE, MACHINE, CONSENSUS];
 /// What nodes and their tools store.
 pub const STORED: &[Format<'static>] =
-    &[STATE, SECRETS, BACKUP, AUDIT_LOG, LOG_LINES, RECEIPT, EVIDENCE, MANIFEST];
+    &[STATE, SECRETS, BACKUP, AUDIT_LOG, LOG_LINES, RECEIPT, EVIDENCE, MANIFEST, DESCRIPTOR, STATEMENT];
 /// What only the simulator stores.
 pub const SIMULATOR: &[Format<'static>] = &[SCENARIO, TRACE, RESULTS, BASELINE];
 

@@ -141,6 +141,7 @@ impl Fact {
             Self::DialFailed { .. } => (Debug, target::LINKS),
             Self::GossipAlive { .. } => (Debug, target::GOSSIP),
             Self::GossipDead { .. } => (Info, target::GOSSIP),
+            Self::StatementAccepted { .. } => (Info, target::LINKS),
             Self::MembershipChange { .. } => (Info, target::CONSENSUS),
             Self::Stalled { .. } => (Warn, target::COMMON),
             Self::GoesOn => (Info, target::COMMON),
@@ -272,6 +273,14 @@ impl Fact {
             }
             Self::GossipAlive { peer } => format!("gossip: peer={} is alive", peer.short()),
             Self::GossipDead { peer } => format!("gossip: peer={} is gone", peer.short()),
+            Self::StatementAccepted { operator, sequence, servers } => {
+                let names: Vec<_> = servers.iter().map(PeerId::short).collect();
+                let names = if names.is_empty() { "none".to_owned() } else { names.join(",") };
+                format!(
+                    "operator statement accepted operator={} sequence={sequence} servers={names}",
+                    operator.short()
+                )
+            }
             Self::MembershipChange { change } => format!("committee: {change}"),
             Self::Stalled { causes } => {
                 let names: Vec<_> = causes.iter().map(|stall| &*stall.cause).collect();

@@ -148,6 +148,9 @@ pub const STRANGERS_MOST: u32 = 12_288;
 variables! {
     INSTANCE = "ZIPNET_INSTANCE", ALL, Holds::Name, Unset::Required,
         "Name of the instance, such as acme.mixer.mainnet; must be the same on all of its nodes";
+    DESCRIPTOR = "ZIPNET_DESCRIPTOR", ALL, Holds::File, Unset::Nothing,
+        "Instance descriptor. It gives a client its instance, peers, pins and floors; servers and \
+         aggregators serve its operators' statements";
     UNIVERSE = "ZIPNET_UNIVERSE", ALL, Holds::Name, Unset::Value("mosaik.universe"),
         "Network namespace; change it only to isolate a federation from all others";
     SECRET = "ZIPNET_SECRET", ALL, Holds::Secret, Unset::Required,
@@ -190,6 +193,8 @@ variables! {
     ALLOWED_SERVERS = "ZIPNET_ALLOWED_SERVERS", SERVER, Holds::Peers,
         Unset::Words("any server with the committee secret"),
         "Peer ids of the servers that may join this committee";
+    ALLOWED_CLIENTS = "ZIPNET_ALLOWED_CLIENTS", DIALLED, Holds::File, Unset::Words("any client"),
+        "File with the peer ids of the clients that may take part, one per line; reloaded when it changes";
     ROUND_PERIOD = "ZIPNET_ROUND_PERIOD", SERVER, Holds::Time, Unset::Value("3s"),
         "Interval between rounds";
     ROUND_DEADLINE = "ZIPNET_ROUND_DEADLINE", SERVER, Holds::Time, Unset::Value("15s"),

@@ -1,9 +1,10 @@
 //! The driver of a client, which takes part in every round with a message or with cover traffic.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_channel::oneshot;
 use zipnet_core::client::{self, Client, PublishError};
+use zipnet_core::descriptor::Operators;
 use zipnet_core::id::{Digest, Epoch, PeerId, Role};
 use zipnet_core::machine::{Effect, Input, Outcome, Report, RequestId};
 use zipnet_core::message::RosterServer;
@@ -56,7 +57,8 @@ pub async fn run<H: Host>(
     let mut driver = ClientDriver {
         runner: Runner::new(Client::new(settings, host.checks().clone())),
         min_participants: part.min_participants,
-        is_unpinned: part.pins.is_empty(),
+        local_pins: part.pins.clone(),
+        is_unpinned: part.pins.is_empty() && config.descriptor.is_none(),
         receipts: BTreeMap::new(),
         outcomes: Vec::new(),
         warnings: Warnings::new(endpoint.started),
@@ -80,6 +82,8 @@ pub async fn run<H: Host>(
 struct ClientDriver<H: Host> {
     runner: Runner<Client<H::Checks>>,
     min_participants: u32,
+    /// `ZIPNET_SERVERS`.
+    local_pins: BTreeSet<PeerId>,
     is_unpinned: bool,
     /// Where to send each message's outcome and the size of its anonymity set.
     receipts: BTreeMap<RequestId, oneshot::Sender<(Fate, Option<u32>)>>,
@@ -149,6 +153,12 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
             other => return Some(other),
         }
         None
+    }
+
+    fn statements_changed(&mut self, host: &H, operators: &Operators) {
+        let pins = operators.pins(&self.local_pins);
+        host.follow(Step::Pinned(&pins));
+        self.runner.machine.set_pins(pins);
     }
 
     fn housekeep(&mut self, endpoint: &mut Endpoint<H>, now: Time) {

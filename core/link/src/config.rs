@@ -9,15 +9,17 @@
 //! - `derivation`: how text secrets become keys
 //! - `value`: parsers for durations, peers and addresses
 //! - `plain`: which texts are unambiguous and safe to echo
-//! - `secret_file`: files that hold a secret
+//! - `files`: the files that variables name
+//! - `described`: what a descriptor supplies
 //! - `mistake`: errors and warnings
 
 mod attesting;
 mod derivation;
+mod described;
+mod files;
 mod mistake;
 mod plain;
 mod reader;
-mod secret_file;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -38,15 +40,16 @@ use zipnet_facts::variable::{
 
 pub use self::attesting::{GateFiles, Wanted};
 pub use self::derivation::{Derivation, Derivations};
+pub use self::files::{content_key, read_files};
 pub use self::mistake::{ConfigError, Warning};
 pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
 use self::reader::Reader;
-pub use self::secret_file::read_files;
 use self::value::has_no_port;
 pub use self::value::{
     PeerAddress, is_wildcard, parse_address, parse_duration, parse_peer, parse_peer_address,
 };
 use crate::attestation::Attestation;
+use crate::descriptor::{Descriptor, address_hints};
 use crate::limits;
 pub use crate::transport::ADDRESS_LEN_MAX;
 use crate::transport::Address;
@@ -85,6 +88,8 @@ pub struct Config {
     pub build: Build,
     /// `ZIPNET_INSTANCE`.
     pub instance: Instance,
+    /// `ZIPNET_DESCRIPTOR`. The other fields already include its floors, addresses and attestation, but not its pins.
+    pub descriptor: Option<Arc<Descriptor>>,
     /// `ZIPNET_UNIVERSE` as text, for log lines.
     pub universe_name: String,
     /// The identifier of that text.
@@ -218,6 +223,8 @@ impl Config {
         env: &BTreeMap<String, String>,
         build: Build,
     ) -> Result<(Self, Vec<Warning>), Vec<ConfigError>> {
+        let env = &mut env.clone();
+        let descriptor = described::apply(role, env, &build.params)?.map(Arc::new);
         let derivations = Derivations::default();
         let mut reader = Reader { role, env, errors: Vec::new(), warnings: Vec::new(), derivations };
         reader.names();
@@ -236,7 +243,12 @@ impl Config {
         }
         let universe = UniqueId::from_text(&universe_name);
         let secret = reader.secret(instance.as_ref());
-        let bootstrap = reader.peers(BOOTSTRAP);
+        let mut bootstrap = reader.peers(BOOTSTRAP);
+        if let (Some(descriptor), Role::Client) = (&descriptor, role) {
+            let hints = address_hints(&descriptor.operators);
+            bootstrap.retain(|first| !hints.contains(first));
+            bootstrap.extend(hints);
+        }
         let me = secret.as_ref().map(|secret| Identity::from_secret(secret).peer());
         if bootstrap.iter().any(|first| Some(first.peer) == me) {
             reader.warnings.push(Warning::OwnBootstrap);
@@ -299,6 +311,7 @@ impl Config {
                 Self {
                     build,
                     instance,
+                    descriptor,
                     universe_name,
                     universe,
                     secret,

@@ -3,7 +3,7 @@
 use core::future::Future;
 use core::pin::Pin;
 use core::task::{Context, Poll};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_channel::{mpsc, oneshot};
@@ -12,7 +12,8 @@ use zipnet_core::attestation::Gate;
 use zipnet_core::checkpoint::Checkpoint;
 use zipnet_core::checks::Checks;
 use zipnet_core::client::PublishError;
-use zipnet_core::id::{PeerId, Round};
+use zipnet_core::descriptor::{Invalid, Operators, Statement};
+use zipnet_core::id::{PeerId, Role, Round};
 use zipnet_core::key::Signature;
 use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_core::parts::Entries;
@@ -41,6 +42,8 @@ pub enum Control {
     Clients { begins: String, reply: oneshot::Sender<Vec<PeerId>> },
     Parts { round: Round, reply: oneshot::Sender<Option<Made>> },
     View(oneshot::Sender<View>),
+    Statement { statement: Box<Statement>, reply: oneshot::Sender<Result<bool, Invalid>> },
+    Statements(oneshot::Sender<Distribution>),
     JudgeBy { gate: Arc<dyn Gate>, reply: oneshot::Sender<Result<(), NotTaken>> },
 }
 
@@ -128,6 +131,16 @@ pub struct Made {
     pub record: SignedRecord,
     /// All log commands since the previous record, with their positions.
     pub entries: Entries,
+}
+
+/// Which operator statements a node and its peers hold.
+#[derive(Clone, Debug)]
+pub struct Distribution {
+    /// The statements that are in force on this node.
+    pub operators: Operators,
+    /// For each linked server or aggregator that serves statements: its role, and the sequence number that it has reported
+    /// for each operator.
+    pub peers: BTreeMap<PeerId, (Role, BTreeMap<PeerId, u64>)>,
 }
 
 /// Controls a running node. Clones share the node, and no call blocks.
@@ -239,6 +252,17 @@ impl Handle {
     /// has ended.
     pub async fn judge_by(&self, gate: Arc<dyn Gate>) -> Option<Result<(), NotTaken>> {
         self.ask(|reply| Control::JudgeBy { gate, reply }).await
+    }
+
+    /// Gives the node an operator's statement, and returns whether it was newer. The node stores it, uses it and passes it
+    /// on. `None` if the node has ended or has no descriptor.
+    pub async fn offer_statement(&self, statement: Statement) -> Option<Result<bool, Invalid>> {
+        self.ask(|reply| Control::Statement { statement: Box::new(statement), reply }).await
+    }
+
+    /// Which operator statements are in force. `None` if the node has ended or has no descriptor.
+    pub async fn statements(&self) -> Option<Distribution> {
+        self.ask(Control::Statements).await
     }
 
     /// A snapshot of the node's state. `None` if it has ended.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use zipnet_core::descriptor::Operators;
 use zipnet_core::id::{PeerId, RaftId, Role};
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::pad::End;
@@ -50,6 +51,9 @@ pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H>
     fn consensus(&mut self, _: Time, _from: RaftId, _message: Bytes) -> Result<(), &'static str> {
         Err("wrong-role")
     }
+
+    /// These operator statements are stored and in force. Called at the start and at each change, if there is a descriptor.
+    fn statements_changed(&mut self, _: &H, _: &Operators) {}
 
     /// Handles one event of the driver's [`Mailbox`](crate::endpoint::Mailbox).
     fn mail(&mut self, _: &mut Endpoint<H>) {}

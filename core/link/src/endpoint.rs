@@ -8,6 +8,7 @@
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
 //! - `readers`: what a peer may do that is exempt from attestation as a reader
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
+//! - `statements`: the operators' statements
 //! - `view`: the status page; `written`: small files
 
 mod check;
@@ -22,6 +23,7 @@ mod links;
 mod peers;
 mod readers;
 mod start;
+mod statements;
 mod view;
 mod written;
 
@@ -52,6 +54,7 @@ use self::last_seen::Remembered;
 use self::links::HELLO_TIMEOUT;
 pub use self::links::{Entry, Gone, Linked, Links};
 pub use self::start::{RESEND, Startup};
+use self::statements::Statements;
 pub use self::written::Written;
 use crate::admit::counterparts::Counterparts;
 use crate::admit::duplicates::CHALLENGE;
@@ -136,6 +139,8 @@ pub struct Endpoint<H: Host> {
     /// The driver's members and the peers that the operator named. Unregistered peers cannot displace them.
     pub members: BTreeSet<PeerId>,
     remembered: Remembered,
+    /// `None` without a descriptor.
+    statements: Option<Statements>,
 
     /// What was logged about stalled rounds.
     pub stalls: Stalls,
@@ -154,6 +159,7 @@ pub struct Endpoint<H: Host> {
 impl<H: Host> Endpoint<H> {
     /// Runs the event loop until the node is stopped, refused or broken, then closes all connections.
     pub async fn run(&mut self, driver: &mut dyn Driver<H>, controls: &mut Controls) -> Exit {
+        self.use_stored_statements(driver);
         let mut orphaned = false;
         let mut alarm: Option<Alarm<H>> = None;
         loop {
@@ -242,6 +248,7 @@ impl<H: Host> Endpoint<H> {
             }
             LoopEvent::Done(done) => self.feed(driver, Input::Done(done)),
             LoopEvent::AddressesSaved(result) => self.addresses_saved(result),
+            LoopEvent::StatementsSaved(result) => self.statements_saved(driver, result),
             LoopEvent::Evidence(news) => self.evidence_news(driver, news),
             LoopEvent::Mail => driver.mail(self),
         }
@@ -254,6 +261,10 @@ impl<H: Host> Endpoint<H> {
             Control::Stop => self.stop(driver),
             Control::View(reply) => drop(reply.send(self.view(driver))),
             Control::JudgeBy { gate, reply } => drop(reply.send(self.judge_by(driver, gate))),
+            Control::Statement { statement, reply } => {
+                self.offer_statement(*statement).map(|taken| reply.send(taken));
+            }
+            Control::Statements(reply) => drop(self.distribution().map(|known| reply.send(known))),
             // The rest are requests that this role does not serve.
             Control::Nodes(reply) => drop(reply.send(Nodes { nodes: Vec::new(), complete: true })),
             Control::Transfer { reply, .. } => _ = reply.send(Err(NoTransfer::NotLeader(None))),
@@ -297,7 +308,9 @@ impl<H: Host> Endpoint<H> {
                 Some(Effect::Send { to, bytes }) => {
                     self.links.send_to(&to, Channel::Protocol, Bytes::from_owner(bytes))
                 }
-                Some(Effect::Exchange { to, exchange }) => self.links.send_exchange(&to, &exchange),
+                Some(Effect::Exchange { to, exchange }) => {
+                    self.links.send_on_v2(&to, &Frame::Exchange((*exchange).clone()))
+                }
                 Some(Effect::Work(job)) => done.extend(self.work(job)),
                 Some(Effect::Report(report)) => self.host.observe(Event::Core(report)),
                 Some(Effect::Past(report)) => self.host.observe(Event::Past(report)),
@@ -358,6 +371,7 @@ impl<H: Host> Endpoint<H> {
             let frame: Bytes = Frame::PeersWanted { have: self.book.digest() }.encode().into();
             for (peer, _) in self.links.linked().filter(|(_, hello)| hello.role != Role::Client) {
                 self.links.send_to(peer, Channel::Control, frame.clone());
+                self.request_statements(peer);
             }
         }
         self.dial(driver, now);
@@ -374,9 +388,12 @@ impl<H: Host> Endpoint<H> {
         self.links.close_all(driver.close_reason());
         driver.shut_down().await;
         // No write may still be running when the next process takes the state folder.
-        while self.remembered.file.is_under_way() {
-            if let LoopEvent::AddressesSaved(_) = self.inbox.next_own().await {
-                self.remembered.file.end();
+        let mut saves_statements = self.statements.as_ref().is_some_and(Statements::is_saving);
+        while self.remembered.file.is_under_way() || saves_statements {
+            match self.inbox.next_own().await {
+                LoopEvent::AddressesSaved(_) => self.remembered.file.end(),
+                LoopEvent::StatementsSaved(_) => saves_statements = false,
+                _ => {}
             }
         }
     }

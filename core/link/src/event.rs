@@ -108,6 +108,8 @@ pub enum Event {
     GossipAlive { peer: PeerId },
     /// Gossip considers a peer dead or departed.
     GossipDead { peer: PeerId },
+    /// A newer statement of an operator is stored and in force.
+    StatementAccepted { operator: PeerId, sequence: u64, servers: Vec<PeerId> },
     /// This leader asks for a change of the Raft membership.
     MembershipChange(Change),
     /// No round was finalized for longer than a round may take, or the causes of that have changed.
@@ -217,6 +219,9 @@ impl Event {
             }
             Self::GossipAlive { peer } => Fact::GossipAlive { peer: *peer },
             Self::GossipDead { peer } => Fact::GossipDead { peer: *peer },
+            Self::StatementAccepted { operator, sequence, servers } => {
+                Fact::StatementAccepted { operator: *operator, sequence: *sequence, servers: servers.clone() }
+            }
             Self::MembershipChange(change) => Fact::MembershipChange { change: *change },
             Self::Stalled { causes } => {
                 let stall = |cause: &Cause| Stall {
@@ -646,6 +651,7 @@ mod tests {
             Event::DialFailed { peer: None, address: address() },
             Event::GossipAlive { peer: peer(2) },
             Event::GossipDead { peer: peer(2) },
+            Event::StatementAccepted { operator: peer(9), sequence: 2, servers: vec![peer(2)] },
             Event::Stalled {
                 causes: vec![
                     Cause::TooFewClients { clients: 1, floor: 2 },

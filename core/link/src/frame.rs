@@ -14,18 +14,19 @@
 //! | ping | | | | read | read | read |
 //! | pong | | | | | read | read |
 //! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
-//! | countersignatures, countersignatures-wanted | | | | | | read |
+//! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
 //!
 //! A welcome is said once, so it is read while this end has not decided: whether what the other one has shown of its platform
 //! will do, or which of two connections to use. In the second case the other end may use the connection already, and ask over
 //! it whether this node lives. On a link it says nothing new: what came on another channel was faster.
 
 use core::fmt;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use zipnet_core::attestation::{EVIDENCE_BYTES_MAX, QUOTE_BYTES_MAX};
 use zipnet_core::countersign::Exchange;
+use zipnet_core::descriptor::{OPERATORS_MAX, Statement};
 use zipnet_core::id::{Digest, LogId, PeerId, RaftId, Role, StoreId, UniqueId};
 use zipnet_core::key::Signature;
 use zipnet_core::params::RoundParams;
@@ -127,6 +128,11 @@ pub enum Frame {
     Vitals(Vitals),
     /// Countersignatures, or a request for them. Only on `zipnet/2`.
     Exchange(Exchange),
+    /// The sequence number of each operator's statement that the sender has, at most [`OPERATORS_MAX`]. The receiver answers
+    /// with newer ones. Only on `zipnet/2`.
+    StatementsKnown(BTreeMap<PeerId, u64>),
+    /// An operator's statement. Only on `zipnet/2`.
+    Statement(Box<Statement>),
 }
 
 /// The nonce of a ping that asks for [`Frame::Vitals`].
@@ -261,6 +267,8 @@ const CHECKPOINT: u8 = 13;
 const VITALS: u8 = 14;
 const COUNTERSIGNATURES: u8 = 15;
 const COUNTERSIGNATURES_WANTED: u8 = 16;
+const STATEMENTS_KNOWN: u8 = 17;
+const STATEMENT: u8 = 18;
 
 impl Frame {
     /// The bytes of this frame.
@@ -283,6 +291,8 @@ impl Frame {
                 Exchange::Signatures(set) => body(COUNTERSIGNATURES, set),
                 Exchange::Wanted(topic) => body(COUNTERSIGNATURES_WANTED, topic),
             },
+            Self::StatementsKnown(sequences) => body(STATEMENTS_KNOWN, sequences),
+            Self::Statement(statement) => body(STATEMENT, statement),
             Self::Welcome => body(WELCOME, &()),
             Self::Members { log, index, voters } => body(MEMBERS, &(log, index, voters)),
             Self::Reach { servers } => body(REACH, servers),
@@ -350,6 +360,8 @@ impl Frame {
             COUNTERSIGNATURES_WANTED if link > LinkVersion::V1 => {
                 Self::Exchange(Exchange::Wanted(fields(rest, link)?))
             }
+            STATEMENTS_KNOWN if link > LinkVersion::V1 => Self::StatementsKnown(fields(rest, link)?),
+            STATEMENT if link > LinkVersion::V1 => Self::Statement(Box::new(fields(rest, link)?)),
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -375,6 +387,8 @@ impl Frame {
             Self::Vitals(_) => "vitals",
             Self::Exchange(Exchange::Signatures(_)) => "countersignatures",
             Self::Exchange(Exchange::Wanted(_)) => "countersignatures-wanted",
+            Self::StatementsKnown(_) => "statements-known",
+            Self::Statement(_) => "statement",
         }
     }
 
@@ -397,7 +411,9 @@ impl Frame {
             | Self::Quote { .. }
             | Self::Checkpoint { .. }
             | Self::Vitals(_)
-            | Self::Exchange(_) => matches!(stage, Stage::Linked),
+            | Self::Exchange(_)
+            | Self::StatementsKnown(_)
+            | Self::Statement(_) => matches!(stage, Stage::Linked),
         }
     }
 
@@ -417,6 +433,8 @@ impl Frame {
             Self::Vitals(vitals) => vitals.build.len() <= BUILD_LEN_MAX,
             Self::Quote { quote, .. } => quote.len() <= QUOTE_BYTES_MAX,
             Self::Exchange(Exchange::Signatures(set)) => set.signatures.len() <= SERVERS_MAX,
+            Self::StatementsKnown(sequences) => sequences.len() <= OPERATORS_MAX,
+            Self::Statement(statement) => statement.within_limits(),
             Self::Exchange(Exchange::Wanted(_))
             | Self::HelloRefused { .. }
             | Self::Welcome

@@ -64,6 +64,11 @@ pub trait Files: Clone + Send + Sync + 'static {
     /// The file system's.
     fn write(&self, name: &str, text: &str) -> io::Result<()>;
 
+    /// Whether what is written survives a restart.
+    fn is_persistent(&self) -> bool {
+        true
+    }
+
     /// Whether the simulator has cut the disk's power. A node must not act on any result after that.
     fn is_frozen(&self) -> bool {
         false
@@ -78,6 +83,10 @@ impl<F: Files> Files for Option<F> {
 
     fn write(&self, name: &str, text: &str) -> io::Result<()> {
         self.as_ref().map_or(Ok(()), |files| files.write(name, text))
+    }
+
+    fn is_persistent(&self) -> bool {
+        self.is_some()
     }
 }
 

@@ -9,7 +9,7 @@
 //! - Drivers: [`client`], [`reader`]; the other drivers share [`machine`], [`runner`] and [`own_rounds`].
 //! - Connections: [`transport`], [`frame`], [`admit`], [`attestation`], [`limits`], [`rate_limit`], [`succession`].
 //! - Peer discovery: [`gossip`], [`remembered`].
-//! - The owner's interface: [`config`], [`tuning`], [`control`], [`event`], [`status`].
+//! - The owner's interface: [`config`], [`descriptor`], [`tuning`], [`control`], [`event`], [`status`].
 //! - What events and status pages say about a committee: [`consensus`], [`founding`], [`members`].
 #![forbid(unsafe_code)]
 
@@ -23,6 +23,7 @@ pub mod client;
 pub mod config;
 pub mod consensus;
 pub mod control;
+pub mod descriptor;
 pub mod driver;
 pub mod endpoint;
 pub mod event;

@@ -19,6 +19,10 @@ pub enum RequestKind {
     QuotesWanted,
     /// A checkpoint of an audit log.
     Checkpoint,
+    /// A request for operator statements.
+    StatementsKnown,
+    /// An operator statement.
+    Statement,
     /// An address entry of the sender itself or of a member.
     Member,
     /// An address entry of any other peer.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use zipnet_core::descriptor::Operators;
 use zipnet_core::id::{PeerId, Role, Round};
 use zipnet_core::machine::{Effect, Input, Report};
 use zipnet_core::reader::{self, Reader};
@@ -44,12 +45,16 @@ pub async fn run<H: Host>(
     }
     let mut endpoint = startup.finish(part.pins.iter().copied().collect()).await?;
     let (runner, warnings) = (Runner::new(reader), Warnings::new(endpoint.started));
-    let mut driver = ReaderDriver { runner, pins: part.pins.clone(), from: part.from, warnings, output };
+    let (local_pins, pins) = (part.pins.clone(), part.pins.clone());
+    let mut driver = ReaderDriver { runner, local_pins, pins, from: part.from, warnings, output };
     Ok(endpoint.run(&mut driver, controls).await)
 }
 
 struct ReaderDriver<H: Host> {
     runner: Runner<Reader<H::Checks>>,
+    /// `ZIPNET_SERVERS`.
+    local_pins: BTreeSet<PeerId>,
+    /// Those, and the servers of the operators' statements.
     pins: BTreeSet<PeerId>,
     /// The round at which the owner asked to start.
     from: Option<Round>,
@@ -76,6 +81,13 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
             (self.output)(report);
         }
         Some(effect)
+    }
+
+    fn statements_changed(&mut self, host: &H, operators: &Operators) {
+        let pins = operators.pins(&self.local_pins);
+        host.follow(Step::Pinned(&pins));
+        self.pins = pins.servers.iter().copied().collect();
+        self.runner.machine.set_pins(pins);
     }
 
     fn housekeep(&mut self, endpoint: &mut Endpoint<H>, now: Time) {

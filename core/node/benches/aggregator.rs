@@ -103,6 +103,7 @@ async fn play(clients: usize, rounds: u64) -> Took {
     let server = Identity::from_secret(&NodeSecret::from_bytes([2; 32]));
     let aggregator = Identity::from_secret(&secret).peer();
     let config = Config {
+        descriptor: None,
         build,
         universe_name: "bench".to_owned(),
         universe: instance.id(),

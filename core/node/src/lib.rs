@@ -39,7 +39,9 @@ mod survey;
 mod witness;
 pub mod world;
 
-pub use zipnet_link::{admit, attestation, config, frame, remembered, status, succession, tuning};
+pub use zipnet_link::{
+    admit, attestation, config, descriptor, frame, remembered, status, succession, tuning,
+};
 
 /// [`zipnet_link::rate_limit`] under its earlier names.
 pub mod allowance {

@@ -253,6 +253,7 @@ impl Metrics {
             | Event::DialFailed { .. }
             | Event::GossipAlive { .. }
             | Event::GossipDead { .. }
+            | Event::StatementAccepted { .. }
             | Event::MembershipChange(_)
             | Event::Founding { .. }
             | Event::LogYielded { .. }

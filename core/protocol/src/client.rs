@@ -24,6 +24,7 @@ use self::countersignatures::Requirement;
 use self::send_queue::{Phase, SendQueue};
 use crate::checks::Checks;
 use crate::committee::FAREWELLS_KEPT;
+use crate::descriptor::Pins;
 use crate::id::{Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
 use crate::machine::{self, Deadline, Done, Effect, Handled, Outbox, RequestId};
 use crate::message::{Announcement, Bundle, Header, LiveHeader, Message, Proof, RosterServer};
@@ -207,6 +208,8 @@ pub struct Client<C> {
     participant_floor: u32,
     /// The participant floor of the last header under which this client sealed.
     round_floor: Option<u32>,
+    /// See [`Pins::suspended`].
+    suspended: bool,
     stopped: bool,
 }
 
@@ -305,11 +308,17 @@ impl<C: Checks> Client<C> {
             untrusted: None,
             participant_floor: 0,
             round_floor: None,
+            suspended: false,
             stopped: false,
         }
     }
 
-    /// Applies one input. The only function that changes a client.
+    /// Replaces [`Config::pins`], after the operators' statements have changed.
+    pub fn set_pins(&mut self, pins: Pins) {
+        (self.config.pins, self.suspended) = (pins.servers, pins.suspended);
+    }
+
+    /// Applies one input. The only other function that changes a client.
     ///
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.

@@ -115,6 +115,10 @@ contexts! {
     DisclaimerCountersignature = "zipnet v1 disclaimer countersignature",
     /// A record, likewise.
     RecordCountersignature = "zipnet v1 record countersignature",
+    /// [`crate::descriptor::Statement`], signed by an operator's offline key.
+    OperatorStatement = "zipnet v1 operator statement",
+    /// The fingerprint of an instance descriptor, which is `zipnet_link`'s.
+    Descriptor = "zipnet v1 descriptor",
 }
 
 /// What is left out of bitmaps.

@@ -8,6 +8,7 @@
 //! server in [`evidence`]. What records were made of is kept in [`parts`]. What a process shows of its platform is
 //! [`attestation`]'s, and its boot key can [`countersign`] what it signs.
 //! Outsiders check the [`inclusion`] of a message in a [`tree`] against a [`checkpoint`].
+//! The operators in a [`descriptor`] sign which servers are pinned.
 //! A simulation follows each [`step`] of a machine. [`legacy`] reads the state of an earlier release.
 #![no_std]
 #![forbid(unsafe_code)]
@@ -33,6 +34,7 @@ pub mod checks;
 pub mod client;
 pub mod committee;
 pub mod countersign;
+pub mod descriptor;
 pub mod digest;
 pub mod evidence;
 pub mod fold;

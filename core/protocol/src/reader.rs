@@ -22,6 +22,7 @@ use crate::aggregator::RECORD_BYTES_KEPT;
 use crate::bitmap::index;
 use crate::checks::Checks;
 use crate::committee::RECORDS_KEPT;
+use crate::descriptor::Pins;
 use crate::evidence::Contradiction;
 use crate::id::{Digest, LogId, PeerId, Role, Round};
 use crate::machine::{Deadline, Effect, Handled, Input, Outbox, Report};
@@ -103,6 +104,8 @@ pub struct Reader<C> {
     answered: bool,
     /// The first round wanted of logs other than the first; `None`: any.
     later_from: Option<Round>,
+    /// See [`Pins::suspended`].
+    suspended: bool,
     stopped: bool,
 }
 
@@ -179,6 +182,7 @@ impl<C: Checks> Reader<C> {
             in_vain: 0,
             answered: false,
             later_from: None,
+            suspended: false,
             stopped: false,
         }
     }
@@ -193,7 +197,12 @@ impl<C: Checks> Reader<C> {
         (self.config.from, self.later_from) = (from, Some(Round(1)));
     }
 
-    /// Applies one input. The only function that changes a reader, but for [`Reader::resume_after`].
+    /// Replaces [`Config::pins`], after the operators' statements have changed.
+    pub fn set_pins(&mut self, pins: Pins) {
+        (self.config.pins, self.suspended) = (pins.servers, pins.suspended);
+    }
+
+    /// Applies one input. The only other function that changes a reader.
     ///
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
@@ -393,7 +402,7 @@ impl<C: Checks> Reader<C> {
         if roster.is_empty() || !roster.is_sorted_by(|one, next| one < next) {
             return Err(Refused::UnsortedRoster);
         }
-        if !self.config.pins.iter().all(|pin| roster.contains(pin)) {
+        if self.suspended || !self.config.pins.iter().all(|pin| roster.contains(pin)) {
             return Err(Refused::PinMissing);
         }
         if roster.len() < self.floor() {

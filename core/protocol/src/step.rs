@@ -2,6 +2,7 @@
 //!
 //! The steps of a client hold its messages. Only simulations look at them.
 
+use crate::descriptor::Pins;
 use crate::id::{LogId, Round};
 use crate::machine::{self, Outbox};
 use crate::registry::ClientRegistry;
@@ -19,6 +20,8 @@ pub enum Step<'a> {
     Client(&'a client::Config),
     /// A reader begins.
     Reader(&'a reader::Config),
+    /// A client or reader has these pins from now on.
+    Pinned(&'a Pins),
     /// It has handled an input.
     Took {
         /// By its own clock.

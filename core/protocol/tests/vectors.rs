@@ -541,10 +541,10 @@ fn wire() {
     assert_eq!(ClientRegistry::new().set(), empty);
 }
 
-/// The contexts of release 8f9bb1c, whose vectors are pinned. Those of countersignatures have known answers of their own.
+/// The contexts of release 8f9bb1c, whose vectors are pinned. Later ones have known answers or fixtures of their own.
 fn released_contexts() -> Vec<&'static str> {
-    let later = zipnet_core::countersign::Kind::ALL.map(|kind| kind.context());
-    Context::ALL.iter().filter(|context| !later.contains(context)).map(|context| context.text()).collect()
+    let released = Context::ALL.iter().take_while(|context| **context != Context::HeaderCountersignature);
+    released.map(|context| context.text()).collect()
 }
 
 #[test]

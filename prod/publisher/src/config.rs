@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use zipnet_core::id::{PeerId, Role, Round, UniqueId};
 use zipnet_core::key::NodeSecret;
+use zipnet_facts::variable::DESCRIPTOR;
 use zipnet_link::config::{
     Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
     read_files,
@@ -54,6 +55,16 @@ impl Config {
     /// If the name is not one.
     pub fn new(instance: &str) -> Result<Self, Mistakes> {
         Self::from_variables(&BTreeMap::from([("ZIPNET_INSTANCE".to_owned(), instance.to_owned())]))
+    }
+
+    /// Takes the instance, its addresses, pins and floors from a descriptor file, like `ZIPNET_DESCRIPTOR`. The pins then
+    /// follow the operators' signed statements. Setters can add pins and raise floors, but not lower them.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or is not a valid descriptor for this build.
+    pub fn from_descriptor(path: impl AsRef<Path>) -> Result<Self, Mistakes> {
+        let path = path.as_ref().to_string_lossy().into_owned();
+        Self::from_variables(&BTreeMap::from([(DESCRIPTOR.to_owned(), path)]))
     }
 
     /// Reads a client's settings as `zipnet-client` does; `docs/reference/settings.md` lists them. The variables of this
@@ -136,8 +147,9 @@ impl Config {
     /// The smallest roster. Without it: as many servers as are pinned; without pins, the largest that was accepted.
     #[must_use]
     pub fn min_servers(mut self, count: NonZeroU32) -> Self {
+        let least = self.node.descriptor.as_ref().and_then(|descriptor| descriptor.min_servers);
         if let Part::Client(part) = &mut self.node.part {
-            part.min_servers = Some(count.get());
+            part.min_servers = least.max(Some(count.get()));
         }
         self
     }
@@ -146,8 +158,9 @@ impl Config {
     /// traffic. The default is 1, which allows a round that names its author. A reader ignores it.
     #[must_use]
     pub fn min_participants(mut self, count: NonZeroU32) -> Self {
+        let least = self.node.descriptor.as_ref().map_or(1, |descriptor| descriptor.min_participants);
         if let Part::Client(part) = &mut self.node.part {
-            part.min_participants = count.get();
+            part.min_participants = least.max(count.get());
         }
         self
     }

@@ -32,12 +32,13 @@ impl Deref for Folder {
 
 /// What a node makes in its state folder, besides its databases, in the order in which it is removed: whatever is left by
 /// a removal that is cut short still shows whose folder it is.
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     zipnet_node::remembered::FILE,
     zipnet_node::succession::FILE,
     zipnet_node::founding::FILE,
     zipnet_node::admit::edition::FILE,
     zipnet_node::kept::FILE,
+    zipnet_node::descriptor::STATEMENTS_FILE,
     LEGACY_IDS,
     PORT,
     "refused-clients",

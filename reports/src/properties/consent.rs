@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::step::Step;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
@@ -82,6 +83,10 @@ impl Property for Consent {
             (Seen::Insists { pins, cadence }, _) => {
                 let client = self.clients.entry(subject.node).or_default();
                 (client.pins, client.cadence) = (pins.clone(), cadence);
+            }
+            (Seen::Step(Step::Pinned(pins)), _) => {
+                let client = self.clients.entry(subject.node).or_default();
+                (client.pins, client.has_floor) = (pins.servers.iter().copied().collect(), true);
             }
             (Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { payload }, .. }), _) if !subject.liar => {
                 self.cases += 1;

@@ -83,6 +83,8 @@ impl Model {
                 }
             }
             (Step::Serves(log, registry), Machine::Aggregator(aggregator)) => aggregator.serve(log, registry),
+            (Step::Pinned(pins), Machine::Client(client)) => client.pin(pins),
+            (Step::Pinned(pins), Machine::Reader(reader)) => reader.pin(pins),
             (_, Machine::Server(server)) => {
                 let is_known = server.resume(step, node, &mut self.snapshots)?;
                 if !is_known {

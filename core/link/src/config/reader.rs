@@ -11,7 +11,7 @@ use zipnet_core::message::Floors;
 use zipnet_core::params::RoundParams;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_SERVERS, BOOTSTRAP, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION,
-    COMMITTEE_SECRET_FILE, FIRST_VOTERS, Holds, MESSAGE, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG,
+    COMMITTEE_SECRET_FILE, DESCRIPTOR, FIRST_VOTERS, Holds, MESSAGE, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG,
     ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION, SERVERS, Unset, Variable,
 };
 
@@ -189,7 +189,7 @@ impl<'a> Reader<'a> {
 
     pub(super) fn client(&mut self, params: &RoundParams) -> ClientPart {
         let pins: BTreeSet<_> = self.peers(SERVERS).into_iter().map(|pin| pin.peer).collect();
-        if self.text(SERVERS).is_none() {
+        if self.text(SERVERS).or(self.text(DESCRIPTOR)).is_none() {
             self.warnings.push(Warning::NoPins);
         }
         let message = self.text(MESSAGE).map(str::to_owned);

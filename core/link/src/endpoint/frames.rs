@@ -25,6 +25,10 @@ use crate::transport::{Channel, Connection};
 const PINGS: Rate = Rate { most: 16, every: Duration::from_millis(250) };
 /// The limit for a peer's requests for addresses. One comes with each link and each announce interval.
 const PEERS_WANTED: Rate = Rate { most: 4, every: Duration::from_secs(1) };
+/// The limit for a peer's requests for operator statements, which come as often.
+const STATEMENTS_KNOWN: Rate = PEERS_WANTED;
+/// The limit for operator statements, each of which costs a signature verification.
+const STATEMENTS: Rate = Rate { most: 64, every: Duration::from_millis(100) };
 
 /// Queues everything that arrives on a connection. The bounded queue gives backpressure.
 pub(super) async fn read<N: Connection>(
@@ -80,6 +84,7 @@ impl<H: Host> Endpoint<H> {
             Channel::Protocol if self.is_read_only(id) && !is_readers_message(&message) => {
                 self.refuse_as_client(driver, id, peer);
             }
+            Channel::Protocol if self.reader_awaits_statements() => {}
             Channel::Protocol => self.feed(driver, Input::Received { from: peer, bytes: message }),
             Channel::Datagram if role == Role::Client => self.rejected("gossip", "wrong-role", peer),
             // Not counted as a rejection: an aggregator that is not approved yet may be honest.
@@ -116,6 +121,8 @@ impl<H: Host> Endpoint<H> {
         let limit = match frame {
             Frame::Ping { .. } => Some((RequestKind::Ping, PINGS)),
             Frame::PeersWanted { .. } => Some((RequestKind::PeersWanted, PEERS_WANTED)),
+            Frame::StatementsKnown(_) => Some((RequestKind::StatementsKnown, STATEMENTS_KNOWN)),
+            Frame::Statement(_) => Some((RequestKind::Statement, STATEMENTS)),
             _ => None,
         };
         if limit.is_some_and(|(kind, rate)| !self.rate_limiter.take(self.host.now(), peer, kind, rate)) {
@@ -148,6 +155,8 @@ impl<H: Host> Endpoint<H> {
             Frame::Exchange(exchange) => {
                 self.feed(driver, Input::Exchanged { from: peer, exchange: exchange.into() })
             }
+            Frame::StatementsKnown(sequences) => self.statements_known(peer, sequences),
+            Frame::Statement(statement) => self.statement_received(peer, *statement),
             // The rest are frames that this role does not serve, or not for this peer.
             Frame::Reach { .. } if self.links.get(id).and_then(Entry::role) == Some(Role::Server) => {}
             Frame::Reach { .. } | Frame::QuotesWanted { .. } => {

@@ -252,6 +252,7 @@ impl<H: Host> Endpoint<H> {
         if role != Role::Client {
             self.links.send(id, &Frame::PeersWanted { have: self.book.digest() });
         }
+        self.request_statements(&peer);
         driver.linked(self, id, peer, role);
         self.feed(driver, Input::Linked { peer, role });
         for id in driver.spare_links(self, role) {

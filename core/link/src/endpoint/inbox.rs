@@ -32,6 +32,8 @@ pub(super) enum LoopEvent<N> {
     Done(Done),
     /// A write of the address book finished.
     AddressesSaved(io::Result<()>),
+    /// A write of the operators' statements finished.
+    StatementsSaved(io::Result<()>),
     /// A background attestation task finished.
     Evidence(News),
     /// The driver's [`Mailbox`] has one more event.

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use zipnet_core::countersign::Exchange;
 use zipnet_core::id::{LogId, PeerId, Role};
 use zipnet_core::time::Time;
 
@@ -325,10 +324,10 @@ impl<N: Connection> Links<N> {
         self.send_to(peer, Channel::Control, frame.encode().into());
     }
 
-    /// Sends countersignatures or a request for them, unless the link is `zipnet/1`: the peer would close it.
-    pub(super) fn send_exchange(&self, peer: &PeerId, exchange: &Exchange) {
+    /// Sends a frame that only `zipnet/2` has, unless the link is `zipnet/1`: the peer would close it.
+    pub(super) fn send_on_v2(&self, peer: &PeerId, frame: &Frame) {
         if self.link(peer).is_some_and(|entry| entry.connection.version() >= LinkVersion::V2) {
-            self.send_frame(peer, &Frame::Exchange(exchange.clone()));
+            self.send_frame(peer, frame);
         }
     }
 

@@ -50,9 +50,14 @@ const _: () =
 const _: () = assert!(UNTRUSTED_BURST < ENTRIES_BURST, "trusted peers have the larger budget");
 
 impl<H: Host> Endpoint<H> {
-    /// The peers that the operator named: bootstrap peers, pins and a server's aggregator.
+    /// The peers that the operator named: bootstrap peers, pins, a descriptor's servers and a server's aggregator.
     fn named(&self) -> impl Iterator<Item = PeerId> + '_ {
-        self.config.bootstrap.iter().map(|peer| peer.peer).chain(self.pins.iter().copied())
+        self.config
+            .bootstrap
+            .iter()
+            .map(|peer| peer.peer)
+            .chain(self.pins.iter().copied())
+            .chain(self.stated_servers())
     }
 
     /// Whether the operator named this peer in any setting.

@@ -17,6 +17,7 @@ use super::evidence::Attesting;
 use super::inbox::{Inbox, LoopEvent, Mailbox};
 use super::last_seen::Remembered;
 use super::links::Links;
+use super::statements::Statements;
 use super::{Endpoint, Listener, Stalls};
 use crate::admit::counterparts::Counterparts;
 use crate::admit::{Admission, Duplicates, Own};
@@ -123,7 +124,8 @@ impl<H: Host> Startup<H> {
     /// besides the bootstrap peers.
     ///
     /// # Errors
-    /// If attestation is misconfigured, or its manifest or collateral is older than the last process's.
+    /// If attestation is misconfigured, or its manifest or collateral is older than the last process's, or the stored
+    /// operator statements are unreadable.
     pub async fn finish(self, pins: Vec<PeerId>) -> Result<Endpoint<H>, Exit> {
         let Self { own, host, config, bootstrap, identity, mut keyring, mut random, known, listener, inbox } =
             self;
@@ -133,6 +135,7 @@ impl<H: Host> Startup<H> {
         host.observe(Event::Up { network, instance, peer: me, address, role });
         host.observe(Event::Booting { role });
 
+        let statements = Statements::load(&host, &config).await?;
         let attesting = Attesting::start(&host, &config, &own).await?;
         if let Some(boot) = attesting.boot() {
             keyring.attest_by(boot.clone());
@@ -161,6 +164,7 @@ impl<H: Host> Startup<H> {
             listener,
             members: BTreeSet::new(),
             remembered: Remembered::new(known),
+            statements,
             stalls: Stalls { logged: Vec::new(), explained_at: now, unagreed_at: now },
             started: now,
             housekeeping_at: now,

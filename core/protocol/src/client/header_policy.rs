@@ -199,7 +199,7 @@ impl<C: Checks> Client<C> {
     }
 
     pub(super) fn judge_servers(&self, log: LogId, roster: &BTreeSet<PeerId>) -> Result<(), Refused> {
-        if !self.config.pins.iter().all(|pin| roster.contains(pin)) {
+        if self.suspended || !self.config.pins.iter().all(|pin| roster.contains(pin)) {
             return Err(Refused::PinMissing);
         }
         if roster.len() < self.floor_in(log) {

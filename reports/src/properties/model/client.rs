@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use zipnet_core::client::{Config, Input};
 use zipnet_core::countersign::{Exchange, Kind};
+use zipnet_core::descriptor::Pins;
 use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::machine::{self, Done, Job, Outcome, Report, RequestId};
 use zipnet_core::message::{Bundle, Disclaimer, Header, LiveHeader, Message, Proof, Record};
@@ -40,6 +41,7 @@ pub(super) struct Client {
 #[derive(Debug, Default)]
 struct Told {
     participant_floor: u32,
+    suspended: bool,
     aggregators: BTreeSet<PeerId>,
     farewells: BTreeSet<(LogId, PeerId)>,
     verdicts: BTreeMap<End, bool>,
@@ -290,8 +292,12 @@ impl Client {
         })
     }
 
+    pub(super) fn pin(&mut self, pins: &Pins) {
+        (self.config.pins, self.told.suspended) = (pins.servers.clone(), pins.suspended);
+    }
+
     fn has_pins(&self, roster: &[PeerId]) -> bool {
-        self.config.pins.iter().all(|pin| roster.contains(pin))
+        !self.told.suspended && self.config.pins.iter().all(|pin| roster.contains(pin))
     }
 
     fn floor(&self, log: LogId) -> usize {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_core::descriptor::Pins;
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::machine::Report;
 use zipnet_core::message::{Message, Record, RecordSignature};
@@ -14,6 +15,7 @@ use super::words::{Shown, are_most, is_roster, signers};
 #[derive(Debug)]
 pub(super) struct Reader {
     config: Config,
+    suspended: bool,
     signatures: Shown,
     /// The records that it had a reason to believe, and their rosters.
     credible: BTreeSet<Digest>,
@@ -26,7 +28,11 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn new(config: &Config) -> Self {
         let (signatures, credible, rosters, shown, gaps) = Default::default();
-        Self { config: config.clone(), signatures, credible, rosters, shown, gaps }
+        Self { config: config.clone(), suspended: false, signatures, credible, rosters, shown, gaps }
+    }
+
+    pub(super) fn pin(&mut self, pins: &Pins) {
+        (self.config.pins, self.suspended) = (pins.servers.clone(), pins.suspended);
     }
 
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
@@ -60,6 +66,7 @@ impl Reader {
             vouch(pins)
         };
         if is_vouched
+            && !self.suspended
             && vouch(&record.servers)
             && signed.len() == signatures.len()
             && record.round.0 > 0

@@ -1,13 +1,16 @@
-//! Files that hold a secret.
+//! The files that variables name: secrets, the descriptor and the client allow-list.
 
 use std::collections::BTreeMap;
 
-use zipnet_facts::variable::{COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, SECRET, SECRET_FILE};
+use zipnet_facts::variable::{
+    ALLOWED_CLIENTS, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, DESCRIPTOR, SECRET, SECRET_FILE,
+};
 
 use super::mistake::ConfigError;
 use super::plain::has_hidden;
 
-/// Replaces each `…_FILE` variable by the content of its file, without the line break at the end.
+/// Replaces each `…_FILE` variable by the content of its file, without the line break at the end. Stores the
+/// descriptor and the allow-list under their [`content_key`], unless they are there already.
 ///
 /// # Errors
 /// If a variable and its `…_FILE` are both set, or `read` fails.
@@ -34,7 +37,29 @@ pub fn read_files(
             Err(why) => errors.push(ConfigError::Unreadable { file, path, why }),
         }
     }
+    for file in [DESCRIPTOR, ALLOWED_CLIENTS] {
+        let is_unread = !env.contains_key(&content_key(file));
+        let Some(path) = env.get(file).filter(|path| is_unread && !path.is_empty()).cloned() else {
+            continue;
+        };
+        match read(&path) {
+            Ok(text) => drop(env.insert(content_key(file), text)),
+            Err(why) => errors.push(ConfigError::Unreadable { file, path, why }),
+        }
+    }
     if errors.is_empty() { Ok(()) } else { Err(errors) }
+}
+
+/// Where [`read_files`] stores the content of the file that a variable names. It is not the name of a variable.
+#[must_use]
+pub fn content_key(variable: &str) -> String {
+    format!("content of {variable}")
+}
+
+/// The path and content of the file that a variable names. A file that was not read counts as empty, never as unset.
+pub(super) fn content<'a>(env: &'a BTreeMap<String, String>, variable: &str) -> Option<(&'a str, &'a str)> {
+    let path = env.get(variable).filter(|path| !path.is_empty())?;
+    Some((path, env.get(&content_key(variable)).map_or("", String::as_str)))
 }
 
 /// Whether the content of a file is one secret.

@@ -1,0 +1,149 @@
+//! The settings that a descriptor supplies. Local settings can only tighten them.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::id::{PeerId, Role, UniqueId};
+use zipnet_core::params::RoundParams;
+use zipnet_facts::variable::{
+    COLLATERAL, DESCRIPTOR, INSTANCE, MANIFEST, MIN_PARTICIPANTS, MIN_SERVERS, RELEASE_KEY,
+    REQUIRE_COUNTERSIGNATURES, UNIVERSE,
+};
+
+use super::files::content;
+use super::mistake::ConfigError;
+use super::value::parse_key;
+use crate::descriptor::Descriptor;
+
+/// Reads the descriptor, if one is set, and writes its values into the variables.
+///
+/// # Errors
+/// If it is unreadable or is for another build, or if a variable contradicts it.
+pub(super) fn apply(
+    role: Role,
+    env: &mut BTreeMap<String, String>,
+    params: &RoundParams,
+) -> Result<Option<Descriptor>, Vec<ConfigError>> {
+    let Some((path, text)) = content(env, DESCRIPTOR) else { return Ok(None) };
+    let path = path.to_owned();
+    let unusable = |why| vec![ConfigError::Unreadable { file: DESCRIPTOR, path: path.clone(), why }];
+    let descriptor = Descriptor::parse(text).map_err(|why| unusable(why.to_string()))?;
+    if descriptor.params != *params {
+        let show = |it: &RoundParams| format!("{}/{}/{}", it.num_slots(), it.slot_bytes(), it.tag_len());
+        return Err(unusable(format!(
+            "its round parameters (slots/slot bytes/tag bytes) are {}, but this build has {}",
+            show(&descriptor.params),
+            show(params)
+        )));
+    }
+    let mut variables = Variables { env, errors: Vec::new() };
+    variables.fix(INSTANCE, descriptor.operators.instance().name(), |one, other| one == other);
+    variables.fix(UNIVERSE, &descriptor.universe, |one, other| {
+        UniqueId::from_text(one) == UniqueId::from_text(other)
+    });
+    if role == Role::Client {
+        variables.raise(MIN_PARTICIPANTS, descriptor.min_participants);
+        if let Some(floor) = descriptor.min_servers {
+            variables.raise(MIN_SERVERS, floor);
+        }
+        if let Some(required) = descriptor.attestation {
+            if variables.get(MANIFEST).is_none() {
+                return Err(unusable(format!(
+                    "the instance requires attested servers: set {MANIFEST} and {COLLATERAL} as well"
+                )));
+            }
+            let key = PeerId(required.release_key).to_string();
+            variables.fix(RELEASE_KEY, &key, |one, other| parse_key(one) == parse_key(other));
+            if required.countersignatures {
+                variables.fix(REQUIRE_COUNTERSIGNATURES, "true", |set, _| matches!(set, "true" | "1"));
+            }
+        }
+    }
+    if variables.errors.is_empty() { Ok(Some(descriptor)) } else { Err(variables.errors) }
+}
+
+struct Variables<'a> {
+    env: &'a mut BTreeMap<String, String>,
+    errors: Vec<ConfigError>,
+}
+
+impl Variables<'_> {
+    fn get(&self, variable: &str) -> Option<&str> {
+        self.env.get(variable).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    /// Sets a variable. A local value must agree with the descriptor's.
+    fn fix(&mut self, variable: &'static str, value: &str, agrees: fn(&str, &str) -> bool) {
+        match self.get(variable).filter(|set| !agrees(set, value)).map(str::to_owned) {
+            Some(set) => {
+                let expected = format!("{value}, as in the descriptor, or leave it unset");
+                self.errors.push(ConfigError::Invalid { variable, value: set, expected });
+            }
+            None => drop(self.env.insert(variable.to_owned(), value.to_owned())),
+        }
+    }
+
+    /// Raises a floor. An unparsable value stays, and is reported with the other settings.
+    fn raise(&mut self, variable: &'static str, floor: u32) {
+        if self.get(variable).is_none_or(|set| set.parse().is_ok_and(|set| (1..floor).contains(&set))) {
+            self.env.insert(variable.to_owned(), floor.to_string());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Build, ClientPart, Config, Part, read_files};
+    use crate::descriptor::Required;
+    use crate::descriptor::tests::descriptor;
+    use crate::sample::peer;
+
+    fn client(descriptor: &Descriptor, local: &[(&str, &str)]) -> Result<(Config, ClientPart), String> {
+        let variables = [(DESCRIPTOR, "./acme.json")].iter().chain(local);
+        let mut env = variables.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        read_files(&mut env, |_| Ok(descriptor.text())).unwrap();
+        let (config, warnings) =
+            Config::from_env(Role::Client, &env, Build::CURRENT).map_err(|errors| errors[0].to_string())?;
+        assert_eq!(warnings, []);
+        let Part::Client(part) = config.part.clone() else { panic!("a client has its part") };
+        Ok((config, part))
+    }
+
+    #[test]
+    fn a_descriptor_is_all_that_a_client_needs() {
+        let (config, part) = client(&descriptor(), &[]).unwrap();
+        assert_eq!(
+            (config.instance.name(), part.min_participants, part.min_servers),
+            ("acme.mainnet", 5, Some(2))
+        );
+        assert_eq!(Vec::from_iter(config.bootstrap.iter().map(|first| first.peer)), [peer(1), peer(2)]);
+    }
+
+    #[test]
+    fn local_settings_only_tighten_a_descriptor() {
+        for (local, floors) in [("1", (5, Some(2))), ("9", (9, Some(9)))] {
+            let (_, part) =
+                client(&descriptor(), &[(MIN_PARTICIPANTS, local), (MIN_SERVERS, local)]).unwrap();
+            assert_eq!((part.min_participants, part.min_servers), floors);
+        }
+        let error = client(&descriptor(), &[(INSTANCE, "acme.testnet")]).unwrap_err();
+        assert!(error.contains("expected acme.mainnet, as in the descriptor"), "{error}");
+
+        let attestation = Some(Required { release_key: [7; 32], countersignatures: true });
+        let attested = Descriptor { attestation, ..descriptor() };
+        assert!(client(&attested, &[]).unwrap_err().contains("set ZIPNET_MANIFEST and ZIPNET_COLLATERAL"));
+        let files = [(MANIFEST, "./manifest"), (COLLATERAL, "./collateral")];
+        let (config, part) = client(&attested, &files).unwrap();
+        assert!(part.requires_countersignatures && config.wanted.gate.unwrap().release_key == [7; 32]);
+        for looser in [(REQUIRE_COUNTERSIGNATURES, "false"), (RELEASE_KEY, &"08".repeat(32))] {
+            let error = client(&attested, &[files[0], files[1], looser]).unwrap_err();
+            assert!(error.starts_with(looser.0) && error.contains("as in the descriptor"), "{error}");
+        }
+    }
+
+    #[test]
+    fn other_round_parameters_are_named() {
+        let other = Descriptor { params: RoundParams::new(32, 512, 16).unwrap(), ..descriptor() };
+        assert!(client(&other, &[]).unwrap_err().contains("are 32/512/16, but this build has 64/256/16"));
+    }
+}

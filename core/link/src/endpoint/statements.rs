@@ -1,0 +1,234 @@
+//! Stores, uses and passes on the statements of a descriptor's operators.
+//!
+//! A statement takes effect only once it is on disk, so that a replay after a restart cannot restore an older one. Requests
+//! follow links and a timer, never a message that is waiting to be published.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use zipnet_core::descriptor::{Invalid, Operators, Statement};
+use zipnet_core::id::{PeerId, Role};
+use zipnet_core::time::Time;
+use zipnet_facts::ExitCode;
+
+use super::Endpoint;
+use super::inbox::LoopEvent;
+use crate::config::{Config, Part};
+use crate::control::{Distribution, Exit};
+use crate::descriptor::{STATEMENTS_FILE, address_hints, parse_statement, statement_line};
+use crate::driver::Driver;
+use crate::event::Event;
+use crate::frame::Frame;
+use crate::host::{Files, Host, with_files};
+
+/// How long a reader with an outdated descriptor ignores records while it fetches newer statements. It asks for them again.
+const CATCH_UP: Duration = Duration::from_secs(2);
+
+/// A node's operator statements.
+#[derive(Debug)]
+pub(super) struct Statements {
+    /// Stored, and in force.
+    current: Operators,
+    /// Being written.
+    saving: Option<Operators>,
+    /// Includes those that are not stored yet.
+    newest: Operators,
+    /// Stored under another descriptor. They are kept in case it is used again.
+    foreign: Vec<Statement>,
+    /// The sequence numbers that servers and aggregators have reported.
+    reported: BTreeMap<PeerId, BTreeMap<PeerId, u64>>,
+    /// Set when a peer first reports a newer statement.
+    catch_up_until: Option<Time>,
+}
+
+impl Statements {
+    /// The descriptor's statements, updated with the stored ones. `None` without a descriptor.
+    pub(super) async fn load<H: Host>(host: &H, config: &Config) -> Result<Option<Self>, Exit> {
+        let Some(descriptor) = &config.descriptor else { return Ok(None) };
+        let unreadable = |why: String| Exit {
+            code: ExitCode::Data,
+            reason: format!(
+                "failed to read the file {STATEMENTS_FILE} in the state folder: {why}; get the current descriptor \
+                 from the operators, then delete that file"
+            ),
+        };
+        let read = with_files::<H::Runtime, _, _>(host.files(), |files| files.read(STATEMENTS_FILE)).await;
+        let text = read.map_err(|why| unreadable(why.to_string()))?.unwrap_or_default();
+        let (mut current, mut foreign) = (descriptor.operators.clone(), Vec::new());
+        for line in text.lines().filter(|line| !line.trim().is_empty()) {
+            let statement = parse_statement(line).map_err(|why| unreadable(why.to_string()))?;
+            if current.update(statement.clone(), host.checks()).is_err() {
+                foreign.push(statement);
+            }
+        }
+        let statements = Self {
+            newest: current.clone(),
+            current,
+            saving: None,
+            foreign,
+            reported: BTreeMap::new(),
+            catch_up_until: None,
+        };
+        // A descriptor's own statements are stored too, or an older copy of it could undo them.
+        let wanted = statements.text();
+        if wanted != text {
+            let write = move |files: &H::Files| files.write(STATEMENTS_FILE, &wanted);
+            with_files::<H::Runtime, _, _>(host.files(), write).await.map_err(|why| Exit {
+                code: ExitCode::Failed,
+                reason: format!(
+                    "failed to save the operators' statements: {why}; check the disk of the state folder"
+                ),
+            })?;
+        }
+        Ok(Some(statements))
+    }
+
+    pub(super) const fn is_saving(&self) -> bool {
+        self.saving.is_some()
+    }
+
+    fn text(&self) -> String {
+        self.newest.statements().chain(&self.foreign).map(statement_line).collect()
+    }
+
+    fn is_behind(&self) -> bool {
+        let is_newer = |(operator, sequence): (&PeerId, &u64)| {
+            self.current.get(operator).is_some_and(|own| own.declares.sequence < *sequence)
+        };
+        self.reported.values().flatten().any(is_newer)
+    }
+}
+
+impl<H: Host> Endpoint<H> {
+    /// The servers that the operators name.
+    pub(super) fn stated_servers(&self) -> impl Iterator<Item = PeerId> + '_ {
+        let statements = self.statements.iter().flat_map(|statements| statements.current.statements());
+        statements.flat_map(|statement| statement.declares.servers.iter().copied())
+    }
+
+    /// Tells a peer which statements this node has.
+    pub(super) fn request_statements(&self, peer: &PeerId) {
+        if let Some(statements) = &self.statements {
+            self.links.send_on_v2(peer, &Frame::StatementsKnown(statements.current.sequences()));
+        }
+    }
+
+    /// Sends a peer the statements that are newer than its own.
+    pub(super) fn statements_known(&mut self, peer: PeerId, sequences: BTreeMap<PeerId, u64>) {
+        let Some(statements) = &mut self.statements else { return };
+        for statement in statements.current.statements() {
+            if sequences.get(&statement.operator).is_some_and(|theirs| *theirs < statement.declares.sequence)
+            {
+                self.links.send_on_v2(&peer, &Frame::Statement(Box::new(statement.clone())));
+            }
+        }
+        if self.links.hello(&peer).is_some_and(|hello| hello.role != Role::Client) {
+            statements.reported.retain(|peer, _| self.links.is_linked(peer));
+            statements.reported.insert(peer, sequences);
+            if statements.is_behind() {
+                statements.catch_up_until.get_or_insert(self.host.now().after(CATCH_UP));
+            }
+        }
+    }
+
+    pub(super) fn statement_received(&mut self, peer: PeerId, statement: Statement) {
+        let (operator, sequence) = (statement.operator, statement.declares.sequence);
+        match self.offer_statement(statement) {
+            // The peer may have a descriptor with other operators.
+            None | Some(Err(Invalid::UnknownOperator(_))) => {}
+            Some(Err(invalid)) => self.rejected("statement", invalid.name(), peer),
+            Some(Ok(_)) => {
+                if let Some(reported) = self.statements.as_mut().and_then(|it| it.reported.get_mut(&peer)) {
+                    reported.entry(operator).and_modify(|known| *known = sequence.max(*known));
+                }
+            }
+        }
+    }
+
+    /// Starts to store a statement, and returns whether it is newer. `None` without a descriptor.
+    pub(super) fn offer_statement(&mut self, statement: Statement) -> Option<Result<bool, Invalid>> {
+        let taken = self.statements.as_mut()?.newest.update(statement, self.host.checks());
+        self.save_statements();
+        Some(taken)
+    }
+
+    fn save_statements(&mut self) {
+        let is_due = |it: &&mut Statements| !it.is_saving() && it.newest != it.current;
+        let Some(statements) = self.statements.as_mut().filter(is_due) else { return };
+        statements.saving = Some(statements.newest.clone());
+        let text = statements.text();
+        self.save(STATEMENTS_FILE, text, LoopEvent::StatementsSaved);
+    }
+
+    pub(super) fn statements_saved(&mut self, driver: &mut dyn Driver<H>, result: io::Result<()>) {
+        let Some(statements) = &mut self.statements else { return };
+        let saved = statements.saving.take().expect("a write ended without being started");
+        if let Err(why) = result {
+            // Peers offer it again in the next announce interval.
+            statements.newest = statements.current.clone();
+            return self.host.observe(Event::Warned(format!(
+                "a new operator statement is not used, because it could not be saved: {why}"
+            )));
+        }
+        let before = core::mem::replace(&mut statements.current, saved.clone());
+        for statement in saved.statements().filter(|it| before.get(&it.operator) != Some(it)) {
+            let (operator, sequence) = (statement.operator, statement.declares.sequence);
+            let servers = statement.declares.servers.iter().copied().collect();
+            self.host.observe(Event::StatementAccepted { operator, sequence, servers });
+            let frame = Frame::Statement(Box::new(statement.clone()));
+            self.links.linked().for_each(|(peer, _)| self.links.send_on_v2(peer, &frame));
+        }
+        if !self.host.files().is_persistent() {
+            self.host.observe(Event::Warned(
+                "the descriptor is outdated, and without a state folder the newer operator statement is forgotten at \
+                 a restart: get the current descriptor, or set a state folder"
+                    .to_owned(),
+            ));
+        }
+        self.use_statements(driver, &before, &saved);
+        self.save_statements();
+    }
+
+    /// Gives the driver the statements that this node starts with.
+    pub(super) fn use_stored_statements(&mut self, driver: &mut dyn Driver<H>) {
+        if let (Some(descriptor), Some(statements)) = (self.config.descriptor.clone(), &self.statements) {
+            self.use_statements(driver, &descriptor.operators, &statements.current.clone());
+        }
+    }
+
+    fn use_statements(&mut self, driver: &mut dyn Driver<H>, before: &Operators, now: &Operators) {
+        driver.statements_changed(&self.host, now);
+        // A server's bootstrap peers decide which log it joins, so only clients and readers take addresses from statements.
+        if self.own.role == Role::Client {
+            let (old, new) = (address_hints(before), address_hints(now));
+            self.bootstrap.retain(|first| !old.contains(first) && !new.contains(first));
+            self.bootstrap.extend(new);
+            self.config.bootstrap.clone_from(&self.bootstrap);
+        }
+        if now.is_suspended() {
+            self.host.observe(Event::Warned(format!(
+                "too many operators have resigned: {} still name servers, and the descriptor requires {}. Clients and \
+                 readers accept no round until they get a new descriptor",
+                now.active().count(),
+                now.min_operators()
+            )));
+        }
+    }
+
+    /// Whether this node is a reader that would reject current records for its outdated pins, and is about to get new ones.
+    pub(super) fn reader_awaits_statements(&self) -> bool {
+        let waits =
+            |it: &Statements| it.catch_up_until.is_some_and(|end| self.host.now() < end) && it.is_behind();
+        matches!(self.config.part, Part::Reader(_)) && self.statements.as_ref().is_some_and(waits)
+    }
+
+    pub(super) fn distribution(&self) -> Option<Distribution> {
+        let statements = self.statements.as_ref()?;
+        let linked = statements
+            .reported
+            .iter()
+            .filter_map(|(peer, sequences)| Some((*peer, (self.links.hello(peer)?.role, sequences.clone()))));
+        Some(Distribution { operators: statements.current.clone(), peers: linked.collect() })
+    }
+}
