@@ -55,6 +55,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let limits = one_or_defaults(&mut body, "limits", limits);
     let deployments = topology::deployments(&mut body);
     let runbook = runbook(&mut body, deployments.as_ref().and_then(|all| all.first()));
+    let hardened = one(&mut body, "hardened", |_| Some(()));
     let network = one_or_defaults(&mut body, "network", network);
     let tuning = one(&mut body, "tuning", Tuning::read);
     let generated = one(&mut body, "generated", |body| {
@@ -125,6 +126,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         choices: choices?,
         limits: limits?,
         deployments: deployments?,
+        hardened: hardened?.is_some(),
         network: network?,
         tuning: tuning?,
         generated: generated?,

@@ -44,6 +44,8 @@ pub struct Scenario {
     pub limits: Limits,
     /// The deployments; the first one is that of `[topology]`, and its name is empty.
     pub deployments: Vec<Deployment>,
+    /// Whether every deployment has a descriptor, floors, named aggregators and allow-lists.
+    pub hardened: bool,
     /// What links do to messages.
     pub network: Network,
     /// What nodes are told that no operator sets; none: as the seed decides.
@@ -297,6 +299,8 @@ pub struct Step {
     pub for_each: Option<ForEach>,
     /// The step with `for_each` whose turns this one shares.
     pub with: Option<StepId>,
+    /// It is skipped unless [`Scenario::hardened`] has this value; none: it never is.
+    pub hardened: Option<bool>,
     /// What is done, in order.
     pub acts: Vec<Placed<Do>>,
     /// What is waited for afterwards, in order, each with its own bound.

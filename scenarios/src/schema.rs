@@ -71,6 +71,7 @@ fn schema() -> Json {
             ]),
             "topology": deployment(&[]),
             "instance": list(deployment(&[("name", json!({ "type": "string", "pattern": "^[a-z0-9]{1,16}$" }), true)])),
+            "hardened": object(&[]),
             "network": object(&[
                 ("latency", Shape::Latency.schema(), false),
                 ("loss", Shape::Share.schema(), false),
@@ -101,6 +102,7 @@ fn schema() -> Json {
                     { "type": "array", "items": { "$ref": "#/$defs/node" }, "minItems": 1 },
                 ] }), false),
                 ("with", reference("id"), false),
+                ("hardened", bool::shape().schema(), false),
                 ("do", one_or_several("step.do"), false),
                 ("until", one_or_several("step.until"), false),
                 ("check", one_or_several("step.check"), false),

@@ -262,6 +262,20 @@ verbs! {
             /// Whether to withdraw the refusal.
             withdraw: bool = "false",
         }
+        /// Signs and publishes an operator's next statement. Needs the hardened configuration.
+        PublishStatement = "publish-statement" {
+            /// The operator, by the server that the descriptor names for it.
+            operator: NodeRef,
+            /// Its servers from now on; without any, it resigns.
+            servers: Option<Nodes>,
+        }
+        /// Replaces the client allow-list of nodes. Needs the hardened configuration.
+        AllowClients = "allow-clients" {
+            /// The servers and aggregators, up or down.
+            node: Nodes,
+            /// The whole new list.
+            clients: Option<Nodes>,
+        }
         /// Gives clients a payload to publish.
         Publish = "publish" {
             /// The clients.

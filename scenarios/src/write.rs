@@ -125,6 +125,10 @@ fn written(scenario: &Scenario) -> String {
         write_deployment(&mut page, deployment);
     }
 
+    if scenario.hardened {
+        page.table("[hardened]");
+    }
+
     page.table("[network]");
     page.key("latency", scenario.network.latency.write());
     page.key("loss", scenario.network.loss.write());
@@ -266,6 +270,7 @@ fn write_step(page: &mut Page, step: &Step) {
         Some(ForEach::Nodes(nodes)) => page.key("for_each", nodes.write()),
     }
     page.key("with", step.with.write());
+    page.key("hardened", step.hardened.write());
     let acts: Vec<_> = step.acts.iter().map(|act| act.verb.write()).collect();
     page.calls("do", &acts);
     let untils = step.untils.iter().map(|until| call(&until.condition, &[("within", until.within.write())]));

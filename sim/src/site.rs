@@ -14,7 +14,7 @@ pub(crate) mod wires;
 use core::fmt;
 use core::time::Duration;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use zipnet_core::id::{GroupId, PeerId};
@@ -204,6 +204,16 @@ pub(crate) trait Site {
     /// # Errors
     /// The server's error response.
     fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String>;
+
+    /// Signs the next statement of the operator whose first server is `operator`, and publishes it like
+    /// `zipnet descriptor publish`. The error says why no node took it.
+    fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId]) -> Later<Result<(), String>>;
+
+    /// Replaces a node's file of allowed clients.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop>;
 
     /// Asks the server `asked` to retire itself, or to declare another one dead, with the tool's own checks before it.
     async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired>;

@@ -227,6 +227,9 @@ impl Handle {
         self.send(Control::Approve(aggregator));
     }
 
+    /// STUB
+    pub fn allow_clients(&self, _: BTreeSet<PeerId>) {}
+
     /// Replaces the set of clients that this server's operator refuses.
     pub fn refuse(&self, clients: BTreeSet<PeerId>) {
         self.send(Control::Refuse(clients));

@@ -75,6 +75,7 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before, down: &[
         body.reader.each_unknown = body.reader.each.is_none() || with.is_none();
     }
 
+    let hardened = body.take::<Option<bool>>("hardened", None);
     let acts = placed(body, "do", "step.do", act_fits);
     let untils: Vec<Option<Until>> = calls(body.value("until"))
         .into_iter()
@@ -101,6 +102,7 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before, down: &[
         place,
         for_each: for_each?,
         with: with?,
+        hardened: hardened?,
         acts: acts?,
         untils: untils?,
         checks: checks?,
@@ -312,6 +314,21 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         Do::Refuse { node, client, .. } => {
             expect_role(Role::Client, &client.0);
             expect_role(Role::Server, &node.0);
+        }
+        Do::PublishStatement { operator, servers } => {
+            expect_role(Role::Server, slice::from_ref(operator));
+            expect_role(Role::Server, servers.as_ref().map_or(&[], |servers| &servers.0));
+        }
+        Do::AllowClients { node, clients } => {
+            expect_role(Role::Client, clients.as_ref().map_or(&[], |clients| &clients.0));
+            if let Some(client) = node.0.iter().find(|node| node.role == Role::Client) {
+                reader.error(
+                    Kind::UnknownNode,
+                    call.span(),
+                    "a server or an aggregator",
+                    format!("`{client}`"),
+                );
+            }
         }
         Do::Suspect { node, by } => expect_role(Role::Server, &[node.clone(), by.clone()]),
         Do::Publish { node, .. } => expect_role(Role::Client, &node.0),

@@ -23,6 +23,11 @@ pub(super) struct SelectFlags {
     /// unambiguous suffix of its name such as cold-start.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "runbooks")]
     builtin: Vec<String>,
+    /// Use the hardened configuration: a descriptor, floors, named aggregators and allow-lists.
+    ///
+    /// Other commands take the PATH hardened:FILE.
+    #[arg(long)]
+    hardened: bool,
     /// Only scenarios with this tag; repeat to accept any of several.
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
@@ -86,6 +91,9 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
             Exit::Configuration
         })?;
         paths.extend(found.into_iter().map(builtin::Builtin::path));
+    }
+    if flags.hardened {
+        paths.iter_mut().for_each(|path| *path = selection::hardened(path));
     }
     let all = selection::read(&paths).map_err(|refusals| {
         let mut exit = Exit::Held;

@@ -140,6 +140,29 @@ impl<S: Site> Run<'_, S> {
                 }
                 Ok(())
             }
+            Do::PublishStatement { .. } | Do::AllowClients { .. } if !self.site.cast().is_hardened() => {
+                let why = "it needs `[hardened]` in the file, or `hardened = true` in its step";
+                Err(self.impossible(act.verb(), line, Refusal(why.to_owned())))
+            }
+            Do::PublishStatement { operator, servers } => {
+                let operator = self.choose_one(operator, Purpose::Install).await?;
+                if !self.site.cast().has_operator(operator) {
+                    let why = format!("the descriptor does not name {}", self.name(operator));
+                    return Err(self.impossible(act.verb(), line, Refusal(why)));
+                }
+                let servers = self.choose_listed(servers.as_ref()).await?;
+                let published = self.site.publish_statement(operator, &servers);
+                let published = self.wait_for(published).await?;
+                published.map_err(|why| self.failed(Verdict::NotConverged, line, why))
+            }
+            Do::AllowClients { node, clients } => {
+                let clients = self.choose_listed(clients.as_ref()).await?;
+                for node in self.choose(node, Purpose::Install).await? {
+                    let list = self.site.cast_mut().allow_clients(node, &clients);
+                    self.site.allow_clients(node, list).map_err(|stop| self.stopped(stop))?;
+                }
+                Ok(())
+            }
             Do::Publish { node, payload } => {
                 for node in self.choose(node, Purpose::Act).await? {
                     self.publish(node, payload.as_bytes(), line).await?;
@@ -227,6 +250,14 @@ impl<S: Site> Run<'_, S> {
                 }
                 Ok(())
             }
+        }
+    }
+
+    /// The nodes, up or down, of an argument that may be left out.
+    async fn choose_listed(&mut self, nodes: Option<&Nodes>) -> Going<Vec<NodeId>> {
+        match nodes {
+            Some(nodes) => self.choose(nodes, Purpose::Install).await,
+            None => Ok(Vec::new()),
         }
     }
 

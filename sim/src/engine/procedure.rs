@@ -50,6 +50,9 @@ impl<S: Site> Run<'_, S> {
 
     async fn carry_out_step(&mut self, place: usize) -> Going {
         let step = &self.scenario.steps[place];
+        if step.hardened.is_some_and(|hardened| hardened != self.scenario.hardened) {
+            return Ok(());
+        }
         let turn = self.each.map(|node| format!("[{}]", self.name(node))).unwrap_or_default();
         self.site.note(&format!("step {}{turn}", step.id));
         let now = self.now();

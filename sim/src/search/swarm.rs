@@ -242,6 +242,7 @@ fn healed(storm: &mut Step) -> Step {
         say: storm.say.clone(),
         place: storm.place,
         for_each: None,
+        hardened: storm.hardened,
         with: storm.for_each.as_ref().map(|_| StepId(storm.id.clone())).or_else(|| storm.with.clone()),
         acts: storm.untils.is_empty().then(|| wait(storm, 1_000)).into_iter().collect(),
         untils: core::mem::take(&mut storm.untils),

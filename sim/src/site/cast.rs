@@ -13,8 +13,12 @@ use zipnet_scenarios::env::SECRET_PREFIX;
 use zipnet_scenarios::node::{NodeRef, Role, Which};
 use zipnet_scenarios::scenario::{Deployment, Image};
 
+use self::hardening::Hardening;
+pub(crate) use self::hardening::list_text;
 use crate::site::images::Images;
 use crate::world::random::Random;
+
+mod hardening;
 
 /// The index of a node among all nodes of the run.
 pub(crate) type NodeId = usize;
@@ -27,6 +31,8 @@ pub(crate) struct Cast {
     secrets: Random,
     /// The images of the nodes that run in TDX guests.
     pub(crate) images: Images,
+    /// Set if the scenario is hardened.
+    hardening: Option<Hardening>,
 }
 
 /// A node.
@@ -103,7 +109,12 @@ impl Cast {
                 }
             }
         }
-        Self { members, deployments: scenario.deployments.clone(), secrets, images }
+        let mut cast =
+            Self { members, deployments: scenario.deployments.clone(), secrets, images, hardening: None };
+        if scenario.hardened {
+            cast.harden();
+        }
+        cast
     }
 
     /// How many nodes there are.
@@ -214,9 +225,13 @@ impl Cast {
     /// Gives a node a fresh secret, which it keeps.
     pub(crate) fn renew_identity(&mut self, node: NodeId) {
         let fresh = self.get(node).fresh + 1;
-        let secret = self.secret(&format!("node {} {fresh}", self.name(node)));
+        let secret = self.fresh_secret(node, fresh);
         self.get_mut(node).fresh = fresh;
         self.give_secret(node, secret);
+    }
+
+    fn fresh_secret(&self, node: NodeId, number: u32) -> String {
+        self.secret(&format!("node {} {number}", self.name(node)))
     }
 
     /// Gives a node the secret of another one.
@@ -313,8 +328,11 @@ impl Cast {
             }
             let voters = self.deployment(node).first_voters;
             env.entry("ZIPNET_FIRST_VOTERS".to_owned()).or_insert_with(|| voters.to_string());
+            self.allow_servers(&mut env);
         }
         match hint {
+            // The descriptor has the addresses.
+            Hint::Default if self.is_hardened() && member.role == Role::Client => {}
             Hint::Default if unset(&env, "ZIPNET_BOOTSTRAP") => {
                 let first = self.default_bootstrap(node);
                 // The first server has no bootstrap peers, so the variable is not set for it.

@@ -15,7 +15,7 @@ use core::pin::pin;
 use core::sync::atomic::{AtomicBool, Ordering};
 use core::task::{Context, Poll, Waker};
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ use zipnet_core::id::PeerId;
 use zipnet_core::machine::{Outcome as Fate, RequestId};
 use zipnet_core::time::Time;
 use zipnet_facts::{Fact, VARIABLES};
-use zipnet_node::config::Config;
+use zipnet_node::config::{Config, read_files};
 use zipnet_node::status::Status;
 use zipnet_reports::properties::{Seen, Start, Subject, Violation, Watch};
 use zipnet_reports::{Counts, RunResult, Verdict};
@@ -35,7 +35,7 @@ use zipnet_scenarios::verbs::{Always, FaultDo};
 use zipnet_scenarios::words::{self, Apply, Deviation, DiskFate, Word as _};
 
 use crate::engine;
-use crate::site::cast::{self, Cast, Hint, NodeId, instance_of};
+use crate::site::cast::{self, Cast, Hint, NodeId, instance_of, list_text};
 use crate::site::wires::{self, Paths};
 use crate::site::{
     Ailment, Breach, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired,
@@ -50,6 +50,7 @@ mod broadcast;
 mod build;
 mod discretion;
 mod guest;
+mod hardening;
 mod key_scan;
 mod line;
 pub(crate) mod process;
@@ -518,6 +519,16 @@ impl Site for Machines<'_> {
         // The property checkers need log lines of this level.
         env.insert("RUST_LOG".to_owned(), "trace".to_owned());
         env.retain(|_, value| !value.is_empty());
+        let node_build = self.get(node).build.node();
+        let params = node_build.map(|build| build.params).unwrap_or_default();
+        for (variable, text) in
+            self.cast.files(node, &env, params, &|node| self.relay.advertises(node).to_string())
+        {
+            let path = self.put_file(node, variable, &text);
+            let path =
+                path.map_err(|reason| Refusal(format!("failed to write the file of {variable}: {reason}")))?;
+            env.insert(variable.to_owned(), path.display().to_string());
+        }
         let (mut image, mut arguments) = (None, Vec::new());
         if let Some(guests) = self.guests.as_mut().filter(|_| is_guest) {
             let gates_clients = env.get("ZIPNET_GATED_CLIENTS").is_some_and(|said| said == "true");
@@ -537,7 +548,9 @@ impl Site for Machines<'_> {
         self.starts += 1;
         let (peer, number) = (self.cast.peer(node), self.starts);
         // The process itself reports invalid variables.
-        let config = self.get(node).build.node().and_then(|build| Config::from_env(role, &env, build).ok());
+        let mut read = env.clone();
+        read_files(&mut read, |path| fs::read_to_string(path).map_err(|reason| reason.to_string())).ok();
+        let config = node_build.and_then(|build| Config::from_env(role, &read, build).ok());
         let config = config.map(|(config, _)| config);
         let group = config.as_ref().and_then(Config::group);
         let server_floor = config.as_ref().and_then(Config::server_floor);
@@ -709,6 +722,27 @@ impl Site for Machines<'_> {
             Some(Answer { status, body }) => Err(format!("{status} {}", body.trim())),
             None => Err("it does not answer".to_owned()),
         }
+    }
+
+    fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId]) -> Later<Result<(), String>> {
+        let relay = &self.relay;
+        let statement =
+            self.cast.sign_statement(operator, servers, &|node| relay.advertises(node).to_string());
+        let command = self.publish_command(operator, &statement);
+        beside(
+            move || command?.output(),
+            |output| match output {
+                Some(Ok(output)) if output.status.success() => Ok(()),
+                Some(Ok(output)) => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+                Some(Err(reason)) => Err(format!("failed to run zipnet descriptor publish: {reason}")),
+                None => Err("failed to run zipnet descriptor publish".to_owned()),
+            },
+        )
+    }
+
+    fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
+        let written = self.put_file(node, zipnet_facts::variable::ALLOWED_CLIENTS, &list_text(&clients));
+        written.map(drop).map_err(|reason| broken("write an allow-list", &reason))
     }
 
     async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired> {

@@ -32,7 +32,7 @@ use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
 use zipnet_core::wire::WIRE_VERSION;
 use zipnet_facts::ExitCode;
-use zipnet_node::config::{Build, Config, Part};
+use zipnet_node::config::{Build, Config, Part, content_key};
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::metrics::BuildInfo;
 use zipnet_node::node::{self, Exit, Handle};
@@ -556,6 +556,11 @@ impl Site for Machines {
         let mut env = self.cast.variables(node, hint, &|node| self.address(node));
         self.cast.images.boot(node, &mut env);
         env.insert("ZIPNET_LISTEN".to_owned(), self.address(node));
+        let params = self.get(node).build.params;
+        for (variable, text) in self.cast.files(node, &env, params, &|node| self.address(node)) {
+            env.insert(variable.to_owned(), format!("./{}", variable.to_lowercase()));
+            env.insert(content_key(variable), text);
+        }
         // The configuration would require a guest's manifest and collateral files. Here the node gets the values directly.
         let is_guest = self.platforms.as_ref().is_some_and(|platforms| platforms.is_guest(node));
         let gates_clients = is_guest && env.remove("ZIPNET_GATED_CLIENTS").is_some_and(|said| said == "true");
@@ -848,6 +853,35 @@ impl Site for Machines {
                     handle.refuse(machine.refused.clone());
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// The command links with the aggregators and one server. The others get the statement from these.
+    fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId]) -> Later<Result<(), String>> {
+        let machines = &self.machines;
+        let statement =
+            self.cast.sign_statement(operator, servers, &|node| machines[node].host.address().to_string());
+        let running = |role| {
+            self.cast
+                .of_role(self.cast.get(operator).home, role)
+                .filter_map(|node| self.get(node).handle.clone())
+        };
+        let handles: Vec<_> = running(Role::Server).take(1).chain(running(Role::Aggregator)).collect();
+        let (tell, mut told) = oneshot::channel();
+        madsim::task::spawn(async move {
+            let offers = handles
+                .iter()
+                .map(|it| SimRuntime::timeout(TOOL_WAIT, it.offer_statement(statement.clone())));
+            let is_taken = join_all(offers).await.iter().any(|answer| matches!(answer, Ok(Some(Ok(_)))));
+            drop(tell.send(is_taken.then_some(()).ok_or_else(|| "no node took the statement".to_owned())));
+        });
+        Later::Soon(Box::new(move || told.try_recv().ok().flatten()))
+    }
+
+    fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
+        if let Some(handle) = &self.get(node).handle {
+            handle.allow_clients(clients);
         }
         Ok(())
     }

@@ -343,7 +343,7 @@ impl<N: Connection> Links<N> {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use zipnet_core::countersign::{Kind, Topic};
+    use zipnet_core::countersign::{Exchange, Kind, Topic};
     use zipnet_core::id::Round;
 
     use super::*;
@@ -384,14 +384,18 @@ mod tests {
     }
 
     #[test]
-    fn no_countersignature_frame_is_sent_on_version_1() {
-        let wanted = Exchange::Wanted(Topic { log: LogId([6; 32]), round: Round(1), kind: Kind::Header });
+    fn no_frame_of_version_2_is_sent_on_version_1() {
+        let wanted = Frame::Exchange(Exchange::Wanted(Topic {
+            log: LogId([6; 32]),
+            round: Round(1),
+            kind: Kind::Header,
+        }));
         for (version, expected) in [(LinkVersion::V1, 0), (LinkVersion::V2, 1)] {
             let (mut links, sent) = (Links::new(ConnectionLimits::new(1)), Arc::new(AtomicUsize::new(0)));
             let id = links.number();
             links.add(Time(0), id, Counting(version, Arc::clone(&sent)), None);
             links.links.insert(A, id);
-            links.send_exchange(&A, &wanted);
+            links.send_on_v2(&A, &wanted);
             assert_eq!(sent.load(Ordering::Relaxed), expected, "{version:?}");
         }
     }

@@ -1,0 +1,33 @@
+//! The files of a hardened node, and the command that publishes a statement.
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::{fs, io};
+
+use zipnet_core::descriptor::Statement;
+use zipnet_facts::variable::DESCRIPTOR;
+use zipnet_node::descriptor::statement_text;
+
+use super::{Machines, reader};
+use crate::site::cast::NodeId;
+
+impl Machines<'_> {
+    /// Replaces a file next to a node's state folder, and returns its path.
+    pub(super) fn put_file(&self, node: NodeId, name: &str, text: &str) -> io::Result<PathBuf> {
+        let path = self.get(node).state.with_extension(name.to_lowercase());
+        let draft = path.with_added_extension("new");
+        fs::create_dir_all(path.parent().unwrap_or(&path))?;
+        fs::write(&draft, text)?;
+        fs::rename(draft, &path)?;
+        Ok(path)
+    }
+
+    /// `zipnet descriptor publish`, with the descriptor that the operator's first server was given.
+    pub(super) fn publish_command(&self, operator: NodeId, statement: &Statement) -> io::Result<Command> {
+        let mut command = Command::new(self.binaries.folder().join(reader::BINARY));
+        command.env_clear().args(["descriptor", "publish"]);
+        command.arg(self.put_file(operator, "statement", &statement_text(statement))?);
+        command.arg("--descriptor").arg(self.get(operator).state.with_extension(DESCRIPTOR.to_lowercase()));
+        Ok(command)
+    }
+}
