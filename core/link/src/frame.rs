@@ -567,6 +567,24 @@ mod tests {
     }
 
     #[test]
+    fn statements_exist_only_on_version_2() {
+        let known = Frame::StatementsKnown([(A, 300)].into());
+        assert_eq!(known.encode(), [&[1, 17, 1][..], &A.0, &[0xac, 2]].concat());
+        let mut largest = crate::descriptor::tests::statement(1, u64::MAX, &Vec::from_iter(0..=255));
+        largest.declares.addresses = (0..64).map(|number| (PeerId([number; 32]), "h".repeat(200))).collect();
+        largest.declares.ended_logs =
+            (0..64).map(|number| (LogId([number; 32]), Default::default())).collect();
+        for frame in [known, Frame::Statement(Box::new(largest.clone()))] {
+            let bytes = frame.encode();
+            assert!(frame.is_read(Stage::Linked) && !frame.is_read(Stage::Used));
+            assert_eq!(Frame::decode_on(LinkVersion::V2, &bytes), Ok(Some(frame)));
+            assert_eq!(Frame::decode_on(LinkVersion::V1, &bytes), Err(FrameError::Kind(bytes[1])));
+        }
+        largest.declares.addresses.insert(PeerId([64; 32]), String::new());
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &body(STATEMENT, &largest)), Err(FrameError::Limit));
+    }
+
+    #[test]
     fn flipped_bytes_never_panic() {
         for frame in every_kind() {
             let bytes = frame.encode();

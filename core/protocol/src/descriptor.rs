@@ -166,6 +166,10 @@ impl Operators {
     /// If none of these operators made it for this instance. Nothing changes then.
     pub fn update(&mut self, statement: Statement, checks: &impl Checks) -> Result<bool, Invalid> {
         let current = self.get(&statement.operator).ok_or(Invalid::UnknownOperator(statement.operator))?;
+        // Every peer echoes a new statement, and need not cost a verification.
+        if *current == statement {
+            return Ok(false);
+        }
         self.verify(&statement, checks)?;
         let is_newer = statement.declares.sequence > current.declares.sequence;
         if is_newer {

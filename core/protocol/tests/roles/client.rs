@@ -3,6 +3,7 @@ use std::time::{Duration, Instant};
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Check, Checks, Strict};
 use zipnet_core::client::{Client, Config, DISCLAIM_PATIENCE, Input, PublishError};
+use zipnet_core::descriptor::Pins;
 use zipnet_core::id::{Digest, Epoch, LogId, PeerId, Role, Round};
 use zipnet_core::key::PublicKey;
 use zipnet_core::machine::{self, Done, Effect, Job, Outbox, Outcome, Report, RequestId};
@@ -254,6 +255,21 @@ fn roster_that_is_too_small_or_lacks_a_pin_is_refused() {
 
         let mut play = linked(Without(Check::ClientFloor), change);
         assert_eq!(envelopes_for(&mut play, &plan), 1, "{what}, without its rule");
+    }
+}
+
+#[test]
+fn a_client_follows_new_pins_and_declines_while_they_are_suspended() {
+    let mut play = linked(Strict, |cast, config| config.pins = vec![cast.server(0), cast.server(3)]);
+    let rotated = Pins { servers: vec![play.cast.server(0), play.cast.server(2)], suspended: false };
+    let plan = |round| Plan { roster: vec![0, 1, 2], ..Plan::round(round) };
+    assert_eq!(envelopes_for(&mut play, &plan(1)), 0);
+    play.machine.set_pins(rotated.clone());
+    assert_eq!(envelopes_for(&mut play, &plan(2)), 1);
+    for (round, servers) in [(3, rotated.servers), (4, vec![])] {
+        play.machine.set_pins(Pins { servers, suspended: true });
+        let (_, effects) = join(&mut play, &plan(round));
+        assert_eq!((untrusted(&effects), bodies(&effects).len()), (vec![Refused::PinMissing], 0));
     }
 }
 

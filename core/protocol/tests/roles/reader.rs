@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
+use zipnet_core::descriptor::Pins;
 use zipnet_core::evidence::{Contradiction, NoEvidence};
 use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::machine::{Effect, Input, Report};
@@ -325,6 +326,18 @@ fn pins_and_floor_hold_for_every_roster() {
         let reasons: Vec<_> = expected.err().into_iter().collect();
         assert_eq!(refusals(&effects), reasons, "{pins:?} {min_servers:?} {roster:?}");
         assert_eq!(seen(&effects).is_empty(), expected.is_err(), "{pins:?} {min_servers:?} {roster:?}");
+    }
+}
+
+#[test]
+fn a_reader_follows_new_pins_and_accepts_nothing_while_they_are_suspended() {
+    for suspended in [false, true] {
+        let mut play = linked(|cast, config| config.pins = vec![cast.server(3)]);
+        play.machine.set_pins(Pins { servers: vec![play.cast.server(2)], suspended });
+        let record = record(&mut play.cast, 1, Digest::default(), &[0, 1, 2]);
+        let effects = hear_signed_by(&mut play, &record, &[0, 1, 2]);
+        assert_eq!(refusals(&effects), Vec::from_iter(suspended.then_some(Refused::PinMissing)));
+        assert_eq!(seen(&effects).is_empty(), suspended);
     }
 }
 
