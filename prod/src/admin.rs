@@ -216,6 +216,7 @@ async fn approve(State(desk): State<Desk>, Segment(peer): Segment<String>) -> Re
     json(&serde_json::json!({
         "aggregator": view.aggregator.map(|known| known.to_string()),
         "linked": view.linked.contains(&peer),
+        "listed": view.listed.contains(&peer),
     }))
 }
 

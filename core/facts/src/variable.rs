@@ -183,8 +183,8 @@ variables! {
          there is no anonymity";
     MIN_SERVERS = "ZIPNET_MIN_SERVERS", &[Role::Server, Role::Client], SERVER_COUNT, Unset::Words("server: all running ones; client: its pins"),
         "Minimum number of servers in a round";
-    AGGREGATOR = "ZIPNET_AGGREGATOR", SERVER, Holds::Peer, Unset::Words("the first one seen"),
-        "The only aggregator that this server approves and signs rounds for";
+    AGGREGATOR = "ZIPNET_AGGREGATOR", SERVER, Holds::Peers, Unset::Words("the first one seen"),
+        "The aggregator that this server approves and signs rounds for, then its standbys";
     SERVERS = "ZIPNET_SERVERS", &[Role::Aggregator, Role::Client], Holds::Peers, Unset::Nothing,
         "On a client: servers that must be in every roster (pins). On the aggregator: servers that it trusts";
     ALLOWED_SERVERS = "ZIPNET_ALLOWED_SERVERS", SERVER, Holds::Peers,

@@ -145,8 +145,10 @@ pub struct ServerPart {
     pub floors: Floors,
     /// `ZIPNET_ALLOWED_SERVERS`: the permitted servers; `None`: any that knows the committee secret.
     pub allowed: Option<BTreeSet<PeerId>>,
-    /// `ZIPNET_AGGREGATOR`: the only aggregator this server approves; `None`: the first one seen.
+    /// The first entry of `ZIPNET_AGGREGATOR`; `None`: this server approves the first aggregator seen.
     pub aggregator: Option<PeerId>,
+    /// The other entries, in their order.
+    pub standbys: Vec<PeerId>,
     /// `ZIPNET_ROUND_PERIOD`.
     pub round_period: Duration,
     /// `ZIPNET_ROUND_DEADLINE`.
@@ -155,6 +157,13 @@ pub struct ServerPart {
     pub first_voters: u32,
     /// `ZIPNET_NEW_LOG`: start a log, set older state aside, and yield to no other log.
     pub new_log: bool,
+}
+
+impl ServerPart {
+    /// All entries of `ZIPNET_AGGREGATOR`.
+    pub fn aggregators(&self) -> impl Iterator<Item = PeerId> {
+        self.aggregator.iter().chain(&self.standbys).copied()
+    }
 }
 
 /// The settings of the aggregator.

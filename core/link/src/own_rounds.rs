@@ -54,7 +54,7 @@ impl OwnRounds {
     }
 
     /// Counts a record as progress, unless it is the last one again.
-    pub(crate) fn count(&mut self, now: Time, round: Round, participants: u32) {
+    pub fn count(&mut self, now: Time, round: Round, participants: u32) {
         if self.last.is_some_and(|(seen, _)| seen.round == round) {
             return;
         }

@@ -103,7 +103,13 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
             self.runner.outbox.report(Report::Applied(Transition::ClientsChanged { version, count }));
         }
         if let Some(record) = self.runner.machine.newest() {
-            self.runner.rounds.saw(now, record.round, record.participants.count_ones());
+            let (round, participants) = (record.round, record.participants.count_ones());
+            // A standby takes part in no round, so every record counts as progress.
+            if self.runner.machine.stands_by_for().is_some() {
+                self.runner.rounds.count(now, round, participants);
+            } else {
+                self.runner.rounds.saw(now, round, participants);
+            }
         }
     }
 
@@ -224,7 +230,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
 
     fn describe(&self, node: &Node<W, C>, now: Time, view: &mut View) {
         let aggregator = &self.runner.machine;
-        view.aggregator = aggregator.registry().map(|_| node.own.peer);
+        view.aggregator = aggregator.registry().map(|_| node.own.peer).or(aggregator.stands_by_for());
         view.disapproved = aggregator.disapproved().collect();
         view.clients = aggregator.registry().map_or(0, |registry| registry.len());
         view.log = aggregator.log();

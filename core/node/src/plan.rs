@@ -160,8 +160,11 @@ fn stop_aggregator(view: &View) -> Plan {
     let needed = majority(voters);
     let safe = left >= needed;
     let (rounds, consequence) = if safe {
-        let pause =
-            "no round is finalized until the aggregator is back; clients keep their messages until then";
+        let pause = if view.standbys.iter().any(|standby| view.linked.contains(standby)) {
+            "no round is finalized until a standby has taken over; clients keep their messages until then"
+        } else {
+            "no round is finalized until the aggregator is back; clients keep their messages until then"
+        };
         (Rounds::Pause, pause.to_owned())
     } else {
         (

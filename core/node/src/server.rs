@@ -4,8 +4,10 @@
 //! - `member`: the machine as consensus drives it
 //! - `links`: which peers are linked and trusted; `reach`: which servers reach each other
 //! - `membership`: who leads and who votes; `unjoined`: what a server without a log does
+//! - `heartbeats`: pings for aggregator failover
 //! - `view`: the status page
 
+mod heartbeats;
 pub(crate) mod identity;
 mod links;
 mod member;
@@ -34,6 +36,7 @@ use zipnet_link::driver::Driver;
 use zipnet_link::endpoint::Mailbox;
 use zipnet_link::host::{Conn, Host, lock};
 
+use self::heartbeats::{HEARTBEAT, Heartbeats};
 use self::links::{LinkedServer, Routes};
 use self::member::Member;
 use self::membership::Strangers;
@@ -151,6 +154,7 @@ struct ServerDriver<W: Observer, C: Checks> {
     /// The last server that had records in another log: its id, that log, and when it connected.
     other_log: Option<(PeerId, LogId, Time)>,
     survey: Survey,
+    heartbeats: Heartbeats,
 }
 
 impl<W: Observer, C: Checks> ServerDriver<W, C> {
@@ -256,6 +260,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
         }
         self.survey.note(peer, &frame);
         match frame {
+            Frame::Pong { nonce: HEARTBEAT } => self.heartbeat_answered(id, peer),
             Frame::Members { log, index, voters } => self.voters_named(node, peer, log, index, voters),
             Frame::Reach { servers } if self.servers.contains_key(&peer) => {
                 self.servers.get_mut(&peer)?.reach = servers
@@ -309,6 +314,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
         if let Some(link) = self.aggregator().and_then(|aggregator| node.links.link(&aggregator)) {
             link.connection.trust();
         }
+        self.send_heartbeats(node);
         self.report_unlocated(node, now);
         self.review_founding(node, now);
         self.review_membership(node);

@@ -24,6 +24,8 @@ use self::countersignatures::Relay;
 use self::live_round::LiveRound;
 use self::record_store::RecordStore;
 use self::replicas::Replicas;
+pub use self::standby::STAND_BY;
+use self::standby::Standby;
 use crate::belief::Belief;
 pub use crate::belief::Believed;
 use crate::checks::{Check, Checks};
@@ -52,6 +54,7 @@ mod record_store;
 mod records;
 mod registration;
 mod replicas;
+mod standby;
 
 /// What an aggregator is told at its start.
 #[derive(Clone, Debug)]
@@ -161,6 +164,7 @@ pub struct Aggregator<C> {
     rounds: VecDeque<(LogId, Round)>,
     records: RecordStore,
     relay: Option<Box<Relay>>,
+    standby: Standby,
     farewells: BTreeMap<PeerId, Verified<Announcement>>,
     stopped: bool,
 }
@@ -263,6 +267,7 @@ impl<C: Checks> Aggregator<C> {
             rounds: VecDeque::new(),
             records: RecordStore::default(),
             relay: None,
+            standby: Standby::default(),
             farewells: BTreeMap::new(),
             stopped: false,
         }
@@ -313,7 +318,8 @@ impl<C: Checks> Aggregator<C> {
             return deadline;
         }
         if self.bundle.get().is_some() {
-            for server in self.servers.values().filter(|server| server.log.is_none()) {
+            let is_standby = self.is_standby();
+            for server in self.servers.values().filter(|server| server.log.is_none() || is_standby) {
                 let why = "a server that takes this aggregator";
                 deadline = deadline.or_from(now, server.bundle.due, why, || self.bundle.awaited());
             }
@@ -446,6 +452,7 @@ impl<C: Checks> Aggregator<C> {
     }
 
     fn unlinked(&mut self, peer: &PeerId) {
+        self.standby.servers.remove(peer);
         if self.servers.remove(peer).is_some() {
             self.choose_log();
         }
@@ -483,6 +490,9 @@ impl<C: Checks> Aggregator<C> {
             }
             Message::BundleRefused { reason: Refused::Barred, last: Some(bundle) } if is_server => {
                 self.client_barred(from, &bundle.peer, out);
+            }
+            Message::BundleRefused { reason: STAND_BY, last } if says_server => {
+                self.told_to_stand_by(from, last.as_ref(), out);
             }
             Message::BundleRefused { reason, last } if is_server => {
                 self.bundle_refused(from, reason, last, out)?;
@@ -549,6 +559,7 @@ impl<C: Checks> Aggregator<C> {
         out: &mut Outbox,
     ) -> Handled {
         if reason != Refused::StaleEpoch {
+            self.standby.servers.remove(&from);
             if let Some(server) = self.servers.get_mut(&from) {
                 server.refused = Some(reason);
             }
@@ -703,6 +714,10 @@ impl<C: Checks> Aggregator<C> {
     /// Does what is due.
     fn advance(&mut self, out: &mut Outbox) {
         self.bundle.start(self.config.epoch, out);
+        if self.is_standby() {
+            // Servers would not answer. Once it is promoted, they answer its bundle with the registry.
+            self.wanted = None;
+        }
         self.repeat_bundle(out);
         self.repeat_batch(out);
         self.repeat_wanted(out);
@@ -719,9 +734,9 @@ impl<C: Checks> Aggregator<C> {
     fn repeat_bundle(&mut self, out: &mut Outbox) {
         let Some(bundle) = self.bundle.settled() else { return };
         let pace = self.config.resend.saturating_mul(BUNDLE_PACE);
-        let mut message = None;
+        let (mut message, is_standby) = (None, self.is_standby());
         for (peer, server) in &mut self.servers {
-            if server.log.is_none() && server.bundle.due <= self.now {
+            if (server.log.is_none() || is_standby) && server.bundle.due <= self.now {
                 if self.belief.believes(peer) {
                     server.bundle.again(self.now, pace);
                 } else {

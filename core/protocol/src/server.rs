@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::countersigning::Countersigning;
+use self::failover::Failover;
 use self::failure_detector::FailureDetector;
 use self::late_servers::LateServers;
 use self::presence::Presence;
@@ -30,6 +31,7 @@ use crate::signed::Verified;
 use crate::time::Time;
 
 mod countersigning;
+mod failover;
 mod failure_detector;
 mod history;
 mod late_servers;
@@ -57,6 +59,9 @@ pub struct Config {
     /// The only aggregator that this server approves and signs headers for; `None`: it approves the first one seen, and
     /// signs for any that the log has.
     pub aggregator: Option<PeerId>,
+    /// Further aggregators that it signs for, in the order in which they take over. No peer is listed twice. With any, the
+    /// driver has to supply [`Input::Answered`].
+    pub standbys: Vec<PeerId>,
     /// Only clients that [`Input::ClientJudged`] admits take part in a round with this server.
     pub gates_clients: bool,
     /// How many voters the first round of a log waits for.
@@ -91,6 +96,11 @@ pub enum Input {
         /// Whom nobody can dial.
         peer: PeerId,
     },
+    /// One of [`Server::listed_aggregators`] has answered a ping. The driver pings them twice a second.
+    Answered {
+        /// Which.
+        peer: PeerId,
+    },
     /// The next command of the log is committed.
     Committed {
         /// Its position.
@@ -123,7 +133,7 @@ pub enum Input {
         server: PeerId,
     },
     /// The operator of this server names an aggregator, whatever was configured. The one that was in use stays accepted
-    /// until a round of the new one opens.
+    /// until a round of the new one opens. If it is listed along with standbys, the list stays in force.
     Approve {
         /// Who.
         aggregator: PeerId,
@@ -250,6 +260,7 @@ pub struct Server<C> {
     outgoing: Option<PeerId>,
     /// See [`Server::expect_aggregator`].
     expected: Option<PeerId>,
+    failover: Failover,
     retiring: bool,
     /// The clients that the operator of this server refuses.
     unwanted: BTreeSet<PeerId>,
@@ -338,6 +349,7 @@ impl<C: Checks> Server<C> {
             approved: None,
             outgoing: None,
             expected: None,
+            failover: Failover::default(),
             retiring: false,
             unwanted: BTreeSet::new(),
             judged: BTreeMap::new(),
@@ -365,7 +377,9 @@ impl<C: Checks> Server<C> {
             Input::Common(machine::Input::Unlinked { peer }) => {
                 self.links.remove(&peer);
                 self.offer.take_if(|offer| offer.peer == peer);
+                self.failover.forget_offer(&peer);
             }
+            Input::Answered { peer } => self.heard(peer),
             Input::ProbesFailed { peer, failures } => self.detector.probes_failed(peer, failures),
             // As good as not answering. Else a server whose farewell did not get into the log could never be retired.
             Input::Unlocated { peer } => self.detector.probes_failed(peer, PROBES_MIN),
@@ -377,12 +391,7 @@ impl<C: Checks> Server<C> {
             Input::StartLog { log } => self.new_log = Some(log),
             Input::Retire => self.retiring = true,
             Input::RetireDead { server } => self.detector.declare_dead(server),
-            Input::Approve { aggregator } => {
-                let in_use = self.committee.aggregator().map(|bundle| bundle.peer);
-                self.outgoing = self.outgoing.or(self.appointed()).or(in_use);
-                self.approved = Some(aggregator);
-                self.offer.take_if(|offer| offer.peer != aggregator);
-            }
+            Input::Approve { aggregator } => self.approve(aggregator),
             Input::ClientJudged { client, admitted } => self.client_judged(client, admitted),
             Input::Refuse { clients } => self.unwanted = clients,
             Input::Common(machine::Input::Stop) => {
@@ -585,7 +594,7 @@ impl<C: Checks> Server<C> {
         self.turnout.as_ref()
     }
 
-    /// The only aggregator that this server approves, as its operator says; `None`: the first one seen.
+    /// The aggregator that this server's operator has named, or the first of several; `None`: the first one seen.
     #[must_use]
     pub fn appointed(&self) -> Option<PeerId> {
         self.approved.or(self.config.aggregator)
@@ -594,7 +603,9 @@ impl<C: Checks> Server<C> {
     /// Whether this server signs headers that name this aggregator.
     #[must_use]
     pub fn accepts_aggregator(&self, aggregator: PeerId) -> bool {
-        self.appointed().is_none_or(|appointed| appointed == aggregator) || self.outgoing == Some(aggregator)
+        self.appointed().is_none_or(|appointed| appointed == aggregator)
+            || self.outgoing == Some(aggregator)
+            || self.lists_aggregator(aggregator)
     }
 
     /// Whether this server holds an aggregate that is not in the log yet.
@@ -665,6 +676,8 @@ impl<C: Checks> Server<C> {
     fn linked(&mut self, peer: PeerId, role: Role, out: &mut Outbox) {
         self.links.insert(peer, role);
         self.detector.linked(&peer);
+        self.failover.forget_offer(&peer);
+        self.heard(peer);
         if self.leader == Some(peer) {
             // Whatever was proposed over the last link may be lost.
             self.tried.clear();
@@ -730,7 +743,10 @@ impl<C: Checks> Server<C> {
             }
             Done::RecordSigned(signature) => out.push(Effect::Propose(Command::SignRecord(signature))),
             Done::Disclaimed(disclaimer) => {
-                self.promises.disclaimed(disclaimer, self.linked_aggregator(), out)
+                self.promises.disclaimed(disclaimer, self.linked_aggregator(), out);
+                for standby in self.standbys() {
+                    out.send(standby, &Message::Disclaimed { disclaimers: [disclaimer].into() });
+                }
             }
             Done::Testified(testimony) => out.push(Effect::Propose(Command::TestifyDead(testimony))),
             Done::Approved(approval) => out.push(Effect::Propose(Command::ApproveAggregator(approval))),
@@ -752,6 +768,7 @@ impl<C: Checks> Server<C> {
             self.forget_key(out);
         }
         self.entrusted.retain(|_, announcement| membership::is_missing(&self.committee, announcement));
+        self.failover.follow(self.committee.aggregator().map(|bundle| bundle.peer));
         let wanted = self.wanted();
         self.tried.retain(|want, _| wanted.contains(want));
         for want in wanted {
@@ -819,6 +836,7 @@ impl<C: Checks> Server<C> {
             if let Some(offer) = self.offer.as_ref().filter(|offer| !self.committee.approves(&me, offer)) {
                 wanted.push(Want::Approve(offer.peer));
             }
+            self.want_listed(&mut wanted);
             for (server, known) in self.committee.servers() {
                 if *server != me && !known.testimonies.contains(&me) && self.is_gone(server, known) {
                     wanted.push(Want::Testify(*server));
@@ -852,8 +870,10 @@ impl<C: Checks> Server<C> {
                 }
             }
             (Want::Register, Some(log)) => self.attempt_register(log, out),
-            (Want::Approve(_), Some(log)) => {
-                let bundle = self.offer.clone().expect("wanted because it is offered").into_inner();
+            (Want::Approve(peer), Some(log)) => {
+                let offer =
+                    self.offer.as_ref().filter(|offer| offer.peer == peer).or(self.listed_offer(&peer));
+                let bundle = offer.cloned().expect("wanted because it is offered").into_inner();
                 out.push(Effect::Work(Job::Approve { log, bundle }));
             }
             (Want::SignHeader(header), Some(log)) => self.attempt_sign_header(log, header, out),

@@ -135,6 +135,7 @@ impl Node {
                     round_period: Duration::from_secs(5),
                     round_deadline: Duration::from_secs(15),
                     aggregator: None,
+                    standbys: Vec::new(),
                     gates_clients: false,
                     first_round_voters: SERVERS,
                     resend: RESEND,

@@ -49,8 +49,8 @@ pub(super) async fn run(
     guess_warning(&config, &address).iter().for_each(warn);
     state(&config, &path, me, running.is_some())?;
     if let Part::Server(part) = &config.part {
-        if let Some(named) = part.aggregator.filter(|_| running.is_some()) {
-            compare_aggregator(&path, named).await;
+        if part.aggregator.is_some() && running.is_some() {
+            compare_aggregator(&path, part.aggregators().map(|named| named.short()).collect()).await;
         }
         Refusals::check_in(&path).map_err(|sentence| NoStart::new(ExitCode::Config, sentence))?;
     }
@@ -98,17 +98,16 @@ async fn running_node(folder: &Path) -> Result<Option<Option<Listening>>, NoStar
     Ok(Some(answer.and_then(|answer| serde_json::from_str(&answer.body).ok())))
 }
 
-/// Warns if the server that is running has another aggregator than the one that the settings name.
-async fn compare_aggregator(folder: &Path, named: PeerId) {
+/// Warns if the server that is running has another aggregator than those that the settings name.
+async fn compare_aggregator(folder: &Path, named: Vec<String>) {
     let answer = admin::ask(folder, "/status", None).await.ok();
     let status = answer.and_then(|answer| serde_json::from_str::<Status>(&answer.body).ok());
-    if let Some(in_use) =
-        status.and_then(|status| status.aggregator).filter(|in_use| *in_use != named.short())
+    if let Some(in_use) = status.and_then(|status| status.aggregator).filter(|in_use| !named.contains(in_use))
     {
         warn(format!(
             "ZIPNET_AGGREGATOR names {}, but the committee uses {in_use}: this server would not sign any \
              round",
-            named.short()
+            named.join(", ")
         ));
     }
 }

@@ -39,9 +39,11 @@ pub(super) async fn approve(folder: &Path, matches: &ArgMatches) -> Outcome {
             "this server is not linked with it yet: start it with ZIPNET_BOOTSTRAP naming a server of this committee",
         );
     }
-    flags::say(
-        "this approval lasts until the server stops: set ZIPNET_AGGREGATOR to the same id before it starts \
-         again",
-    );
+    if page["listed"] != true {
+        flags::say(
+            "this approval lasts until the server stops: set ZIPNET_AGGREGATOR to the same id before it \
+             starts again",
+        );
+    }
     Ok(0)
 }

@@ -138,7 +138,8 @@ impl<S: Site> Run<'_, S> {
     fn temporary_approvals(&self) -> impl Iterator<Item = String> {
         let outdated = self.machines.approvals.iter().filter_map(|(server, approved)| {
             let named = self.site.cast().settings(*server).get(variable::AGGREGATOR)?;
-            (!named.is_empty() && named != self.name(*approved)).then_some(((named, *approved), *server))
+            let is_listed = named.split(',').any(|listed| listed.trim() == self.name(*approved));
+            (!named.is_empty() && !is_listed).then_some(((named, *approved), *server))
         });
         grouped(outdated).into_iter().map(|((named, approved), servers)| {
             let (servers, approved) = (self.names(&servers), self.name(approved));

@@ -139,13 +139,11 @@ impl<'a> Reader<'a> {
             self.warnings.push(Warning::NoAnonymity { min_participants: participants });
         }
         let servers = self.floor(MIN_SERVERS);
-        let aggregator = self.text(AGGREGATOR).and_then(|text| match parse_peer_address(text) {
-            Ok(peer) => Some(peer.peer),
-            Err(expected) => {
-                self.refuse(AGGREGATOR, expected);
-                None
-            }
-        });
+        let mut aggregators: Vec<_> = self.peers(AGGREGATOR).into_iter().map(|peer| peer.peer).collect();
+        if aggregators.iter().collect::<BTreeSet<_>>().len() < aggregators.len() {
+            self.refuse(AGGREGATOR, "each aggregator only once".to_owned());
+        }
+        let aggregator = (!aggregators.is_empty()).then(|| aggregators.remove(0));
         if self.text(AGGREGATOR).is_none() {
             self.warnings.push(Warning::AnyAggregator);
         }
@@ -180,6 +178,7 @@ impl<'a> Reader<'a> {
             },
             floors: Floors { participants, servers },
             aggregator,
+            standbys: aggregators,
             round_period,
             round_deadline,
             first_voters,

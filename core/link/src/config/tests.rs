@@ -55,6 +55,16 @@ fn a_text_is_another_secret_in_another_instance_and_digits_are_not() {
 }
 
 #[test]
+fn aggregators_keep_their_order_and_are_listed_once() {
+    let [one, two] = ["01", "02"].map(|byte| byte.repeat(32));
+    let (config, _) = server(&[(AGGREGATOR, &format!("{two}, {one}@host:4100,"))]).expect("a list");
+    let part = server_part(config);
+    assert_eq!((part.aggregator, part.standbys), (Some(PeerId([2; 32])), vec![PeerId([1; 32])]));
+    let errors = server(&[(AGGREGATOR, &format!("{one},{two},{one}"))]).expect_err("a repeated entry");
+    assert!(sentences(&errors)[0].contains("each aggregator only once"), "{errors:?}");
+}
+
+#[test]
 fn defaults_are_those_of_the_contract() {
     let (config, warnings) = server(&[]).expect("complete");
     assert_eq!(config.role(), Role::Server);

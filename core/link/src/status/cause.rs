@@ -482,7 +482,7 @@ fn of_aggregator(view: &View) -> Vec<Cause> {
         Cause::StrangersOnly
     } else if view.aggregator.is_none() {
         Cause::NotApproved { refused: view.disapproved.clone() }
-    } else if view.clients < view.min_participants {
+    } else if view.clients < view.min_participants && view.stands_by_for().is_none() {
         Cause::TooFewClients { clients: view.clients, floor: view.min_participants }
     } else if !view.is_stalled() {
         return Vec::new();

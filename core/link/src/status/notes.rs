@@ -69,6 +69,7 @@ pub(super) fn notes(view: &View) -> Vec<Matter> {
     }
     if let Some(approved) = view.appointed.filter(|appointed| view.configured != Some(*appointed)) {
         let then = match view.configured {
+            Some(_) if !view.listed.is_empty() => "it will sign only for the listed ones".to_owned(),
             Some(configured) => format!("it will sign only for {}", configured.short()),
             None => "it will sign for any aggregator that a majority chooses".to_owned(),
         };
@@ -78,6 +79,13 @@ pub(super) fn notes(view: &View) -> Vec<Matter> {
             approved.short()
         );
         note("another-aggregator", &[approved].into_iter().chain(view.configured).collect::<Vec<_>>(), text);
+    }
+    if let Some(in_use) = view.stands_by_for() {
+        note("standby", &[in_use], format!("this aggregator is a standby for {}", in_use.short()));
+    }
+    for standby in view.standbys.iter().filter(|it| view.aggregator.is_some() && !view.linked.contains(it)) {
+        let text = format!("standby aggregator {} is not linked, so it cannot take over", standby.short());
+        note("standby-not-linked", &[*standby], text);
     }
     if view.unpinned {
         note("no-pins", &[], Warning::NoPins.to_string());

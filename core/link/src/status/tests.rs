@@ -370,6 +370,21 @@ fn an_aggregator_that_was_approved_by_hand_is_to_be_configured() {
 }
 
 #[test]
+fn a_standby_is_ready_and_a_server_notes_one_that_is_not_linked() {
+    let standby =
+        View { me: peer(8), role: Role::Aggregator, clients: 0, voters: BTreeSet::new(), ..healthy() };
+    assert_eq!(names(&standby), [""; 0]);
+    assert_eq!(notes(&standby), ["this aggregator is a standby for 0909090909"]);
+    assert_eq!(names(&View { finalized: STALLED, ..standby }), ["no-header"]);
+
+    let mut server = View { standbys: vec![peer(8)], ..healthy() };
+    assert_eq!(names(&server), [""; 0]);
+    assert_eq!(notes(&server), ["standby aggregator 0808080808 is not linked, so it cannot take over"]);
+    server.linked.insert(peer(8));
+    assert_eq!(notes(&server), [""; 0]);
+}
+
+#[test]
 fn a_server_on_its_way_in_says_where_it_is() {
     let mut view = View { voters: [peer(2), peer(3)].into(), ..healthy() };
     view.servers.remove(&peer(1));

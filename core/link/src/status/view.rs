@@ -48,8 +48,12 @@ pub struct View {
     pub astray: Option<Step>,
     /// The aggregator of the log, or the one that a client uses.
     pub aggregator: Option<PeerId>,
-    /// The only aggregator that a server's `ZIPNET_AGGREGATOR` allows.
+    /// The first entry of a server's `ZIPNET_AGGREGATOR`.
     pub configured: Option<PeerId>,
+    /// All entries, if there are several.
+    pub listed: Vec<PeerId>,
+    /// Those that may take over from the log's aggregator. None while the operator has approved one outside the list.
+    pub standbys: Vec<PeerId>,
     /// The aggregator that a server's operator has named: by `zipnet approve`, or else by `ZIPNET_AGGREGATOR`.
     pub appointed: Option<PeerId>,
     /// A server signs no header of the log's aggregator.
@@ -240,6 +244,8 @@ impl View {
             astray: None,
             aggregator: None,
             configured: None,
+            listed: Vec::new(),
+            standbys: Vec::new(),
             appointed: None,
             declines_aggregator: false,
             new_log: false,
@@ -326,6 +332,12 @@ impl View {
         let alive = alive.copied().collect();
         let listed = self.servers.get(&target).is_some_and(|state| *state != ServerState::Retired);
         Removal { voters: self.voters.clone(), alive, asked: self.me, target, listed, dead }
+    }
+
+    /// The aggregator in use, if this node is a standby.
+    #[must_use]
+    pub fn stands_by_for(&self) -> Option<PeerId> {
+        self.aggregator.filter(|in_use| self.role == Role::Aggregator && *in_use != self.me)
     }
 
     /// Whether no round was finalized for longer than a round may take.

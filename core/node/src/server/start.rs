@@ -13,6 +13,7 @@ use zipnet_link::control::Exit;
 use zipnet_link::endpoint::{Mailbox, RESEND, Startup};
 use zipnet_link::host::{Host, lock};
 
+use super::heartbeats::Heartbeats;
 use super::identity::{self, Settled};
 use super::links::Routes;
 use super::member::Member;
@@ -80,6 +81,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         round_period: part.round_period,
         round_deadline: part.round_deadline,
         aggregator: part.aggregator,
+        standbys: part.standbys.clone(),
         gates_clients: config.attestation.asks().clients,
         first_round_voters: first_voters,
         resend: RESEND,
@@ -137,8 +139,9 @@ pub(super) async fn start<W: Observer, C: Checks>(
         unlisted: BTreeSet::new(),
         other_log: None,
         survey: Survey::default(),
+        heartbeats: Heartbeats::default(),
     };
-    let node = startup.listening(Gossip::new).finish(part.aggregator.into_iter().collect()).await?;
+    let node = startup.listening(Gossip::new).finish(part.aggregators().collect()).await?;
     driver.update_trusted(&node);
     Ok((node, driver))
 }

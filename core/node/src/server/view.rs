@@ -51,6 +51,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
         view.cut = self.reach.cut(now);
         view.unexplained = now.since(node.stalls.explained_at);
         view.configured = self.part.aggregator;
+        view.listed = self.part.aggregators().filter(|_| !self.part.standbys.is_empty()).collect();
         view.new_log = self.part.new_log;
         view.first_voters = u32::try_from(self.first_voters).unwrap_or(u32::MAX).min(self.part.first_voters);
         view.astray = self.founding.awaits(now);
@@ -96,6 +97,7 @@ fn describe_registry<W: Observer, C: Checks>(node: &Node<W, C>, server: &Server<
     }
     view.aggregator = committee.aggregator().map(|bundle| bundle.peer);
     view.appointed = server.appointed();
+    view.standbys = server.listed_aggregators().filter(|peer| view.aggregator != Some(*peer)).collect();
     view.declines_aggregator = view.aggregator.is_some_and(|it| !server.accepts_aggregator(it));
 }
 

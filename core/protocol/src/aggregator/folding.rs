@@ -27,11 +27,13 @@ impl<C: Checks> Aggregator<C> {
         if !self.speaks_of(from, log) {
             return refused(Refused::WrongLog);
         }
-        if live.header.aggregator != self.config.me {
+        let is_own = live.header.aggregator == self.config.me;
+        if !is_own && !self.standby.servers.contains(&from) {
             // Another one folds this round, and clients send that one their envelopes.
             return refused(Refused::NotAggregator);
         }
         match self.headers.back() {
+            Some(newest) if newest.digest == digest => return Ok(()),
             Some(newest) if newest.round == round => return refused(Refused::Equivocation),
             Some(newest) if newest.round > round => return refused(Refused::WrongRound),
             Some(_) | None => {}
@@ -49,6 +51,9 @@ impl<C: Checks> Aggregator<C> {
         if !self.is_vouched(&live, digest) {
             return refused(Refused::WrongRoster);
         }
+        if !is_own {
+            self.step_down(live.header.aggregator);
+        }
         self.believe(&live.header, out);
         let header = &live.header;
         if self.headers.len() == HEADERS_KEPT {
@@ -63,6 +68,9 @@ impl<C: Checks> Aggregator<C> {
         });
         self.records.expect(header.previous.round, self.now);
         self.forward_countersignatures(Topic { log, round, kind: Kind::Header }, out);
+        if !is_own {
+            return Ok(());
+        }
         let previous = self.current.take();
         self.current =
             Some(LiveRound::new(live, digest, union, previous, self.now, self.config.fold_deadline));

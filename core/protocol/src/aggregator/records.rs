@@ -55,7 +55,7 @@ impl<C: Checks> Aggregator<C> {
             current.end();
         }
         self.records.insert(signed);
-        self.records.forward(self.clients.keys(), out);
+        self.forward_records(out);
         Ok(())
     }
 
@@ -64,7 +64,7 @@ impl<C: Checks> Aggregator<C> {
         self.records
             .add_signatures(signatures, &self.checks)
             .map_err(|reason| ("record-signature", reason))?;
-        self.records.forward(self.clients.keys(), out);
+        self.forward_records(out);
         Ok(())
     }
 

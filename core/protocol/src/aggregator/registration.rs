@@ -193,7 +193,7 @@ impl<C: Checks> Aggregator<C> {
     }
 
     /// Forgets the outstanding batch; its clients come again if they must.
-    fn end_batch(&mut self) -> Vec<PeerId> {
+    pub(super) fn end_batch(&mut self) -> Vec<PeerId> {
         let Some(batch) = self.batch.take() else { return Vec::new() };
         for peer in &batch.register {
             if let Some(client) = self.clients.get_mut(peer) {

@@ -73,7 +73,7 @@ impl<C: Checks> Server<C> {
                 self.last_opened = Some(self.now);
                 self.newcomer = false;
                 self.pending = None;
-                if self.approved == Some(header.aggregator) {
+                if self.approved == Some(header.aggregator) || self.lists_aggregator(header.aggregator) {
                     self.outgoing = None;
                 }
                 self.late.opened(header);
@@ -91,11 +91,13 @@ impl<C: Checks> Server<C> {
                 self.advanced_at = self.now;
                 self.abandoned.take_if(|last| last.reason == Abandonment::Unsigned);
                 self.send_live(out);
+                self.send_live_to(self.standbys(), out);
             }
             Transition::AggregateApplied { round, header, .. } => {
                 self.advanced_at = self.now;
                 self.abandoned.take_if(|last| last.reason != Abandonment::MissingPartial);
                 self.pending = None;
+                self.failover.aggregate_applied();
                 if let Some(aggregator) = self.linked_aggregator() {
                     let (round, header) = (*round, *header);
                     out.send(aggregator, &Message::AggregateApplied { round, header });
@@ -146,6 +148,7 @@ impl<C: Checks> Server<C> {
                 if self.links.contains_key(aggregator) {
                     self.send_registry(*aggregator, out);
                 }
+                self.demote_others(*aggregator, out);
             }
             Transition::ClientsChanged { version, .. } => {
                 self.forget_clients();
@@ -184,6 +187,7 @@ impl<C: Checks> Server<C> {
         if lacked {
             *reason = Abandonment::TooFewEnvelopes;
         }
+        self.count_idle_round(*reason, is_news);
         // What the round before waited for still holds if this one did not wait.
         let is_late = |since: Time| {
             let waited = self.now.since(since);

@@ -46,11 +46,12 @@ impl<C: Checks> Server<C> {
         let last = ahead.or_else(|| self.committee.last_aggregator(&from));
         let offered = self.offer.as_ref().map(|offer| offer.peer);
         let known = registered.map(|registered| registered.peer).or(self.expected).or(offered);
+        let is_listed = self.lists_aggregator(from);
         let verdict = if bundle.peer != from || bundle.role != Role::Aggregator {
             Err(Refused::WrongRole)
         } else if bundle.instance != self.config.committee.instance {
             Err(Refused::WrongInstance)
-        } else if self.appointed().is_some_and(|appointed| appointed != from) {
+        } else if !is_listed && self.appointed().is_some_and(|appointed| appointed != from) {
             Err(Refused::AggregatorNotConfigured)
         } else if self.appointed().is_none() && known.is_some_and(|known| known != from) {
             Err(Refused::NotAggregator)
@@ -60,6 +61,8 @@ impl<C: Checks> Server<C> {
             bundle.verified(&self.checks)
         };
         match verdict {
+            Err(Refused::StaleEpoch) if is_listed && last == Some(&bundle) => self.stand_by(from, out),
+            Ok(bundle) if is_listed => self.listed_offered(bundle.cloned(), out),
             Err(reason) => {
                 let last = last.cloned();
                 out.refuse("bundle", reason, from);
@@ -117,9 +120,15 @@ impl<C: Checks> Server<C> {
     }
 
     pub(super) fn send_live(&self, out: &mut Outbox) {
-        let live = self.committee.open().filter(|open| open.aggregate.is_none()).and_then(OpenRound::live);
-        if let (Some(aggregator), Some(live)) = (self.linked_aggregator(), live) {
-            out.send(aggregator, &Message::Live(live));
+        self.send_live_to(self.linked_aggregator(), out);
+    }
+
+    pub(super) fn send_live_to(&self, aggregators: impl IntoIterator<Item = PeerId>, out: &mut Outbox) {
+        let open = self.committee.open().filter(|open| open.aggregate.is_none());
+        for aggregator in aggregators {
+            if let Some(live) = open.and_then(OpenRound::live) {
+                out.send(aggregator, &Message::Live(live));
+            }
         }
     }
 

@@ -10,6 +10,7 @@ use crate::wire;
 
 impl<C: Checks> Server<C> {
     pub(super) fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {
+        self.heard(from);
         let Ok(message) = wire::decode(bytes) else {
             return out.refuse("message", Refused::Malformed, from);
         };

@@ -49,6 +49,7 @@ fn config(cast: &Cast) -> Config {
         round_period: PERIOD,
         round_deadline: DEADLINE,
         aggregator: None,
+        standbys: Vec::new(),
         gates_clients: false,
         first_round_voters: 3,
         resend: RESEND,
@@ -1055,6 +1056,7 @@ proptest! {
 
 mod answering;
 mod countersigning;
+mod failover;
 mod leading;
 mod leaving;
 mod promises;

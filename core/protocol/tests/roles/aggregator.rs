@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use zipnet_core::aggregator::{Aggregator, Believed, Config};
+use zipnet_core::aggregator::{Aggregator, Believed, Config, STAND_BY};
 use zipnet_core::checks::{Check, Checks, Strict};
 use zipnet_core::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round};
 use zipnet_core::key::{Identity, NodeSecret};
@@ -827,6 +827,67 @@ fn rounds_rise_in_each_log() {
         assert_eq!(offer(&mut play, server, &old), [("live", Refused::WrongRound)]);
     }
     live(&mut play, &Plan::round(8));
+}
+
+/// A live header that names another aggregator.
+fn foreign(play: &mut Play<Aggregator<Strict>>, plan: &Plan) -> LiveHeader {
+    let mut header = play.cast.live(plan).header;
+    header.aggregator = PeerId([0x66; 32]);
+    play.cast.sign_header(header, &[0, 1, 2], &[])
+}
+
+#[test]
+fn standby_keeps_headers_and_forwards_their_disclaimers() {
+    let mut play = with_servers(Strict, 3, |_, _| ());
+    introduce(&mut play, 0);
+    assert_eq!(
+        refusals(&from_server(&mut play, &Message::BundleRefused { reason: STAND_BY, last: None })),
+        []
+    );
+    let other = foreign(&mut play, &Plan::round(1));
+    for _ in 0..2 {
+        let effects = from_server(&mut play, &Message::Live(other.clone()));
+        assert_eq!((refusals(&effects), sent(&effects)), (vec![], vec![]), "it shows and requests nothing");
+    }
+    assert_eq!(play.machine.stands_by_for(), Some(other.header.aggregator));
+    let disclaimed = Message::Disclaimed { disclaimers: play.cast.disclaim(&other.header, &[0, 1, 2]) };
+    assert_eq!(sent(&from_server(&mut play, &disclaimed)), [(play.cast.client(0), disclaimed)]);
+
+    play.hear(play.cast.server(0), &registry(&play.cast, 1, &[0, 1, 2]));
+    assert_eq!(play.machine.stands_by_for(), None, "the registry promotes it");
+    let own = live(&mut play, &Plan::round(2));
+    assert_eq!(refusals(&submit(&mut play, &[0], &own)), []);
+    assert_eq!(play.machine.round(), Some((Round(2), 1)));
+}
+
+#[test]
+fn standby_fetches_records_and_sends_them_only_on_request() {
+    let mut play = with_servers(Strict, 3, |_, _| ());
+    introduce(&mut play, 0);
+    from_server(&mut play, &Message::BundleRefused { reason: STAND_BY, last: None });
+    let (_, record) = play.cast.covered_round(&Plan::round(1));
+    let other = foreign(&mut play, &Plan { previous: (1, record.digest()), ..Plan::round(2) });
+    let wanted = Message::RecordsWanted { from: Round(1) };
+    assert_eq!(sent(&from_server(&mut play, &Message::Live(other))), [(play.cast.server(0), wanted.clone())]);
+    let (record, client) = (play.cast.record_message(&record, &[0, 1, 2]), play.cast.client(0));
+    assert_eq!(sent(&from_server(&mut play, &record)), []);
+    assert_eq!(sent(&play.hear(client, &wanted)), [(client, record)]);
+}
+
+#[test]
+fn replaced_aggregator_offers_a_new_bundle_and_steps_down_with_the_next_header() {
+    let (mut play, _) = in_first_round(Strict);
+    let last = play.machine.bundle().cloned();
+    let effects = from_server(&mut play, &Message::BundleRefused { reason: STAND_BY, last: last.clone() });
+    assert_eq!(receivers(&effects, |message| matches!(message, Message::Bundle(_))).len(), 3);
+    assert_eq!(play.machine.bundle().unwrap().epoch, last.unwrap().epoch.next());
+    assert_eq!(play.machine.round(), Some((Round(1), 0)), "one server does not stop it");
+    let other = foreign(&mut play, &Plan::round(2));
+    from_server(&mut play, &Message::Live(other));
+    assert!(play.machine.stands_by_for().is_some() && play.machine.round().is_none());
+    let later = sent(&play.wait(60 * RESEND));
+    assert!(later.iter().all(|(_, message)| matches!(message, Message::Bundle(_))), "{later:?}");
+    assert_eq!(later.len(), 3);
 }
 
 #[test]

@@ -316,6 +316,7 @@ impl Cast {
             round_period: Duration::from_secs(10),
             round_deadline: Duration::from_secs(30),
             aggregator: None,
+            standbys: Vec::new(),
             gates_clients: false,
             first_round_voters: 3,
             resend: RESEND,

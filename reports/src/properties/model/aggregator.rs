@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::aggregator::Config;
+use zipnet_core::aggregator::{Config, STAND_BY};
 use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::machine::{Done, Input, Job};
 use zipnet_core::message::{Bundle, Envelope, Header, LiveHeader, Message, Record, RecordSignature};
@@ -23,6 +23,8 @@ pub(super) struct Aggregator {
     config: Config,
     /// Linked servers, and whether each has spoken of the log.
     servers: BTreeMap<PeerId, bool>,
+    /// Those that have told it to stand by.
+    standby_of: BTreeSet<PeerId>,
     clients: BTreeMap<PeerId, Client>,
     newest: BTreeMap<LogId, Round>,
     log: Log,
@@ -48,6 +50,8 @@ struct Log {
     /// When it last worked on the registry, or had a reason to wait.
     busy_at: Time,
     fold: Option<Fold>,
+    /// The newest header of another aggregator that it has kept as a standby.
+    followed: Option<Digest>,
     /// Who has not yet disclaimed each header.
     undisclaimed: BTreeMap<(Round, Digest), Vec<PeerId>>,
     records: BTreeMap<Round, (Record, Digest, BTreeSet<PeerId>)>,
@@ -76,8 +80,8 @@ enum Stage {
 
 impl Aggregator {
     pub(super) fn new(config: &Config) -> Self {
-        let (servers, clients, newest, log) = Default::default();
-        Self { config: config.clone(), servers, clients, newest, log, stopped: false }
+        let (servers, standby_of, clients, newest, log) = Default::default();
+        Self { config: config.clone(), servers, standby_of, clients, newest, log, stopped: false }
     }
 
     pub(super) fn serve(&mut self, id: Option<LogId>, registry: Option<&ClientRegistry>) {
@@ -102,6 +106,7 @@ impl Aggregator {
             (Some(Input::Linked { peer, role: Role::Client }), _) => self.greet(*peer, turn)?,
             (Some(Input::Unlinked { peer }), _) => {
                 self.servers.remove(peer);
+                self.standby_of.remove(peer);
                 self.log.is_stirred |= self.clients.remove(peer).is_some();
             }
             (Some(Input::Done(Done::BundleMade(_))), _) => {
@@ -144,6 +149,13 @@ impl Aggregator {
 
     fn tells_all(&self, turn: &Turn<'_>, what: &str, is_it: impl Fn(&Message) -> bool) -> Verdict {
         exactly(true, self.clients.keys().all(|client| turn.tells(client, &is_it)), what)
+    }
+
+    /// A standby sends records only on request.
+    fn forwards(&self, turn: &Turn<'_>, what: &str, is_it: impl Fn(&Message) -> bool) -> Verdict {
+        let is_standby =
+            !self.standby_of.is_empty() && self.log.registries.is_empty() && self.log.fold.is_none();
+        if is_standby { Ok(()) } else { self.tells_all(turn, what, is_it) }
     }
 
     fn hear_client(&mut self, from: PeerId, message: &Message, turn: &Turn<'_>) -> Verdict {
@@ -210,7 +222,8 @@ impl Aggregator {
         };
         self.servers.extend(spoken.map(|_| (from, spoken == self.log.id && turn.refusal().is_none())));
         match (message, turn.refusal()) {
-            (Message::Live(live), None) => self.open(live, turn)?,
+            (Message::Live(live), None) => self.open(from, live, turn)?,
+            (Message::BundleRefused { reason: STAND_BY, .. }, None) => _ = self.standby_of.insert(from),
             (Message::Live(LiveHeader { header, .. }), Some(Refused::WrongRound | Refused::Equivocation)) => {
                 need(
                     self.newest.get(&header.log) >= Some(&header.round),
@@ -263,14 +276,17 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         Ok(())
     }
 
-    fn open(&mut self, live: &LiveHeader, turn: &Turn<'_>) -> Verdict {
+    fn open(&mut self, from: PeerId, live: &LiveHeader, turn: &Turn<'_>) -> Verdict {
         if self.log.fold.as_ref().is_some_and(|fold| fold.header == live.header) {
             return Ok(());
         }
         let (log, header, digest) = (&mut self.log, &live.header, live.header.digest());
-        let is_own = (Some(header.log), header.aggregator, header.params)
-            == (log.id, self.config.me, self.config.params);
-        need(is_own, "accepts a header that is not its own")?;
+        if log.followed == Some(digest) {
+            return Ok(());
+        }
+        let is_own = header.aggregator == self.config.me;
+        let fits = (Some(header.log), header.params) == (log.id, self.config.params);
+        need(fits && (is_own || self.standby_of.contains(&from)), "accepts a header that is not its own")?;
         need(is_live(live, digest), "accepts a header that is not live")?;
         need(
             self.newest.insert(header.log, header.round) < Some(header.round),
@@ -281,7 +297,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         log.undisclaimed.retain(|(round, _), _| *round >= oldest);
         log.undisclaimed.insert((header.round, digest), roster(header));
         let refused = live.signatures.iter().flat_map(|one| one.refused.iter_ones()).collect();
-        log.fold = Some(Fold {
+        log.fold = is_own.then(|| Fold {
             header: header.clone(),
             digest,
             since: turn.now,
@@ -290,6 +306,10 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
             heard: BTreeSet::new(),
             stage: Stage::Folding,
         });
+        if !is_own {
+            need(log.registries.is_empty(), "keeps its registry as a standby")?;
+            (log.followed, log.absent) = (Some(digest), BTreeMap::new());
+        }
         let last = header.previous.round;
         let has_last = last <= oldest
             || log.records.get(&last).is_some_and(|(record, _, signed)| signed.len() == record.servers.len());
@@ -321,7 +341,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         if let Some(fold) = self.log.fold.as_mut().filter(|fold| fold.digest == record.header) {
             fold.stage = Stage::Over;
         }
-        self.tells_all(turn, "forward a record", |told| matches!(told, Message::Record { .. }))
+        self.forwards(turn, "forward a record", |told| matches!(told, Message::Record { .. }))
     }
 
     fn sign(&mut self, more: &[RecordSignature], turn: &Turn<'_>) -> Verdict {
@@ -332,7 +352,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         let (before, all) = (signed.len(), record.servers.len());
         signed.extend(signers(more, record, *digest));
         if before < all && signed.len() == all {
-            self.tells_all(turn, "forward the last signatures of a record", |told| {
+            self.forwards(turn, "forward the last signatures of a record", |told| {
                 signatures(told).len() == all
             })?;
         }

@@ -21,8 +21,10 @@ use super::words::{are_most, refused_max, roster, signatures};
 use crate::properties::hash;
 
 mod duties;
+mod failover;
 
 use self::duties::Deed;
+use self::failover::Failover;
 
 /// After so many probes in vain, a server is out of reach.
 const PROBES: u32 = 3;
@@ -39,6 +41,7 @@ pub(super) struct Server {
     log: Log,
     told: Told,
     own: Own,
+    failover: Failover,
 }
 
 /// What a process has heard from its operator, its links and consensus.
@@ -102,7 +105,13 @@ enum Promise {
 
 impl Server {
     pub(super) fn new(config: &Config) -> Self {
-        Self { config: config.clone(), log: Log::default(), told: Told::default(), own: Own::default() }
+        Self {
+            config: config.clone(),
+            log: Log::default(),
+            told: Told::default(),
+            own: Own::default(),
+            failover: Failover::new(config),
+        }
     }
 
     /// Follows a step that is about snapshots. False if nobody knows what the state is now.
@@ -149,13 +158,15 @@ impl Server {
 
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
         let step::Input::Server(input) = turn.input else { return Ok(()) };
+        self.failover.hear(input, turn);
         self.hear(input, turn)?;
+        self.follow_aggregator();
         if self.own.stopped {
             return Ok(());
         }
         self.told.entrusted.retain(|_, said| self.log.allows_word(said, said.standing).is_ok());
         self.judge_key(turn)?;
-        turn.jobs().try_for_each(|job| self.judge_job(job))?;
+        turn.jobs().try_for_each(|job| self.judge_job(job, turn.now))?;
         self.judge_stop(turn)?;
         if self.own.stopped {
             return Ok(());
@@ -168,6 +179,7 @@ impl Server {
         let told = &mut self.told;
         match input {
             Input::Common(machine::Input::Tick | machine::Input::Exchanged { .. })
+            | Input::Answered { .. }
             | Input::StartLog { .. } => {}
             Input::Common(machine::Input::Received { .. }) => return self.receive(turn),
             Input::Common(machine::Input::Linked { peer, role }) => return self.link(*peer, *role, turn),
@@ -189,10 +201,7 @@ impl Server {
             Input::CaughtUp(caught_up) => told.caught_up = *caught_up,
             Input::Retire => told.retire = true,
             Input::RetireDead { server } => _ = told.dead.insert(*server),
-            Input::Approve { aggregator } => {
-                told.outgoing = told.outgoing.or(self.config.aggregator).or(self.log.aggregator);
-                self.config.aggregator = Some(*aggregator);
-            }
+            Input::Approve { aggregator } => self.name_aggregator(*aggregator),
             Input::ClientJudged { client, admitted }
                 if self.log.clients.get(&client.peer).map(End::from) == Some(*client) =>
             {
@@ -293,7 +302,7 @@ impl Server {
                 let is_turned_away =
                     matches!(turn.refusal(), Some(Refused::AggregatorNotConfigured | Refused::NotAggregator));
                 need(
-                    !is_turned_away || self.config.aggregator != Some(*from),
+                    !is_turned_away || !self.is_named(from),
                     "rejects the aggregator that its operator configured",
                 )
             }
@@ -330,6 +339,7 @@ impl Server {
             Done::Disclaimed(one) => {
                 own.disclaiming.remove(&one.header);
                 own.disclaimed = Some(one.header);
+                self.tells_standbys(turn, |told| matches!(told, Message::Disclaimed { .. }))?;
                 return self.tells_disclaimer(turn);
             }
             _ => {}
@@ -339,17 +349,24 @@ impl Server {
 
     fn apply(&mut self, command: &Command, turn: &Turn<'_>) -> Verdict {
         let (before, awaited) = (self.log.open.as_ref().map(|open| open.digest), self.awaited().to_vec());
+        let was_folding =
+            self.log.open.as_ref().is_some_and(|it| it.unsigned.is_empty() && it.aggregate.is_none());
+        let in_use = self.log.aggregator;
         let Some(changes) = self.log.enter(&self.config.committee, command, turn)? else { return Ok(()) };
         let must = changes.contains(&Change::Abandoned) && self.own.promise == Some(Promise::Signed);
         exactly(must, turn.jobs().any(|job| matches!(job, Job::Disclaim { .. })), "disclaim a round")?;
         self.own.disclaiming.extend(before.filter(|_| must));
         for change in changes {
             match change {
-                Change::Live => self.tells_live(turn)?,
+                Change::Live => {
+                    self.tells_live(turn)?;
+                    self.tells_standbys(turn, |told| matches!(told, Message::Live(_)))?;
+                }
                 Change::Finalized => (self.own.promise, self.own.finalized_at) = (None, turn.now),
                 Change::Abandoned => {
                     self.own.promise = None;
                     self.own.late.extend(&awaited);
+                    self.failover.idle_rounds += u32::from(was_folding);
                 }
                 Change::Retired { server, .. } => self.lives(&server),
                 Change::Aggregator | Change::Clients(_) => {
@@ -360,11 +377,14 @@ impl Server {
                 Change::Confirmed => {}
             }
         }
+        if in_use != self.log.aggregator || matches!(command, Command::SubmitAggregate(_)) {
+            self.failover.idle_rounds = 0;
+        }
         match command {
             Command::OpenRound(header) => {
                 (self.own.opened_at, self.own.newcomer, self.told.aggregate) = (Some(turn.now), false, None);
                 self.own.promise = self.suits(header, turn).then_some(Promise::Fit);
-                self.told.outgoing.take_if(|_| self.config.aggregator == Some(header.aggregator));
+                self.told.outgoing = self.told.outgoing.filter(|_| !self.is_named(&header.aggregator));
             }
             Command::SubmitAggregate(_) => self.tells(turn, "that its aggregate was committed", |told| {
                 matches!(told, Message::AggregateApplied { .. })
@@ -395,9 +415,9 @@ impl Server {
                 .reports()
                 .any(|told| matches!(told, Report::HeaderDeclined { reason: Refused::WrongPrevious, .. })),
         };
-        let named = [self.config.aggregator, self.told.outgoing];
+        let is_named = self.is_named(&header.aggregator) || self.told.outgoing == Some(header.aggregator);
         self.told.stop.is_none()
-            && (self.config.aggregator.is_none() || named.contains(&Some(header.aggregator)))
+            && (self.config.aggregator.is_none() || is_named)
             && self
                 .own
                 .key
@@ -420,7 +440,7 @@ impl Server {
     }
 
     /// What a job holds. Whether it is due is a matter of `duties`.
-    fn judge_job(&mut self, job: &Job) -> Verdict {
+    fn judge_job(&mut self, job: &Job, now: Time) -> Verdict {
         match (job, &self.log.open) {
             (Job::MakeBundle { fresh_key, .. }, _) => need(*fresh_key, "registers with an old round key"),
             (Job::SignHeader { refused, .. }, Some(open)) => {
@@ -439,6 +459,13 @@ impl Server {
                 let promise = self.own.promise.replace(Promise::Unblinding);
                 need(promise.is_some(), "unblinds a round whose header it has not signed")?;
                 need(promise == Some(Promise::Signed), "unblinds a round that it has already dealt with")
+            }
+            (Job::Approve { bundle, .. }, _) if self.failover.lists(&bundle.peer) => {
+                need(
+                    self.told.links.contains_key(&bundle.peer),
+                    "approves an aggregator that is not linked",
+                )?;
+                self.judge_listed_approval(bundle.peer, now)
             }
             (Job::Approve { bundle, .. }, _) => {
                 let may = self

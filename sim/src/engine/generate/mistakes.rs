@@ -13,6 +13,7 @@ fn wrong_values(variable: &Variable) -> &'static [&'static str] {
         Holds::Message => &["typo"],
         Holds::Secret => &["secret:typo", "secret:typo-2"],
         Holds::Peer => &["client-1"],
+        Holds::Peers if variable.name == zipnet_facts::variable::AGGREGATOR => &["client-1"],
         Holds::Peers => &["client-1", "server-1"],
         Holds::Time => &["300ms", "300s"],
         Holds::Count { .. } => &["1", "30"],

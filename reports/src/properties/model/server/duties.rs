@@ -92,7 +92,7 @@ impl Server {
     }
 
     fn in_rounds(&self, duties: &mut Vec<(Deed, Time)>) {
-        let Self { config, log, told, own } = self;
+        let Self { config, log, told, own, .. } = self;
         let mut owes = |is_so: bool, deed, from| duties.extend(is_so.then_some((deed, from)));
         let mut next = own.opened_at.map_or(AT_ONCE, |last| last.after(config.round_period));
         if let Some(open) = &log.open {
@@ -174,7 +174,7 @@ impl Server {
 
     /// Whether it surely has all that a deed takes.
     fn can(&self, deed: Deed) -> bool {
-        let Self { config, log, told, own } = self;
+        let Self { config, log, told, own, .. } = self;
         match deed {
             Deed::Open(round) => {
                 let clients = (log.clients.len() as usize).saturating_sub(told.unwanted.len());

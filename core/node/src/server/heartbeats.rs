@@ -1,0 +1,59 @@
+//! Pings the aggregators of a server that lists standbys. The link of a dead peer stays open for ten seconds or more,
+//! which is too long to wait for a failover.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::checks::Checks;
+use zipnet_core::id::PeerId;
+use zipnet_core::server::Input;
+use zipnet_link::host::lock;
+
+use super::ServerDriver;
+use crate::admit::ConnectionId;
+use crate::event::Observer;
+use crate::frame::Frame;
+use crate::host::Node;
+
+/// The nonce of these pings.
+pub(super) const HEARTBEAT: u64 = u64::from_be_bytes(*b"standby?");
+
+/// How many housekeeping intervals have passed on each link since its last answer.
+#[derive(Debug, Default)]
+pub(super) struct Heartbeats(BTreeMap<ConnectionId, u64>);
+
+/// Unanswered pings back off exponentially. A paused peer reads them all at once, and must stay within its rate limit.
+const fn is_due(intervals: u64) -> bool {
+    intervals < 4 || intervals.is_power_of_two()
+}
+
+impl<W: Observer, C: Checks> ServerDriver<W, C> {
+    pub(super) fn send_heartbeats(&mut self, node: &Node<W, C>) {
+        let listed: Vec<PeerId> = lock(&self.member).server.listed_aggregators().collect();
+        let before = std::mem::take(&mut self.heartbeats.0);
+        for link in node.links.linked_entries().filter(|link| listed.contains(&link.entry.peer)) {
+            let intervals = before.get(&link.id).copied().unwrap_or_default();
+            if is_due(intervals) {
+                node.links.send(link.id, &Frame::Ping { nonce: HEARTBEAT });
+            }
+            self.heartbeats.0.insert(link.id, intervals.saturating_add(1));
+        }
+    }
+
+    pub(super) fn heartbeat_answered(&mut self, id: ConnectionId, peer: PeerId) {
+        if let Some(intervals) = self.heartbeats.0.get_mut(&id) {
+            *intervals = 0;
+            lock(&self.member).handle(Input::Answered { peer });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_hour_of_unanswered_heartbeats_fits_the_burst_of_the_rate_limit() {
+        assert!((0..5).all(is_due), "a slow link gets every ping");
+        assert_eq!((0..2 * 3600).filter(|intervals| is_due(*intervals)).count(), 15);
+    }
+}
