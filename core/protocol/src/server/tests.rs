@@ -1054,6 +1054,7 @@ proptest! {
     }
 }
 
+mod allow_list;
 mod answering;
 mod countersigning;
 mod failover;
