@@ -12,12 +12,14 @@
 //! - `lines`: standard input as messages.
 //! - `parts`: what a record was made of, piece by piece.
 //! - [`refusals`]: the file of clients that a server refuses.
+//! - `allow_list`: reloads the file of clients that may take part.
 //! - [`about`]: what a binary was built as.
 //! - [`tool`]: the command `zipnet`.
 //! - [`attestation`]: the command `zipnet-tdx`.
 
 pub mod about;
 pub mod admin;
+mod allow_list;
 pub mod attestation;
 mod audit_log;
 mod files;

@@ -35,7 +35,7 @@ use crate::journal::Journal;
 use crate::observation::{self, Observed, pages};
 use crate::refusals::Refusals;
 use crate::settings::Settings;
-use crate::{admin, flags};
+use crate::{admin, allow_list, flags};
 
 mod check;
 mod stdin;
@@ -333,6 +333,11 @@ async fn serve(
         let lines = journal.clone();
         let warn = move |text| lines.tell(Fact::Warning { text });
         drop(tokio::spawn(refusals.watch(warn)));
+    }
+    if let (Some(path), Some(clients)) = (&config.allowed_clients_file, config.allowed_clients.as_deref()) {
+        let lines = journal.clone();
+        let warn = move |text| lines.tell(Fact::Warning { text });
+        drop(tokio::spawn(allow_list::watch(path.clone(), clients.clone(), handle.clone(), warn)));
     }
     if let Some((criteria, fact)) = criteria {
         journal.tell(fact);

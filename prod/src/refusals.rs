@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use zipnet_core::id::PeerId;
-use zipnet_node::config::parse_peer;
+use zipnet_node::config::{parse_peer_line, parse_peer_list};
 use zipnet_node::node::Handle;
 use zipnet_world::disk::Folder;
 
@@ -24,21 +24,7 @@ const LOOK: Duration = Duration::from_secs(2);
 /// # Errors
 /// The numbers of the lines that are wrong, from one, and what stands there.
 pub fn parse(text: &str) -> Result<BTreeSet<PeerId>, Vec<(usize, String)>> {
-    let (mut clients, mut wrong) = (BTreeSet::new(), Vec::new());
-    for (number, line) in (1..).zip(text.lines()) {
-        let entry = entry(line);
-        match parse_peer(entry) {
-            Some(client) => drop(clients.insert(client)),
-            None if entry.is_empty() => {}
-            None => wrong.push((number, entry.to_owned())),
-        }
-    }
-    if wrong.is_empty() { Ok(clients) } else { Err(wrong) }
-}
-
-/// What a line says besides its comment.
-fn entry(line: &str) -> &str {
-    line.split_once('#').map_or(line, |(entry, _)| entry).trim()
+    parse_peer_list(text)
 }
 
 /// The text with one more client at its end.
@@ -49,7 +35,7 @@ fn with(text: &str, client: &PeerId) -> String {
 
 /// The text without the lines of a client; everything else stays as it is.
 fn without(text: &str, client: &PeerId) -> String {
-    text.split_inclusive('\n').filter(|line| parse_peer(entry(line)) != Some(*client)).collect()
+    text.split_inclusive('\n').filter(|line| parse_peer_line(line) != Ok(Some(*client))).collect()
 }
 
 /// The list of a server that runs. Clones are the same.

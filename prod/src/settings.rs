@@ -8,8 +8,8 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use zipnet_core::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::Holds;
-use zipnet_node::config::{Build, Config, ConfigError, is_path, is_plain_value, read_files};
+use zipnet_facts::variable::{ALLOWED_CLIENTS, Holds};
+use zipnet_node::config::{Build, Config, ConfigError, content_key, is_path, is_plain_value, read_files};
 pub use zipnet_transport::settings::Origin;
 use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile};
 
@@ -50,6 +50,10 @@ impl Settings {
     /// Every mistake.
     pub fn config(&self, role: Role) -> Result<(Config, Vec<String>), Vec<String>> {
         let mut values = self.0.variables();
+        if role == Role::Client {
+            // Clients do not use the allow-list, so its file need not exist here.
+            values.insert(content_key(ALLOWED_CLIENTS), String::new());
+        }
         let read = |path: &str| std::fs::read_to_string(path).map_err(|reason| reason.to_string());
         let (config, warnings) = read_files(&mut values, read)
             .and_then(|()| Config::from_env(role, &values, Build::CURRENT))

@@ -389,8 +389,8 @@ impl Fact {
                 format!("committee: refusal withdrawn client={} by server={}", client.short(), server.short())
             }
             Self::ClientBarred { .. } => {
-                "client: refused by a server of the committee: this client is excluded from rounds until \
-                 that server's operator withdraws the refusal and 16 rounds have passed"
+                "client: refused: this client may not be on the allow-list, or a server's operator refuses \
+                 it; a refusal lasts until it is withdrawn and 16 rounds have passed"
                     .to_owned()
             }
             Self::Refused { kind, reason, from } => {
@@ -426,7 +426,7 @@ impl Fact {
             Self::Enrolled { version } => format!("client: enrolled registry={}", version.0),
             Self::Sealed { round, .. } => format!("client: sealed envelope round={round}"),
             Self::HeaderUntrusted { round, reason: Refused::RefusedClient } => format!(
-                "client: does not take part round={round} reason=refused-client: a server does not accept this client"
+                "client: does not take part round={round} reason=refused-client: a server does not accept this client, which may not be on its allow-list"
             ),
             Self::HeaderUntrusted { round, reason } => {
                 format!("client: does not take part round={round} reason={}", reason.name())

@@ -10,6 +10,7 @@
 //! - `value`: parsers for durations, peers and addresses
 //! - `plain`: which texts are unambiguous and safe to echo
 //! - `files`: the files that variables name
+//! - `peer_list`: files of peer ids
 //! - `described`: what a descriptor supplies
 //! - `mistake`: errors and warnings
 
@@ -18,6 +19,7 @@ mod derivation;
 mod described;
 mod files;
 mod mistake;
+mod peer_list;
 mod plain;
 mod reader;
 #[cfg(test)]
@@ -42,6 +44,7 @@ pub use self::attesting::{GateFiles, Wanted};
 pub use self::derivation::{Derivation, Derivations};
 pub use self::files::{content_key, read_files};
 pub use self::mistake::{ConfigError, Warning};
+pub use self::peer_list::{parse_allowed_clients, parse_peer_line, parse_peer_list};
 pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
 use self::reader::Reader;
 use self::value::has_no_port;
@@ -112,6 +115,10 @@ pub struct Config {
     pub announce_interval: Duration,
     /// `ZIPNET_STRANGERS_MAX`: see [`crate::limits`].
     pub strangers_max: u32,
+    /// The content of `ZIPNET_ALLOWED_CLIENTS`; `None`: any client may take part.
+    pub allowed_clients: Option<Arc<BTreeSet<PeerId>>>,
+    /// The path of that file, which the caller watches.
+    pub allowed_clients_file: Option<String>,
     /// `ZIPNET_METRICS`; `None`: off.
     pub metrics: Option<Address>,
     /// `RUST_LOG`.
@@ -276,6 +283,7 @@ impl Config {
                 ),
             );
         }
+        let (allowed_clients_file, allowed_clients) = reader.allowed_clients().unzip();
         let metrics = reader.address(METRICS);
         if let Some(address) = &metrics
             && is_wildcard(address)
@@ -323,6 +331,8 @@ impl Config {
                     audit_log,
                     announce_interval,
                     strangers_max,
+                    allowed_clients,
+                    allowed_clients_file,
                     metrics,
                     log_filter,
                     format,

@@ -38,6 +38,7 @@ pub enum Control {
     RetireDead(PeerId),
     Approve(PeerId),
     Refuse(BTreeSet<PeerId>),
+    AllowClients(Arc<BTreeSet<PeerId>>),
     ShowCheckpoint(Checkpoint, Signature),
     Clients { begins: String, reply: oneshot::Sender<Vec<PeerId>> },
     Parts { round: Round, reply: oneshot::Sender<Option<Made>> },
@@ -230,6 +231,12 @@ impl Handle {
     /// Replaces the set of clients that this server's operator refuses.
     pub fn refuse(&self, clients: BTreeSet<PeerId>) {
         self.send(Control::Refuse(clients));
+    }
+
+    /// Replaces the client allow-list of a server or aggregator, for the lifetime of the process. An empty list admits no
+    /// client.
+    pub fn allow_clients(&self, clients: BTreeSet<PeerId>) {
+        self.send(Control::AllowClients(Arc::new(clients)));
     }
 
     /// Asks the servers to witness a checkpoint of this node's audit log. The entries that it covers must already be

@@ -276,6 +276,7 @@ impl<H: Host> Endpoint<H> {
             | Control::RetireDead(_)
             | Control::Approve(_)
             | Control::Refuse(_)
+            | Control::AllowClients(_)
             | Control::ShowCheckpoint(..) => {}
         }
     }

@@ -116,6 +116,8 @@ async fn play(clients: usize, rounds: u64) -> Took {
         audit_log: None,
         announce_interval: Duration::from_secs(60),
         strangers_max: zipnet_node::slots::STRANGERS_MAX,
+        allowed_clients: None,
+        allowed_clients_file: None,
         attestation: Attestation::default(),
         wanted: Wanted::default(),
         tuning: Tuning::default(),

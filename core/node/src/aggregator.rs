@@ -61,6 +61,9 @@ pub(crate) async fn run<W: Observer, C: Checks>(
         unlinked_quotes: BTreeMap::new(),
         survey: Survey::default(),
     };
+    if let Some(clients) = &config.allowed_clients {
+        driver.allow_clients(host, Arc::clone(clients));
+    }
     let mut node = startup.listening(Gossip::new).finish(part.pins.iter().copied().collect()).await?;
     Ok(node.run(&mut driver, controls).await)
 }
@@ -78,6 +81,11 @@ struct AggregatorDriver<W: Observer, C: Checks> {
 }
 
 impl<W: Observer, C: Checks> AggregatorDriver<W, C> {
+    fn allow_clients(&mut self, host: &NodeHost<W, C>, clients: Arc<BTreeSet<PeerId>>) {
+        host.follow(Step::Allows(&clients));
+        self.runner.machine.allow_clients(clients);
+    }
+
     /// A quote identifies a machine. So only trusted servers get those of clients, and untrusted servers' are not relayed.
     fn quote(&self, node: &Node<W, C>, peer: &PeerId, is_for_server: bool) -> Option<Arc<[u8]>> {
         let linked = node.links.link(peer).and_then(|entry| Some((entry.role()?, entry.quote.clone()?)));
@@ -117,6 +125,10 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
                 witness::send(node, &self.members(), &checkpoint, signature)
             }
             Control::Nodes(reply) => drop(reply.send(self.survey.nodes(node, &node.view(self), None))),
+            Control::AllowClients(clients) => {
+                self.allow_clients(&node.host, clients);
+                self.step(&node.host, Input::Tick);
+            }
             other => return Some(other),
         }
         None

@@ -26,6 +26,7 @@ use zipnet_core::checks::Checks;
 use zipnet_core::id::{LogId, PeerId, RaftId, Role};
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::message::{Command, Message};
+use zipnet_core::step::Step;
 use zipnet_core::time::Time;
 use zipnet_core::{server, wire};
 use zipnet_facts::ExitCode;
@@ -95,6 +96,7 @@ pub(crate) async fn run<W: Observer, C: Checks>(
             let exit = node.run(&mut driver, controls).await;
             let Some(restart) = driver.restart.take() else { return Ok(exit) };
             config.attestation.gate = node.config.attestation.gate.take();
+            config.allowed_clients = node.config.allowed_clients.take();
             (driver.me, restart)
         };
         match restart {
@@ -239,6 +241,14 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
             Control::RetireDead(server) => lock(&self.member).handle(server::Input::RetireDead { server }),
             Control::Approve(aggregator) => lock(&self.member).handle(server::Input::Approve { aggregator }),
             Control::Refuse(clients) => lock(&self.member).handle(server::Input::Refuse { clients }),
+            Control::AllowClients(clients) => {
+                // A restart within this process continues with the new list.
+                node.config.allowed_clients = Some(Arc::clone(&clients));
+                let mut member = lock(&self.member);
+                node.host.follow(Step::Allows(&clients));
+                member.server.allow_clients(clients);
+                member.handle(Input::Tick);
+            }
             other => return Some(other),
         }
         None

@@ -175,7 +175,13 @@ fn job() -> Pair {
         aggregator: PeerId([4; 32]),
     };
     let (key_epoch, clients) = (bundle.epoch, clients.into());
-    let job = Job::MakePartial { key_epoch, header: Arc::new(header), aggregate: HEADER, clients };
+    let job = Job::MakePartial {
+        key_epoch,
+        header: Arc::new(header),
+        aggregate: HEADER,
+        clients,
+        registry: Default::default(),
+    };
     let (target, reference) = pads();
     Pair {
         name: "partial as a job of the keyring, per client",

@@ -20,6 +20,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::absences::Absences;
+use self::allow_list::AllowList;
 use self::countersignatures::Relay;
 use self::live_round::LiveRound;
 use self::record_store::RecordStore;
@@ -44,6 +45,7 @@ use crate::time::Time;
 use crate::wire;
 
 mod absences;
+mod allow_list;
 mod countersignatures;
 mod folding;
 mod live_round;
@@ -151,6 +153,7 @@ pub struct Aggregator<C> {
     /// The registry must be asked for.
     wanted: Option<Retry>,
     absent: Absences,
+    allow_list: AllowList,
     batch: Option<Batch>,
     /// The most entries of the next batch.
     batch_len: usize,
@@ -256,6 +259,7 @@ impl<C: Checks> Aggregator<C> {
             replicas: Replicas::default(),
             wanted: None,
             absent: Absences::default(),
+            allow_list: AllowList::default(),
             batch: None,
             batch_len: ClientBatch::LEN_MAX,
             current: None,

@@ -24,6 +24,7 @@ use crate::pad::{End, PairKey, pair_key};
 use crate::params::RoundParams;
 use crate::partial::partial_body;
 use crate::random::Random;
+use crate::registry::ClientRegistry;
 use crate::seal::seal;
 use crate::signed::Signed;
 use crate::slot::Payload;
@@ -181,7 +182,7 @@ impl<C: Checks> Keyring<C> {
     /// makes sure by itself of what anonymity rests on, so that no state that the machine was talked into can undo it: a
     /// pad is made with no other key than the one that the header, or the bundle in the registry, lists for this node; a
     /// round key signs one header per round, each of a later round than those before; it gives a partial under the newest
-    /// of them only, once, and no disclaimer besides.
+    /// of them only, once, without the clients that it excluded, and no disclaimer besides.
     ///
     /// `entropy` gives 32 random bytes of the system. It is asked once for each fresh round key, so that a copy of the
     /// memory ends to foretell keys at the next change.
@@ -205,9 +206,10 @@ impl<C: Checks> Keyring<C> {
                 let agreeing = self.shares(*key_epoch, group, None, clients, threads);
                 agreeing.map_or(Begun::Done(Done::Agreed), Begun::Shared)
             }
-            Job::MakePartial { key_epoch, header, clients, .. } => {
+            Job::MakePartial { key_epoch, header, clients, registry, .. } => {
                 let digest = header.digest();
-                let promised = self.give(*key_epoch, header.log, header.round, digest, Given::Partial);
+                let promised = self.respects_exclusions(header, registry, clients)
+                    && self.give(*key_epoch, header.log, header.round, digest, Given::Partial);
                 let mixing = Some((header.params, digest));
                 let listed = promised && self.is_listed(header);
                 let shares = listed.then(|| self.shares(*key_epoch, header.group, mixing, clients, threads));
@@ -230,7 +232,7 @@ impl<C: Checks> Keyring<C> {
                 self.keep(worked);
                 Done::Agreed
             }
-            Job::MakePartial { key_epoch, header, aggregate, clients } => {
+            Job::MakePartial { key_epoch, header, aggregate, clients, .. } => {
                 let digest = header.digest();
                 let withheld = Done::Withheld { round: header.round, header: digest };
                 let stands = self.has_given(*key_epoch, header.log, header.round, digest, Given::Partial);
@@ -418,6 +420,17 @@ impl<C: Checks> Keyring<C> {
             promise.state = given;
         }
         allowed
+    }
+
+    /// Whether a partial over these clients omits all that the newest header signature excluded.
+    fn respects_exclusions(&self, header: &Header, registry: &ClientRegistry, clients: &[End]) -> bool {
+        let promise = self.round.as_ref().and_then(|keys| keys.promise.as_ref());
+        let Some(Promise { refused, .. }) = promise.filter(|promise| promise.refused.count_ones() > 0) else {
+            return true;
+        };
+        let is_admitted =
+            |client: &End| registry.index_of(&client.peer).is_some_and(|place| !refused.get(place));
+        registry.set() == header.clients && clients.iter().all(is_admitted)
     }
 
     /// Whether this was the last thing given by the key, and it still holds.

@@ -31,6 +31,7 @@ use crate::message::{
 };
 use crate::pad::End;
 use crate::refused::Refused;
+use crate::registry::ClientRegistry;
 use crate::slot::Payload;
 use crate::time::Time;
 use crate::tree::Tree;
@@ -283,6 +284,8 @@ pub enum Job {
         aggregate: Digest,
         /// The participants.
         clients: Arc<[End]>,
+        /// The registry that the header pins. It tells the keyring which clients its header signature excluded.
+        registry: ClientRegistry,
     },
     /// Server: confirms a record.
     SignRecord {

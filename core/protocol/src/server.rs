@@ -9,6 +9,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use self::allow_list::AllowList;
 use self::countersigning::Countersigning;
 use self::failure_detector::FailureDetector;
 use self::late_servers::LateServers;
@@ -29,6 +30,7 @@ use crate::retry::Retry;
 use crate::signed::Verified;
 use crate::time::Time;
 
+mod allow_list;
 mod countersigning;
 mod failure_detector;
 mod history;
@@ -255,6 +257,8 @@ pub struct Server<C> {
     unwanted: BTreeSet<PeerId>,
     /// What came of the evidence of registered clients, where it is asked for.
     judged: BTreeMap<End, bool>,
+    /// `None`: any client may take part.
+    allow_list: Option<AllowList>,
     /// What other servers said when they left and nobody led, by server: it is brought into the log once they are gone.
     entrusted: BTreeMap<PeerId, Verified<Announcement>>,
     stopping: Option<Stopping>,
@@ -341,6 +345,7 @@ impl<C: Checks> Server<C> {
             retiring: false,
             unwanted: BTreeSet::new(),
             judged: BTreeMap::new(),
+            allow_list: None,
             entrusted: BTreeMap::new(),
             stopping: None,
             tried: BTreeMap::new(),
@@ -348,7 +353,7 @@ impl<C: Checks> Server<C> {
     }
 
     /// Applies one input. The only function that changes a server, but for [`Server::restore`], [`Server::install`],
-    /// [`Server::follow`] and [`Server::expect_aggregator`].
+    /// [`Server::follow`], [`Server::allow_clients`] and [`Server::expect_aggregator`].
     ///
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
@@ -632,12 +637,17 @@ impl<C: Checks> Server<C> {
     /// may not leave out as many, or too few are left.
     #[must_use]
     pub fn unfit_clients(&self) -> Option<u32> {
+        self.blocking_clients(|clients| self.unfit(clients).len())
+    }
+
+    /// The number of clients that `count` finds, if there are any and this server's exclusions keep it from rounds.
+    fn blocking_clients(&self, count: impl FnOnce(&ClientRegistry) -> usize) -> Option<u32> {
         let open = self.committee.open().map(|open| &open.clients);
         let clients = open.unwrap_or_else(|| self.committee.clients());
-        let unfit = u32::try_from(self.unfit(clients).len()).unwrap_or(u32::MAX);
+        let count = u32::try_from(count(clients)).unwrap_or(u32::MAX);
         let floor = self.committee.participant_floor(self.committee.servers().keys());
         let goes_on = |left_out: Bitmap| clients.len().saturating_sub(left_out.count_ones()) >= floor;
-        (unfit > 0 && !self.leaves_out(clients).is_some_and(goes_on)).then_some(unfit)
+        (count > 0 && !self.leaves_out(clients).is_some_and(goes_on)).then_some(count)
     }
 
     /// The clients that the operator of this server refuses, whatever the log says of them.
@@ -752,6 +762,7 @@ impl<C: Checks> Server<C> {
             self.forget_key(out);
         }
         self.entrusted.retain(|_, announcement| membership::is_missing(&self.committee, announcement));
+        self.review_clients();
         let wanted = self.wanted();
         self.tried.retain(|want, _| wanted.contains(want));
         for want in wanted {

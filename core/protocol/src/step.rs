@@ -2,8 +2,10 @@
 //!
 //! The steps of a client hold its messages. Only simulations look at them.
 
+use alloc::collections::BTreeSet;
+
 use crate::descriptor::Pins;
-use crate::id::{LogId, Round};
+use crate::id::{LogId, PeerId, Round};
 use crate::machine::{self, Outbox};
 use crate::registry::ClientRegistry;
 use crate::time::Time;
@@ -22,6 +24,8 @@ pub enum Step<'a> {
     Reader(&'a reader::Config),
     /// A client or reader has these pins from now on.
     Pinned(&'a Pins),
+    /// A server or aggregator has this client allow-list from now on.
+    Allows(&'a BTreeSet<PeerId>),
     /// It has handled an input.
     Took {
         /// By its own clock.

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use zipnet_core::id::{PeerId, Role, Round, UniqueId};
 use zipnet_core::key::NodeSecret;
-use zipnet_facts::variable::DESCRIPTOR;
+use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR};
 use zipnet_link::config::{
     Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
-    read_files,
+    content_key, read_files,
 };
 use zipnet_link::status::CONNECT_TIMEOUT;
 use zipnet_link::transport::Address;
@@ -92,6 +92,8 @@ impl Config {
     pub fn from_variables(variables: &BTreeMap<String, String>) -> Result<Self, Mistakes> {
         let mut variables = variables.clone();
         let read = |path: &str| std::fs::read_to_string(path).map_err(|reason| reason.to_string());
+        // Clients do not use the allow-list, so its file need not exist here.
+        variables.insert(content_key(ALLOWED_CLIENTS), String::new());
         read_files(&mut variables, read).map_err(Mistakes)?;
         let (node, warnings) =
             NodeConfig::from_env(Role::Client, &variables, Build::CURRENT).map_err(Mistakes)?;

@@ -71,7 +71,8 @@ impl Publisher {
     ///
     /// # Errors
     /// [`ConnectError::ConnectTimeout`] after [`Config::connect_timeout`], or [`ConnectError::Refused`] if a peer requires
-    /// attestation evidence that this publisher lacks; [`ConnectError::Ended`] if the client ended.
+    /// attestation evidence that this publisher lacks; [`ConnectError::Ended`] if the client ended. If the aggregator
+    /// has refused to register it, a `refused` [`Warning`] before the timeout gives the peer id for the allow-list.
     pub async fn ready(&mut self) -> Result<(), ConnectError> {
         let waiting = self.counted_in.wait_for(|counted_in| *counted_in);
         let waited = tokio::time::timeout(self.timeout, waiting).await.map(|counted_in| counted_in.is_ok());
@@ -86,11 +87,18 @@ impl Publisher {
             // An instance that exempts readers from attestation refuses a publisher only after it has linked.
             Err(_) => Err(match self.running.refusals.refused_by() {
                 Some(peer) => ConnectError::Refused { peer, reason: Refusal::Attestation },
-                None => ConnectError::ConnectTimeout {
-                    instance: self.instance.clone(),
-                    after: self.timeout,
-                    answered: true,
-                },
+                None => {
+                    let causes =
+                        self.running.status().await.map(|status| status.causes()).unwrap_or_default();
+                    if let Some(cause) = causes.iter().find(|cause| cause.name() == "maybe-unlisted") {
+                        self.warn.tell(&Warning::new("refused", cause));
+                    }
+                    ConnectError::ConnectTimeout {
+                        instance: self.instance.clone(),
+                        after: self.timeout,
+                        answered: true,
+                    }
+                }
             }),
         }
     }

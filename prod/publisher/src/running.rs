@@ -63,7 +63,7 @@ fn timeout_text(instance: &str, after: &Duration, answered: bool) -> String {
     if answered {
         format!(
             "instance {instance} answered, but no round included this client for {after} ms; it may have been \
-             retired, or may be waiting for servers or clients"
+             retired, or may be waiting for servers or clients, or this client may not be on its allow-list"
         )
     } else {
         format!("no node of instance {instance} answered for {after} ms; it may have been retired")

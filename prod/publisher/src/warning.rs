@@ -25,7 +25,7 @@ impl Warning {
     /// |---|---|
     /// | `config` | a setting is unsafe or doubtful, such as missing pins |
     /// | `unreachable` | a bootstrap peer cannot be reached, and why |
-    /// | `refused` | a connection was refused while `connect` was waiting, or at any time for attestation, and why |
+    /// | `refused` | a connection was refused while `connect` was waiting, a registration while `ready` was, or attestation at any time, and why |
     /// | `stalled` | no round finishes, and why |
     /// | `resumed` | rounds finish again |
     /// | `new-log` | a reader has reached the records of another log, whose rounds start at r1 |

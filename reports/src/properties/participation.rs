@@ -117,6 +117,9 @@ impl Property for Participation {
                 | Fact::RefusedByPeer { .. }
                 | Fact::ClientBarred { .. }
                 | Fact::LogYielded { .. } => node.log = None,
+                Fact::Stalled { causes } if causes.iter().any(|stall| stall.cause == "unlisted-clients") => {
+                    node.log = None;
+                }
                 Fact::ServerLeaving { server } | Fact::ServerRetired { server, .. } => self.excuse(server),
                 Fact::ClientRefused { client, .. } => self.excuse(client),
                 Fact::EvidenceRejected { peer, .. } => {

@@ -148,6 +148,7 @@ impl Play {
             header: self.header(round),
             aggregate: Digest::default(),
             clients: clients.iter().map(|client| End::from(&self.clients[*client].bundle)).collect(),
+            registry: zipnet_core::registry::ClientRegistry::new(),
         };
         matches!(self.servers[0].keyring.perform(&job, || [7; 32]), Done::PartialMade(_))
     }

@@ -19,6 +19,8 @@ impl<H: Host> Endpoint<H> {
         // Rounds below a client's floor carry none of its messages.
         let stalled =
             progress.is_stalled() || progress.client_floors.is_some_and(|(own, of_round)| own > of_round);
+        // A server counts rounds that others finish without it.
+        let stalled = stalled || progress.unlisted_clients.is_some();
         let causes = if stalled { causes(&self.view(driver)) } else { Vec::new() };
         let explains = |cause: &Cause| !matches!(cause, Cause::NoRounds | Cause::NoAnonymity);
         if !stalled || causes.iter().any(explains) {

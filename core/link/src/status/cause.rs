@@ -67,6 +67,9 @@ pub enum Cause {
     TooFewClients { clients: u32, floor: u32 },
     /// The number of clients without valid evidence, which is too high for this server to take part in rounds.
     UnfitClients(u32),
+    /// So many registered `clients` are not on this server's allow-list that it cannot take part in rounds. It may exclude
+    /// `quota` clients.
+    UnlistedClients { clients: u32, quota: usize },
     /// Fewer servers are registered and present than a server's `ZIPNET_MIN_SERVERS` requires.
     TooFewServers { servers: usize, floor: usize },
     /// A round waits for signatures under its header.
@@ -121,6 +124,8 @@ pub enum Cause {
     AggregatorUnreachable(PeerId),
     /// Servers refuse a client.
     Barred,
+    /// The client with this id is excluded, and the wire does not say whether by an allow-list.
+    MaybeUnlisted(PeerId),
     /// A client is not registered.
     NotEnrolled,
     /// A client takes no part in the rounds that it is shown.
@@ -156,7 +161,7 @@ pub enum Cause {
 
 impl Cause {
     /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 40] = [
+    pub const NAMES: [&'static str; 42] = [
         "not-in-committee",
         "no-quorum",
         "election",
@@ -172,6 +177,7 @@ impl Cause {
         "aggregator-away",
         "too-few-clients",
         "unfit-clients",
+        "unlisted-clients",
         "too-few-servers",
         "unsigned",
         "too-few-envelopes",
@@ -188,6 +194,7 @@ impl Cause {
         "no-aggregator-known",
         "aggregator-unreachable",
         "barred",
+        "maybe-unlisted",
         "not-enrolled",
         "declines",
         "no-broadcast",
@@ -218,6 +225,7 @@ impl Cause {
             Self::AggregatorAway(_) => "aggregator-away",
             Self::TooFewClients { .. } => "too-few-clients",
             Self::UnfitClients(_) => "unfit-clients",
+            Self::UnlistedClients { .. } => "unlisted-clients",
             Self::TooFewServers { .. } => "too-few-servers",
             Self::Unsigned { .. } => "unsigned",
             Self::TooFewEnvelopes { .. } => "too-few-envelopes",
@@ -234,6 +242,7 @@ impl Cause {
             Self::NoAggregatorKnown => "no-aggregator-known",
             Self::AggregatorUnreachable(_) => "aggregator-unreachable",
             Self::Barred => "barred",
+            Self::MaybeUnlisted(_) => "maybe-unlisted",
             Self::NotEnrolled => "not-enrolled",
             Self::Declines { .. } => "declines",
             Self::NoBroadcast => "no-broadcast",
@@ -271,6 +280,7 @@ impl Cause {
             }
             Self::NotInCommittee { astray: Some(Step::Wait { missing, .. }), .. } => missing.clone(),
             Self::Election { far } => far.clone(),
+            Self::MaybeUnlisted(client) => vec![*client],
             Self::NotInCommittee { .. }
             | Self::VoteOfOldDisk
             | Self::CatchingUp
@@ -281,6 +291,7 @@ impl Cause {
             | Self::NoAggregator
             | Self::TooFewClients { .. }
             | Self::UnfitClients(_)
+            | Self::UnlistedClients { .. }
             | Self::TooFewServers { .. }
             | Self::NoRounds
             | Self::NoAnonymity
@@ -394,11 +405,14 @@ fn of_server(view: &View) -> Vec<Cause> {
     if view.open.is_none() && servers > 0 && servers < view.roster_floor {
         causes.push(Cause::TooFewServers { servers, floor: view.roster_floor });
     }
+    // Other servers may be finishing rounds without this one.
+    let quota = view.refused_max;
+    causes.extend(view.unlisted_clients.map(|clients| Cause::UnlistedClients { clients, quota }));
     // Without consensus, no single peer is at fault for a waiting round.
     if stalled && agrees {
         if let Some(clients) = view.unfit_clients {
             causes.push(Cause::UnfitClients(clients));
-        } else if let Some(open) = late(view) {
+        } else if let Some(open) = late(view).filter(|_| view.unlisted_clients.is_none()) {
             causes.extend(awaited(view, open.round, &open.awaits));
         } else if causes.is_empty() {
             // Until the next round is late, report what the last one waited for.
@@ -525,6 +539,9 @@ fn of_client(view: &View) -> Vec<Cause> {
         (Some(_), _) if !view.enrolled && uncountersigned.is_none() => causes.push(Cause::NotEnrolled),
         (Some(_), _) => {}
     }
+    if matches!(causes.last(), Some(Cause::Barred | Cause::Declines { reason: Refused::RefusedClient, .. })) {
+        causes.push(Cause::MaybeUnlisted(view.me));
+    }
     causes.extend(uncountersigned.map(|(round, missing)| Cause::NotCountersigned { round, missing }));
     if causes.is_empty() && view.is_stalled() {
         causes.push(Cause::NoBroadcast);
@@ -582,7 +599,8 @@ pub(super) const fn decline_hint(reason: Refused) -> &'static str {
         }
         Refused::NotInRegistry => "they are waiting to be registered",
         Refused::RefusedClient => {
-            "a server does not accept them: either its operator refuses them, or its log gives the reason"
+            "a server does not accept them: they are not in its ZIPNET_ALLOWED_CLIENTS, its operator refuses \
+             them, or its log gives the reason"
         }
         Refused::NotAggregator => "they are not linked with the round's aggregator",
         Refused::WrongLog => {
@@ -684,6 +702,13 @@ impl fmt::Display for Cause {
                  them, set ZIPNET_GATED_CLIENTS on the aggregator as well, and withdraw any client \
                  refusals that are not needed"
             ),
+            Self::UnlistedClients { clients, quota } => write!(
+                f,
+                "this server takes part in no round: {clients} registered clients are not in its \
+                 ZIPNET_ALLOWED_CLIENTS or have invalid bundles, and either that exceeds its quota of {quota} \
+                 exclusions, refusals included, or too few would remain: add them to this server's list, or \
+                 give the aggregator a list without them"
+            ),
             Self::TooFewServers { servers, floor } => write!(
                 f,
                 "too few servers: {servers} take part, and the largest ZIPNET_MIN_SERVERS among them is {floor}"
@@ -754,6 +779,11 @@ impl fmt::Display for Cause {
             }
             Self::Barred => f.write_str(
                 "refused: the operator of a server refuses this client, or has done so within the last 16 rounds",
+            ),
+            Self::MaybeUnlisted(client) => write!(
+                f,
+                "this client may not be on the allow-list: ask the operators to add its peer id {client} to \
+                 ZIPNET_ALLOWED_CLIENTS; without ZIPNET_SECRET, the id changes at every start"
             ),
             Self::NotEnrolled => f.write_str("no round has listed this client yet; if this lasts, see the status of a server"),
             Self::Declines { reason: Refused::RosterTooSmall, servers, floor, missing } => write!(
@@ -864,6 +894,7 @@ mod tests {
             Cause::AggregatorAway(peer(9)),
             Cause::TooFewClients { clients: 1, floor: 2 },
             Cause::UnfitClients(17),
+            Cause::UnlistedClients { clients: 17, quota: 16 },
             Cause::TooFewServers { servers: 2, floor: 3 },
             Cause::Unsigned { round, missing: missing.clone() },
             Cause::TooFewEnvelopes { floor: 2, turnout, away: Vec::new() },
@@ -880,6 +911,7 @@ mod tests {
             Cause::NoAggregatorKnown,
             Cause::AggregatorUnreachable(peer(9)),
             Cause::Barred,
+            Cause::MaybeUnlisted(peer(7)),
             Cause::NotEnrolled,
             Cause::Declines { reason: Refused::PinMissing, servers: 2, floor: 3, missing: vec![peer(3)] },
             Cause::NoBroadcast,

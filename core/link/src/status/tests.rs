@@ -494,10 +494,20 @@ fn refused_clients_are_counted_and_notified() {
              most 16"]
     );
     let client = View { barred: true, ..linked_client() };
+    let [refused, unlisted] = &causes(&client)[..] else { panic!("{:?}", causes(&client)) };
     assert_eq!(
-        causes(&client),
-        ["refused: the operator of a server refuses this client, or has done so within the last 16 rounds"]
+        refused,
+        "refused: the operator of a server refuses this client, or has done so within the last 16 rounds"
     );
+    assert!(unlisted.contains("may not be on the allow-list") && unlisted.contains(&client.me.to_string()));
+}
+
+#[test]
+fn a_server_with_too_many_unlisted_clients_names_the_remedy() {
+    let view = View { unlisted_clients: Some(17), refused_max: 16, ..healthy() };
+    let [cause] = &causes(&view)[..] else { panic!("{:?}", causes(&view)) };
+    assert!(cause.contains("17 registered clients are not in its ZIPNET_ALLOWED_CLIENTS"), "{cause}");
+    assert!(cause.contains("quota of 16") && cause.ends_with("give the aggregator a list without them"));
 }
 
 #[test]

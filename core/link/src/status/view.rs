@@ -86,6 +86,8 @@ pub struct View {
     pub unrefused: BTreeSet<PeerId>,
     /// The number of registered clients without valid evidence, if it exceeds what a server may exclude.
     pub unfit_clients: Option<u32>,
+    /// The number of registered clients that the allow-list excludes, if they keep this server from rounds.
+    pub unlisted_clients: Option<u32>,
     /// How many clients one server may keep out.
     pub refused_max: usize,
     /// The largest participant floor among the registered servers.
@@ -258,6 +260,7 @@ impl View {
             refusals: BTreeMap::new(),
             unrefused: BTreeSet::new(),
             unfit_clients: None,
+            unlisted_clients: None,
             refused_max: 0,
             min_participants: 1,
             min_servers: None,

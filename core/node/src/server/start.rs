@@ -93,6 +93,10 @@ pub(super) async fn start<W: Observer, C: Checks>(
     if let Some(aggregator) = inherited.as_ref().and_then(|inherited| inherited.aggregator) {
         server.expect_aggregator(aggregator);
     }
+    if let Some(clients) = &config.allowed_clients {
+        host.follow(Step::Allows(clients));
+        server.allow_clients(Arc::clone(clients));
+    }
     let (mailbox, routes) = (startup.mailbox(), Routes(Arc::default()));
     let member = Arc::new(Mutex::new(Member::new(host.clone(), me, server, mailbox.clone())));
     let on_event = on_event(host.clone(), mailbox.clone());

@@ -17,6 +17,8 @@ use crate::time::Time;
 impl<C: Checks> Aggregator<C> {
     /// A client introduces itself.
     pub(super) fn client_bundle(&mut self, from: PeerId, bundle: Bundle, out: &mut Outbox) -> Handled {
+        // The bundle of an unlisted client is kept, so that a reload can register it at once.
+        self.notify_if_unlisted(from, out);
         let refused = |reason| Err(("bundle", reason));
         let registered = self.replicas.newest().and_then(|registry| registry.get(&from));
         let client = self.clients.get_mut(&from).expect("the caller has looked");
@@ -111,7 +113,7 @@ impl<C: Checks> Aggregator<C> {
     }
 
     /// Compares with the newest registry who is linked and who is not.
-    fn review_clients(&mut self) {
+    pub(super) fn review_clients(&mut self) {
         if let Some(registry) = self.replicas.newest() {
             self.absent.retain(|peer| registry.get(peer).is_some());
             for (peer, _) in registry.iter().filter(|(peer, _)| !self.clients.contains_key(*peer)) {
@@ -293,7 +295,7 @@ impl<C: Checks> Aggregator<C> {
         {
             let Some(client) = self.clients.get_mut(&peer).filter(|_| taken.insert(peer)) else { continue };
             let entry = registry.get(&peer);
-            match &client.bundle {
+            match client.bundle.as_ref().filter(|_| self.allow_list.allows(&peer)) {
                 Some(bundle) if entry.is_none_or(|entry| entry.epoch < bundle.epoch) => {
                     if client.not_before > self.now {
                         self.later.insert((client.not_before, peer));
@@ -305,13 +307,15 @@ impl<C: Checks> Aggregator<C> {
             }
         }
         let due = |since: &Time| since.after(self.config.expire_after) <= self.now;
-        let expire: Vec<(PeerId, Epoch)> = self
+        let unlisted = self.allow_list.unlisted(registry, self.batch_len);
+        let absent = self
             .absent
             .oldest_first()
             .take_while(|(since, _)| due(since))
-            .filter_map(|(_, peer)| Some((*peer, registry.get(peer)?.epoch)))
-            .take(self.batch_len)
-            .collect();
+            .filter(|(_, peer)| self.allow_list.allows(peer))
+            .filter_map(|(_, peer)| Some((*peer, registry.get(peer)?.epoch)));
+        let expire: Vec<(PeerId, Epoch)> = unlisted.into_iter().chain(absent).take(self.batch_len).collect();
+        expire.iter().for_each(|(peer, _)| self.notify_if_unlisted(*peer, out));
         if register.is_empty() && expire.is_empty() {
             return;
         }

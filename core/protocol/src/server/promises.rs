@@ -121,9 +121,9 @@ impl Promises {
                 let clients: Arc<[End]> =
                     participants.filter_map(|index| Some(End::from(open.clients.at(index)?.1))).collect();
                 let (header, aggregate) = (Arc::clone(&open.header), applied.digest);
-                let key_epoch = promise.key_epoch;
+                let (key_epoch, registry) = (promise.key_epoch, open.clients.clone());
                 self.making.insert(open.digest, applied.participants.count_ones());
-                out.push(Effect::Work(Job::MakePartial { key_epoch, header, aggregate, clients }));
+                out.push(Effect::Work(Job::MakePartial { key_epoch, header, aggregate, clients, registry }));
             }
         }
     }

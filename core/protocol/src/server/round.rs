@@ -106,11 +106,12 @@ impl<C: Checks> Server<C> {
         self.config.gates_clients && self.checks.enforce(Check::ClientsJudged)
     }
 
-    /// The registered clients that this server would leave out of a round over them: those that have not shown what they
-    /// have to, and then those that its operator refuses, as far as it may. `None`: it may not even leave out the first.
+    /// The registered clients that this server would leave out of a round over them: all that are unattested or not on
+    /// its allow-list, and then those that its operator refuses, up to its quota. `None`: the former exceed the quota.
     pub(super) fn leaves_out(&self, clients: &ClientRegistry) -> Option<Bitmap> {
         let mut left_out = Bitmap::new(clients.len());
-        if self.unwanted.is_empty() && !self.gates_clients() {
+        let unlisted = self.unlisted(clients);
+        if self.unwanted.is_empty() && unlisted.is_empty() && !self.gates_clients() {
             return Some(left_out);
         }
         let kept_out = self.committee.kept_out_by(&self.config.me);
@@ -119,8 +120,8 @@ impl<C: Checks> Server<C> {
         let mut room = most.saturating_sub(kept_out.len());
         let unwanted = self.unwanted.iter().filter_map(|client| clients.index_of(client));
         let unfit = self.unfit(clients).into_iter().filter_map(|client| clients.index_of(&client.peer));
-        let unfit = unfit.map(|place| (place, true));
-        for (place, must) in unfit.chain(unwanted.map(|place| (place, false))) {
+        let mandatory = unfit.chain(unlisted.iter().copied()).map(|place| (place, true));
+        for (place, must) in mandatory.chain(unwanted.map(|place| (place, false))) {
             let Some((client, _)) = clients.at(place).filter(|_| !left_out.get(place)) else { continue };
             let taken = usize::from(!kept_out.contains(client));
             if let (Some(fewer), Some(less)) = (most.checked_sub(1), room.checked_sub(taken)) {
@@ -274,7 +275,13 @@ impl<C: Checks> Server<C> {
         }
         let floor = self.committee.participant_floor(roster.iter().map(|server| &server.peer));
         let clients = self.committee.clients();
-        let Some(left_out) = self.leaves_out(clients) else { return Some("evidence of clients") };
+        let Some(left_out) = self.leaves_out(clients) else {
+            return Some(if self.unlisted(clients).is_empty() {
+                "evidence of clients"
+            } else {
+                "fewer unlisted clients"
+            });
+        };
         let left = clients.len().saturating_sub(left_out.count_ones());
         (left < floor && self.checks.enforce(Check::ParticipantFloor)).then_some("clients")
     }

@@ -1053,6 +1053,7 @@ proptest! {
     }
 }
 
+mod allow_list;
 mod answering;
 mod countersigning;
 mod leading;

@@ -172,7 +172,7 @@ impl Stage {
                 let clients = applied.participants.iter_ones().map(end).collect();
                 let key_epoch = cast.servers[server.unwrap()].bundle.epoch;
                 let (header, aggregate) = (open.header.clone(), applied.digest);
-                Job::MakePartial { key_epoch, header, aggregate, clients }
+                Job::MakePartial { key_epoch, header, aggregate, clients, registry: open.clients.clone() }
             }
             "sign-record" => {
                 let kept = committee.records().back().expect("there is a record");

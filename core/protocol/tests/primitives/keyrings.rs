@@ -102,7 +102,13 @@ fn partial(keyring: &mut Keyring, key_epoch: u64, header: &Arc<Header>, clients:
 
 fn partial_job(key_epoch: u64, header: &Arc<Header>, clients: &Arc<[End]>) -> Job {
     let (key_epoch, aggregate) = (Epoch(key_epoch), Digest([1; 32]));
-    Job::MakePartial { key_epoch, header: Arc::clone(header), aggregate, clients: Arc::clone(clients) }
+    Job::MakePartial {
+        key_epoch,
+        header: Arc::clone(header),
+        aggregate,
+        clients: Arc::clone(clients),
+        registry: ClientRegistry::new(),
+    }
 }
 
 /// Signs `header` with the key of epoch 1, and makes the partial for it.
@@ -473,4 +479,25 @@ fn nothing_comes_of_work_whose_key_was_forgotten_or_promised_elsewhere_meanwhile
             assert_eq!(missing, 3);
         }
     }
+}
+
+#[test]
+fn no_partial_includes_a_client_that_the_header_signature_excluded() {
+    let Story { mut servers, registry, header, .. } = story();
+    let (server, key_epoch, all) = (&mut servers[0], Epoch(1), ends(&registry));
+    let refused = Bitmap::from_ones(4, [0]).expect("there are four clients");
+    let sign =
+        Job::SignHeader { key_epoch, log: header.log, round: header.round, header: header.digest(), refused };
+    assert!(matches!(server.perform(&sign, || [0; 32]), Done::HeaderSigned(_)));
+    let mut partial = |clients: &[End], registry: &ClientRegistry| {
+        let (header, clients, registry) = (Arc::clone(&header), clients.into(), registry.clone());
+        let job = Job::MakePartial { key_epoch, header, aggregate: Digest([1; 32]), clients, registry };
+        server.perform(&job, || [0; 32])
+    };
+    assert_eq!(partial(&all, &registry), withheld(&header));
+    // In this registry, the excluded client has another place.
+    let mut shifted = registry.clone();
+    shifted.apply(&[Bundle { peer: PeerId::default(), ..registry.bundles()[0].clone() }], &[], Counter(2));
+    assert_eq!(partial(&all, &shifted), withheld(&header));
+    assert!(matches!(partial(&all[1..], &registry), Done::PartialMade(_)));
 }

@@ -15,6 +15,8 @@ use zipnet_core::signed::Signed as _;
 use super::cast::{Cast, LOG, Machine, Plan, Play, RESEND, Without, receivers, sent};
 use crate::primitives::sample::changed;
 
+mod allow_list;
+
 fn refusals(effects: &[Effect]) -> Vec<(&'static str, Refused)> {
     let refusal = |effect: &Effect| match effect {
         Effect::Report(Report::Refused { kind, reason, .. }) => Some((*kind, *reason)),

@@ -256,7 +256,8 @@ impl Cast {
         let clients =
             participants.iter_ones().map(|place| End::from(registry.at(place).unwrap().1)).collect();
         let header = live.header.clone().into();
-        let job = Job::MakePartial { key_epoch: Epoch(1), header, aggregate: Digest::default(), clients };
+        let job =
+            Job::MakePartial { key_epoch: Epoch(1), header, aggregate: Digest::default(), clients, registry };
         let mut broadcast = fold.into_body();
         let mut partials = Vec::new();
         for index in &plan.roster {

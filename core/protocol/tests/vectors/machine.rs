@@ -223,6 +223,7 @@ impl Story {
                 header: Arc::clone(&open.header),
                 aggregate: aggregate.digest(),
                 clients: Arc::clone(&clients),
+                registry: open.clients.clone(),
             };
             self.enter(&Command::SubmitPartial(*done!(server, job, PartialMade)));
         }

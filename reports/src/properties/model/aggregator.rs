@@ -24,6 +24,7 @@ pub(super) struct Aggregator {
     /// Linked servers, and whether each has spoken of the log.
     servers: BTreeMap<PeerId, bool>,
     clients: BTreeMap<PeerId, Client>,
+    allowed: Option<BTreeSet<PeerId>>,
     newest: BTreeMap<LogId, Round>,
     log: Log,
     stopped: bool,
@@ -45,6 +46,8 @@ struct Log {
     /// Since when registered clients are not linked, and whether a linked one is not registered.
     absent: BTreeMap<PeerId, Time>,
     lacks_client: bool,
+    /// A registered client is not on the allow-list.
+    has_unlisted: bool,
     /// When it last worked on the registry, or had a reason to wait.
     busy_at: Time,
     fold: Option<Fold>,
@@ -77,7 +80,11 @@ enum Stage {
 impl Aggregator {
     pub(super) fn new(config: &Config) -> Self {
         let (servers, clients, newest, log) = Default::default();
-        Self { config: config.clone(), servers, clients, newest, log, stopped: false }
+        Self { config: config.clone(), servers, clients, allowed: None, newest, log, stopped: false }
+    }
+
+    pub(super) fn allow(&mut self, clients: &BTreeSet<PeerId>) {
+        (self.allowed, self.log.is_stirred) = (Some(clients.clone()), true);
     }
 
     pub(super) fn serve(&mut self, id: Option<LogId>, registry: Option<&ClientRegistry>) {
@@ -155,6 +162,12 @@ impl Aggregator {
                 }
             }
             Message::Bundle(bundle) => {
+                if self.allowed.as_ref().is_some_and(|allowed| !allowed.contains(&from)) {
+                    need(
+                        turn.tells(&from, is_barring),
+                        "fails to notify a client that is not on its allow-list",
+                    )?;
+                }
                 let is_sound =
                     bundle.peer == from && sound(self.config.instance, bundle, Role::Client).is_ok();
                 let registered = self.log.registries.last().and_then(|registry| registry.get(&from));
@@ -394,26 +407,40 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
     }
 
     fn judge_registry(&mut self, turn: &Turn<'_>) -> Verdict {
-        let Self { config, clients, servers, log, .. } = self;
+        let Self { config, clients, servers, allowed, log, .. } = self;
+        let is_listed = |client: &PeerId| allowed.as_ref().is_none_or(|allowed| allowed.contains(client));
         let Some(registry) = log.registries.last() else { return Ok(()) };
         if core::mem::take(&mut log.is_stirred) {
             let absent = registry.iter().filter(|(peer, _)| !clients.contains_key(peer));
             log.absent =
                 absent.map(|(peer, _)| (*peer, log.absent.get(peer).copied().unwrap_or(turn.now))).collect();
-            let mut bundles = clients.values().filter_map(|client| client.bundle.as_ref());
+            let mut bundles = clients
+                .values()
+                .filter_map(|client| client.bundle.as_ref())
+                .filter(|new| is_listed(&new.peer));
+            log.has_unlisted = !registry.iter().all(|(client, _)| is_listed(client));
             log.lacks_client =
                 bundles.any(|new| registry.get(&new.peer).is_none_or(|old| old.epoch < new.epoch));
             log.busy_at = turn.now;
         }
         let expiry = |since: &Time| since.after(config.expire_after);
         for job in turn.jobs() {
-            let Job::SignBatch { expire, .. } = job else { continue };
+            let Job::SignBatch { register, expire, .. } = job else { continue };
+            need(
+                register.iter().all(|new| is_listed(&new.peer)),
+                "registers a client that is not on its allow-list",
+            )?;
             let is_due = |client| log.absent.get(client).is_some_and(|since| expiry(since) <= turn.now);
-            return need(expire.iter().all(|(client, _)| is_due(client)), "expires a client too early");
+            return need(
+                expire.iter().all(|(client, _)| is_due(client) || !is_listed(client)),
+                "expires a client too early",
+            );
         }
         // It asks for the registry when it gives up a batch, and a client that is barred has to wait.
-        let works = turn.says(|sent| {
-            matches!(sent, Message::Propose(_) | Message::RegistryWanted | Message::BundleRefused { .. })
+        let works = turn.sent.iter().any(|(to, sent)| match **sent {
+            Message::Propose(_) | Message::RegistryWanted => true,
+            Message::BundleRefused { .. } => is_listed(to),
+            _ => false,
         });
         if works || matches!(turn.received, Some((_, Message::Registry { .. }))) {
             log.busy_at = turn.now;
@@ -423,7 +450,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
             return Ok(());
         }
         log.busy_at = log.busy_at.min(turn.now);
-        let due = if log.lacks_client {
+        let due = if log.lacks_client || log.has_unlisted {
             log.busy_at
         } else {
             log.absent.values().min().map_or(Time::NEVER, expiry)
@@ -441,6 +468,10 @@ impl Fold {
                 == (clients.get(client)?.epoch, header.params.vector_bytes());
         clients.index_of(client).filter(|place| fits && !self.refused.contains(place))
     }
+}
+
+fn is_barring(message: &Message) -> bool {
+    matches!(message, Message::BundleRefused { reason: Refused::Barred, .. })
 }
 
 fn disclaims(message: &Message, header: Digest) -> bool {

@@ -10,6 +10,7 @@ use zipnet_core::message::{
 };
 use zipnet_core::pad::End;
 use zipnet_core::refused::Refused;
+use zipnet_core::registry::ClientRegistry;
 use zipnet_core::server::{Config, Input};
 use zipnet_core::step::{self, Step};
 use zipnet_core::time::Time;
@@ -51,6 +52,7 @@ struct Told {
     retire: bool,
     stop: Option<Time>,
     unwanted: BTreeSet<PeerId>,
+    allowed: Option<BTreeSet<PeerId>>,
     verdicts: BTreeMap<End, bool>,
     /// Whom its operator calls dead, and whom other servers do, since when.
     dead: BTreeSet<PeerId>,
@@ -103,6 +105,26 @@ enum Promise {
 impl Server {
     pub(super) fn new(config: &Config) -> Self {
         Self { config: config.clone(), log: Log::default(), told: Told::default(), own: Own::default() }
+    }
+
+    pub(super) fn allow(&mut self, clients: &BTreeSet<PeerId>) {
+        self.told.allowed = Some(clients.clone());
+    }
+
+    /// The bundles in the model's log are all verified, so only the id matters.
+    fn is_unlisted(&self, client: &PeerId) -> bool {
+        self.told.allowed.as_ref().is_some_and(|allowed| !allowed.contains(client))
+    }
+
+    /// How many clients of a registry are not on the allow-list; `None` if they exceed the quota.
+    fn unlisted(&self, clients: &ClientRegistry) -> Option<usize> {
+        if self.told.allowed.is_none() {
+            return Some(0);
+        }
+        let (kept_out, quota) = (self.log.kept_out(&self.config.me), refused_max(clients.len()));
+        let unlisted = || clients.iter().filter(|(client, _)| self.is_unlisted(client));
+        let more = unlisted().filter(|(client, _)| !kept_out.contains(*client)).count();
+        Some(unlisted().count()).filter(|all| *all <= quota && more <= quota.saturating_sub(kept_out.len()))
     }
 
     /// Follows a step that is about snapshots. False if nobody knows what the state is now.
@@ -463,9 +485,11 @@ impl Server {
             < refused_max(refused.len());
         (0..).zip(clients).try_for_each(|(place, client)| {
             let is_unwanted = told.unwanted.contains(&client.peer);
+            let is_unlisted = self.is_unlisted(&client.peer);
             if refused.get(place) {
-                return need(is_unwanted || gates, "excludes a client without a reason");
+                return need(is_unwanted || is_unlisted || gates, "excludes a client without a reason");
             }
+            need(!is_unlisted, "admits a client that is not on its allow-list")?;
             need(!(is_unwanted && has_room), "admits a client that its operator refuses")?;
             need(
                 !gates || told.verdicts.get(&End::from(client)) == Some(&true),

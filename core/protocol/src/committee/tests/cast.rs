@@ -154,7 +154,8 @@ impl Member {
         let places = applied.participants.iter_ones();
         let clients = places.map(|place| End::from(open.clients.at(place).unwrap().1)).collect();
         let (header, aggregate, key_epoch) = (Arc::clone(&open.header), applied.digest, self.bundle.epoch);
-        *done!(self, Job::MakePartial { key_epoch, header, aggregate, clients }, PartialMade)
+        let registry = open.clients.clone();
+        *done!(self, Job::MakePartial { key_epoch, header, aggregate, clients, registry }, PartialMade)
     }
 
     pub(crate) fn sign_record(&mut self, kept: &SignedRecord) -> RecordSignature {

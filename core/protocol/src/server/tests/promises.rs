@@ -57,7 +57,7 @@ fn strip(
         let member = &mut play.cast.servers[*liar];
         let (key_epoch, clients) = (member.bundle.epoch, [End::from(client)].into());
         let (header, aggregate) = (Arc::clone(header), Digest::default());
-        let job = Job::MakePartial { key_epoch, header, aggregate, clients };
+        let job = Job::MakePartial { key_epoch, header, aggregate, clients, registry: ClientRegistry::new() };
         if let Done::PartialMade(pad) = member.keyring.perform(&job, || [0x5a; 32]) {
             xor_into(&mut opened, &pad.body);
         }
@@ -187,6 +187,7 @@ fn no_snapshot_gets_a_second_partial() {
     // Nor does the keyring make one, whatever its machine would say.
     let clients = [End::from(&play.cast.clients[0].bundle)].into();
     let job = Job::MakePartial {
+        registry: ClientRegistry::new(),
         key_epoch: Epoch(1),
         header: Arc::new(header),
         aggregate: Digest::default(),

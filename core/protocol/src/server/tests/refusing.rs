@@ -97,7 +97,7 @@ fn a_header_is_signed_without_the_listed_clients_and_never_otherwise() {
 }
 
 /// So many clients that nobody has met.
-fn registry(template: &Bundle, count: u8) -> ClientRegistry {
+pub(super) fn registry(template: &Bundle, count: u8) -> ClientRegistry {
     let numbered = |number| Bundle { peer: PeerId([number; 32]), ..template.clone() };
     let all = (1..=count).map(numbered).collect();
     ClientRegistry::from_parts(crate::id::RegistryVersion(1), Counter(1), all).unwrap()
@@ -154,7 +154,7 @@ fn expire(play: &mut Play<Strict>, client: usize) {
 }
 
 /// Whom the headers that were signed leave out, by place in the registry.
-fn left_out(effects: &[Effect]) -> Vec<Vec<u32>> {
+pub(super) fn left_out(effects: &[Effect]) -> Vec<Vec<u32>> {
     let refused = |command: &Command| match command {
         Command::SignHeader(signature) => Some(signature.refused.iter_ones().collect()),
         _ => None,

@@ -85,6 +85,15 @@ impl Server {
                 self.judge_opening(header)?;
             }
         }
+        // A server that is over its quota checks again at every retry, not as soon as the quota changes.
+        if let Some(open) = &self.log.open
+            && self.own.promise == Some(Promise::Fit)
+            && self.unlisted(&open.clients).is_none()
+        {
+            self.own
+                .tried
+                .insert(Deed::SignHeader(open.digest), turn.now.after(self.config.resend * PAUSE_MAX));
+        }
         self.own.tried.retain(|_, again| *again > turn.now);
         duties.into_iter().filter(|(deed, _)| self.can(*deed)).try_for_each(|(deed, from)| {
             turn.by(self.own.tried.get(&deed).map_or(from, |again| from.max(*again)), deed.words())
@@ -177,7 +186,8 @@ impl Server {
         let Self { config, log, told, own } = self;
         match deed {
             Deed::Open(round) => {
-                let clients = (log.clients.len() as usize).saturating_sub(told.unwanted.len());
+                let Some(unlisted) = self.unlisted(&log.clients) else { return false };
+                let clients = (log.clients.len() as usize).saturating_sub(told.unwanted.len() + unlisted);
                 !config.gates_clients
                     && log.aggregator.is_some()
                     && log.present().count() >= log.roster_floor()
@@ -206,6 +216,12 @@ impl Server {
         need(
             header.round.0 > 1 || roster.len() >= self.config.first_round_voters,
             "opens the first round too early",
+        )?;
+        let listed =
+            self.unlisted(&self.log.clients).map(|unlisted| header.clients.count as usize - unlisted);
+        need(
+            self.told.allowed.is_none() || listed >= Some(header.min_participants as usize),
+            "opens a round although too many clients are not on its allow-list",
         )?;
         let is_late = |server| self.own.late.contains(server) || self.awaited().contains(server);
         need(

@@ -1,0 +1,129 @@
+//! Files with one peer id per line: the client allow-list and a server's refused clients.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use zipnet_core::id::{PeerId, Role};
+use zipnet_facts::variable::ALLOWED_CLIENTS;
+
+use super::files::content;
+use super::mistake::ConfigError;
+use super::reader::Reader;
+use super::value::parse_peer_address;
+
+/// The most line numbers in an error.
+const LINES_NAMED: usize = 5;
+
+/// Parses one line: a peer id or the `peer=` value that a node prints, and an optional `#` comment.
+///
+/// # Errors
+/// The text before the comment, if it is neither empty nor a peer.
+pub fn parse_peer_line(line: &str) -> Result<Option<PeerId>, &str> {
+    let entry = line.split_once('#').map_or(line, |(entry, _)| entry);
+    // Concatenated files have a byte order mark on later lines too.
+    match entry.trim_start_matches('\u{feff}').trim() {
+        "" => Ok(None),
+        entry => parse_peer_address(&entry.to_ascii_lowercase()).map(|it| Some(it.peer)).map_err(|_| entry),
+    }
+}
+
+/// Parses all lines of a file.
+///
+/// # Errors
+/// The number, from one, and the text of each invalid line.
+pub fn parse_peer_list(text: &str) -> Result<BTreeSet<PeerId>, Vec<(usize, String)>> {
+    let (mut peers, mut invalid) = (BTreeSet::new(), Vec::new());
+    for (number, line) in (1..).zip(text.lines()) {
+        match parse_peer_line(line) {
+            Ok(peer) => peers.extend(peer),
+            Err(entry) => invalid.push((number, entry.to_owned())),
+        }
+    }
+    if invalid.is_empty() { Ok(peers) } else { Err(invalid) }
+}
+
+/// Parses the file that `ZIPNET_ALLOWED_CLIENTS` names.
+///
+/// # Errors
+/// A message that names the invalid lines. It does not quote them, because the path may lead to a secret by mistake.
+pub fn parse_allowed_clients(text: &str) -> Result<BTreeSet<PeerId>, String> {
+    parse_peer_list(text).map_err(|invalid| {
+        let numbers: Vec<_> = invalid.iter().take(LINES_NAMED).map(|(line, _)| line.to_string()).collect();
+        let lines = match (invalid.len(), numbers.join(", ")) {
+            (1, number) => format!("line {number}"),
+            (..=LINES_NAMED, numbers) => format!("lines {numbers}"),
+            (all, numbers) => format!("lines {numbers} and {} more", all.saturating_sub(LINES_NAMED)),
+        };
+        format!("{lines}: expected one peer id of 64 hexadecimal digits, or a # comment")
+    })
+}
+
+impl Reader<'_> {
+    /// The path and content of the allow-list, if this role has one.
+    pub(super) fn allowed_clients(&mut self) -> Option<(String, Arc<BTreeSet<PeerId>>)> {
+        let (path, text) = content(self.env, ALLOWED_CLIENTS).filter(|_| self.role != Role::Client)?;
+        let path = path.to_owned();
+        match parse_allowed_clients(text) {
+            Ok(clients) => Some((path, Arc::new(clients))),
+            Err(why) => {
+                self.errors.push(ConfigError::Unreadable { file: ALLOWED_CLIENTS, path, why });
+                None
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use zipnet_facts::variable::{INSTANCE, SECRET};
+
+    use super::*;
+    use crate::config::{Build, Config, content_key};
+    use crate::sample::peer;
+
+    #[test]
+    fn a_list_is_read_as_people_save_it() {
+        let [one, two, three, four] = [0xa1, 0xa2, 0xa3, 0xa4].map(peer);
+        let upper = two.to_string().to_uppercase();
+        let text = format!(
+            "\u{feff}{one}\r\n\r\n# staff\r\n\t{upper} # Ann\npeer={three}@10.0.0.7:4000\n{one}\n{four}@[::1]:9"
+        );
+        assert_eq!(parse_allowed_clients(&text), Ok([one, two, three, four].into()));
+        assert_eq!(parse_allowed_clients("\u{feff}# empty\n"), Ok(BTreeSet::new()));
+    }
+
+    #[test]
+    fn invalid_lines_are_named_and_not_quoted() {
+        let (one, two) = (peer(1), peer(2));
+        for (text, lines) in [
+            (format!("{one}\nhunter2\n"), "line 2"),
+            (format!("{one} {two}\n\n{one}0\n{one}@a:1,{two}@b:2"), "lines 1, 3, 4"),
+            ("x\n".repeat(7), "lines 1, 2, 3, 4, 5 and 2 more"),
+        ] {
+            let expected = format!("{lines}: expected one peer id of 64 hexadecimal digits, or a # comment");
+            assert_eq!(parse_allowed_clients(&text), Err(expected));
+        }
+    }
+
+    #[test]
+    fn an_unset_list_is_open_and_an_empty_one_admits_no_client() {
+        let list = |role, text: Option<&str>| {
+            let mut env =
+                BTreeMap::from([(INSTANCE.into(), "acme.test".into()), (SECRET.into(), "ab".repeat(32))]);
+            if let Some(text) = text {
+                env.insert(ALLOWED_CLIENTS.into(), "./clients".into());
+                env.insert(content_key(ALLOWED_CLIENTS), text.into());
+            }
+            let read = Config::from_env(role, &env, Build::CURRENT).map_err(|errors| errors[0].to_string());
+            read.map(|(config, _)| config.allowed_clients.map(|clients| clients.len()))
+        };
+        assert_eq!(list(Role::Aggregator, None), Ok(None));
+        assert_eq!(list(Role::Aggregator, Some("")), Ok(Some(0)));
+        assert_eq!(list(Role::Aggregator, Some(&peer(1).to_string())), Ok(Some(1)));
+        let error = list(Role::Aggregator, Some("\nx")).unwrap_err();
+        assert!(error.starts_with("ZIPNET_ALLOWED_CLIENTS=./clients cannot be read: line 2: "), "{error}");
+        assert_eq!(list(Role::Client, Some("x")), Ok(None));
+    }
+}

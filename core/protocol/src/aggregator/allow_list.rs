@@ -1,0 +1,54 @@
+//! The aggregator's client allow-list. Servers may exclude only a few registered clients, so unlisted ones must stay out of
+//! the registry.
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::Aggregator;
+use crate::checks::Checks;
+use crate::id::{Epoch, PeerId};
+use crate::machine::Outbox;
+use crate::message::Message;
+use crate::refused::Refused;
+use crate::registry::ClientRegistry;
+
+#[derive(Debug, Default)]
+pub(super) struct AllowList {
+    /// `None`: any client may register.
+    clients: Option<Arc<BTreeSet<PeerId>>>,
+    /// The last registry that had no unlisted client.
+    clean: Option<ClientRegistry>,
+}
+
+impl AllowList {
+    pub(super) fn allows(&self, client: &PeerId) -> bool {
+        self.clients.as_ref().is_none_or(|clients| clients.contains(client))
+    }
+
+    /// The first `most` unlisted entries of a registry, whichever aggregator registered them.
+    pub(super) fn unlisted(&mut self, registry: &ClientRegistry, most: usize) -> Vec<(PeerId, Epoch)> {
+        if self.clients.is_none() || self.clean.as_ref() == Some(registry) {
+            return Vec::new();
+        }
+        let unlisted = registry.iter().filter(|(peer, _)| !self.allows(peer));
+        let unlisted: Vec<_> = unlisted.map(|(peer, bundle)| (*peer, bundle.epoch)).take(most).collect();
+        self.clean = unlisted.is_empty().then(|| registry.clone());
+        unlisted
+    }
+}
+
+impl<C: Checks> Aggregator<C> {
+    /// Registers only these clients from now on, and expires the others. On a running aggregator, follow it with a tick.
+    pub fn allow_clients(&mut self, clients: Arc<BTreeSet<PeerId>>) {
+        self.allow_list = AllowList { clients: Some(clients), clean: None };
+        self.review_clients();
+    }
+
+    /// Tells a linked client if it is unlisted. Clients of every release understand the reason `barred`.
+    pub(super) fn notify_if_unlisted(&self, client: PeerId, out: &mut Outbox) {
+        if !self.allow_list.allows(&client) && self.clients.contains_key(&client) {
+            out.send(client, &Message::BundleRefused { reason: Refused::Barred, last: None });
+        }
+    }
+}

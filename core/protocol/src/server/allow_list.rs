@@ -1,0 +1,103 @@
+//! A server's client allow-list: which registered clients it must exclude from rounds.
+//!
+//! A listed peer id is not enough. Client bundles in a peer's snapshot are unverified, so a leader could register its own
+//! round keys under listed ids. Each bundle is therefore verified here, once.
+
+use alloc::borrow::Cow;
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::{Server, Want};
+use crate::checks::Checks;
+use crate::id::{PeerId, Role};
+use crate::message::Bundle;
+use crate::registry::ClientRegistry;
+use crate::signed::Attributed;
+
+#[derive(Debug)]
+pub(super) struct AllowList {
+    clients: Arc<BTreeSet<PeerId>>,
+    /// Of the newest registry and that of the open round.
+    reviews: Vec<Review>,
+}
+
+/// The result of checking one registry against one list.
+#[derive(Clone, Debug)]
+struct Review {
+    list: Arc<BTreeSet<PeerId>>,
+    registry: ClientRegistry,
+    /// The places of the clients that are unlisted or have an invalid bundle, in ascending order.
+    excluded: Vec<u32>,
+}
+
+impl AllowList {
+    fn cached(&self, registry: &ClientRegistry) -> Option<&Review> {
+        let is_current = |review: &&Review| Arc::ptr_eq(&review.list, &self.clients);
+        self.reviews.iter().filter(is_current).find(|review| review.registry == *registry)
+    }
+
+    /// Whether a bundle was valid, if an earlier review has verified it.
+    fn verdict(&self, bundle: &Bundle) -> Option<bool> {
+        self.reviews.iter().filter(|review| review.list.contains(&bundle.peer)).find_map(|review| {
+            let place = review.registry.index_of(&bundle.peer)?;
+            (review.registry.at(place)?.1 == bundle).then(|| review.excluded.binary_search(&place).is_err())
+        })
+    }
+}
+
+impl<C: Checks> Server<C> {
+    /// Admits only these clients to the rounds whose headers this server has not signed yet. On a running server, follow
+    /// it with a tick.
+    pub fn allow_clients(&mut self, clients: Arc<BTreeSet<PeerId>>) {
+        let reviews = self.allow_list.take().map(|list| list.reviews).unwrap_or_default();
+        self.allow_list = Some(AllowList { clients, reviews });
+        // The open round may be waiting for this list.
+        if let Some(promise) = self.promises.current().filter(|promise| promise.signature.is_none()) {
+            self.tried.remove(&Want::SignHeader(promise.header));
+        }
+    }
+
+    /// How many registered clients the allow-list excludes, if that keeps this server from rounds: they exceed its quota,
+    /// or too few clients remain.
+    #[must_use]
+    pub fn unlisted_clients(&self) -> Option<u32> {
+        self.blocking_clients(|clients| self.unlisted(clients).len())
+    }
+
+    /// The places of the clients that the allow-list excludes.
+    pub(super) fn unlisted(&self, registry: &ClientRegistry) -> Cow<'_, [u32]> {
+        let Some(list) = &self.allow_list else { return Cow::Borrowed(&[]) };
+        match list.cached(registry) {
+            Some(review) => Cow::Borrowed(&review.excluded),
+            None => Cow::Owned(self.review(list, registry).excluded),
+        }
+    }
+
+    /// Brings the cache up to date. This takes constant time unless the list or a registry has changed.
+    pub(super) fn review_clients(&mut self) {
+        let Some(list) = &self.allow_list else { return };
+        let newest = self.committee.clients();
+        let pinned = self.committee.open().map(|open| &open.clients).filter(|pinned| *pinned != newest);
+        let registries = || [newest].into_iter().chain(pinned);
+        if registries().all(|registry| list.cached(registry).is_some()) {
+            return;
+        }
+        let review = |registry| list.cached(registry).cloned().unwrap_or_else(|| self.review(list, registry));
+        let reviews = registries().map(review).collect();
+        self.allow_list = Some(AllowList { clients: Arc::clone(&list.clients), reviews });
+    }
+
+    fn review(&self, list: &AllowList, registry: &ClientRegistry) -> Review {
+        let is_valid = |bundle: &Bundle| {
+            (bundle.role, bundle.instance) == (Role::Client, self.config.committee.instance)
+                && bundle.verified(&self.checks).is_ok()
+        };
+        let is_admitted = |bundle: &Bundle| {
+            list.clients.contains(&bundle.peer) && list.verdict(bundle).unwrap_or_else(|| is_valid(bundle))
+        };
+        let places = (0..registry.len()).zip(registry.bundles());
+        let excluded = places.filter(|(_, bundle)| !is_admitted(bundle)).map(|(place, _)| place).collect();
+        Review { list: Arc::clone(&list.clients), registry: registry.clone(), excluded }
+    }
+}

@@ -1,0 +1,100 @@
+//! Which clients a server with an allow-list admits.
+
+use core::sync::atomic::{AtomicUsize, Ordering};
+
+use super::refusing::{left_out, registry};
+use super::*;
+use crate::id::{RegistryVersion, UniqueId};
+use crate::key::Signature;
+
+fn allow<C: Checks>(play: &mut Play<C>, clients: &[usize]) -> Vec<Effect> {
+    let clients = clients.iter().map(|client| play.cast.client(*client)).collect();
+    play.server.allow_clients(Arc::new(clients));
+    play.feed(machine::Input::Tick)
+}
+
+#[test]
+fn unlisted_clients_are_excluded_from_the_next_header_on() {
+    let mut play = Play::at(Step::Enrolled);
+    allow(&mut play, &[0, 2]);
+    assert_eq!(left_out(&play.open_next()), [[1]]);
+    assert_eq!(play.server.unlisted_clients(), None, "two clients are enough");
+    assert!(allow(&mut play, &[0, 1]).is_empty());
+    assert_eq!(left_out(&play.wait(RESEND)), [[1]], "the signature is repeated unchanged");
+    assert_eq!(left_out(&play.open_next()), [[2]]);
+    allow(&mut play, &[]);
+    assert_eq!(left_out(&play.open_next()), [[0, 1, 2]]);
+    assert_eq!(play.server.unlisted_clients(), Some(3));
+}
+
+#[test]
+fn a_listed_id_with_a_forged_bundle_is_excluded() {
+    let mut play = Play::at(Step::Enrolled);
+    allow(&mut play, &[0, 1, 2]);
+    let genuine = play.server.committee().clients().bundles().to_vec();
+    let mut forged = genuine.clone();
+    forged[1].round_key = genuine[0].round_key;
+    let forged = ClientRegistry::from_parts(RegistryVersion(1), Counter(1), forged).unwrap();
+    assert_eq!(play.server.leaves_out(&forged), Bitmap::from_ones(3, [1]));
+
+    // A genuine bundle of another role or instance does not count either.
+    let server = play.cast.servers[1].bundle.clone();
+    play.server.allow_clients(Arc::new([server.peer].into()));
+    let posing = ClientRegistry::from_parts(RegistryVersion(1), Counter(1), vec![server]).unwrap();
+    assert_eq!(*play.server.unlisted(&posing), [0]);
+    let mut config = config(&play.cast);
+    config.committee.instance = UniqueId::from_text("another instance");
+    let mut other = Server::new(config, Strict, [0; 32]);
+    other.allow_clients(Arc::new(genuine.iter().map(|bundle| bundle.peer).collect()));
+    assert_eq!(*other.unlisted(play.server.committee().clients()), [0, 1, 2]);
+}
+
+#[test]
+fn a_server_does_not_sign_if_unlisted_clients_exceed_its_quota() {
+    let mut play = Play::at(Step::Enrolled);
+    allow(&mut play, &[]);
+    for (count, signs) in [(16, true), (17, false)] {
+        let left_out = play.server.leaves_out(&registry(&play.cast.clients[0].bundle, count));
+        assert_eq!(left_out.map(|places| places.count_ones()), signs.then_some(count.into()));
+    }
+}
+
+#[test]
+fn a_leader_opens_a_round_once_enough_clients_are_listed() {
+    let mut play = Play::at(Step::Enrolled);
+    allow(&mut play, &[0]);
+    assert!(opened(&play.lead(0)).is_empty());
+    assert_eq!(play.server.unlisted_clients(), Some(2));
+    assert_eq!(opened(&allow(&mut play, &[0, 1])).len(), 1);
+}
+
+/// Counts the verifications of one peer's signatures.
+#[derive(Clone, Debug)]
+struct Counting(PeerId, Arc<AtomicUsize>);
+
+impl Checks for Counting {
+    fn enforce(&self, _: Check) -> bool {
+        true
+    }
+
+    fn verify(&self, peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {
+        self.1.fetch_add(usize::from(*peer == self.0), Ordering::Relaxed);
+        Strict.verify(peer, signed, signature)
+    }
+}
+
+#[test]
+fn a_listed_bundle_is_verified_once() {
+    let (cast, count) = (Cast::new(), Arc::new(AtomicUsize::new(0)));
+    let checks = Counting(cast.client(0), Arc::clone(&count));
+    let mut play = Play::with(cast, checks);
+    play.go(Step::Enrolled);
+    count.store(0, Ordering::Relaxed);
+    allow(&mut play, &[0, 1, 2]);
+    play.open_next();
+    let Bundle { peer, epoch, .. } = play.cast.clients[2].bundle;
+    play.change_clients(vec![], vec![(peer, epoch)]);
+    allow(&mut play, &[0, 1]);
+    assert_eq!(left_out(&play.open_next()), [[0_u32; 0]]);
+    assert_eq!(count.load(Ordering::Relaxed), 1);
+}
