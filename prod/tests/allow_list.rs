@@ -20,6 +20,9 @@ fn a_reload_admits_and_removes_a_client_and_a_bad_file_keeps_the_list() {
         node.set("ZIPNET_ALLOWED_CLIENTS", file.display().to_string());
     }
 
+    // A client ignores the variable, even if the file does not exist.
+    instance.clients[0].set("ZIPNET_ALLOWED_CLIENTS", format!("{}.missing", file.display()));
+
     fs::write(&file, "# staff\nhunter2\n").unwrap();
     for arguments in [&[][..], &["check"]] {
         let ended = run("server", arguments, &instance.servers[0].variables);
