@@ -429,6 +429,10 @@ words! {
         AggregatorUnreachable = "aggregator-unreachable",
         /// Servers refuse a client.
         Barred = "barred",
+        /// A client is excluded, possibly by an allow-list.
+        MaybeUnlisted = "maybe-unlisted",
+        /// A server's allow-list excludes too many registered clients.
+        UnlistedClients = "unlisted-clients",
         /// A client is not registered.
         NotEnrolled = "not-enrolled",
         /// A client takes no part in the rounds that it is shown.

@@ -84,7 +84,16 @@ enum Stage {
 impl Aggregator {
     pub(super) fn new(config: &Config) -> Self {
         let (servers, standby_of, clients, newest, log) = Default::default();
-        Self { config: config.clone(), servers, standby_of, clients, allowed: None, newest, log, stopped: false }
+        Self {
+            config: config.clone(),
+            servers,
+            standby_of,
+            clients,
+            allowed: None,
+            newest,
+            log,
+            stopped: false,
+        }
     }
 
     pub(super) fn allow(&mut self, clients: &BTreeSet<PeerId>) {
