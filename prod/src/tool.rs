@@ -11,6 +11,7 @@
 //! - `compat`: may two binaries serve one instance
 //! - `bench`: a committee under load
 //! - `tail`: what an instance broadcasts; `evidence`: files that it writes about servers that lie
+//! - `archive`: stores records for readers; `reading`: the flags that it shares with `tail`
 //! - `receipt`: files that show that a message was broadcast
 //! - `audit`: what the audit logs of an instance show
 //! - `local`: a network of processes on this machine; `processes`: how they are run
@@ -28,6 +29,7 @@ use crate::flags;
 use crate::process::print_about;
 
 mod approving;
+mod archive;
 mod audit;
 mod bench;
 mod compat;
@@ -42,6 +44,7 @@ mod message;
 mod node;
 mod processes;
 mod publish;
+mod reading;
 mod receipt;
 mod refusing;
 mod standing;
@@ -122,6 +125,7 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         Some(("restore", matches)) => keeping::restore(matches),
         Some(("compat", matches)) => compat::compare(matches).await,
         Some(("tail", matches)) => tail::run(matches, environment).await,
+        Some(("archive", matches)) => archive::run(matches, environment).await,
         Some(("evidence", matches)) => evidence::run(matches),
         Some(("receipt", matches)) => receipt::run(matches),
         Some(("audit", matches)) => Ok(audit::run(matches)),
@@ -208,7 +212,7 @@ fn command() -> Command {
         )
         .subcommand(
             node(Command::new("parts").about("Export the inputs of a round's record, for auditors")).arg(
-                Arg::new("round").required(true).value_name("ROUND").value_parser(tail::round).help(
+                Arg::new("round").required(true).value_name("ROUND").value_parser(reading::round).help(
                     "Round, such as r7; must be one of the 8 most recent that this server saw from their \
                      start",
                 ),
@@ -357,6 +361,7 @@ fn command() -> Command {
         )
         .subcommand(asks(publish::command()))
         .subcommand(tail::command())
+        .subcommand(archive::command())
         .subcommand(evidence::command())
         .subcommand(receipt::command())
         .subcommand(audit::command())

@@ -29,6 +29,7 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::EVIDENCE, 1, "prod/tests/fixtures/8f9bb1c/evidence.json"),
     (formats::MANIFEST, 1, "prod/tests/fixtures/8f9bb1c/manifest"),
     (formats::MANIFEST, 2, "prod/tests/fixtures/manifest-2.json"),
+    (formats::ARCHIVE, 1, "prod/tests/fixtures/archive-1"),
     (formats::SCENARIO, 1, "prod/tests/fixtures/8f9bb1c/schemas/scenario.v1.json.gz"),
     (formats::SCENARIO, 1, "sim/tests/fixtures/d345382/scenarios"),
     (formats::SCENARIO, 1, "sim/tests/fixtures/8f9bb1c/scenarios"),

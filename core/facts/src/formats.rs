@@ -3,6 +3,7 @@
 //! `docs/reference/compatibility.md` says how to change one. A format that writes its version into its bytes has that constant next
 //! to its codec, with an assertion that ties it to this table.
 
+use zipnet_core::archive;
 use zipnet_core::committee::MACHINE_VERSION;
 use zipnet_core::wire::WIRE_VERSION;
 
@@ -66,6 +67,9 @@ pub const MANIFEST: Format<'static> = Format::new("manifest", 2).reads_from(1);
 pub const DESCRIPTOR: Format<'static> = Format::new("descriptor", 1);
 /// Operator statements: in their own files, in descriptors and in state folders.
 pub const STATEMENT: Format<'static> = Format::new("statement", 1);
+/// The index and the record files of `zipnet archive`.
+pub const ARCHIVE: Format<'static> = Format::new("archive", archive::VERSION);
+const _: () = assert!(ARCHIVE.is_named_by(archive::HEADER.as_bytes()));
 /// Scenario files.
 pub const SCENARIO: Format<'static> = Format::new("scenario", 1);
 /// Traces of simulated runs. Version 1 has Rust debug text in place of typed effects.
@@ -78,8 +82,9 @@ pub const BASELINE: Format<'static> = Format::new("baseline", 1);
 /// What nodes send to each other. Two nodes can talk only if all of these are equal.
 pub const NETWORK: &[Format<'static>] = &[LINK, FRAME, GOSSIP, WIRE, MACHINE, CONSENSUS];
 /// What nodes and their tools store.
-pub const STORED: &[Format<'static>] =
-    &[STATE, SECRETS, BACKUP, AUDIT_LOG, LOG_LINES, RECEIPT, EVIDENCE, MANIFEST, DESCRIPTOR, STATEMENT];
+pub const STORED: &[Format<'static>] = &[
+    STATE, SECRETS, BACKUP, AUDIT_LOG, LOG_LINES, RECEIPT, EVIDENCE, MANIFEST, DESCRIPTOR, STATEMENT, ARCHIVE,
+];
 /// What only the simulator stores.
 pub const SIMULATOR: &[Format<'static>] = &[SCENARIO, TRACE, RESULTS, BASELINE];
 

@@ -7,7 +7,7 @@
 //! is signed stands in [`signing`], who has signed it is asked in [`signed`], what travels stands in [`wire`], and what convicts a
 //! server in [`evidence`]. What records were made of is kept in [`parts`]. What a process shows of its platform is
 //! [`attestation`]'s, and its boot key can [`countersign`] what it signs.
-//! Outsiders check the [`inclusion`] of a message in a [`tree`] against a [`checkpoint`].
+//! Outsiders check the [`inclusion`] of a message in a [`tree`] against a [`checkpoint`]. An [`archive`] keeps old records.
 //! The operators in a [`descriptor`] sign which servers are pinned.
 //! A simulation follows each [`step`] of a machine. [`legacy`] reads the state of an earlier release.
 #![no_std]
@@ -26,6 +26,7 @@
 extern crate alloc;
 
 pub mod aggregator;
+pub mod archive;
 pub mod attestation;
 mod belief;
 pub mod bitmap;

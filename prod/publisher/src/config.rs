@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use zipnet_core::id::{PeerId, Role, Round, UniqueId};
 use zipnet_core::key::NodeSecret;
+use zipnet_core::params::RoundParams;
 use zipnet_facts::variable::DESCRIPTOR;
 use zipnet_link::config::{
     Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
@@ -34,6 +35,7 @@ pub struct Config {
     pub(crate) connect_timeout: Duration,
     from: Option<Round>,
     pub(crate) after: Option<Position>,
+    archives: Vec<String>,
     /// About the variables, before any setter.
     warnings: Vec<NodeWarning>,
     /// About the lines of the configuration file that are ignored.
@@ -100,6 +102,7 @@ impl Config {
             connect_timeout: CONNECT_TIMEOUT,
             from: None,
             after: None,
+            archives: Vec::new(),
             warnings,
             file_warnings: Vec::new(),
             warn: Warn::default(),
@@ -214,7 +217,7 @@ impl Config {
         self
     }
 
-    /// Which round a reader begins with. Without it: the oldest that can be had. A publisher ignores it.
+    /// Which round a reader begins with. Without it: the oldest that the nodes keep. A publisher ignores it.
     ///
     /// To continue where an earlier reader has stopped, use [`Config::resume_after`]: a round number cannot tell logs apart.
     #[must_use]
@@ -224,11 +227,33 @@ impl Config {
     }
 
     /// A reader continues behind this broadcast, whatever [`Config::from`] says. If the instance has begun another log
-    /// since, the reader warns and reads that one from its first round.
+    /// since, the reader warns and reads that one from its first round. With an [archive](Config::archive), the rest of the
+    /// old log comes first.
     #[must_use]
     pub const fn resume_after(mut self, position: Position) -> Self {
         self.after = Some(position);
         self
+    }
+
+    /// An archive from which a reader fetches the records that the nodes no longer keep: an `http://` or `https://` URL, or a
+    /// folder. Call it for each. They are tried in order, before those of the descriptor, and need not be trusted.
+    #[must_use]
+    pub fn archive(mut self, url_or_folder: impl Into<String>) -> Self {
+        self.archives.push(url_or_folder.into());
+        self
+    }
+
+    /// All archives, in the order in which they are tried.
+    pub(crate) fn archives(&self) -> Vec<String> {
+        let described = self.node.descriptor.iter().flat_map(|descriptor| &descriptor.archives);
+        self.archives.iter().chain(described.filter(|url| !self.archives.contains(url))).cloned().collect()
+    }
+
+    /// The name and round parameters of the instance, for `zipnet archive`. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn instance(&self) -> (&str, RoundParams) {
+        (self.node.instance.name(), self.node.build.params)
     }
 
     /// Calls `handler` with every [`Warning`], from the call of `connect` on. It must not block. Without it, warnings go to

@@ -17,6 +17,12 @@ pub struct Position {
 }
 
 impl Position {
+    /// The position of the record with this log, round and digest.
+    #[must_use]
+    pub const fn new(log: LogId, round: Round, digest: Digest) -> Self {
+        Self { log, round, digest }
+    }
+
     /// Whether a reader that has reached `earlier` moves on by this one: it is in another log, or a later round.
     #[must_use]
     pub fn follows(&self, earlier: &Self) -> bool {

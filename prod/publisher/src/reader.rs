@@ -1,8 +1,8 @@
 //! Reading broadcasts.
 
 use core::pin::Pin;
-use core::task::{Context, Poll};
-use std::collections::VecDeque;
+use core::task::{Context, Poll, ready};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures_core::Stream;
@@ -16,11 +16,18 @@ use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
 use zipnet_core::refused::Refused;
 use zipnet_core::slot::{SlotContent, read_slots, trimmed};
+use zipnet_facts::ExitCode;
+use zipnet_link::config::Part;
 
+use self::archives::Archives;
+use self::catch_up::{CatchUp, Node};
 use crate::config::Config;
 use crate::position::Position;
 use crate::running::{ConnectError, Ended, Running};
 use crate::warning::{Status, Warn, Warning};
+
+mod archives;
+mod catch_up;
 
 /// The most bytes of broadcasts that wait to be read.
 const WAITING_BYTES: usize = 64 << 20;
@@ -34,6 +41,9 @@ const WAITING: (usize, usize) = (16, 4096);
 /// more when it is confirmed. The stream ends when the node ends. What is not read waits in memory, up to 4,096 broadcasts
 /// of the default size; what came beyond that is reported as [`Doubt::Behind`].
 ///
+/// With [archives](Config::archive), gaps are filled from them, including those that slow reading causes. What they cannot
+/// supply and verify is reported as [`Doubt::Missing`], after a [`Warning`] with the cause.
+///
 /// The stream is silent while no round finishes. That is reported as a [`Warning`], and by [`Reader::status`].
 ///
 /// Dropping it stops the reader in order, without waiting for that.
@@ -43,7 +53,7 @@ pub struct Reader {
     params: RoundParams,
     seen: mpsc::Receiver<Seen>,
     /// What was received and not given out.
-    ready: VecDeque<Result<Broadcast, Doubt>>,
+    ready: VecDeque<Sight>,
     /// Of the last broadcast.
     log: Option<LogId>,
     warn: Warn,
@@ -70,20 +80,56 @@ impl Reader {
     /// See [`ConnectError`]; after an error nothing runs any more.
     pub async fn connect(config: Config) -> Result<Self, ConnectError> {
         let (timeout, warn, trust) = (config.connect_timeout, config.warn.clone(), config.trust.clone());
-        let log = config.after.map(|position| position.log);
+        let (after, archives) = (config.after, config.archives());
         let config = config.reader();
-        let params = config.build.params;
+        let (params, instance) = (config.build.params, config.instance.name().to_owned());
+        let local_pins =
+            if let Part::Reader(part) = &config.part { part.pins.clone() } else { BTreeSet::new() };
         let fit = WAITING_BYTES.checked_div(params.vector_bytes()).unwrap_or(WAITING.1);
-        let (sender, seen) = mpsc::channel(fit.clamp(WAITING.0, WAITING.1));
-        let mut lost = 0_u64;
-        let output = Box::new(move |report: &Report| {
-            if let Some(sight) = Sight::of(report) {
-                lost = if sender.try_send(Seen { lost, sight }).is_ok() { 0 } else { lost.saturating_add(1) };
-            }
-        });
+        let (sender, mut seen) = mpsc::channel(fit.clamp(WAITING.0, WAITING.1));
+        let mut queue = Queue { sender, lost: 0, has_archives: !archives.is_empty(), newest: None };
+        let output =
+            Box::new(move |report: &Report| Sight::of(report).into_iter().for_each(|it| queue.push(it)));
         let roles = [Role::Server, Role::Aggregator];
         let running = Running::start(config, trust, warn.clone(), timeout, &roles, output).await?;
-        Ok(Self { running, params, seen, ready: VecDeque::new(), log, warn })
+        if !archives.is_empty() {
+            let (out, filled) = mpsc::channel(WAITING.0);
+            let (live, warn) = (std::mem::replace(&mut seen, filled), warn.clone());
+            let node = Node {
+                handle: running.handle.clone(),
+                runtime: tokio::runtime::Handle::current(),
+                local_pins,
+            };
+            let catch_up = move || {
+                let archives = Archives::new(&archives, instance, params, warn.clone());
+                CatchUp::new(archives, (live, out), after, node, warn).run();
+            };
+            std::thread::Builder::new().name("zipnet-archives".to_owned()).spawn(catch_up).map_err(
+                |reason| {
+                    ConnectError::Ended(Ended {
+                        code: ExitCode::Failed,
+                        reason: format!("failed to start a thread: {reason}"),
+                    })
+                },
+            )?;
+        }
+        Ok(Self {
+            running,
+            params,
+            seen,
+            ready: VecDeque::new(),
+            log: after.map(|position| position.log),
+            warn,
+        })
+    }
+
+    /// Like [`Self::next`], with the whole record, for `zipnet archive`. It is not part of the stable API.
+    #[doc(hidden)]
+    pub async fn next_record(&mut self) -> Option<Result<(Arc<Record>, Note), Doubt>> {
+        Some(match core::future::poll_fn(|context| self.poll_sight(context)).await? {
+            Sight::Record { record, note, .. } => Ok((record, *note)),
+            Sight::Doubt(doubt) => Err(doubt),
+        })
     }
 
     /// The next broadcast or doubt; `None` once the node has ended. Giving the future up loses nothing.
@@ -105,33 +151,57 @@ impl Reader {
     }
 
     fn poll_item(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Broadcast, Doubt>>> {
-        loop {
-            if let Some(item) = self.ready.pop_front() {
-                return Poll::Ready(Some(item));
+        Poll::Ready(match ready!(self.poll_sight(context)) {
+            Some(Sight::Record { record, digest, confirmed, note }) => {
+                Some(Ok(Broadcast::of(&self.params, &record, digest, confirmed, *note)))
             }
-            match self.seen.poll_recv(context) {
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(None) => return Poll::Ready(None),
-                Poll::Ready(Some(Seen { lost, sight })) => {
-                    if lost > 0 {
-                        self.ready.push_back(Err(Doubt::Behind { lost }));
-                    }
-                    self.ready.push_back(match sight {
-                        Sight::Record { record, digest, confirmed, note } => {
-                            if let Some(old) = self.log.replace(record.log).filter(|old| *old != record.log) {
-                                let (old, new) = (old.short(), record.log.short());
-                                let text = format!(
-                                    "log {new} has replaced log {old}: round numbers of the two are unrelated"
-                                );
-                                self.warn.tell(&Warning::new("new-log", text));
-                            }
-                            Ok(Broadcast::of(&self.params, &record, digest, confirmed, *note))
-                        }
-                        Sight::Doubt(doubt) => Err(doubt),
-                    });
-                }
+            Some(Sight::Doubt(doubt)) => Some(Err(doubt)),
+            None => None,
+        })
+    }
+
+    fn poll_sight(&mut self, context: &mut Context<'_>) -> Poll<Option<Sight>> {
+        if self.ready.is_empty()
+            && let Some(Seen { lost, sight }) = ready!(self.seen.poll_recv(context))
+        {
+            if lost > 0 {
+                self.ready.push_back(Sight::Doubt(Doubt::Behind { lost }));
             }
+            if let Sight::Record { record, .. } = &sight
+                && let Some(old) = self.log.replace(record.log).filter(|old| *old != record.log)
+            {
+                let (old, new) = (old.short(), record.log.short());
+                let text =
+                    format!("log {new} has replaced log {old}: round numbers of the two are unrelated");
+                self.warn.tell(&Warning::new("new-log", text));
+            }
+            self.ready.push_back(sight);
         }
+        Poll::Ready(self.ready.pop_front())
+    }
+}
+
+/// The node's end of the queue. It never blocks.
+struct Queue {
+    sender: mpsc::Sender<Seen>,
+    /// Items that were dropped since the last one that fit.
+    lost: u64,
+    has_archives: bool,
+    /// The newest record, to tell a new one from the confirmation of a provisional one.
+    newest: Option<(LogId, Round)>,
+}
+
+impl Queue {
+    fn push(&mut self, sight: Sight) {
+        let mut is_recoverable = false;
+        if let Sight::Record { record, .. } = &sight
+            && self.newest.is_none_or(|(log, round)| log != record.log || round < record.round)
+        {
+            self.newest = Some((record.log, record.round));
+            is_recoverable = self.has_archives;
+        }
+        let fits = self.sender.try_send(Seen { lost: self.lost, sight }).is_ok();
+        self.lost = if fits { 0 } else { self.lost.saturating_add(u64::from(!is_recoverable)) };
     }
 }
 

@@ -29,6 +29,8 @@ impl Warning {
     /// | `stalled` | no round finishes, and why |
     /// | `resumed` | rounds finish again |
     /// | `new-log` | a reader has reached the records of another log, whose rounds start at r1 |
+    /// | `archive` | an archive is unreachable, lags or has an unusable file; the next one is tried |
+    /// | `unverified` | a reader with archives cannot verify some records, or where a log ended |
     /// | `short-lived` | a publisher was closed within a few rounds of its start |
     /// | `warning` | anything else that a node would log as a warning |
     ///

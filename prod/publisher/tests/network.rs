@@ -19,6 +19,8 @@ use zipnet_world::ground::Ground;
 use zipnet_world::network::FAREWELL;
 use zipnet_world::world::{RealWorld, run};
 
+mod archive;
+
 const INSTANCE: &str = "test.publisher";
 const COMMITTEE_SECRET: &str = "5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e";
 /// Longer than anything here takes on a busy machine.
@@ -51,10 +53,7 @@ impl Network {
         let folder = self.scratch.path().join(name);
         let mut variables: BTreeMap<String, String> = [
             ("ZIPNET_INSTANCE", INSTANCE),
-            (
-                "ZIPNET_SECRET",
-                &UniqueId::from_text(&format!("the secret of {name} in this test")).to_string(),
-            ),
+            ("ZIPNET_SECRET", &secret_of(name)),
             ("ZIPNET_STATE_DIR", folder.to_str().unwrap()),
             ("ZIPNET_LISTEN", "127.0.0.1:0"),
             ("ZIPNET_ANNOUNCE_INTERVAL", "1s"),
@@ -104,6 +103,10 @@ impl Network {
             assert_eq!(node.task.await.unwrap().code, ExitCode::Stopped);
         }
     }
+}
+
+fn secret_of(name: &str) -> String {
+    UniqueId::from_text(&format!("the secret of {name} in this test")).to_string()
 }
 
 async fn next(reader: &mut Reader) -> Result<Broadcast, Doubt> {

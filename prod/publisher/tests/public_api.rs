@@ -439,3 +439,6 @@ fn what_came_after_8f9bb1c_keeps_its_types() {
     let parsed: Result<Position, NoPosition> = text.parse();
     assert_eq!(parsed.map(|position| position.to_string()), Ok(text));
 }
+
+const _: fn(Config, String) -> Config = Config::archive;
+const _: fn(LogId, Round, Digest) -> zipnet::Position = zipnet::Position::new;

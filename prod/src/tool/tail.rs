@@ -2,23 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::{ArgMatches, Command};
 use serde_json::{Value, json};
-use zipnet::{Broadcast, Config, ConnectError, Doubt, ExitCode, Message, Position, Reader, Refused, Round};
-use zipnet_facts::Variable;
-use zipnet_facts::variable::{
-    ATTESTATION, BOOTSTRAP, COLLATERAL, INSTANCE, MANIFEST, MIN_SERVERS, RELEASE_KEY, SERVERS, UNIVERSE,
-};
+use zipnet::{Broadcast, Config, Doubt, ExitCode, Message, Position, Reader, Refused, Round};
 
 use super::message::{shown, slot};
-use super::{Outcome, evidence, receipt};
+use super::{Outcome, evidence, reading, receipt};
 use crate::{files, flags};
 
 /// How long a link may take, if no other time is said.
@@ -26,40 +19,16 @@ const CONNECT: Duration = Duration::from_secs(30);
 
 const INFALLIBLE: &str = "writing to a string does not fail";
 
-/// Variables that have a flag here. Of the environment nothing else is read: a reader is nobody, whatever the nodes of this
-/// machine are.
-const READ: [&str; 9] =
-    [INSTANCE, UNIVERSE, BOOTSTRAP, SERVERS, MIN_SERVERS, ATTESTATION, MANIFEST, RELEASE_KEY, COLLATERAL];
-
 /// The command line.
 pub(super) fn command() -> Command {
-    let mut command = Command::new("tail")
+    let command = Command::new("tail")
         .about("Print the messages of each round as they are broadcast, verifying every signature")
         .after_help(
             "Exit codes: 0 success, 1 a check failed (see standard error) or fewer than --count rounds \
              arrived, 2 invalid arguments, 78 invalid value.",
         );
-    for variable in READ.into_iter().filter_map(Variable::named) {
-        let help = match variable.name {
-            SERVERS => {
-                "Servers that must be in every roster; a majority of them must have signed each record"
-            }
-            _ => variable.help,
-        };
-        let help = format!("{help}; the variable is {}", variable.name);
-        command = command.arg(flags::argument(variable).help(help));
-    }
-    command
-        .arg(
-            flags::option("listen", "ADDR")
-                .value_parser(clap::value_parser!(SocketAddr))
-                .help("Address to bind to, for example because of a firewall [default: [::]:0]"),
-        )
-        .arg(
-            flags::option("from", "ROUND")
-                .value_parser(round)
-                .help("First round to print, such as r7 [default: the oldest available]"),
-        )
+    let from = "First round to print, such as r7; a gap after it is a failure [default: the oldest that the nodes keep]";
+    reading::arguments(command, from)
         .arg(flags::option("resume", "FILE").value_parser(clap::value_parser!(PathBuf)).help(
             "Resume after the position in this file if it exists, overriding --from, and save the \
                      position of each confirmed round to it",
@@ -72,10 +41,6 @@ pub(super) fn command() -> Command {
         .arg(flags::duration_option("within").help(
             "Stop after this time, such as 500ms, 60s or 2m; with --count, fail if fewer rounds arrived",
         ))
-        .arg(
-            flags::option("state-dir", "FOLDER")
-                .help("Keep the address book in this folder [default: in memory]"),
-        )
         .arg(flags::option("evidence", "FOLDER").help(
             "Write a file to this folder for each server that signed two different records for one round; \
              check it with zipnet evidence verify",
@@ -85,11 +50,6 @@ pub(super) fn command() -> Command {
              receipt verify",
         ))
         .arg(flags::format_argument())
-}
-
-pub(super) fn round(text: &str) -> Result<Round, String> {
-    let number = text.strip_prefix('r').unwrap_or(text);
-    number.parse().map(Round).map_err(|_| "expected a round like r7".to_owned())
 }
 
 /// How broadcasts are printed.
@@ -105,19 +65,10 @@ pub(super) enum Style {
 /// If nobody answers, or the rounds do not come in time.
 pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let within: Option<Duration> = matches.get_one("within").copied();
-    if !matches.contains_id(BOOTSTRAP)
-        && !environment.contains_key(BOOTSTRAP)
-        && !matches.contains_id("state-dir")
-    {
-        flags::say("warning: --bootstrap is not set, so this reader has no node to contact");
-    }
-    let config = match config(matches, environment, within) {
-        Ok(config) => config,
-        Err(mistakes) => {
-            mistakes.to_string().lines().for_each(|mistake| flags::say(&format!("error: {mistake}")));
-            return Ok(ExitCode::Config.number());
-        }
+    let Some(config) = reading::checked_config(matches, environment) else {
+        return Ok(ExitCode::Config.number());
     };
+    let config = config.connect_timeout(within.unwrap_or(CONNECT).min(CONNECT));
     let style = match matches.get_one::<String>("format").map(String::as_str) {
         Some("json") => Style::Json,
         _ => Style::Human,
@@ -125,27 +76,11 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let bookmark = matches.get_one::<PathBuf>("resume").map(|path| Bookmark::open(path)).transpose()?;
     let position = bookmark.as_ref().and_then(|bookmark| bookmark.position);
     let config = position.into_iter().fold(config, Config::resume_after);
-    let unreachable = Arc::new(AtomicBool::new(false));
-    let told = Arc::clone(&unreachable);
-    let config = config.on_warning(move |warning| {
-        told.fetch_or(warning.name() == "unreachable", Ordering::Relaxed);
-        flags::say(&format!("{}: {warning}", if warning.name() == "resumed" { "note" } else { "warning" }));
-    });
-    let not_connected = |reason| match reason {
-        ConnectError::ConnectTimeout { instance, after, .. } if unreachable.load(Ordering::Relaxed) => {
-            format!(
-                "ConnectTimeout: no bootstrap peer of instance {instance} was reached within {} ms; see \
-                 the warnings above",
-                after.as_millis()
-            )
-        }
-        reason => reason.to_string(),
-    };
     let count: Option<u64> = matches.get_one("count").copied();
     let started = tokio::time::Instant::now();
     let mut asked = pin!(super::asked_to_end()?);
     let mut reader = tokio::select! {
-        reader = Reader::connect(config) => reader.map_err(not_connected)?,
+        reader = reading::connect(config) => reader?,
         () = &mut asked => return Ok(u8::from(count.is_some())),
         () = flags::cut_off() => return Ok(0),
     };
@@ -157,7 +92,8 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             None => std::future::pending().await,
         }
     };
-    let mut tally = Tally { resumed: position.is_some(), ..Tally::default() };
+    let mut tally =
+        Tally { has_start: position.is_some() || matches.contains_id("from"), ..Tally::default() };
     let outcome = tokio::select! {
         outcome = follow(&mut reader, (style, folder), receipts, bookmark, count, &mut tally) => outcome,
         () = over => match count {
@@ -170,32 +106,6 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     };
     let closed = reader.close().await.map_err(|reason| reason.to_string());
     outcome.and(closed).map(|()| tally.code())
-}
-
-fn config(
-    matches: &ArgMatches,
-    environment: &BTreeMap<String, String>,
-    within: Option<Duration>,
-) -> Result<Config, zipnet::Mistakes> {
-    let mut variables = BTreeMap::new();
-    for variable in READ {
-        let given = matches.get_one::<String>(variable).or_else(|| environment.get(variable));
-        if let Some(value) = given {
-            variables.insert(variable.to_owned(), value.clone());
-        }
-    }
-    let mut config =
-        Config::from_variables(&variables)?.connect_timeout(within.unwrap_or(CONNECT).min(CONNECT));
-    if let Some(address) = matches.get_one::<SocketAddr>("listen") {
-        config = config.listen(*address);
-    }
-    if let Some(from) = matches.get_one::<Round>("from") {
-        config = config.from(*from);
-    }
-    if let Some(folder) = matches.get_one::<String>("state-dir") {
-        config = config.state_dir(Path::new(folder));
-    }
-    Ok(config)
 }
 
 /// Prints until there is enough. Whoever reads it may take any time.
@@ -235,6 +145,9 @@ async fn follow(
                     flags::say(hint);
                 }
                 keep_evidence(&doubt, folder);
+                if let Some(gap) = gap(&doubt).filter(|_| style == Style::Json && tally.has_start) {
+                    flags::print_patiently(format!("{gap}\n")).await;
+                }
             }
         }
     }
@@ -291,8 +204,8 @@ struct Tally {
     rounds: u64,
     last: Option<(zipnet::LogId, Round)>,
     failed: bool,
-    /// It continues an earlier run, so a gap at the start is a gap.
-    resumed: bool,
+    /// It continues an earlier run or has `--from`, so a gap at the start is a failure too.
+    has_start: bool,
     /// What was said about doubts, each once: whoever sends one bad record sends more.
     said: BTreeSet<String>,
 }
@@ -316,7 +229,7 @@ impl Tally {
 
     /// Before the first round, it is only said where reading begins.
     fn is_failure(&self, doubt: &Doubt) -> bool {
-        !matches!(doubt, Doubt::Missing { .. }) || self.rounds > 0 || self.resumed
+        !matches!(doubt, Doubt::Missing { .. }) || self.rounds > 0 || self.has_start
     }
 
     fn weight(&self, doubt: &Doubt) -> &'static str {
@@ -372,10 +285,17 @@ fn record(broadcast: &Broadcast) -> Value {
     })
 }
 
+fn gap(doubt: &Doubt) -> Option<Value> {
+    let Doubt::Missing { log, from, oldest } = doubt else { return None };
+    Some(json!({ "gap": { "log": log.to_string(), "from": from.0, "oldest": oldest.0 } }))
+}
+
 #[cfg(test)]
 mod tests {
     use zipnet::{Checkpoint, Digest, LogId, Note, Origin, PeerId, Refused, Tree};
+    use zipnet_facts::variable::ATTESTATION;
 
+    use super::reading::{config, round};
     use super::*;
 
     fn broadcast(round: u64, said: &[&[u8]]) -> Broadcast {
@@ -471,7 +391,7 @@ mod tests {
         let presents = |flags: &[&str], variable: &str| {
             let matches = command().get_matches_from([&["tail", "--instance", "acme"], flags].concat());
             let environment = BTreeMap::from([(ATTESTATION.to_owned(), variable.to_owned())]);
-            format!("{:?}", config(&matches, &environment, None).unwrap()).contains("quotes: true")
+            format!("{:?}", config(&matches, &environment).unwrap()).contains("quotes: true")
         };
         assert!(presents(&[], "tdx") && presents(&["--attestation", "tdx"], ""));
         assert!(!presents(&[], "") && !presents(&["--attestation", "none"], "tdx"));
@@ -484,7 +404,7 @@ mod tests {
         let environment =
             [("ZIPNET_COMMITTEE_SECRET", "x"), ("ZIPNET_STATE_DIR", "/x"), ("ZIPNET_INSTANCE", "other")];
         let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let config = format!("{:?}", config(&matches, &environment, None).unwrap());
+        let config = format!("{:?}", config(&matches, &environment).unwrap());
         assert!(config.contains("acme.mainnet") && config.contains("Round(7)"), "{config}");
         assert!(!config.contains("/x") && !config.contains("other"), "{config}");
         assert!(round("r7").is_ok() && round("7").is_ok() && round("seven").is_err());

@@ -6,14 +6,17 @@
 //! - [`folder`]: the state folder's lock and small files; [`addresses`]: the port and the peers that it remembers.
 //! - [`environment`], [`settings`], [`derivation`], [`attestation`]: settings, secrets and the attestation policy.
 //! - [`platform`]: quotes of the TDX guest that this process runs in.
+//! - [`archive`]: writes and fetches archives; [`http`]: the HTTP client.
 //! - [`startup`]: what any node does before it runs; [`client`]: runs a client or a reader.
 
 pub mod addresses;
+pub mod archive;
 pub mod attestation;
 pub mod client;
 pub mod derivation;
 pub mod environment;
 pub mod folder;
+pub mod http;
 pub mod network;
 pub mod platform;
 pub mod runtime;

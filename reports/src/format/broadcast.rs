@@ -41,7 +41,11 @@ impl Broadcast {
     pub fn read(path: &Path) -> impl Iterator<Item = Result<Self, String>> {
         let (lines, unopened) =
             input::lines(path).map_or_else(|it| (None, Some(Err(it))), |it| (Some(it), None));
-        unopened.into_iter().chain(lines.into_iter().flatten()).map(move |line| {
+        // A gap is also evident from the records around it.
+        let records = lines.into_iter().flatten();
+        let records =
+            records.filter(|line| !line.as_ref().is_ok_and(|(_, line)| line.starts_with(r#"{"gap":"#)));
+        unopened.into_iter().chain(records).map(move |line| {
             let (number, line) =
                 line.map_err(|reason| format!("failed to read {}: {reason}", path.display()))?;
             serde_json::from_str(&line).map_err(|reason| {

@@ -1,13 +1,11 @@
 //! HTTP GET with a timeout, a size limit and retries.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use ureq::Agent;
 use ureq::http::{HeaderMap, StatusCode, Uri};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use zipnet_tdx::collateral::COLLATERAL_BYTES_MAX;
 
 use crate::attestation::read;
@@ -44,21 +42,9 @@ pub(super) struct Response {
 impl Client {
     /// Trusts the certificates in the file `ca`, or else the system's.
     pub(super) fn new(ca: Option<&Path>, is_insecure: bool, timeout: Duration) -> Result<Self, String> {
-        let roots: Vec<Vec<u8>> = match ca {
-            Some(path) => certificates(path)?,
-            None => rustls_native_certs::load_native_certs().certs.iter().map(|der| der.to_vec()).collect(),
-        };
-        let roots: Vec<_> = roots.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
-        let tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .root_certs(RootCerts::new_with_certs(&roots))
-            .disable_verification(is_insecure);
-        let config = Agent::config_builder()
-            .tls_config(tls.build())
-            .timeout_global(Some(timeout))
-            .http_status_as_error(false)
-            .user_agent(concat!("zipnet-tdx/", env!("CARGO_PKG_VERSION")));
-        Ok(Self(config.build().new_agent()))
+        let (program, roots) =
+            (concat!("zipnet-tdx/", env!("CARGO_PKG_VERSION")), ca.map(certificates).transpose()?);
+        Ok(Self(zipnet_transport::http::agent(program, roots, is_insecure, timeout)))
     }
 
     pub(super) fn get(&self, url: &str) -> Result<Response, String> {

@@ -1,0 +1,123 @@
+//! The flags and the start of a reader, which `tail` and `archive` share.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use clap::{ArgAction, ArgMatches, Command};
+use zipnet::{Config, ConnectError, Mistakes, Reader, Round};
+use zipnet_facts::Variable;
+use zipnet_facts::variable::{
+    ATTESTATION, BOOTSTRAP, COLLATERAL, DESCRIPTOR, INSTANCE, MANIFEST, MIN_SERVERS, RELEASE_KEY, SERVERS,
+    UNIVERSE,
+};
+
+use crate::flags;
+
+/// Variables that have a flag here. The rest of the environment belongs to the nodes of this machine, and is ignored.
+const READ: [&str; 10] = [
+    DESCRIPTOR,
+    INSTANCE,
+    UNIVERSE,
+    BOOTSTRAP,
+    SERVERS,
+    MIN_SERVERS,
+    ATTESTATION,
+    MANIFEST,
+    RELEASE_KEY,
+    COLLATERAL,
+];
+
+/// Adds the flags of a reader. `from` is the help of `--from`.
+pub(super) fn arguments(mut command: Command, from: &'static str) -> Command {
+    for variable in READ.into_iter().filter_map(Variable::named) {
+        let help = match variable.name {
+            SERVERS => {
+                "Servers that must be in every roster; a majority of them must have signed each record"
+            }
+            _ => variable.help,
+        };
+        let help = format!("{help}; the variable is {}", variable.name);
+        command = command.arg(flags::argument(variable).help(help));
+    }
+    command
+        .arg(
+            flags::option("listen", "ADDR")
+                .value_parser(clap::value_parser!(SocketAddr))
+                .help("Address to bind to, for example because of a firewall [default: [::]:0]"),
+        )
+        .arg(
+            flags::option("state-dir", "FOLDER")
+                .help("Keep the address book and the operators' statements in this folder [default: in memory]"),
+        )
+        .arg(
+            flags::option("archive", "URL")
+                .action(ArgAction::Append)
+                .value_parser(clap::builder::NonEmptyStringValueParser::new())
+                .help("URL or folder of an archive to fill gaps from, before those of the descriptor; repeatable"),
+        )
+        .arg(flags::option("from", "ROUND").value_parser(round).help(from))
+}
+
+pub(super) fn round(text: &str) -> Result<Round, String> {
+    let number = text.strip_prefix('r').unwrap_or(text);
+    number.parse().map(Round).map_err(|_| "expected a round like r7".to_owned())
+}
+
+/// The configuration, or `None` after its mistakes have been printed.
+pub(super) fn checked_config(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Option<Config> {
+    let is_set = |variable: &&str| matches.contains_id(variable) || environment.contains_key(*variable);
+    if ![BOOTSTRAP, DESCRIPTOR].iter().any(is_set) && !matches.contains_id("state-dir") {
+        flags::say("warning: --bootstrap is not set, so this reader has no node to contact");
+    }
+    let print = |mistakes: &Mistakes| {
+        mistakes.to_string().lines().for_each(|mistake| flags::say(&format!("error: {mistake}")));
+    };
+    config(matches, environment).inspect_err(print).ok()
+}
+
+pub(super) fn config(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> Result<Config, Mistakes> {
+    let mut variables = BTreeMap::new();
+    for variable in READ {
+        let given = matches.get_one::<String>(variable).or_else(|| environment.get(variable));
+        if let Some(value) = given {
+            variables.insert(variable.to_owned(), value.clone());
+        }
+    }
+    let mut config = Config::from_variables(&variables)?;
+    if let Some(address) = matches.get_one::<SocketAddr>("listen") {
+        config = config.listen(*address);
+    }
+    if let Some(from) = matches.get_one::<Round>("from") {
+        config = config.from(*from);
+    }
+    if let Some(folder) = matches.get_one::<String>("state-dir") {
+        config = config.state_dir(Path::new(folder));
+    }
+    Ok(matches.get_many::<String>("archive").into_iter().flatten().fold(config, Config::archive))
+}
+
+/// Starts a reader that prints its warnings.
+pub(super) async fn connect(config: Config) -> Result<Reader, String> {
+    let unreachable = Arc::new(AtomicBool::new(false));
+    let told = Arc::clone(&unreachable);
+    let config = config.on_warning(move |warning| {
+        told.fetch_or(warning.name() == "unreachable", Ordering::Relaxed);
+        flags::say(&format!("{}: {warning}", if warning.name() == "resumed" { "note" } else { "warning" }));
+    });
+    Reader::connect(config).await.map_err(|reason| match reason {
+        ConnectError::ConnectTimeout { instance, after, .. } if unreachable.load(Ordering::Relaxed) => {
+            format!(
+                "ConnectTimeout: no bootstrap peer of instance {instance} was reached within {} ms; see \
+                 the warnings above",
+                after.as_millis()
+            )
+        }
+        reason => reason.to_string(),
+    })
+}
