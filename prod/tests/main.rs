@@ -1,6 +1,7 @@
 //! The integration tests of this package. They are one binary, so that shared code is compiled and linked once.
 
 mod allow_list;
+mod archive;
 mod attestation;
 mod audit;
 mod cluster;
