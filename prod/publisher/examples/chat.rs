@@ -1,0 +1,36 @@
+//! An anonymous chat. It runs until Ctrl-C, because leaving early would reveal an author.
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a terminal program")]
+
+use std::{env, io, time::Duration};
+use zipnet::{Config, Outcome, Publisher, Reader};
+
+#[tokio::main]
+async fn main() -> std::process::ExitCode {
+    chat().await.inspect_err(|error| eprintln!("error: {error}")).map_or(1, |()| 0).into()
+}
+
+async fn chat() -> Result<(), Box<dyn std::error::Error>> {
+    let path = env::args_os().nth(1).ok_or("usage: chat DESCRIPTOR")?;
+    let config = Config::from_descriptor(path)?.on_warning(|warning| eprintln!("warning: {warning}"));
+    let publisher = std::sync::Arc::new(Publisher::connect(config.clone()).await?);
+    let mut reader = Reader::connect(config).await?;
+    let (writer, runtime) = (publisher.clone(), tokio::runtime::Handle::current());
+    std::thread::spawn(move || {
+        for line in io::BufRead::split(io::stdin().lock(), b'\n').map_while(Result::ok) {
+            let sent = runtime.block_on(writer.send_within(line.trim_ascii_end(), Duration::from_secs(60)));
+            match sent.map(|receipt| runtime.block_on(receipt).outcome) {
+                Ok(Outcome::Landed) => {}
+                Ok(outcome) => eprintln!("outcome: {}", outcome.name()),
+                Err(error) => eprintln!("failed to {error}"),
+            }
+        }
+    });
+    while let Some(item) = reader.next().await {
+        let broadcast = item.inspect_err(|doubt| eprintln!("doubt: {doubt}"));
+        for message in broadcast.iter().filter(|it| it.confirmed).flat_map(|it| &it.messages) {
+            println!("{:?}", String::from_utf8_lossy(message.trimmed())); // Escapes control characters.
+        }
+    }
+    reader.close().await?;
+    Ok(())
+}
