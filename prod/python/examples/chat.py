@@ -1,0 +1,39 @@
+"""An anonymous chat. It runs until Ctrl-C, because leaving early would reveal an author."""
+
+import asyncio
+import sys
+from signal import SIG_DFL, SIGINT, signal
+
+import zipnet
+
+
+async def write(publisher: zipnet.Publisher) -> None:
+    while line := await asyncio.to_thread(sys.stdin.buffer.readline):
+        try:
+            delivery = await (await publisher.send(line.rstrip(b"\r\n"), within=60))
+            if delivery.outcome is not zipnet.Outcome.LANDED:
+                print("outcome:", delivery.outcome, file=sys.stderr)
+        except zipnet.SendError as error:
+            print(error, file=sys.stderr)
+
+
+async def read(reader: zipnet.Reader) -> None:
+    async for item in reader:
+        if isinstance(item, zipnet.Doubt):
+            print("doubt:", item, file=sys.stderr)
+        elif item.confirmed:
+            for message in item.messages:  # repr escapes control characters.
+                print(repr(message.data.decode(errors="replace")), flush=True)
+
+
+async def chat(config: zipnet.Config) -> None:
+    async with zipnet.Publisher(config) as publisher, zipnet.Reader(config) as reader:
+        await asyncio.gather(write(publisher), read(reader))
+
+
+signal(SIGINT, SIG_DFL)  # Otherwise Ctrl-C would wait for the thread that reads input.
+try:
+    path = sys.argv[1] if len(sys.argv) == 2 else sys.exit("usage: chat.py DESCRIPTOR")
+    asyncio.run(chat(zipnet.Config.from_descriptor(path)))
+except zipnet.ZipnetError as error:
+    sys.exit(f"error: {error}")

@@ -1,0 +1,97 @@
+"""The settings of a publisher or reader."""
+
+import os
+from collections.abc import Sequence
+from typing import Self, TypedDict, Unpack
+
+from . import _native
+from ._errors import ConfigError
+from ._values import Notice
+
+
+class Options(TypedDict, total=False):
+    """The keyword arguments of every `Config` constructor."""
+
+    bootstrap: Sequence[str] | None
+    servers: Sequence[str] | None
+    min_servers: int | None
+    min_participants: int | None
+    cadence: int | None
+    listen: str | None
+    state_dir: str | os.PathLike[str] | None
+    connect_timeout: float | None
+    tdx_attestation: bool
+
+
+class Config:
+    """Which instance to use, how to reach it, and which servers to trust. Immutable.
+
+    Every constructor raises `ConfigError` for invalid settings, and takes these options. They
+    can add to a descriptor's pins and raise its floors, but not lower them.
+
+    - `bootstrap`: peers to connect to first, each as "ID@HOST:PORT".
+    - `servers`: ids of servers that must be in every roster (pins).
+    - `min_servers`: the smallest acceptable roster.
+    - `min_participants`: send only in rounds that guarantee this many participants.
+    - `cadence`: send only in every n-th round.
+    - `listen`: the local UDP address, by default "[::]:0".
+    - `state_dir`: a folder for peer addresses and operator statements.
+    - `connect_timeout`: in seconds, by default 30.
+    - `tdx_attestation`: present quotes of the TDX guest that the program runs in.
+
+    `secret` gives a lasting identity instead of a random one: 64 hexadecimal digits, or a
+    passphrase. Stretching a passphrase is slow and releases the GIL, so `asyncio.to_thread`
+    keeps the event loop responsive.
+    """
+
+    def __init__(
+        self,
+        instance: str,
+        *,
+        universe: str | None = None,
+        secret: str | None = None,
+        **options: Unpack[Options],
+    ) -> None:
+        """Configure the instance with this name, such as "acme.mainnet", without a descriptor."""
+        self._native = _load(instance=instance, universe=universe, secret=secret).with_options(
+            **options
+        )
+
+    @classmethod
+    def from_descriptor(
+        cls, path: str | os.PathLike[str], *, secret: str | None = None, **options: Unpack[Options]
+    ) -> Self:
+        """Take the instance, its addresses, pins and floors from a descriptor file."""
+        return cls._wrap(_load(descriptor=os.fspath(path), secret=secret).with_options(**options))
+
+    @classmethod
+    def from_env(cls, **options: Unpack[Options]) -> Self:
+        """Read the `ZIPNET_*` variables and files as `zipnet-client` does."""
+        return cls._wrap(_native.Config.from_env().with_options(**options))
+
+    @classmethod
+    def _wrap(cls, native: _native.Config) -> Self:
+        config = cls.__new__(cls)
+        config._native = native
+        return config
+
+    @property
+    def warnings(self) -> list[Notice]:
+        """The settings that are unsafe for a publisher, such as missing pins."""
+        return self._native.warnings()
+
+    @property
+    def payload_bytes(self) -> int:
+        """The maximum size of a message."""
+        return self._native.payload_bytes()
+
+
+def _load(**settings: str | None) -> _native.Config:
+    variables = {}
+    for name, value in settings.items():
+        # The library would treat it as unset, and for example draw a random identity.
+        if value == "":
+            raise ConfigError(f"{name} must not be empty")
+        if value is not None:
+            variables[f"ZIPNET_{name.upper()}"] = value
+    return _native.Config.from_variables(variables)

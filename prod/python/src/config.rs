@@ -1,0 +1,111 @@
+//! Builds a configuration from Python's arguments.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use pyo3::prelude::*;
+use zipnet::{PeerAddress, Position};
+
+use crate::errors;
+use crate::values::ToPython;
+
+#[pyclass(frozen, module = "zipnet._native")]
+pub(crate) struct Config(pub(crate) zipnet::Config);
+
+// The constructors release the GIL, because they read files and stretch secrets.
+#[pymethods]
+impl Config {
+    #[staticmethod]
+    fn from_variables(py: Python<'_>, variables: BTreeMap<String, String>) -> PyResult<Self> {
+        py.detach(|| zipnet::Config::from_variables(&variables)).map(Self).map_err(errors::config)
+    }
+
+    #[staticmethod]
+    fn from_env(py: Python<'_>) -> PyResult<Self> {
+        py.detach(zipnet::Config::from_env).map(Self).map_err(errors::config)
+    }
+
+    #[pyo3(signature = (
+        *, bootstrap = None, servers = None, min_servers = None, min_participants = None, cadence = None,
+        listen = None, state_dir = None, connect_timeout = None, tdx_attestation = false,
+    ))]
+    #[expect(clippy::too_many_arguments, reason = "these are Python keyword arguments")]
+    fn with_options(
+        &self,
+        bootstrap: Option<Vec<String>>,
+        servers: Option<Vec<String>>,
+        min_servers: Option<i64>,
+        min_participants: Option<i64>,
+        cadence: Option<i64>,
+        listen: Option<&str>,
+        state_dir: Option<PathBuf>,
+        connect_timeout: Option<f64>,
+        tdx_attestation: bool,
+    ) -> PyResult<Self> {
+        let mut config = self.0.clone();
+        for text in bootstrap.unwrap_or_default() {
+            config = config.bootstrap(peer("bootstrap", &text)?);
+        }
+        for text in servers.unwrap_or_default() {
+            config = config.server(peer("servers", &text)?.peer);
+        }
+        if let Some(value) = min_servers {
+            config = config.min_servers(count("min_servers", value)?);
+        }
+        if let Some(value) = min_participants {
+            config = config.min_participants(count("min_participants", value)?);
+        }
+        if let Some(value) = cadence {
+            config = config.cadence(count("cadence", value)?);
+        }
+        if let Some(text) = listen {
+            let invalid =
+                |_| errors::config(format!("listen must be an IP address and a port, not {text:?}"));
+            config = config.listen(text.parse().map_err(invalid)?);
+        }
+        if let Some(folder) = state_dir {
+            config = config.state_dir(&folder);
+        }
+        if let Some(value) = connect_timeout {
+            config = config.connect_timeout(seconds("connect_timeout", value)?);
+        }
+        if tdx_attestation {
+            config = config.tdx_attestation();
+        }
+        Ok(Self(config))
+    }
+
+    fn warnings(&self) -> Vec<ToPython<zipnet::Warning>> {
+        self.0.warnings().into_iter().map(ToPython).collect()
+    }
+
+    fn payload_bytes(&self) -> usize {
+        self.0.payload_bytes()
+    }
+}
+
+fn peer(name: &str, text: &str) -> PyResult<PeerAddress> {
+    text.trim().parse().map_err(|reason| errors::config(format!("{name}: {reason}")))
+}
+
+fn count(name: &str, value: i64) -> PyResult<NonZeroU32> {
+    let count = u32::try_from(value).ok().and_then(NonZeroU32::new);
+    count.ok_or_else(|| errors::config(format!("{name} must be from 1 to {}, not {value}", u32::MAX)))
+}
+
+pub(crate) fn seconds(name: &str, value: f64) -> PyResult<Duration> {
+    Duration::try_from_secs_f64(value)
+        .map_err(|_| errors::config(format!("{name} must be a finite number of seconds >= 0, not {value}")))
+}
+
+pub(crate) fn position(text: &str) -> PyResult<Position> {
+    text.parse().map_err(|reason| errors::config(format!("invalid position: {reason}")))
+}
+
+/// Returns the canonical text of a position.
+#[pyfunction]
+pub(crate) fn parse_position(text: &str) -> PyResult<String> {
+    position(text).map(|position| position.to_string())
+}

@@ -1,0 +1,40 @@
+"""One `zipnet local` for all tests. BIN names the folder with the binaries and examples/chat."""
+
+import os
+import re
+import signal
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import zipnet
+
+
+@pytest.fixture(scope="session")
+def binaries() -> Path:
+    return Path(os.environ.get("BIN", Path(__file__).parents[3] / "target/debug"))
+
+
+@pytest.fixture(scope="session")
+def descriptor(binaries: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    folder = tmp_path_factory.mktemp("local")
+    log = folder / "output.txt"
+    command = [binaries / "zipnet", "local", "--clients=2", "--period=1s", "--keep", folder / "run"]
+    with log.open("w") as out, subprocess.Popen(command, stdout=out, stderr=out) as local:
+        try:
+            deadline = time.monotonic() + 120
+            while not (line := re.search(r"^descriptor: (.+)\n", log.read_text(), re.MULTILINE)):
+                assert local.poll() is None, log.read_text()
+                assert time.monotonic() < deadline, log.read_text()
+                time.sleep(0.1)
+            yield Path(line[1])
+        finally:
+            local.send_signal(signal.SIGINT)
+
+
+@pytest.fixture
+def config(descriptor: Path) -> zipnet.Config:
+    return zipnet.Config.from_descriptor(descriptor, connect_timeout=60)

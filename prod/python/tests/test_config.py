@@ -1,0 +1,110 @@
+"""Settings and errors that need no instance."""
+
+import asyncio
+import pickle
+import socket
+import sys
+import threading
+
+import pytest
+
+import zipnet
+
+PEER = "ab" * 32
+
+
+@pytest.fixture
+def silent_address():
+    with socket.socket(type=socket.SOCK_DGRAM) as silent:
+        silent.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{silent.getsockname()[1]}"
+
+
+@pytest.mark.parametrize("content", [None, b"", b"{", b"\xff\xfe", b'{"format": "other"}'])
+def test_a_bad_descriptor_is_named(tmp_path, content):
+    path = tmp_path / "bad.json"
+    if content is not None:
+        path.write_bytes(content)
+    with pytest.raises(zipnet.ConfigError, match=r"bad\.json"):
+        zipnet.Config.from_descriptor(path)
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("bootstrap", ["nonsense"]),
+        ("servers", [PEER[1:]]),
+        ("min_servers", 0),
+        ("min_participants", -1),
+        ("cadence", 2**32),
+        ("listen", "7000"),
+        ("connect_timeout", float("nan")),
+        ("secret", ""),
+    ],
+)
+def test_a_bad_option_is_named(name, value):
+    with pytest.raises(zipnet.ConfigError, match=name):
+        zipnet.Config("acme.test", **{name: value})
+
+
+def test_an_unknown_option_is_rejected():
+    with pytest.raises(TypeError, match="pins"):
+        zipnet.Config("acme.test", pins=[PEER])
+
+
+def test_options_add_to_the_environment(monkeypatch):
+    monkeypatch.setenv("ZIPNET_INSTANCE", "acme.test")
+    assert ["ZIPNET_SERVERS" in it.text for it in zipnet.Config.from_env().warnings] == [True]
+    assert zipnet.Config.from_env(servers=[PEER.upper()]).warnings == []
+
+
+def test_a_position_is_read_as_editors_save_it():
+    position = zipnet.Position(PEER, 7, "cd" * 32)
+    assert zipnet.Position.parse(f"\ufeff{position}\r\n") == position
+    with pytest.raises(zipnet.ConfigError, match="invalid position"):
+        zipnet.Position.parse("r7")
+
+
+def test_stretching_a_secret_releases_the_gil():
+    thread = threading.Thread(
+        target=zipnet.Config, args=["acme.test"], kwargs={"secret": "a long passphrase"}
+    )
+    interval = sys.getswitchinterval()
+    # Now this thread runs again only if the other one releases the GIL or ends.
+    sys.setswitchinterval(1000)
+    try:
+        thread.start()
+        assert thread.is_alive()
+    finally:
+        sys.setswitchinterval(interval)
+        thread.join()
+
+
+@pytest.mark.parametrize("client", [zipnet.Publisher, zipnet.Reader])
+async def test_a_connect_timeout_is_typed_and_warnings_are_logged(client, silent_address, caplog):
+    config = zipnet.Config("acme.test", bootstrap=[f"{PEER}@{silent_address}"], connect_timeout=0.2)
+    with pytest.raises(zipnet.ConnectTimeoutError, match=r"^no node of instance acme") as raised:
+        await client(config).connect()
+    assert pickle.loads(pickle.dumps(raised.value)).answered is False
+    assert any(it.name == "zipnet" and "ZIPNET_SERVERS" in it.message for it in caplog.records)
+
+
+async def test_connecting_can_be_cancelled(silent_address):
+    config = zipnet.Config("acme.test", bootstrap=[f"{PEER}@{silent_address}"], connect_timeout=600)
+    with pytest.raises(TimeoutError):
+        async with asyncio.timeout(0.2), zipnet.Publisher(config):
+            pytest.fail("connected to a silent socket")
+    await asyncio.sleep(0)
+    assert asyncio.all_tasks() == {asyncio.current_task()}
+
+
+async def test_a_port_in_use_is_typed_and_a_failing_handler_is_logged(silent_address, caplog):
+    config = zipnet.Config("acme.test", listen=silent_address)
+    with pytest.raises(zipnet.StartupError):
+        await zipnet.Reader(config, on_warning=lambda _: 1 / 0).connect()
+    assert "ZeroDivisionError" in caplog.text
+
+
+async def test_sending_needs_a_connection():
+    with pytest.raises(zipnet.ClosedError, match="async with"):
+        await zipnet.Publisher(zipnet.Config("acme.test")).send("hello")
