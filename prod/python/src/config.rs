@@ -29,7 +29,7 @@ impl Config {
 
     #[pyo3(signature = (
         *, bootstrap = None, servers = None, min_servers = None, min_participants = None, cadence = None,
-        listen = None, state_dir = None, connect_timeout = None, tdx_attestation = false,
+        listen = None, state_dir = None, connect_timeout = None, tdx_attestation = false, archives = None,
     ))]
     #[expect(clippy::too_many_arguments, reason = "these are Python keyword arguments")]
     fn with_options(
@@ -43,6 +43,7 @@ impl Config {
         state_dir: Option<PathBuf>,
         connect_timeout: Option<f64>,
         tdx_attestation: bool,
+        archives: Option<Vec<PathBuf>>,
     ) -> PyResult<Self> {
         let mut config = self.0.clone();
         for text in bootstrap.unwrap_or_default() {
@@ -73,6 +74,11 @@ impl Config {
         }
         if tdx_attestation {
             config = config.tdx_attestation();
+        }
+        // A `PathBuf` accepts both `str` and `os.PathLike`, and leaves a URL unchanged.
+        for location in archives.unwrap_or_default() {
+            let invalid = || errors::config(format!("archives: {location:?} is not valid UTF-8"));
+            config = config.archive(location.to_str().ok_or_else(invalid)?);
         }
         Ok(Self(config))
     }

@@ -40,6 +40,7 @@ def test_a_bad_descriptor_is_named(tmp_path, content):
         ("listen", "7000"),
         ("connect_timeout", float("nan")),
         ("secret", ""),
+        ("archives", ["\udcff"]),
     ],
 )
 def test_a_bad_option_is_named(name, value):

@@ -21,6 +21,7 @@ class Options(TypedDict, total=False):
     state_dir: str | os.PathLike[str] | None
     connect_timeout: float | None
     tdx_attestation: bool
+    archives: Sequence[str | os.PathLike[str]] | None
 
 
 class Config:
@@ -38,6 +39,7 @@ class Config:
     - `state_dir`: a folder for peer addresses and operator statements.
     - `connect_timeout`: in seconds, by default 30.
     - `tdx_attestation`: present quotes of the TDX guest that the program runs in.
+    - `archives`: URLs or folders from which a reader fetches records that nodes no longer keep.
 
     `secret` gives a lasting identity instead of a random one: 64 hexadecimal digits, or a
     passphrase. Stretching a passphrase is slow and releases the GIL, so `asyncio.to_thread`
