@@ -8,7 +8,7 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use zipnet_core::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::Holds;
+use zipnet_facts::variable::{DESCRIPTOR, Holds};
 use zipnet_node::config::{Build, Config, ConfigError, is_path, is_plain_value, read_files};
 pub use zipnet_transport::settings::Origin;
 use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile};
@@ -72,11 +72,14 @@ impl Settings {
 
     /// The variables whose values are not understood: a secret may have slipped into them.
     fn wrong(&self, role: Role) -> BTreeSet<&'static str> {
+        // No file is read here, and an unread descriptor would hide all other mistakes.
         let values =
-            self.0.values.iter().filter(|(name, _)| !name.ends_with("_FILE")).map(|(name, (value, _))| {
-                // Nothing is said of secrets, and stretching them takes long.
-                (name.clone(), if is_secret(name) { "0".repeat(64) } else { value.clone() })
-            });
+            self.0.values.iter().filter(|(name, _)| !name.ends_with("_FILE") && *name != DESCRIPTOR).map(
+                |(name, (value, _))| {
+                    // Nothing is said of secrets, and stretching them takes long.
+                    (name.clone(), if is_secret(name) { "0".repeat(64) } else { value.clone() })
+                },
+            );
         let mistakes = Config::from_env(role, &values.collect(), Build::CURRENT).err().unwrap_or_default();
         let invalid = |mistake: &ConfigError| matches!(mistake, ConfigError::Invalid { .. });
         mistakes.iter().filter(|mistake| invalid(mistake)).filter_map(ConfigError::variable).collect()

@@ -13,9 +13,11 @@
 //! - `tail`: what an instance broadcasts; `evidence`: files that it writes about servers that lie
 //! - `receipt`: files that show that a message was broadcast
 //! - `audit`: what the audit logs of an instance show
+//! - `init`: the files of a new deployment; `descriptor`: descriptors and operator statements
 //! - `local`: a network of processes on this machine; `processes`: how they are run
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::process;
 
 use clap::builder::PossibleValuesParser;
@@ -31,8 +33,10 @@ mod approving;
 mod audit;
 mod bench;
 mod compat;
+mod descriptor;
 mod evidence;
 mod health;
+mod init;
 mod keeping;
 mod leadership;
 mod leaving;
@@ -128,6 +132,8 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         Some(("parts", matches)) => standing::parts(&node::find(matches, environment).await?, matches).await,
         Some(("local", matches)) => local::run(matches).await,
         Some(("bench", matches)) => bench::run(matches).await,
+        Some(("init", matches)) => init::run(matches),
+        Some(("descriptor", matches)) => descriptor::run(matches).await,
         Some(("keys", _)) => {
             flags::print(&fresh_secret());
             Ok(0)
@@ -143,6 +149,11 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
 /// A secret that nobody can guess, as the documents ask for it.
 fn fresh_secret() -> String {
     format!("{}\n", hex::encode(zipnet_world::world::random()))
+}
+
+/// A path as one word of a shell command.
+fn quoted(path: &Path) -> String {
+    format!("'{}'", path.display().to_string().replace('\'', "'\\''"))
 }
 
 fn command() -> Command {
@@ -362,6 +373,8 @@ fn command() -> Command {
         .subcommand(audit::command())
         .subcommand(local::command())
         .subcommand(bench::command())
+        .subcommand(init::command())
+        .subcommand(descriptor::command())
         .subcommand(Command::new("keys").about("Generate a random secret: 64 hexadecimal digits"))
         .subcommand(flags::about_command())
         .subcommand(flags::completions_command())

@@ -7,6 +7,7 @@ mod collateral;
 mod compat;
 mod containers;
 mod deploy;
+mod descriptor;
 mod durability;
 mod format_versions;
 mod gated;

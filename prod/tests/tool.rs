@@ -480,6 +480,9 @@ fn a_local_network_runs_and_leaves_nothing() {
     let broadcast = ran.stdout.lines().filter(|line| line.ends_with(" participants  confirmed")).count();
     assert_eq!(broadcast, 3, "{}", ran.stdout);
     ran.assert_stdout("    hello number 1 of client-1\n").assert_stderr("stopping every node gracefully");
+    let descriptor = ran.stderr.lines().find_map(|line| line.strip_prefix("descriptor: ")).unwrap();
+    assert!(descriptor.ends_with("/descriptor.json"), "{descriptor}");
+    ran.assert_stderr(&format!("zipnet tail --descriptor '{descriptor}'"));
     scratch.assert_nothing_is_left();
 }
 

@@ -1,7 +1,9 @@
 //! Runs a node with the driver of its role. The binaries and the simulator both call [`run`].
 
 use zipnet_core::checks::Checks;
-pub use zipnet_link::control::{Controls, Exit, Fate, Handle, Made, NoTransfer, NotTaken, Receipt, control};
+pub use zipnet_link::control::{
+    Controls, Distribution, Exit, Fate, Handle, Made, NoTransfer, NotTaken, Receipt, control,
+};
 use zipnet_link::{client, reader};
 
 use crate::config::{Config, Part};

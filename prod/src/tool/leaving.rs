@@ -107,7 +107,9 @@ pub(super) async fn leave(folder: &Path, matches: &ArgMatches) -> Outcome {
     }
     announce(folder, "/leave").await?;
     flags::say("leaving: the server stops automatically one gossip cycle after its announcement");
-    flags::say("note: clients and readers that pin it must change ZIPNET_SERVERS");
+    flags::say(
+        "note: clients and readers that pin it need a new operator statement, or must change ZIPNET_SERVERS",
+    );
     if !matches.get_flag("wait") {
         return Ok(0);
     }

@@ -1,16 +1,17 @@
 //! A whole instance on this machine: real processes, real sockets on loopback.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{ArgMatches, Command};
 use zipnet::{Config, PeerAddress, Reader};
+use zipnet_core::descriptor::{Declaration, ENTRIES_MAX};
 
-use super::Outcome;
 use super::processes::{Network, Node, bin_dir, keep};
 use super::tail::Style;
-use crate::{admin, flags};
+use super::{Outcome, descriptor, fresh_secret, quoted};
+use crate::{admin, files, flags};
 
 /// The command line.
 pub(super) fn command() -> Command {
@@ -35,7 +36,7 @@ pub(super) fn command() -> Command {
         .arg(flags::duration_option("period").default_value("2s").help("Interval between rounds"))
         .arg(bin_dir())
         .arg(keep().help(
-            "Keep the nodes' state folders and audit logs in this folder [default: a temporary folder]",
+            "Keep the nodes' state folders, their audit logs and the descriptor in this folder [default: a temporary folder]",
         ))
 }
 
@@ -81,34 +82,20 @@ async fn go_on(
     period: Duration,
     rounds: Option<u64>,
 ) -> Outcome {
-    let mut pins: Vec<PeerAddress> = Vec::new();
-    let listed =
-        |pins: &[PeerAddress]| pins.iter().map(|pin| pin.peer.to_string()).collect::<Vec<_>>().join(",");
-    for (role, count) in [("server", servers), ("aggregator", 1), ("client", clients)] {
-        network.clients =
-            vec![("ZIPNET_SERVERS", listed(&pins)), ("ZIPNET_MIN_PARTICIPANTS", clients.min(2).to_string())];
-        for number in 1..=count {
-            let node = network.start(role, &format!("{role}-{number}")).await?;
-            flags::say(&format!("{:<14}peer={}", node.name, node.peer));
-            if role == "server" {
-                pins.push(node.peer.parse()?);
-            }
-            nodes.push(node);
-        }
-    }
+    let path = start(network, nodes, servers, clients).await?;
     flags::say("every node is up; each client publishes a message in every round. Ctrl-C stops them all");
-    let state =
-        |name| format!("--state-dir '{}'", network.folder(name).display().to_string().replace('\'', "'\\''"));
+    flags::say(&format!("descriptor: {}", path.display()));
     flags::say(&format!(
-        "try this in another terminal:\n    zipnet publish {} hello\n    zipnet nodes {} --watch\n    zipnet tail --instance {} --bootstrap {}",
-        state("client-1"),
-        state("server-1"),
-        network.instance(),
-        network.bootstrap().unwrap_or_default()
+        "try this in another terminal:\n    zipnet publish --state-dir {} hello\n    zipnet nodes --state-dir {} --watch\n    zipnet tail --descriptor {}",
+        quoted(&network.folder("client-1")),
+        quoted(&network.folder("server-1")),
+        quoted(&path)
     ));
     let clients = nodes.iter().filter(|node| node.name.starts_with("client"));
     let clients: Vec<_> = clients.map(|node| (node.name.clone(), node.folder.clone())).collect();
-    let config = pins.iter().fold(reading(network)?, |config, pin| config.server(pin.peer));
+    let config = Config::from_descriptor(&path).map_err(|mistakes| mistakes.to_string())?;
+    let config =
+        config.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).state_dir(&network.folder("reader"));
     let mut reader = Reader::connect(config).await.map_err(|reason| reason.to_string())?;
     let outcome = tokio::select! {
         outcome = watch(network, nodes, &mut reader, rounds) => outcome,
@@ -118,15 +105,63 @@ async fn go_on(
     outcome.and_then(|code| closed.map(|()| code))
 }
 
-/// Of a reader that prints what is broadcast. It begins with the first round.
-fn reading(network: &Network) -> Result<Config, String> {
-    let config = Config::new(network.instance()).map_err(|mistakes| mistakes.to_string())?;
-    let config =
-        config.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).state_dir(&network.folder("reader"));
-    match network.bootstrap() {
-        Some(first) => Ok(config.bootstrap(first.parse()?)),
-        None => Ok(config),
+/// Starts every node, and returns the path of the descriptor.
+///
+/// The system picks the ports, so the servers and the aggregator start with a descriptor without addresses. They get the
+/// second statement, which adds those, from the clients.
+async fn start(
+    network: &mut Network,
+    nodes: &mut Vec<Node>,
+    servers: usize,
+    clients: usize,
+) -> Result<PathBuf, String> {
+    let names = |role: &'static str, count| (1..=count).map(move |number| (role, format!("{role}-{number}")));
+    let identity =
+        |secret: &str| descriptor::identity(secret).expect("a fresh secret has 64 hexadecimal digits");
+    let key = identity(&fresh_secret());
+    let write = |path: &Path, declaration: &Declaration| {
+        let floor = if clients > 1 { 2 } else { 1 };
+        let text = descriptor::with_defaults(vec![declaration.clone().sign(&key)], None, floor)?.text();
+        files::replace(path, text.as_bytes())
+            .map_err(|reason| format!("failed to write {}: {reason}", path.display()))?;
+        Ok::<_, String>(("ZIPNET_DESCRIPTOR", path.display().to_string()))
+    };
+    let mut declaration = Declaration {
+        instance: network.instance().to_owned(),
+        sequence: 1,
+        servers: names("server", servers).map(|(_, name)| identity(network.secret(&name)).peer()).collect(),
+        ..Declaration::default()
+    };
+    let setting = write(&network.folder("descriptor-without-addresses.json"), &declaration)?;
+    network.servers.push(setting.clone());
+    network.aggregator.push(setting);
+    for (role, name) in names("server", servers).chain(names("aggregator", 1)) {
+        start_node(network, nodes, role, &name).await?;
     }
+    declaration.sequence = 2;
+    // In reverse, so that the aggregator is among them.
+    for node in nodes.iter().rev().take(ENTRIES_MAX) {
+        let PeerAddress { peer, address } = node.peer.parse()?;
+        declaration.addresses.extend(address.map(|address| (peer, address.0)));
+    }
+    let path = network.folder(descriptor::FILE);
+    network.clients = vec![write(&path, &declaration)?];
+    for (role, name) in names("client", clients) {
+        start_node(network, nodes, role, &name).await?;
+    }
+    Ok(path)
+}
+
+async fn start_node(
+    network: &mut Network,
+    nodes: &mut Vec<Node>,
+    role: &str,
+    name: &str,
+) -> Result<(), String> {
+    let node = network.start(role, name).await?;
+    flags::say(&format!("{:<14}peer={}", node.name, node.peer));
+    nodes.push(node);
+    Ok(())
 }
 
 /// Has every client publish now and then.

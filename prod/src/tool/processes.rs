@@ -142,6 +142,11 @@ impl Network {
         self.bootstrap.as_deref()
     }
 
+    /// The secret of a node, which need not have started yet.
+    pub(super) fn secret(&mut self, name: &str) -> &str {
+        self.secrets.entry(name.to_owned()).or_insert_with(|| fresh_secret().trim().to_owned())
+    }
+
     /// Starts a node called after its role and number, and waits until it says where it is reached. One that was started
     /// before has its identity and state again.
     ///
@@ -149,10 +154,10 @@ impl Network {
     /// If it does not start.
     pub(super) async fn start(&mut self, role: &str, name: &str) -> Result<Node, String> {
         let folder = self.folder(name);
-        let secret = self.secrets.entry(name.to_owned()).or_insert_with(|| fresh_secret().trim().to_owned());
+        let secret = self.secret(name).to_owned();
         let mut variables: BTreeMap<&str, String> = BTreeMap::from([
             ("ZIPNET_INSTANCE", self.instance.to_owned()),
-            ("ZIPNET_SECRET", secret.clone()),
+            ("ZIPNET_SECRET", secret),
             ("ZIPNET_STATE_DIR", folder.display().to_string()),
             ("ZIPNET_LISTEN", "127.0.0.1:0".to_owned()),
             ("ZIPNET_FORMAT", "json".to_owned()),

@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 use zipnet::{Broadcast, Config, ConnectError, Doubt, ExitCode, Message, Position, Reader, Refused, Round};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    ATTESTATION, BOOTSTRAP, COLLATERAL, INSTANCE, MANIFEST, MIN_SERVERS, RELEASE_KEY, SERVERS, UNIVERSE,
+    ATTESTATION, BOOTSTRAP, COLLATERAL, DESCRIPTOR, INSTANCE, MANIFEST, MIN_SERVERS, RELEASE_KEY, SERVERS,
+    UNIVERSE,
 };
 
 use super::message::{shown, slot};
@@ -28,8 +29,18 @@ const INFALLIBLE: &str = "writing to a string does not fail";
 
 /// Variables that have a flag here. Of the environment nothing else is read: a reader is nobody, whatever the nodes of this
 /// machine are.
-const READ: [&str; 9] =
-    [INSTANCE, UNIVERSE, BOOTSTRAP, SERVERS, MIN_SERVERS, ATTESTATION, MANIFEST, RELEASE_KEY, COLLATERAL];
+const READ: [&str; 10] = [
+    INSTANCE,
+    DESCRIPTOR,
+    UNIVERSE,
+    BOOTSTRAP,
+    SERVERS,
+    MIN_SERVERS,
+    ATTESTATION,
+    MANIFEST,
+    RELEASE_KEY,
+    COLLATERAL,
+];
 
 /// The command line.
 pub(super) fn command() -> Command {
@@ -105,10 +116,8 @@ pub(super) enum Style {
 /// If nobody answers, or the rounds do not come in time.
 pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let within: Option<Duration> = matches.get_one("within").copied();
-    if !matches.contains_id(BOOTSTRAP)
-        && !environment.contains_key(BOOTSTRAP)
-        && !matches.contains_id("state-dir")
-    {
+    let is_set = |variable| matches.contains_id(variable) || environment.contains_key(variable);
+    if !is_set(BOOTSTRAP) && !is_set(DESCRIPTOR) && !matches.contains_id("state-dir") {
         flags::say("warning: --bootstrap is not set, so this reader has no node to contact");
     }
     let config = match config(matches, environment, within) {

@@ -575,7 +575,10 @@ pub(super) const fn decline_hint(reason: Refused) -> &'static str {
             "the roster is smaller than they accept: bring the missing server back or add one, restart the \
              clients, or set ZIPNET_MIN_SERVERS on them"
         }
-        Refused::PinMissing => "a server in their ZIPNET_SERVERS is not in the roster",
+        Refused::PinMissing => {
+            "a server in their ZIPNET_SERVERS or descriptor is not in the roster, or too many operators have \
+             resigned"
+        }
         Refused::ParamsMismatch => "they use different round parameters",
         Refused::UnfitServer => {
             "a server in the roster has not proved to them that it runs an admitted image"
@@ -766,8 +769,8 @@ impl fmt::Display for Cause {
             ),
             Self::Declines { reason: Refused::PinMissing, missing, .. } => write!(
                 f,
-                "this client declines rounds, reason {}: its ZIPNET_SERVERS names servers that are not in \
-                 the roster{}",
+                "this client declines rounds, reason {}: too many operators have resigned, or its \
+                 ZIPNET_SERVERS or descriptor names servers that are not in the roster{}",
                 Refused::PinMissing,
                 and_missing(missing)
             ),

@@ -1,0 +1,171 @@
+//! Prints and verifies descriptors and statements.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use clap::{ArgAction, ArgMatches, Command};
+use serde_json::{Value, json};
+use zipnet_core::descriptor::{Declaration, Statement};
+use zipnet_core::id::{Digest, PeerId};
+use zipnet_node::config::{Build, parse_peer};
+use zipnet_node::descriptor::{Descriptor, parse_statement, statement_text};
+
+use super::create::adopt;
+use super::{Document, file_argument, read, required_path};
+use crate::flags;
+use crate::tool::Outcome;
+
+pub(super) fn command() -> Command {
+    Command::new("show")
+        .about("Print a descriptor with its fingerprint, or a statement")
+        .arg(file_argument("file", "FILE").required(true).help("A descriptor or a statement"))
+        .arg(flags::format_argument())
+}
+
+pub(super) fn verify_command() -> Command {
+    let fingerprint = |text: &str| {
+        parse_peer(text.trim()).map(|bytes| Digest(bytes.0)).ok_or("expected all 64 hexadecimal digits")
+    };
+    Command::new("verify")
+        .about("Check a descriptor, and statements against it; works offline")
+        .after_help(
+            "Exit codes: 0 clients can use the files, 1 they cannot, 2 invalid arguments, 78 invalid value.",
+        )
+        .arg(file_argument("descriptor", "DESCRIPTOR").required(true).help("The descriptor"))
+        .arg(
+            file_argument("statement", "STATEMENT")
+                .action(ArgAction::Append)
+                .help("Statements of its operators"),
+        )
+        .arg(
+            flags::option("fingerprint", "DIGITS")
+                .value_parser(fingerprint)
+                .help("The expected fingerprint, obtained from an operator over another channel"),
+        )
+}
+
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    let document = read(required_path(matches, "file"), Document::parse)?;
+    let parsed = |text: String| serde_json::from_str::<Value>(&text).expect("it was written as JSON");
+    let text = match (&document, flags::is_json(matches)) {
+        (Document::Statement(statement), true) => parsed(statement_text(statement)).to_string(),
+        (Document::Descriptor(descriptor), true) => {
+            let mut fields = parsed(descriptor.text());
+            fields["fingerprint"] = json!(descriptor.fingerprint());
+            fields["pins"] = json!(descriptor.operators.pins(&BTreeSet::new()).servers);
+            fields.to_string()
+        }
+        (Document::Statement(statement), false) => {
+            [vec![row("instance", &statement.declares.instance)], statement_rows(statement)]
+                .concat()
+                .join("\n")
+        }
+        (Document::Descriptor(descriptor), false) => descriptor_rows(descriptor).join("\n"),
+    };
+    // JSON has escaped control characters already, and must stay valid.
+    let text = if flags::is_json(matches) { text } else { flags::tame(&text).into_owned() };
+    flags::print(&format!("{text}\n"));
+    if let Document::Descriptor(descriptor) = &document
+        && let Some(reason) = unusable(descriptor)
+    {
+        flags::say(&format!("warning: {reason}"));
+    }
+    Ok(0)
+}
+
+pub(super) fn verify(matches: &ArgMatches) -> Outcome {
+    let path = required_path(matches, "descriptor");
+    let mut descriptor = read(path, Descriptor::parse)?;
+    let (actual, expected) = (descriptor.fingerprint(), matches.get_one::<Digest>("fingerprint"));
+    if expected.is_some_and(|expected| *expected != actual) {
+        return Err(format!("{} has a different fingerprint, so do not use it:\n  {actual}", path.display()));
+    }
+    let mut lines =
+        vec![format!("{}: valid descriptor of {}", path.display(), descriptor.operators.instance().name())];
+    for path in matches.get_many::<PathBuf>("statement").into_iter().flatten() {
+        let statement = read(path, parse_statement)?;
+        let newer = adopt(&mut descriptor.operators, &statement)
+            .map_err(|reason| format!("{}: {reason}", path.display()))?;
+        lines.push(format!(
+            "{}: valid statement {} of operator {}{}",
+            path.display(),
+            statement.declares.sequence,
+            statement.operator.short(),
+            newer.map(|newer| format!(", superseded by {newer}")).unwrap_or_default()
+        ));
+    }
+    if let Some(reason) = unusable(&descriptor) {
+        return Err(reason);
+    }
+    flags::print(&flags::tame(&format!("{}\nfingerprint: {actual}\n", lines.join("\n"))));
+    if expected.is_none() {
+        flags::say("note: anyone can create a valid descriptor; compare the fingerprint with an operator's");
+    }
+    Ok(0)
+}
+
+/// Why a client of this build cannot take part with a descriptor.
+pub(super) fn unusable(descriptor: &Descriptor) -> Option<String> {
+    let operators = &descriptor.operators;
+    if operators.is_suspended() {
+        return Some(format!(
+            "too many operators have resigned, so clients accept no round: {} still name servers, and the \
+             descriptor requires {}",
+            operators.active().count(),
+            operators.min_operators()
+        ));
+    }
+    (descriptor.params != Build::CURRENT.params)
+        .then(|| "the descriptor's round parameters differ from those of this build".to_owned())
+}
+
+fn row(label: &str, value: &dyn std::fmt::Display) -> String {
+    format!("{label:<14}{value}")
+}
+
+fn descriptor_rows(descriptor: &Descriptor) -> Vec<String> {
+    let Descriptor { operators, universe, params, min_participants, min_servers, attestation, archives } =
+        descriptor;
+    let servers =
+        min_servers.map_or_else(|| "the pinned servers".to_owned(), |floor| format!("{floor} servers"));
+    let (least, all) = (operators.min_operators(), operators.statements().len());
+    let mut rows = vec![
+        row("instance", &operators.instance().name()),
+        row("fingerprint", &descriptor.fingerprint()),
+        row("universe", universe),
+        row("rounds", &format!("{} slots of {} bytes", params.num_slots(), params.slot_bytes())),
+        row("floors", &format!("{min_participants} participants, {servers}, {least} of {all} operators")),
+        row(
+            "attestation",
+            &match attestation {
+                None => "not required",
+                Some(required) if required.countersignatures => "required, with countersignatures",
+                Some(_) => "required",
+            },
+        ),
+    ];
+    rows.extend(attestation.map(|required| row("release key", &PeerId(required.release_key))));
+    rows.extend(archives.iter().map(|archive| row("archive", archive)));
+    for statement in operators.statements() {
+        rows.push(String::new());
+        rows.extend(statement_rows(statement));
+    }
+    rows
+}
+
+fn statement_rows(statement: &Statement) -> Vec<String> {
+    let Declaration { sequence, servers, addresses, ended_logs, .. } = &statement.declares;
+    let mut rows = vec![row("operator", &statement.operator), row("  sequence", sequence)];
+    if statement.resigns() {
+        rows.push(row("  servers", &"none: this operator has resigned"));
+    }
+    let hints = addresses.keys().filter(|peer| !servers.contains(peer)).map(|peer| ("  hint", peer));
+    for (label, peer) in servers.iter().map(|server| ("  server", server)).chain(hints) {
+        rows.push(row(label, peer));
+        rows.extend(addresses.get(peer).map(|address| row("    at", address)));
+    }
+    for (log, (round, record)) in ended_logs {
+        rows.extend([row("  ended log", log), row("    round", round), row("    record", record)]);
+    }
+    rows
+}

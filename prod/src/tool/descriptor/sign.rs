@@ -1,0 +1,250 @@
+//! Operator keys, and the statements that they sign.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use clap::{ArgAction, ArgMatches, Command};
+use zipnet::Position;
+use zipnet_core::checks::Strict;
+use zipnet_core::descriptor::{Declaration, Statement};
+use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::instance::Instance;
+use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_node::config::{PeerAddress, parse_peer, parse_peer_address};
+use zipnet_node::descriptor::{parse_statement, statement_text};
+use zipnet_reports::input;
+
+use super::{Destination, Document, file_option, read, required_path};
+use crate::tool::{Outcome, fresh_secret, tail};
+use crate::{files, flags};
+
+pub(super) fn keygen_command() -> Command {
+    Command::new("keygen")
+        .about("Generate an operator's offline key, and print its public key")
+        .arg(file_option("to").required(true).help("Key file to create; it must not exist"))
+}
+
+pub(super) fn command() -> Command {
+    let peers = |name| {
+        flags::option(name, "PEERS").action(ArgAction::Append).value_delimiter(',').value_parser(
+            |text: &str| parse_peer_address(text.trim()).map_err(|form| format!("write {form}")),
+        )
+    };
+    Command::new("sign")
+        .about("Sign a statement that names an operator's servers; works offline")
+        .after_help(
+            "What the flags do not change is copied from the previous statement, and the sequence number is \
+             the next one. A copy of each statement is kept beside the key, as KEY.last, and counts as the \
+             previous statement unless --previous has a newer one.",
+        )
+        .arg(file_option("key").required(true).help("The operator's offline key"))
+        .arg(flags::option("instance", "NAME").help("Name of the instance; needed for the first statement"))
+        .arg(file_option("previous").help("The previous statement, or a descriptor that contains it"))
+        .arg(peers("servers").help("All of this operator's servers, as ID@HOST:PORT, separated by commas"))
+        .arg(
+            flags::switch("resign")
+                .conflicts_with("servers")
+                .help("Name no servers, so that clients stop waiting for this operator"),
+        )
+        .arg(peers("hints").help("Add addresses of other nodes, such as aggregators, as ID@HOST:PORT"))
+        .arg(flags::option("ended-log", "POSITION").action(ArgAction::Append).help(
+            "Add the last record of an ended log: a file saved by zipnet tail --resume, or its content",
+        ))
+        .arg(flags::peers("remove").value_name("IDS").help("Remove the hints or ended logs with these ids"))
+        .arg(
+            flags::option("sequence", "N")
+                .value_parser(clap::value_parser!(u64).range(1..))
+                .help("Skip to this sequence number, if the previous statement is lost"),
+        )
+        .arg(file_option("to").help("Output file [default: standard output]"))
+}
+
+pub(super) fn keygen(matches: &ArgMatches) -> Outcome {
+    let path = required_path(matches, "to");
+    flags::print(&format!("{}\n", new_key(path)?.peer()));
+    flags::say(&format!("wrote {}: keep it offline, and never use it as a node's secret", path.display()));
+    Ok(0)
+}
+
+/// Writes a random secret to a new file that only its owner can read, and returns its identity.
+pub(in crate::tool) fn new_key(path: &Path) -> Result<Identity, String> {
+    let secret = fresh_secret();
+    files::create_secret(path, secret.as_bytes()).map_err(|reason| match reason.kind() {
+        ErrorKind::AlreadyExists => format!("{} exists, and a key is never overwritten", path.display()),
+        _ => format!("failed to write {}: {reason}", path.display()),
+    })?;
+    Ok(identity(&secret).expect("a fresh secret has 64 hexadecimal digits"))
+}
+
+/// The identity of a secret that has 64 hexadecimal digits.
+pub(in crate::tool) fn identity(secret: &str) -> Option<Identity> {
+    parse_peer(secret.trim()).map(|bytes| Identity::from_secret(&NodeSecret::from_bytes(bytes.0)))
+}
+
+/// Where the last statement that a key has signed is kept.
+pub(in crate::tool) fn last_statement_path(key: &Path) -> PathBuf {
+    key.with_added_extension("last")
+}
+
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    let key_path = required_path(matches, "key");
+    let key = read_key(key_path)?;
+    let last_path = last_statement_path(key_path);
+    let previous = previous(matches, &last_path, key.peer())?;
+    let statement = edit(previous.clone(), matches)?.sign(&key);
+    statement.verify(&Strict).map_err(|invalid| invalid.to_string())?;
+    let destination = Destination::new(
+        matches,
+        |there| matches!(there, Document::Statement(there) if there.operator == statement.operator),
+    )?;
+    let text = statement_text(&statement);
+    // First, so that no statement exists whose number could be used again.
+    if let Err(reason) = files::replace(&last_path, text.as_bytes()) {
+        flags::say(&format!(
+            "warning: failed to write {}: {reason}; pass this statement as --previous when you sign the next one",
+            last_path.display()
+        ));
+    }
+    destination.write(&text)?;
+    flags::say(&format!(
+        "signed statement {} of operator {} for {}\n{}",
+        statement.declares.sequence,
+        statement.operator.short(),
+        statement.declares.instance,
+        changes(&previous, &statement.declares).join("\n")
+    ));
+    Ok(0)
+}
+
+fn read_key(path: &Path) -> Result<Identity, String> {
+    let text = input::text(path, input::MIB)
+        .map_err(|reason| format!("failed to read {}: {reason}", path.display()))?;
+    identity(&text).ok_or_else(|| {
+        format!("{} is not an operator key: zipnet descriptor keygen creates one", path.display())
+    })
+}
+
+/// The operator's newest known declaration, or an empty one with sequence number 0.
+fn previous(matches: &ArgMatches, last_path: &Path, operator: PeerId) -> Result<Declaration, String> {
+    let mut known: Vec<(&Path, Option<Statement>)> = Vec::new();
+    if let Some(path) = matches.get_one::<PathBuf>("previous") {
+        let statement = match read(path, Document::parse)? {
+            Document::Descriptor(descriptor) => descriptor.operators.get(&operator).cloned(),
+            Document::Statement(statement) => Some(statement),
+        };
+        known.push((path, statement));
+    }
+    if last_path.exists() {
+        known.push((last_path, Some(read(last_path, parse_statement)?)));
+    }
+    let mut newest = Declaration::default();
+    if let Some(name) = matches.get_one::<String>("instance") {
+        Instance::new(name).map_err(|reason| format!("--instance is invalid: {reason}"))?;
+        newest.instance.clone_from(name);
+    }
+    for (path, statement) in known {
+        let Some(Statement { declares, .. }) = statement.filter(|it| it.operator == operator) else {
+            return Err(format!("{} has no statement of this key, {}", path.display(), operator.short()));
+        };
+        if !newest.instance.is_empty() && newest.instance != declares.instance {
+            return Err(format!(
+                "{} is for instance {}, not {}: use a separate key for each instance",
+                path.display(),
+                declares.instance,
+                newest.instance
+            ));
+        }
+        if declares.sequence >= newest.sequence {
+            newest = declares;
+        }
+    }
+    if newest.instance.is_empty() {
+        return Err(
+            "this key has no known statement: pass --previous, or --instance for its first one".to_owned()
+        );
+    }
+    Ok(newest)
+}
+
+/// Applies the flags to the previous declaration.
+fn edit(mut declares: Declaration, matches: &ArgMatches) -> Result<Declaration, String> {
+    let next = declares.sequence.checked_add(1).ok_or("this key has used its last sequence number")?;
+    declares.sequence = matches.get_one("sequence").copied().unwrap_or(next);
+    if declares.sequence < next {
+        return Err(format!("--sequence must be at least {next}: lower numbers have been used"));
+    }
+    let peers = |name| matches.get_many::<PeerAddress>(name).into_iter().flatten();
+    if matches.get_flag("resign") || matches.contains_id("servers") {
+        let servers: BTreeSet<_> = peers("servers").map(|server| server.peer).collect();
+        declares.addresses.retain(|peer, _| servers.contains(peer) || !declares.servers.contains(peer));
+        declares.servers = servers;
+    } else if declares.servers.is_empty() {
+        return Err("the statement would name no server: pass --servers, or --resign".to_owned());
+    }
+    for id in matches.get_many::<PeerId>("remove").into_iter().flatten() {
+        if declares.servers.contains(id) {
+            return Err(format!("{} is a server: to remove it, pass the others as --servers", id.short()));
+        }
+        if declares.addresses.remove(id).is_none() && declares.ended_logs.remove(&LogId(id.0)).is_none() {
+            return Err(format!("--remove {}: the previous statement has no such hint or log", id.short()));
+        }
+    }
+    for PeerAddress { peer, address } in peers("servers").chain(peers("hints")) {
+        match address {
+            Some(address) => drop(declares.addresses.insert(*peer, address.0.clone())),
+            None if declares.addresses.contains_key(peer) => {}
+            None => return Err(format!("{} has no address: write ID@HOST:PORT", peer.short())),
+        }
+    }
+    for given in matches.get_many::<String>("ended-log").into_iter().flatten() {
+        let (log, end) = ended_log(given)?;
+        declares.ended_logs.insert(log, end);
+    }
+    Ok(declares)
+}
+
+/// Reads a position from the argument, or from the file that it names.
+fn ended_log(given: &str) -> Result<(LogId, (Round, Digest)), String> {
+    let from_file = |_| -> Result<Position, String> {
+        let text = input::text(Path::new(given), input::MIB).map_err(|reason| reason.to_string())?;
+        text.parse().map_err(|reason| format!("{reason}"))
+    };
+    let position = given.parse().or_else(from_file).map_err(|reason| {
+        format!("--ended-log {given} is neither a position nor a file that contains one: {reason}")
+    })?;
+    // The library exposes only the text of a position.
+    let text = position.to_string();
+    let mut parts = text.split(':');
+    let mut parse = || {
+        let (log, round) = (parse_peer(parts.next()?)?, tail::round(parts.next()?).ok()?);
+        Some((LogId(log.0), (round, Digest(parse_peer(parts.next()?)?.0))))
+    };
+    Ok(parse().expect("a position is printed as log:round:digest"))
+}
+
+/// One line for each entry that is removed or added.
+fn changes(old: &Declaration, new: &Declaration) -> Vec<String> {
+    let (old, new) = (entries(old), entries(new));
+    let only_in = |one: &BTreeMap<String, String>, other: &BTreeMap<String, String>, sign: char| {
+        let differing = one.iter().filter(|(exact, _)| !other.contains_key(*exact));
+        differing.map(|(_, shown)| format!("  {sign} {shown}")).collect::<Vec<_>>()
+    };
+    let lines = [only_in(&old, &new, '-'), only_in(&new, &old, '+')].concat();
+    if lines.is_empty() { vec!["  only the sequence number has changed".to_owned()] } else { lines }
+}
+
+/// The entries of a declaration with full ids, each with its abbreviated form.
+fn entries(declares: &Declaration) -> BTreeMap<String, String> {
+    let entry = |kind: &str, id: &dyn Display, detail: &str| {
+        (format!("{kind} {id} {detail}"), format!("{kind} {:.10} {detail}", id.to_string()))
+    };
+    let address = |peer| declares.addresses.get(peer).map_or("", String::as_str);
+    let servers = declares.servers.iter().map(|server| entry("server", server, address(server)));
+    let hints = declares.addresses.iter().filter(|(peer, _)| !declares.servers.contains(peer));
+    let logs = declares.ended_logs.iter().map(|(log, (round, record))| {
+        entry("ended log", log, &format!("at {round}, record {}", record.short()))
+    });
+    servers.chain(hints.map(|(peer, address)| entry("hint", peer, address))).chain(logs).collect()
+}

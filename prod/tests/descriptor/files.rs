@@ -1,0 +1,143 @@
+//! The offline commands.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::Operator;
+use crate::support::{NAME, run, variables};
+
+fn peer(byte: &str) -> String {
+    format!("{}@127.0.0.1:{byte}", byte.repeat(32))
+}
+
+/// Has `key`, its first statement `1`, and `descriptor`.
+fn operator() -> (TempDir, Operator) {
+    let scratch = tempfile::tempdir().unwrap();
+    let operator = Operator(scratch.path().to_owned());
+    operator.ok("keygen --to ./key");
+    operator.ok(&format!(
+        "sign --key ./key --instance {NAME} --servers {} --hints {} --to ./1",
+        peer("11"),
+        peer("99")
+    ));
+    operator.ok("create ./1 --to ./descriptor");
+    (scratch, operator)
+}
+
+#[test]
+fn a_statement_follows_from_the_previous_one() {
+    let (_scratch, operator) = operator();
+    let (log, record) = ("33".repeat(32), "44".repeat(32));
+    fs::write(operator.path("position"), format!("\u{feff}{log}:r9:{record}\r\n")).unwrap();
+    operator
+        .ok("sign --key ./key --ended-log ./position --to ./2")
+        .assert_stderr("+ ended log 3333333333 at r9");
+    // An outdated descriptor does not make the key repeat a number.
+    let third = operator.ok(&format!("sign --key ./key --previous ./descriptor --servers {}", peer("22")));
+    third.assert_stderr("- server 1111111111 127.0.0.1:11\n  + server 2222222222 127.0.0.1:22\n");
+    let fields = third.json();
+    assert_eq!((&fields["sequence"], &fields["servers"]), (&json!(3), &json!(["22".repeat(32)])));
+    assert_eq!(
+        fields["addresses"],
+        json!({"22".repeat(32): "127.0.0.1:22", "99".repeat(32): "127.0.0.1:99"})
+    );
+    assert_eq!(fields["ended_logs"], json!({&log: {"round": 9, "record": record}}));
+    operator.fails("sign --key ./key --sequence 3", "must be at least 4");
+
+    let fingerprint =
+        |file: &str| operator.ok(&format!("show {file} --format json")).json()["fingerprint"].clone();
+    operator.ok("create ./2 --refresh ./descriptor --to ./refreshed");
+    assert_eq!(fingerprint("./refreshed"), fingerprint("./descriptor"));
+    let upper = fingerprint("./descriptor").as_str().unwrap().to_uppercase();
+    operator.ok(&format!("verify ./refreshed ./1 --fingerprint {upper}")).assert_stdout("superseded by 2");
+    operator.fails("create ./1 --to ./refreshed", "is not an earlier version");
+
+    operator.ok(&format!("sign --key ./key --resign --remove {log} --to ./4")).assert_stderr("- ended log");
+    operator.ok("show ./4").assert_stdout("this operator has resigned");
+    operator.fails("verify ./descriptor ./4", "too many operators have resigned");
+    operator.fails("sign --key ./key", "pass --servers, or --resign");
+}
+
+#[test]
+fn an_error_names_its_cause_and_destroys_nothing() {
+    let (_scratch, operator) = operator();
+    let read = |name: &str| fs::read_to_string(operator.path(name)).unwrap();
+    let write = |name: &str, text: &str| fs::write(operator.path(name), text).unwrap();
+    let (key, descriptor) = (read("key"), read("descriptor"));
+    assert_eq!(fs::metadata(operator.path("key")).unwrap().permissions().mode() & 0o777, 0o600);
+    write("edited", &descriptor.replace("127.0.0.1:11", "127.0.0.1:12"));
+    write("cut", &descriptor[..100]);
+    write("weakened", &descriptor.replace("\"min_participants\": 2", "\"min_participants\": 1"));
+    let stranger = operator.ok("keygen --to ./stranger").stdout;
+    let fingerprint = operator.ok("show ./descriptor --format json").json()["fingerprint"].to_string();
+    for (arguments, cause) in [
+        ("keygen --to ./key", "never overwritten"),
+        ("sign --key ./key --to ./key", "is not an earlier version"),
+        ("create ./1 --min-participants 3 --to ./descriptor", "is not an earlier version"),
+        ("sign --key ./1", "is not an operator key"),
+        ("sign --key ./key --instance acme.other", "use a separate key for each instance"),
+        ("sign --key ./key --ended-log ./cut", "neither a position nor a file"),
+        (&format!("sign --key ./key --servers {}", "22".repeat(32)), "has no address"),
+        (&format!("sign --key ./key --remove {}", "22".repeat(32)), "no such hint or log"),
+        ("sign --key ./stranger --resign", "pass --previous, or --instance"),
+        ("sign --key ./stranger --previous ./descriptor", "has no statement of this key"),
+        (
+            &format!("sign --key ./stranger --instance {NAME} --servers {}@127.0.0.1:1", stranger.trim()),
+            "offline key",
+        ),
+        ("create ./1 ./1", "more than one statement"),
+        ("create ./1 --min-operators 2", "min_operators must be between 1"),
+        ("create ./1 --archive example", "http:// or https:// URL"),
+        ("show ./missing", "No such file"),
+        ("show ./key", "not a zipnet descriptor or statement"),
+        ("show ./cut", "damaged or incomplete"),
+        ("verify ./edited", "was changed after it was signed"),
+        ("verify ./1", "not a zipnet descriptor, but a statement"),
+        (
+            &format!("verify ./weakened --fingerprint {}", fingerprint.trim_matches('"')),
+            "different fingerprint",
+        ),
+        ("publish ./descriptor --descriptor ./descriptor", "not a zipnet statement, but a descriptor"),
+    ] {
+        let ended = operator.run(arguments);
+        assert!(!ended.assert_code(1).assert_stderr(cause).stderr.contains(&key[..16]), "{arguments}");
+    }
+    assert_eq!((read("key"), read("descriptor"), read("key.last")), (key, descriptor, read("1")));
+
+    operator.ok(&format!("sign --key ./stranger --instance {NAME} --servers {} --to ./foreign", peer("22")));
+    operator.fails("publish ./foreign --descriptor ./descriptor", "is not an operator in the descriptor");
+    let environment = variables([("ZIPNET_DESCRIPTOR", &operator.path("edited"))]);
+    run("client", &["check"], &environment).assert_code(78).assert_stderr("was changed after it was signed");
+}
+
+#[test]
+fn publish_reports_that_no_node_answers() {
+    let scratch = tempfile::tempdir().unwrap();
+    let operator = Operator(scratch.path().to_owned());
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    let server =
+        format!("{}@{}", operator.ok("keygen --to ./server").stdout.trim(), silent.local_addr().unwrap());
+    operator.ok("keygen --to ./key");
+    operator.ok(&format!("sign --key ./key --instance {NAME} --servers {server} --to ./1"));
+    operator.ok("create ./1 --to ./descriptor");
+    operator.fails("publish ./1 --descriptor ./descriptor --within 200ms", "timed out: no node answered");
+}
+
+#[test]
+fn version_1_of_descriptors_and_statements_opens() {
+    let fixtures = Operator(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures"));
+    let verified = fixtures.ok("verify ./descriptor-1.json ./statement-1.json --fingerprint FINGERPRINT");
+    verified.assert_stdout("valid statement 2");
+    for file in ["descriptor-1.json", "statement-1.json"] {
+        let stored: serde_json::Value =
+            serde_json::from_slice(&fs::read(fixtures.path(file)).unwrap()).unwrap();
+        let shown = fixtures.ok(&format!("show ./{file} --format json")).json();
+        assert!(stored.as_object().unwrap().iter().all(|(name, value)| shown[name] == *value), "{shown}");
+        let human = fixtures.ok(&format!("show ./{file}")).stdout;
+        assert!(human.lines().all(|line| line.len() <= 80), "{human}");
+    }
+}

@@ -1,0 +1,192 @@
+//! A deployment from `zipnet init`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::UdpSocket;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+
+use super::{Operator, assert_lands, wait_accepted};
+use crate::support::{Ended, NAME, Process, binary, run, secret_of, variables, zipnet};
+
+fn init(folder: &Path, servers: &str, aggregators: &str, more: &[&str]) -> Ended {
+    let nodes = ["--servers", servers, "--aggregators", aggregators, "--clients", "2"];
+    zipnet(&[&["init", folder.to_str().unwrap(), "--instance", NAME], &nodes[..], more].concat())
+}
+
+/// Starts a node from its folder. The variables only shorten rounds and choose the log format.
+fn start(deployment: &Path, name: &str, more: &[(&str, &str)]) -> Process {
+    let role = name.split('-').next().unwrap();
+    let mut environment = variables([("ZIPNET_FORMAT", "json"), ("ZIPNET_ANNOUNCE_INTERVAL", "2s")]);
+    environment.extend(match role {
+        "server" => variables([("ZIPNET_ROUND_PERIOD", "300ms"), ("ZIPNET_ROUND_DEADLINE", "5s")]),
+        "aggregator" => variables([("ZIPNET_FOLD_DEADLINE", "300ms")]),
+        _ => variables([("ZIPNET_LISTEN", "127.0.0.1:0")]),
+    });
+    environment.extend(more.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
+    let mut command = Command::new(binary(role));
+    command.args(["--config", "node.env"]).current_dir(deployment.join(name));
+    let process = Process::start(name, &mut command, &environment);
+    process.wait_event("up");
+    process
+}
+
+fn mode(path: &Path) -> u32 {
+    fs::metadata(path).unwrap().permissions().mode() & 0o777
+}
+
+#[test]
+fn a_deployment_starts_from_its_files_and_rotates_a_server_without_client_restarts() {
+    let scratch = tempfile::tempdir().unwrap();
+    let folder = scratch.path().join("acme");
+    let sockets = [(); 4].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+    let addresses = sockets.each_ref().map(|socket| socket.local_addr().unwrap().to_string());
+    init(&folder, &addresses[..3].join(","), &addresses[3], &[])
+        .assert_code(0)
+        .assert_stdout("Move offline/");
+    let operator = Operator(folder.clone());
+    let state = |name: &str| folder.join(name).join("state");
+    let tool = |name: &str, words: &[&str]| {
+        zipnet(&[words, &["--state-dir", state(name).to_str().unwrap()]].concat())
+    };
+    let tail = |round: &str| {
+        let environment = variables([("ZIPNET_DESCRIPTOR", &operator.path("descriptor.json"))]);
+        run("zipnet", &["tail", "--from", round, "--count", "3", "--listen", "127.0.0.1:0"], &environment)
+    };
+
+    // The server that starts the log comes last.
+    let clients = ["client-1", "client-2"].map(|name| start(&folder, name, &[]));
+    drop(sockets);
+    let aggregator = start(&folder, "aggregator-1", &[]);
+    let names = ["server-3", "server-2", "server-1"];
+    let mut servers = names.map(|name| start(&folder, name, &[]));
+    let round = assert_lands(&state("client-1"), "before the rotation");
+    tail(&round).assert_code(0).assert_stdout("before the rotation");
+    for node in clients.iter().chain([&aggregator]).chain(&servers) {
+        // A slow machine may take long enough to start the servers for the others to report that.
+        let lines = node.lines().into_iter().take_while(|line| line.event != "up");
+        assert!(lines.into_iter().all(|line| line.level != "WARN"), "{}", node.tail());
+    }
+
+    // Add a fourth server, which the others must allow first.
+    let [old, second, first] =
+        servers.each_ref().map(|it| it.wait_event("up").field("peer").unwrap().to_owned());
+    fs::create_dir(folder.join("server-4")).unwrap();
+    for file in ["node.env", "committee-secret", "descriptor.json", "allowed-clients"] {
+        fs::copy(folder.join("server-3").join(file), folder.join("server-4").join(file)).unwrap();
+    }
+    fs::write(folder.join("server-4/secret"), secret_of("server-4")).unwrap();
+    let mut keys = Command::new(binary("server"));
+    let id =
+        keys.env_clear().args(["keys", "id", "--config", "node.env"]).current_dir(folder.join("server-4"));
+    let id = String::from_utf8(id.output().unwrap().stdout).unwrap();
+    let allowed = format!("{first},{second},{old},{}", id.trim());
+    let allowed = ("ZIPNET_ALLOWED_SERVERS", allowed.as_str());
+    for (server, name) in servers.iter_mut().zip(names) {
+        server.stop();
+        *server = start(&folder, name, &[allowed]);
+        tool(name, &["wait", "rounds"]).assert_code(0);
+    }
+    let address = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let fourth =
+        start(&folder, "server-4", &[allowed, ("ZIPNET_LISTEN", &address), ("ZIPNET_ADVERTISE", &address)]);
+    tool("server-4", &["wait", "vote"]).assert_code(0);
+    fourth.wait_event("round-finalized");
+
+    let new = format!("{}@{address}", id.trim());
+    let signed = operator
+        .ok(&format!("sign --key ./offline/operator-1.key --servers {first},{second},{new} --to ./2"));
+    signed
+        .assert_stderr(&format!("- server {}", &old[..10]))
+        .assert_stderr(&format!("+ server {}", &new[..10]));
+    operator.ok("publish ./2 --descriptor ./descriptor.json");
+    clients.iter().for_each(|client| wait_accepted(client, "2"));
+    tool("server-3", &["leave", "--wait"]).assert_code(0);
+    servers[0].assert_exits(0);
+
+    let round = assert_lands(&state("client-2"), "after the rotation");
+    let read = tail(&round);
+    read.assert_code(0).assert_stdout("after the rotation");
+    assert!(!read.stderr.contains("pin"), "{}", read.stderr);
+}
+
+#[test]
+fn every_node_passes_its_check_by_hand_and_as_a_service() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (folder, root) = (scratch.path().join("acme"), scratch.path().join("root"));
+    let sockets = [(); 4].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+    let addresses = sockets.map(|socket| socket.local_addr().unwrap().to_string());
+    init(&folder, &addresses[..3].join(","), &addresses[3], &["--operators", "3"]).assert_code(0);
+    Operator(folder.clone()).ok("show ./descriptor.json").assert_stdout("3 of 3 operators");
+    for secret in
+        ["offline/operator-3.key", "server-2/secret", "server-2/committee-secret", "client-1/secret"]
+    {
+        assert_eq!(mode(&folder.join(secret)), 0o600, "{secret}");
+    }
+    for name in ["server-1", "server-2", "aggregator-1", "client-1"] {
+        let role = name.split('-').next().unwrap();
+        let check = |command: &mut Command, environment: &BTreeMap<String, String>| {
+            let output = command.arg("check").env_clear().envs(environment).output().unwrap();
+            let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            assert!(output.status.success() && !text.contains("warning"), "{name}: {text}");
+        };
+        let mut by_hand = Command::new(binary(role));
+        check(by_hand.args(["--config", "node.env"]).current_dir(folder.join(name)), &BTreeMap::new());
+
+        let install = || {
+            Command::new("sh").arg(folder.join(name).join("install")).arg(name).env("DESTDIR", &root).output()
+        };
+        assert!(install().unwrap().status.success());
+        assert!(String::from_utf8(install().unwrap().stderr).unwrap().contains("exists: pass another NAME"));
+        // What the unit does, below another root.
+        let credentials = root.join(name);
+        fs::create_dir(&credentials).unwrap();
+        for kind in ["secret", "committee-secret"].into_iter().take(if role == "server" { 2 } else { 1 }) {
+            let installed = root.join(format!("etc/zipnet/{name}.{kind}"));
+            assert_eq!(mode(&installed), 0o600);
+            fs::copy(installed, credentials.join(format!("zipnet-{kind}"))).unwrap();
+        }
+        let settings = fs::read_to_string(root.join(format!("etc/zipnet/{name}.env"))).unwrap();
+        let settings = settings.replace("=/etc/", &format!("={}/etc/", root.display()));
+        let mut environment = variables([
+            ("CREDENTIALS_DIRECTORY", credentials.to_str().unwrap()),
+            ("ZIPNET_STATE_DIR", credentials.join("state").to_str().unwrap()),
+        ]);
+        let assignments =
+            settings.lines().filter(|line| !line.starts_with('#')).filter_map(|it| it.split_once('='));
+        environment.extend(assignments.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        check(Command::new(binary(role)).current_dir(&root), &environment);
+    }
+    let dropin =
+        fs::read_to_string(root.join("etc/systemd/system/zipnet-client@client-1.service.d/secret.conf"));
+    assert!(dropin.unwrap().ends_with("LoadCredential=zipnet-secret:/etc/zipnet/%i.secret\n"));
+}
+
+#[test]
+fn init_lists_aggregators_in_order_and_writes_nothing_after_a_mistake() {
+    let scratch = tempfile::tempdir().unwrap();
+    let folder = scratch.path().join("acme");
+    let three = "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3";
+    for (servers, more, code, cause) in [
+        ("127.0.0.1:1,127.0.0.1:2", &[][..], 1, "at least 3 addresses"),
+        ("127.0.0.1:1,127.0.0.1:2,127.0.0.1:4", &[], 1, "127.0.0.1:4 is given twice"),
+        ("127.0.0.1", &[], 78, "expected a host and port"),
+        (three, &["--min-participants", "3"], 1, "exceeds --clients"),
+        (three, &["--operators", "4"], 1, "exceeds the number of servers"),
+    ] {
+        init(&folder, servers, "127.0.0.1:4", more).assert_code(code).assert_stderr(cause);
+        assert!(!folder.exists());
+    }
+    let created = init(&folder, three, "127.0.0.1:4,127.0.0.1:5", &[]);
+    assert!(created.assert_code(0).stdout.lines().skip(1).all(|line| line.len() <= 80), "{}", created.stdout);
+    let read = |file: &str| fs::read_to_string(folder.join(file)).unwrap();
+    let id = |name: &str| read(&format!("{name}/node.env")).lines().nth(1).unwrap()[2..].to_owned();
+    let list = format!("\nZIPNET_AGGREGATOR={},{}\n", id("aggregator-1"), id("aggregator-2"));
+    assert!(read("server-2/node.env").contains(&list));
+    assert_eq!(read("aggregator-2/allowed-clients"), format!("{}\n{}\n", id("client-1"), id("client-2")));
+
+    let key = read("offline/operator-1.key");
+    init(&folder, three, "127.0.0.1:4", &[]).assert_code(1).assert_stderr("never overwrites");
+    assert_eq!(read("offline/operator-1.key"), key);
+}
