@@ -130,7 +130,7 @@ fn publish_reports_that_no_node_answers() {
 #[test]
 fn version_1_of_descriptors_and_statements_opens() {
     let fixtures = Operator(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures"));
-    let verified = fixtures.ok("verify ./descriptor-1.json ./statement-1.json --fingerprint FINGERPRINT");
+    let verified = fixtures.ok("verify ./descriptor-1.json ./statement-1.json --fingerprint 91262875664efbc7d2bf4fbcd64d70b0880b40ee819fda4761bb76489c598145");
     verified.assert_stdout("valid statement 2");
     for file in ["descriptor-1.json", "statement-1.json"] {
         let stored: serde_json::Value =
