@@ -14,9 +14,11 @@
 //! - `archive`: stores records for readers; `reading`: the flags that it shares with `tail`
 //! - `receipt`: files that show that a message was broadcast
 //! - `audit`: what the audit logs of an instance show
+//! - `init`: the files of a new deployment; `descriptor`: descriptors and operator statements
 //! - `local`: a network of processes on this machine; `processes`: how they are run
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::process;
 
 use clap::builder::PossibleValuesParser;
@@ -33,8 +35,10 @@ mod archive;
 mod audit;
 mod bench;
 mod compat;
+mod descriptor;
 mod evidence;
 mod health;
+mod init;
 mod keeping;
 mod leadership;
 mod leaving;
@@ -132,6 +136,8 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         Some(("parts", matches)) => standing::parts(&node::find(matches, environment).await?, matches).await,
         Some(("local", matches)) => local::run(matches).await,
         Some(("bench", matches)) => bench::run(matches).await,
+        Some(("init", matches)) => init::run(matches),
+        Some(("descriptor", matches)) => descriptor::run(matches).await,
         Some(("keys", _)) => {
             flags::print(&fresh_secret());
             Ok(0)
@@ -147,6 +153,11 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
 /// A secret that nobody can guess, as the documents ask for it.
 fn fresh_secret() -> String {
     format!("{}\n", hex::encode(zipnet_world::world::random()))
+}
+
+/// A path as one word of a shell command.
+fn quoted(path: &Path) -> String {
+    format!("'{}'", path.display().to_string().replace('\'', "'\\''"))
 }
 
 fn command() -> Command {
@@ -367,6 +378,8 @@ fn command() -> Command {
         .subcommand(audit::command())
         .subcommand(local::command())
         .subcommand(bench::command())
+        .subcommand(init::command())
+        .subcommand(descriptor::command())
         .subcommand(Command::new("keys").about("Generate a random secret: 64 hexadecimal digits"))
         .subcommand(flags::about_command())
         .subcommand(flags::completions_command())
