@@ -110,6 +110,10 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
             let (version, count) = (registry.version(), registry.len());
             self.runner.outbox.report(Report::Applied(Transition::ClientsChanged { version, count }));
         }
+        // A standby has no registry.
+        if let (Some(version), Some(_)) = (before, self.runner.machine.stands_by_for()) {
+            self.runner.outbox.report(Report::Applied(Transition::ClientsChanged { version, count: 0 }));
+        }
         if let Some(record) = self.runner.machine.newest() {
             let (round, participants) = (record.round, record.participants.count_ones());
             // A standby takes part in no round, so every record counts as progress.

@@ -105,7 +105,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         () = flags::cut_off() => Ok(()),
     };
     let closed = reader.close().await.map_err(|reason| reason.to_string());
-    outcome.and(closed).map(|()| tally.code())
+    outcome.and(closed).and_then(|()| tally.code())
 }
 
 /// Prints until there is enough. Whoever reads it may take any time.
@@ -138,10 +138,9 @@ async fn follow(
                 if tally.is_news(&sentence) {
                     flags::say(&sentence);
                 }
-                let hint = "note: a pinned server is not in the roster; if it has left permanently, change \
-                     --servers";
-                if matches!(doubt, Doubt::Refused { reason: Refused::PinMissing, .. }) && tally.is_news(hint)
-                {
+                let hint = "note: a pinned server is not in that roster: it joined later, is away, or has left. If it \
+                     has left, get the current descriptor or change --servers";
+                if lacks_pin(&doubt) && tally.is_news(hint) {
                     flags::say(hint);
                 }
                 keep_evidence(&doubt, folder);
@@ -204,6 +203,8 @@ struct Tally {
     rounds: u64,
     last: Option<(zipnet::LogId, Round)>,
     failed: bool,
+    /// A record was refused because a pinned server is not in its roster.
+    lacked_pin: bool,
     /// It continues an earlier run or has `--from`, so a gap at the start is a failure too.
     has_start: bool,
     /// What was said about doubts, each once: whoever sends one bad record sends more.
@@ -223,13 +224,17 @@ impl Tally {
                     self.last = Some(place);
                 }
             }
-            Err(doubt) => self.failed |= self.is_failure(doubt),
+            Err(doubt) => {
+                self.failed |= self.is_failure(doubt);
+                self.lacked_pin |= lacks_pin(doubt);
+            }
         }
     }
 
-    /// Before the first round, it is only said where reading begins.
+    /// Before the first round, a gap only says where reading begins. So does a missing pin, because nodes still offer
+    /// rounds from before a pinned server joined.
     fn is_failure(&self, doubt: &Doubt) -> bool {
-        !matches!(doubt, Doubt::Missing { .. }) || self.rounds > 0 || self.has_start
+        !(matches!(doubt, Doubt::Missing { .. }) || lacks_pin(doubt)) || self.rounds > 0 || self.has_start
     }
 
     fn weight(&self, doubt: &Doubt) -> &'static str {
@@ -240,9 +245,16 @@ impl Tally {
         self.said.len() < SAID_MAX && self.said.insert(sentence.to_owned())
     }
 
-    fn code(&self) -> u8 {
-        u8::from(self.failed)
+    fn code(&self) -> Outcome {
+        if self.lacked_pin && self.rounds == 0 {
+            return Err("no round had all pinned servers in its roster (pin-missing)".to_owned());
+        }
+        Ok(u8::from(self.failed))
     }
+}
+
+const fn lacks_pin(doubt: &Doubt) -> bool {
+    matches!(doubt, Doubt::Refused { reason: Refused::PinMissing, .. })
 }
 
 impl Style {
@@ -371,19 +383,33 @@ mod tests {
         let missing = Err(Doubt::Missing { log: LogId([1; 32]), from: Round(3), oldest: Round(7) });
         let mut tally = Tally::default();
         tally.take(&missing);
-        assert_eq!((tally.code(), tally.rounds), (0, 0));
+        assert_eq!((tally.code(), tally.rounds), (Ok(0), 0));
         let provisional = Broadcast { confirmed: false, ..broadcast(7, &[]) };
         for item in [Ok(provisional), Ok(broadcast(8, &[])), Ok(broadcast(7, &[]))] {
             tally.take(&item);
         }
-        assert_eq!((tally.code(), tally.rounds), (0, 2));
+        assert_eq!((tally.code(), tally.rounds), (Ok(0), 2));
         tally.take(&missing);
-        assert_eq!(tally.code(), 1);
+        assert_eq!(tally.code(), Ok(1));
         assert!(tally.is_news("the first") && tally.is_news("another"));
         assert!(!tally.is_news("the first"));
         let mut tally = Tally::default();
         tally.take(&Err(Doubt::Refused { reason: Refused::BadSignature, from: PeerId([4; 32]) }));
-        assert_eq!(tally.code(), 1);
+        assert_eq!(tally.code(), Ok(1));
+    }
+
+    #[test]
+    fn a_missing_pin_is_a_failure_unless_it_only_precedes_the_first_round() {
+        let unpinned = Err(Doubt::Refused { reason: Refused::PinMissing, from: PeerId([4; 32]) });
+        for has_start in [false, true] {
+            let mut tally = Tally { has_start, ..Tally::default() };
+            tally.take(&unpinned);
+            assert!(tally.code().is_err());
+            tally.take(&Ok(broadcast(7, &[])));
+            assert_eq!(tally.code(), Ok(u8::from(has_start)));
+            tally.take(&unpinned);
+            assert_eq!(tally.code(), Ok(1));
+        }
     }
 
     #[test]

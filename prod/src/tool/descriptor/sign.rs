@@ -17,7 +17,7 @@ use zipnet_node::descriptor::{parse_statement, statement_text};
 use zipnet_reports::input;
 
 use super::{Destination, Document, file_option, read, required_path};
-use crate::tool::{Outcome, fresh_secret, tail};
+use crate::tool::{Outcome, fresh_secret, reading};
 use crate::{files, flags};
 
 pub(super) fn keygen_command() -> Command {
@@ -218,7 +218,7 @@ fn ended_log(given: &str) -> Result<(LogId, (Round, Digest)), String> {
     let text = position.to_string();
     let mut parts = text.split(':');
     let mut parse = || {
-        let (log, round) = (parse_peer(parts.next()?)?, tail::round(parts.next()?).ok()?);
+        let (log, round) = (parse_peer(parts.next()?)?, reading::round(parts.next()?).ok()?);
         Some((LogId(log.0), (round, Digest(parse_peer(parts.next()?)?.0))))
     };
     Ok(parse().expect("a position is printed as log:round:digest"))

@@ -136,26 +136,6 @@ impl Server {
         Some(unlisted().count()).filter(|all| *all <= quota && more <= quota.saturating_sub(kept_out.len()))
     }
 
-    pub(super) fn allow(&mut self, clients: &BTreeSet<PeerId>) {
-        self.told.allowed = Some(clients.clone());
-    }
-
-    /// The bundles in the model's log are all verified, so only the id matters.
-    fn is_unlisted(&self, client: &PeerId) -> bool {
-        self.told.allowed.as_ref().is_some_and(|allowed| !allowed.contains(client))
-    }
-
-    /// How many clients of a registry are not on the allow-list; `None` if they exceed the quota.
-    fn unlisted(&self, clients: &ClientRegistry) -> Option<usize> {
-        if self.told.allowed.is_none() {
-            return Some(0);
-        }
-        let (kept_out, quota) = (self.log.kept_out(&self.config.me), refused_max(clients.len()));
-        let unlisted = || clients.iter().filter(|(client, _)| self.is_unlisted(client));
-        let more = unlisted().filter(|(client, _)| !kept_out.contains(*client)).count();
-        Some(unlisted().count()).filter(|all| *all <= quota && more <= quota.saturating_sub(kept_out.len()))
-    }
-
     /// Follows a step that is about snapshots. False if nobody knows what the state is now.
     pub(super) fn resume(
         &mut self,
