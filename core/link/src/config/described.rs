@@ -101,7 +101,7 @@ mod tests {
     fn client(descriptor: &Descriptor, local: &[(&str, &str)]) -> Result<(Config, ClientPart), String> {
         let variables = [(DESCRIPTOR, "./acme.json")].iter().chain(local);
         let mut env = variables.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        read_files(&mut env, |_| Ok(descriptor.text())).expect("the file is there");
+        read_files(&mut env, |_| Ok(descriptor.text())).map_err(|errors| errors[0].to_string())?;
         let (config, warnings) =
             Config::from_env(Role::Client, &env, Build::CURRENT).map_err(|errors| errors[0].to_string())?;
         assert_eq!(warnings, []);
