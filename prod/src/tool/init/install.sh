@@ -3,6 +3,7 @@
 # Usage: install [NAME]. Each node on a machine needs its own NAME.
 set -eu
 cd "$(dirname "$0")"
+role=@ROLE@
 name=${1:-@INSTANCE@}
 case $name in *[!A-Za-z0-9._-]* | .*)
   echo "error: NAME may contain only letters, digits, '.', '_' and '-'" >&2
@@ -31,11 +32,11 @@ done
 # The unit provides the secrets and the state folder.
 sed -e '/^ZIPNET_[A-Z_]*SECRET_FILE=/d' -e '/^ZIPNET_STATE_DIR=/d' \
   -e "s|=\./|=$public/|" node.env >"$conf.env"
-if [ @ROLE@ = client ]; then
+if [ "$role" = client ]; then
   dropins=$root/etc/systemd/system/zipnet-client@$name.service.d
   mkdir -p "$dropins"
   printf '[Service]\nLoadCredential=zipnet-secret:/etc/zipnet/%%i.secret\n' >"$dropins/secret.conf"
 fi
 echo "installed; start it with:"
 echo "  systemctl daemon-reload"
-echo "  systemctl enable --now zipnet-@ROLE@@$name"
+echo "  systemctl enable --now zipnet-$role@$name"
