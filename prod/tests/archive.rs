@@ -59,7 +59,10 @@ fn tail_resumes_from_an_archive_and_fetches_only_whole_files() {
 
     // The servers keep only eight records.
     instance.aggregator.process_mut().kill();
-    let gap = objects(tail(&["--from", "r1", "--count", "1"]).assert_code(1));
+    let plain = objects(tail(&["--from", "r1", "--count", "1"]).assert_code(1));
+    assert!(plain.iter().all(|line| line["round"].is_u64()), "without the new flags, every line is a record");
+    let gap =
+        objects(tail(&["--from", "r1", "--count", "1", "--archive", "/no/such/archive"]).assert_code(1));
     assert_eq!((&gap[0]["gap"]["from"], &gap[0]["gap"]["oldest"]), (&1.into(), &gap[1]["round"]));
 
     let (url, requests) = serve(folder);

@@ -22,6 +22,7 @@ use self::attestation::Attestations;
 use self::baseline::Baseline;
 use self::countersignatures::Requirement;
 use self::send_queue::{Phase, SendQueue};
+use self::standbys::Standbys;
 use crate::checks::Checks;
 use crate::committee::FAREWELLS_KEPT;
 use crate::descriptor::Pins;
@@ -44,6 +45,7 @@ mod header_policy;
 mod records;
 mod requests;
 mod send_queue;
+mod standbys;
 
 /// What a client is told at its start.
 #[derive(Clone, Debug)]
@@ -179,6 +181,7 @@ pub struct Client<C> {
     named: Option<PeerId>,
     /// When an aggregator that a header of another log names may be shown the bundle next.
     elsewhere_due: Time,
+    standbys: Standbys,
     /// The present bundle stood in the client set of a header.
     enrolled: bool,
     /// The aggregator has said that servers refuse this client.
@@ -290,6 +293,7 @@ impl<C: Checks> Client<C> {
             aggregators: BTreeSet::new(),
             named: None,
             elsewhere_due: Time::default(),
+            standbys: Standbys::default(),
             enrolled: false,
             barred: false,
             bundle_due: Time::default(),
@@ -343,6 +347,7 @@ impl<C: Checks> Client<C> {
             Input::Common(machine::Input::Linked { peer, role }) => self.linked(peer, role, out),
             Input::Common(machine::Input::Unlinked { peer }) => {
                 self.aggregators.remove(&peer);
+                self.standbys.introduced.remove(&peer);
             }
             Input::Common(machine::Input::Done(done)) => self.done(done, out),
             Input::Publish { request, mut payload } => {
@@ -403,6 +408,7 @@ impl<C: Checks> Client<C> {
         if self.introduces_itself() {
             deadline = deadline.or_from(now, self.bundle_due, "a place in the client registry", own_bundle);
         }
+        deadline = deadline.or(self.introductions_due(), "a header");
         if self.wanted_records().is_some() {
             deadline = deadline.or(self.records_due, "a record");
         }
@@ -569,6 +575,7 @@ impl<C: Checks> Client<C> {
                         self.key_ends_at = self.now.after(self.config.key_age_max);
                     }
                     self.enrolled = false;
+                    self.standbys.introduced.clear();
                     self.bundle_due = self.now;
                 }
             }
@@ -695,6 +702,7 @@ impl<C: Checks> Client<C> {
             self.bundle_due = self.now.after(self.config.resend);
             out.send_all(&self.addressees(), &Message::Bundle(bundle));
         }
+        self.introduce_to_standbys(out);
         self.request_records(out);
         self.request_countersignatures(out);
     }

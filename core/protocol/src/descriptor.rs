@@ -16,6 +16,7 @@ use crate::digest::{Context, Fields};
 use crate::id::{Digest, LogId, PeerId, Round};
 use crate::instance::Instance;
 use crate::key::{Identity, Signature};
+use crate::signed::is_majority;
 use crate::wire::SERVERS_MAX;
 
 /// The most operators of an instance.
@@ -119,6 +120,24 @@ pub struct Pins {
     pub servers: Vec<PeerId>,
     /// Too few operators still name servers, so no roster is acceptable.
     pub suspended: bool,
+    /// The servers of each operator that has not resigned.
+    pub by_operator: Vec<BTreeSet<PeerId>>,
+    /// Those of the node's own settings.
+    pub local: BTreeSet<PeerId>,
+}
+
+impl Pins {
+    /// Whether most operators have signed, each with most of its servers, and so have most local pins. A majority of all
+    /// pins is not enough, because one operator can name any number of servers.
+    #[must_use]
+    pub fn are_convinced(&self, has_signed: impl Fn(&PeerId) -> bool) -> bool {
+        let agrees = |group: &&BTreeSet<PeerId>| {
+            is_majority(group.iter().filter(|server| has_signed(server)).count(), group.len())
+        };
+        let operators = self.by_operator.iter().filter(agrees).count();
+        (self.by_operator.is_empty() || is_majority(operators, self.by_operator.len()))
+            && (self.local.is_empty() || agrees(&&self.local))
+    }
 }
 
 /// The operators of an instance, each with its newest known statement.
@@ -229,7 +248,12 @@ impl Operators {
     pub fn pins(&self, local: &BTreeSet<PeerId>) -> Pins {
         let named = self.statements().flat_map(|statement| &statement.declares.servers);
         let servers: BTreeSet<PeerId> = named.chain(local).copied().collect();
-        Pins { servers: servers.into_iter().collect(), suspended: self.is_suspended() }
+        Pins {
+            servers: servers.into_iter().collect(),
+            suspended: self.is_suspended(),
+            by_operator: self.active().map(|statement| statement.declares.servers.clone()).collect(),
+            local: local.clone(),
+        }
     }
 
     /// The round and digest of a log's last record, if all operators that have not resigned name the same one.

@@ -104,8 +104,8 @@ pub struct Reader<C> {
     answered: bool,
     /// The first round wanted of logs other than the first; `None`: any.
     later_from: Option<Round>,
-    /// See [`Pins::suspended`].
-    suspended: bool,
+    /// What a descriptor adds to [`Config::pins`].
+    described: Pins,
     stopped: bool,
 }
 
@@ -182,7 +182,7 @@ impl<C: Checks> Reader<C> {
             in_vain: 0,
             answered: false,
             later_from: None,
-            suspended: false,
+            described: Pins::default(),
             stopped: false,
         }
     }
@@ -199,7 +199,8 @@ impl<C: Checks> Reader<C> {
 
     /// Replaces [`Config::pins`], after the operators' statements have changed.
     pub fn set_pins(&mut self, pins: Pins) {
-        (self.config.pins, self.suspended) = (pins.servers, pins.suspended);
+        self.config.pins.clone_from(&pins.servers);
+        self.described = pins;
     }
 
     /// Applies one input. The only other function that changes a reader.
@@ -344,7 +345,9 @@ impl<C: Checks> Reader<C> {
         if seen.is_some() {
             return self.contradicted(log, round, digest, theirs, out);
         }
-        if !signed.provisional() || !is_majority(theirs.len(), trusted.len()) {
+        let is_trusted = is_majority(theirs.len(), trusted.len())
+            && self.described.are_convinced(|pin| signed.is_signed_by(pin));
+        if !signed.provisional() || !is_trusted {
             return refused(Refused::BadSignature);
         }
         // Its receipts would prove other messages than those that it shows.
@@ -402,7 +405,7 @@ impl<C: Checks> Reader<C> {
         if roster.is_empty() || !roster.is_sorted_by(|one, next| one < next) {
             return Err(Refused::UnsortedRoster);
         }
-        if self.suspended || !self.config.pins.iter().all(|pin| roster.contains(pin)) {
+        if self.described.suspended || !self.config.pins.iter().all(|pin| roster.contains(pin)) {
             return Err(Refused::PinMissing);
         }
         if roster.len() < self.floor() {

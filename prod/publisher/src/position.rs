@@ -23,6 +23,12 @@ impl Position {
         Self { log, round, digest }
     }
 
+    /// Its log, round and digest.
+    #[must_use]
+    pub const fn parts(&self) -> (LogId, Round, Digest) {
+        (self.log, self.round, self.digest)
+    }
+
     /// Whether a reader that has reached `earlier` moves on by this one: it is in another log, or a later round.
     #[must_use]
     pub fn follows(&self, earlier: &Self) -> bool {

@@ -66,10 +66,16 @@ pub(super) fn round(text: &str) -> Result<Round, String> {
     number.parse().map(Round).map_err(|_| "expected a round like r7".to_owned())
 }
 
+/// Whether a variable is given, also as a flag.
+pub(super) fn is_set(matches: &ArgMatches, environment: &BTreeMap<String, String>, variable: &str) -> bool {
+    matches.contains_id(variable) || environment.contains_key(variable)
+}
+
 /// The configuration, or `None` after its mistakes have been printed.
 pub(super) fn checked_config(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Option<Config> {
-    let is_set = |variable: &&str| matches.contains_id(variable) || environment.contains_key(*variable);
-    if ![BOOTSTRAP, DESCRIPTOR].iter().any(is_set) && !matches.contains_id("state-dir") {
+    if ![BOOTSTRAP, DESCRIPTOR].iter().any(|variable| is_set(matches, environment, variable))
+        && !matches.contains_id("state-dir")
+    {
         flags::say("warning: --bootstrap is not set, so this reader has no node to contact");
     }
     let print = |mistakes: &Mistakes| {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::{ArgMatches, Command};
 use serde_json::{Value, json};
 use zipnet::{Broadcast, Config, Doubt, ExitCode, Message, Position, Reader, Refused, Round};
+use zipnet_facts::variable::DESCRIPTOR;
 
 use super::message::{shown, slot};
 use super::{Outcome, evidence, reading, receipt};
@@ -92,8 +93,10 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             None => std::future::pending().await,
         }
     };
-    let mut tally =
-        Tally { has_start: position.is_some() || matches.contains_id("from"), ..Tally::default() };
+    let has_start = position.is_some() || matches.contains_id("from");
+    // Programs that use neither flag expect every line to be a record.
+    let is_opted_in = matches.contains_id("archive") || reading::is_set(matches, environment, DESCRIPTOR);
+    let mut tally = Tally { has_start, lists_gaps: has_start && is_opted_in, ..Tally::default() };
     let outcome = tokio::select! {
         outcome = follow(&mut reader, (style, folder), receipts, bookmark, count, &mut tally) => outcome,
         () = over => match count {
@@ -144,7 +147,7 @@ async fn follow(
                     flags::say(hint);
                 }
                 keep_evidence(&doubt, folder);
-                if let Some(gap) = gap(&doubt).filter(|_| style == Style::Json && tally.has_start) {
+                if let Some(gap) = gap(&doubt).filter(|_| style == Style::Json && tally.lists_gaps) {
                     flags::print_patiently(format!("{gap}\n")).await;
                 }
             }
@@ -207,6 +210,8 @@ struct Tally {
     lacked_pin: bool,
     /// It continues an earlier run or has `--from`, so a gap at the start is a failure too.
     has_start: bool,
+    /// JSON output has a line for each gap.
+    lists_gaps: bool,
     /// What was said about doubts, each once: whoever sends one bad record sends more.
     said: BTreeSet<String>,
 }

@@ -38,7 +38,7 @@ pub(super) struct Statements {
     foreign: Vec<Statement>,
     /// The sequence numbers that servers and aggregators have reported.
     reported: BTreeMap<PeerId, BTreeMap<PeerId, u64>>,
-    /// Set when a peer first reports a newer statement.
+    /// Set when a peer reports a newer statement, until this node has caught up.
     catch_up_until: Option<Time>,
 }
 
@@ -172,6 +172,9 @@ impl<H: Host> Endpoint<H> {
             )));
         }
         let before = core::mem::replace(&mut statements.current, saved.clone());
+        if !statements.is_behind() {
+            statements.catch_up_until = None;
+        }
         for statement in saved.statements().filter(|it| before.get(&it.operator) != Some(it)) {
             let (operator, sequence) = (statement.operator, statement.declares.sequence);
             let servers = statement.declares.servers.iter().copied().collect();

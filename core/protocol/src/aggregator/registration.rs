@@ -66,6 +66,10 @@ impl<C: Checks> Aggregator<C> {
 
     /// Has the client registered with one of the next batches, if it must be.
     fn enqueue(&mut self, peer: PeerId) {
+        // Nothing empties the queue of a standby. All clients are reviewed when it gets a registry.
+        if self.is_standby() {
+            return;
+        }
         let registered = self.replicas.newest().and_then(|registry| registry.get(&peer));
         let Some(client) = self.clients.get_mut(&peer) else { return };
         let Some(bundle) = &client.bundle else { return };

@@ -151,7 +151,8 @@ impl File {
             if length > rest.len() {
                 break;
             }
-            let entry = Entry::parse(rest.split_to(length), params)?;
+            // A slice would keep the whole download in memory, including any garbage after the last entry.
+            let entry = Entry::parse(Bytes::copy_from_slice(&rest.split_to(length)), params)?;
             let last = self.entries.last().map_or(Round(0), |last| last.round);
             if entry.log != log || file_of(entry.round) != number || entry.round <= last {
                 return Err(Flaw::Misplaced);

@@ -131,7 +131,8 @@ fn only_a_record_confirmed_under_the_pins_is_an_anchor() {
     assert!(entry(2, first.digest, b'a', &[1]).open(PARAMS, &Strict).is_err());
     let file = file(&[first.clone(), provisional, forged]);
     let anchor = |pins: &[u8], suspended| {
-        let pins = Pins { servers: pins.iter().map(|pin| key(*pin).peer()).collect(), suspended };
+        let pins =
+            Pins { servers: pins.iter().map(|pin| key(*pin).peer()).collect(), suspended, ..Pins::default() };
         file.newest_confirmed(&pins, PARAMS, &Strict)
     };
     assert_eq!(anchor(&[1, 2], false), Some(link(&first)));

@@ -142,6 +142,7 @@ impl<C: Checks> Client<C> {
         if self.log != Some(header.log) {
             self.start_log(header.log, out);
         }
+        self.standbys.header_at = self.now;
         let is_successor =
             self.named.replace(header.aggregator).is_some_and(|last| last != header.aggregator);
         // It may know this client from the registry alone, which another log would not have.

@@ -261,13 +261,13 @@ fn roster_that_is_too_small_or_lacks_a_pin_is_refused() {
 #[test]
 fn a_client_follows_new_pins_and_declines_while_they_are_suspended() {
     let mut play = linked(Strict, |cast, config| config.pins = vec![cast.server(0), cast.server(3)]);
-    let rotated = Pins { servers: vec![play.cast.server(0), play.cast.server(2)], suspended: false };
+    let rotated = Pins { servers: vec![play.cast.server(0), play.cast.server(2)], ..Pins::default() };
     let plan = |round| Plan { roster: vec![0, 1, 2], ..Plan::round(round) };
     assert_eq!(envelopes_for(&mut play, &plan(1)), 0);
     play.machine.set_pins(rotated.clone());
     assert_eq!(envelopes_for(&mut play, &plan(2)), 1);
     for (round, servers) in [(3, rotated.servers), (4, vec![])] {
-        play.machine.set_pins(Pins { servers, suspended: true });
+        play.machine.set_pins(Pins { servers, suspended: true, ..Pins::default() });
         let (_, effects) = join(&mut play, &plan(round));
         assert_eq!((untrusted(&effects), bodies(&effects).len()), (vec![Refused::PinMissing], 0));
     }
@@ -728,6 +728,19 @@ fn bundle_goes_to_all_aggregators_until_a_trusted_header_names_one() {
     assert_eq!(bundles_to(&play.wait(RESEND)), [named], "now it is known who keeps the registry");
     play.feed(machine::Input::Unlinked { peer: named });
     assert_eq!(bundles_to(&play.wait(RESEND)), [FALSE], "another may have taken its place");
+}
+
+#[test]
+fn standbys_get_the_bundle_once_when_headers_stop() {
+    let mut play = plain();
+    join(&mut play, &Plan::round(5));
+    let link = machine::Input::Linked { peer: FALSE, role: Role::Aggregator };
+    assert_eq!(bundles_to(&play.feed(link.clone())), []);
+    assert_eq!(bundles_to(&play.wait(RESEND * 9)), []);
+    assert_eq!(bundles_to(&play.wait(RESEND)), [FALSE]);
+    assert_eq!(bundles_to(&play.wait(RESEND * 30)), []);
+    play.feed(machine::Input::Unlinked { peer: FALSE });
+    assert_eq!(bundles_to(&play.feed(link)), [FALSE], "it may have restarted");
 }
 
 #[test]

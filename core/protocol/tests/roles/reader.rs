@@ -333,11 +333,38 @@ fn pins_and_floor_hold_for_every_roster() {
 fn a_reader_follows_new_pins_and_accepts_nothing_while_they_are_suspended() {
     for suspended in [false, true] {
         let mut play = linked(|cast, config| config.pins = vec![cast.server(3)]);
-        play.machine.set_pins(Pins { servers: vec![play.cast.server(2)], suspended });
+        play.machine.set_pins(Pins { servers: vec![play.cast.server(2)], suspended, ..Pins::default() });
         let record = record(&mut play.cast, 1, Digest::default(), &[0, 1, 2]);
         let effects = hear_signed_by(&mut play, &record, &[0, 1, 2]);
         assert_eq!(refusals(&effects), Vec::from_iter(suspended.then_some(Refused::PinMissing)));
         assert_eq!(seen(&effects).is_empty(), suspended);
+    }
+}
+
+#[test]
+fn one_operator_with_many_servers_does_not_outvote_the_others() {
+    /// Each operator's servers, the local pins, the signers, and whether the record is accepted.
+    type Row = (&'static [&'static [usize]], &'static [usize], &'static [usize], bool);
+    let table: [Row; 5] = [
+        (&[&[0, 1, 2], &[3]], &[], &[0, 1, 2], false),
+        (&[&[0, 1, 2], &[3]], &[], &[0, 1, 3], true),
+        (&[&[0], &[1], &[2], &[3]], &[], &[0, 1, 2], true),
+        (&[&[0, 1, 2]], &[3], &[0, 1, 2], false),
+        (&[&[0, 1, 2]], &[3], &[1, 2, 3], true),
+    ];
+    for (operators, local, signers, is_accepted) in table {
+        let mut play = linked(|_, _| ());
+        let group = |servers: &[usize]| servers.iter().map(|index| play.cast.server(*index)).collect();
+        let pins = Pins {
+            servers: (0..4).map(|index| play.cast.server(index)).collect(),
+            suspended: false,
+            by_operator: operators.iter().map(|servers| group(servers)).collect(),
+            local: group(local),
+        };
+        play.machine.set_pins(pins);
+        let record = record(&mut play.cast, 1, Digest::default(), &[0, 1, 2, 3]);
+        let effects = hear_signed_by(&mut play, &record, signers);
+        assert_eq!(refusals(&effects).is_empty(), is_accepted, "{operators:?} {local:?} {signers:?}");
     }
 }
 

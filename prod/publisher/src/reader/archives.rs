@@ -48,8 +48,6 @@ pub(super) struct End {
     pub(super) anchor: Option<Link>,
     /// The round of the newest record, verified or not.
     pub(super) claimed: Option<Round>,
-    /// An index lists the log.
-    pub(super) is_listed: bool,
 }
 
 impl Archives {
@@ -66,21 +64,21 @@ impl Archives {
         self.cache.clear();
     }
 
-    /// The logs between two others, by the index that lists the most.
-    pub(super) fn between(&mut self, old: LogId, new: LogId) -> Vec<LogId> {
-        let mut most = Vec::new();
+    /// The logs between two others by the index that lists the most, each with whether all indexes list it. One archive
+    /// could otherwise have a reader repeat an older log.
+    pub(super) fn between(&mut self, old: LogId, new: LogId) -> Vec<(LogId, bool)> {
+        let mut lists = Vec::new();
         self.ask_all(|archives, source| {
             let logs = archives.index(source)?.between(old, new);
             let logs = logs.ok_or_else(|| format!("it does not have log {}", old.short()))?;
             if logs.len() > LOGS_MAX {
                 return Err(format!("its index lists {} logs after log {}", logs.len(), old.short()));
             }
-            if logs.len() > most.len() {
-                most = logs;
-            }
+            lists.push(logs);
             Ok(())
         });
-        most
+        let longest = lists.iter().max_by_key(|logs| logs.len()).into_iter().flatten();
+        longest.map(|log| (*log, lists.iter().all(|logs| logs.contains(log)))).collect()
     }
 
     /// Asks every archive for the end of a log, since any one of them could omit its last records.
@@ -88,7 +86,6 @@ impl Archives {
         let mut end = End::default();
         self.ask_all(|archives, source| {
             let index = archives.index(source)?;
-            end.is_listed |= index.logs.iter().any(|(listed, _)| *listed == log);
             for number in files(index, log)?.rev().take(END_FILES) {
                 let Some(file) = archives.sources[source].file(log, number, &archives.params)? else {
                     continue;
@@ -121,6 +118,11 @@ impl Archives {
             if is_cancelled() || !self.ask_any(|archives, source| archives.step(source, log, next, &mut walk))
             {
                 break;
+            }
+            // An archive that supplies only part of a file must not keep the reader from the others.
+            if matches!(walk.progress(), Progress::Needs(then) if file_of(then.round) == file_of(next.round))
+            {
+                self.preferred = (self.preferred + 1) % self.sources.len();
             }
         }
         walk
@@ -157,6 +159,9 @@ impl Archives {
         mut deliver: impl FnMut(SignedRecord) -> bool,
     ) -> Result<(), Round> {
         let (number, params) = (file_of(span.first), self.params);
+        let cached = self.cache.first_entry().filter(|entry| file_of(*entry.key()) == number);
+        let cached = cached.map(|entry| entry.remove().0);
+        let best = self.best_signed(log, span, cached);
         let mut read = |file: &File| {
             for entry in span.entries(file)? {
                 span.first = entry.round;
@@ -166,13 +171,31 @@ impl Archives {
             }
             Ok::<_, Flaw>(())
         };
-        let cached = self.cache.first_entry().filter(|entry| file_of(*entry.key()) == number);
-        let is_read = cached.is_some_and(|entry| read(&entry.remove().0).is_ok())
+        let is_read = best.is_some_and(|file| read(&file).is_ok())
             || self.ask_any(|archives, source| {
                 let file = archives.sources[source].file(log, number, &params)?.unwrap_or_default();
                 read(&file).map_err(|flaw| unusable(log, number, flaw))
             });
         if is_read { Ok(()) } else { Err(span.first) }
+    }
+
+    /// The copy of a span's file with the fewest provisional records, since an archive could strip signatures.
+    fn best_signed(&self, log: LogId, span: Span, cached: Option<File>) -> Option<File> {
+        let (number, count) = (file_of(span.first), self.sources.len());
+        let sources = self.sources.iter().cycle().skip(self.preferred).take(count);
+        let fetched = sources.filter_map(|source| source.file(log, number, &self.params).ok().flatten());
+        let mut best: Option<(usize, File)> = None;
+        for file in cached.into_iter().chain(fetched) {
+            let Ok(entries) = span.entries(&file) else { continue };
+            let provisional = entries.iter().filter(|entry| !entry.confirmed).count();
+            if best.as_ref().is_none_or(|(fewest, _)| provisional < *fewest) {
+                best = Some((provisional, file));
+            }
+            if provisional == 0 {
+                break;
+            }
+        }
+        best.map(|(_, file)| file)
     }
 
     fn index(&mut self, source: usize) -> Result<&Index, String> {

@@ -5,6 +5,7 @@
 //! only another gap.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
 
 use tokio::runtime;
 use tokio::sync::mpsc;
@@ -24,6 +25,9 @@ use crate::warning::{Warn, Warning};
 /// The most live items that wait for a confirmed record, from which the archives can be verified.
 const HELD_MAX: usize = 64;
 
+/// How long records may lack a pinned server before that is a doubt, unless an acceptable one arrives.
+const PIN_WAIT: Duration = Duration::from_secs(10);
+
 /// The state of the thread.
 pub(super) struct CatchUp {
     archives: Archives,
@@ -36,8 +40,8 @@ pub(super) struct CatchUp {
     log: Option<LogId>,
     /// The newest records that were delivered as provisional.
     provisional: VecDeque<Digest>,
-    /// A record was refused for a missing pin since the last one that was accepted.
-    lacked_pin: bool,
+    /// When a record was first refused for a missing pin, since the last one that was accepted.
+    lacked_pin: Option<Instant>,
     node: Node,
     warn: Warn,
 }
@@ -63,7 +67,7 @@ impl CatchUp {
         let starts = after.iter().map(|at| (at.log, Start::After(at.round, at.digest))).collect();
         let log = after.map(|at| at.log);
         let (held, provisional) = Default::default();
-        Self { archives, live, held, out, starts, log, provisional, lacked_pin: false, node, warn }
+        Self { archives, live, held, out, starts, log, provisional, lacked_pin: None, node, warn }
     }
 
     /// Runs until the application or the node has gone.
@@ -81,7 +85,7 @@ impl CatchUp {
         }
         match &sight {
             Sight::Record { record, digest, confirmed, .. } => {
-                self.lacked_pin = false;
+                self.lacked_pin = None;
                 if self.starts.get(&record.log).is_none_or(|start| start.round() <= record.round) {
                     self.reach(record, *digest, *confirmed)?;
                     remember(&mut self.provisional, *digest, *confirmed);
@@ -100,10 +104,12 @@ impl CatchUp {
             }
             // After a rotation, nodes still offer records of the old roster. Those come from the archives instead.
             Sight::Doubt(doubt @ Doubt::Refused { reason: Refused::PinMissing, .. }) => {
-                if !std::mem::replace(&mut self.lacked_pin, true) {
+                if self.lacked_pin.is_none() {
                     self.tell(format!("{doubt}; waiting for a record that the pinned servers have signed"));
                 }
-                return Ok(());
+                if self.lacked_pin.get_or_insert_with(Instant::now).elapsed() < PIN_WAIT {
+                    return Ok(());
+                }
             }
             Sight::Doubt(_) => {}
         }
@@ -159,11 +165,16 @@ impl CatchUp {
     /// Delivers the rest of the old log, and any logs between it and that of a live record.
     fn finish_logs(&mut self, old: LogId, live: &Record) -> Result<(), Closed> {
         let mut between = self.archives.between(old, live.log);
-        between.retain(|log| !self.starts.contains_key(log));
+        between.retain(|(log, _)| !self.starts.contains_key(log));
         self.finish_log(old, live)?;
-        for log in between {
-            self.tell(format!("only an archive's index says that log {} comes next", log.short()));
-            self.finish_log(log, live)?;
+        for (log, is_agreed) in between {
+            if is_agreed {
+                self.tell(format!("only the archives' indexes say that log {} comes next", log.short()));
+                self.finish_log(log, live)?;
+            } else {
+                self.tell(format!("the archives disagree on whether log {} comes next", log.short()));
+                self.missing(log, Round(1), Round(1))?;
+            }
         }
         Ok(())
     }
@@ -182,10 +193,10 @@ impl CatchUp {
         let pins = match operators {
             Some(operators) => operators.pins(local_pins),
             // Without pins, a reader trusts the current roster.
-            None if local_pins.is_empty() => Pins { servers: live.servers.clone(), suspended: false },
-            None => Pins { servers: local_pins.iter().copied().collect(), suspended: false },
+            None if local_pins.is_empty() => Pins { servers: live.servers.clone(), ..Pins::default() },
+            None => Pins { servers: local_pins.iter().copied().collect(), ..Pins::default() },
         };
-        let End { anchor, claimed, is_listed } = self.archives.end(log, &pins);
+        let End { anchor, claimed } = self.archives.end(log, &pins);
         let mut next = start.round();
         if let Some(anchor) = anchor.filter(|anchor| anchor.round >= next) {
             self.fill(log, start, anchor)?;
@@ -200,11 +211,11 @@ impl CatchUp {
                 ));
                 self.missing(log, next, after(last))
             }
-            None if is_listed => {
+            None => {
                 self.tell(format!("no archive can supply log {name} from {next} on"));
                 self.missing(log, next, next)
             }
-            Some(_) | None => {
+            Some(_) => {
                 self.tell(format!(
                     "log {name} may have records from {next} on: no operators' statements name its last one"
                 ));

@@ -210,6 +210,24 @@ async fn bad_archives_are_named_and_nothing_unverified_is_delivered() {
         let name = format!("archive {}: ", bad.display());
         assert!(warnings.lines().any(|line| line.starts_with(&name) && line.contains(cause)), "{warnings}");
     }
+    let (items, _) = read_old(config(), &[&network.scratch.path().join("absent")]).await;
+    assert_eq!(items, ["gap r1021 r1021"], "without any archive, the rest of the old log is missing");
+
+    // One archive strips a signature, and lists a log that the other does not have.
+    let strip = |entry: &Entry| {
+        let signed = entry.open(&PARAMS, &Strict).unwrap();
+        let mut note = signed.note();
+        note.signatures.truncate(2);
+        Entry::new(&signed.record, &note)
+    };
+    let stripped = archive("stripped", &Vec::from_iter(old.iter().map(strip)));
+    let index = fs::read_to_string(stripped.join("index")).unwrap();
+    fs::write(stripped.join("index"), format!("{index}{} 0 0\n", LogId([3; 32]))).unwrap();
+    let (items, warnings) = read_old(config(), &[&stripped, &good]).await;
+    assert_eq!(items, real(1021..=1028), "{warnings}");
+    assert!(warnings.contains("disagree on whether log 0303030303"), "{warnings}");
+    assert!(!warnings.contains("stay provisional"), "{warnings}");
+
     let (items, warnings) = read_old(config(), &[&forged]).await;
     assert_eq!(items, [vec!["gap r1021 r1025".to_owned()], real(1025..=1028)].concat());
     assert!(warnings.contains("records before r1025 of log 0101010101 are unverified"), "{warnings}");

@@ -17,7 +17,7 @@ use zipnet_node::descriptor::{parse_statement, statement_text};
 use zipnet_reports::input;
 
 use super::{Destination, Document, file_option, read, required_path};
-use crate::tool::{Outcome, fresh_secret, reading};
+use crate::tool::{Outcome, fresh_secret};
 use crate::{files, flags};
 
 pub(super) fn keygen_command() -> Command {
@@ -211,17 +211,11 @@ fn ended_log(given: &str) -> Result<(LogId, (Round, Digest)), String> {
         let text = input::text(Path::new(given), input::MIB).map_err(|reason| reason.to_string())?;
         text.parse().map_err(|reason| format!("{reason}"))
     };
-    let position = given.parse().or_else(from_file).map_err(|reason| {
+    let position: Position = given.parse().or_else(from_file).map_err(|reason| {
         format!("--ended-log {given} is neither a position nor a file that contains one: {reason}")
     })?;
-    // The library exposes only the text of a position.
-    let text = position.to_string();
-    let mut parts = text.split(':');
-    let mut parse = || {
-        let (log, round) = (parse_peer(parts.next()?)?, reading::round(parts.next()?).ok()?);
-        Some((LogId(log.0), (round, Digest(parse_peer(parts.next()?)?.0))))
-    };
-    Ok(parse().expect("a position is printed as log:round:digest"))
+    let (log, round, digest) = position.parts();
+    Ok((log, (round, digest)))
 }
 
 /// One line for each entry that is removed or added.
