@@ -8,7 +8,7 @@
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
 //! - `readers`: what a peer may do that is exempt from attestation as a reader
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
-//! - `statements`: the operators' statements
+//! - `statements`, `statement_store`: the operators' statements
 //! - `view`: the status page; `written`: small files
 
 mod check;
@@ -23,6 +23,7 @@ mod links;
 mod peers;
 mod readers;
 mod start;
+mod statement_store;
 mod statements;
 mod view;
 mod written;
@@ -54,7 +55,7 @@ use self::last_seen::Remembered;
 use self::links::HELLO_TIMEOUT;
 pub use self::links::{Entry, Gone, Linked, Links};
 pub use self::start::{RESEND, Startup};
-use self::statements::Statements;
+use self::statement_store::Statements;
 pub use self::written::Written;
 use crate::admit::counterparts::Counterparts;
 use crate::admit::duplicates::CHALLENGE;

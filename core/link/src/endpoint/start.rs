@@ -17,7 +17,7 @@ use super::evidence::Attesting;
 use super::inbox::{Inbox, LoopEvent, Mailbox};
 use super::last_seen::Remembered;
 use super::links::Links;
-use super::statements::Statements;
+use super::statement_store::Statements;
 use super::{Endpoint, Listener, Stalls};
 use crate::admit::counterparts::Counterparts;
 use crate::admit::{Admission, Duplicates, Own};
