@@ -600,7 +600,7 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
     instance.clients[2].process().wait_event("client-barred");
     instance.clients[2]
         .tool(&["status"])
-        .assert_stdout("not ready: refused: the operator of a server refuses");
+        .assert_stdout("not ready: refused: this client is not on the allow-list");
     instance.wait_rounds(2);
     server.tool(&["refuse", &client]).assert_code(0).assert_stderr("was on the list");
     let listed = serde_json::json!([{ "client": client, "refused": true, "registered": false }]);

@@ -76,12 +76,16 @@ enum Document {
 
 impl Document {
     fn parse(text: &str) -> Result<Self, Unreadable> {
+        const EITHER: &str = "descriptor or statement";
         match parse_statement(text) {
             Err(Unreadable::OtherKind { found: Some(_), .. }) => {
                 Descriptor::parse(text).map(Self::Descriptor)
             }
             Err(Unreadable::OtherKind { found: None, .. }) => {
-                Err(Unreadable::OtherKind { expected: "descriptor or statement", found: None })
+                Err(Unreadable::OtherKind { expected: EITHER, found: None })
+            }
+            Err(Unreadable::NoObject { is_empty, .. }) => {
+                Err(Unreadable::NoObject { expected: EITHER, is_empty })
             }
             parsed => parsed.map(Self::Statement),
         }

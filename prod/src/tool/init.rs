@@ -38,6 +38,7 @@ pub(super) fn command() -> Command {
         flags::option(name, "N").value_parser(clap::value_parser!(u16).range(least..=10_000))
     };
     Command::new("init")
+        .override_usage("zipnet init [OPTIONS] <FOLDER> --instance <NAME> --clients <N>\n       --servers <HOST:PORT,...> --aggregators <HOST:PORT,...>")
         .about("Write the keys, descriptor and hardened settings of a new deployment into a new folder")
         .arg(
             Arg::new("folder")

@@ -52,6 +52,9 @@ fn a_statement_follows_from_the_previous_one() {
         |file: &str| operator.ok(&format!("show {file} --format json")).json()["fingerprint"].clone();
     operator.ok("create ./2 --refresh ./descriptor --to ./refreshed");
     assert_eq!(fingerprint("./refreshed"), fingerprint("./descriptor"));
+    operator.ok("create --refresh ./refreshed --archive http://127.0.0.1:1/other --to ./archived");
+    operator.ok("show ./archived").assert_stdout("http://127.0.0.1:1/other");
+    assert_ne!(fingerprint("./archived"), fingerprint("./descriptor"));
     let upper = fingerprint("./descriptor").as_str().unwrap().to_uppercase();
     operator.ok(&format!("verify ./refreshed ./1 --fingerprint {upper}")).assert_stdout("superseded by 2");
     operator.fails("create ./1 --to ./refreshed", "is not an earlier version");

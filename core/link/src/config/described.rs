@@ -99,7 +99,7 @@ mod tests {
     use crate::sample::peer;
 
     fn client(descriptor: &Descriptor, local: &[(&str, &str)]) -> Result<(Config, ClientPart), String> {
-        let variables = [(DESCRIPTOR, "./acme.json")].iter().chain(local);
+        let variables = [(DESCRIPTOR, "acme.json")].iter().chain(local);
         let mut env = variables.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         read_files(&mut env, |_| Ok(descriptor.text())).map_err(|errors| errors[0].to_string())?;
         let (config, warnings) =
@@ -144,6 +144,6 @@ mod tests {
     #[test]
     fn other_round_parameters_are_named() {
         let other = Descriptor { params: RoundParams::new(32, 512, 16).unwrap(), ..descriptor() };
-        assert!(client(&other, &[]).unwrap_err().contains("are 32/512/16, but this build has 64/256/16"));
+        assert!(client(&other, &[]).unwrap_err().ends_with("are 32/512/16, but this build has 64/256/16"));
     }
 }

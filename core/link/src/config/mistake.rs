@@ -4,10 +4,10 @@ use core::fmt;
 use core::time::Duration;
 
 use zipnet_core::id::Role;
-use zipnet_facts::variable::{INSTANCE, MESSAGE, SERVERS};
+use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR, INSTANCE, MESSAGE, SERVERS};
 use zipnet_facts::{VARIABLES, Variable};
 
-use super::plain::{is_harmless, is_path, is_plain_name};
+use super::plain::{is_harmless, is_path, is_plain_name, is_plain_value};
 use crate::transport::Address;
 
 /// Shorter durations cause a warning.
@@ -217,7 +217,7 @@ impl fmt::Display for ConfigError {
             Self::Twice { variable, file } => {
                 write!(f, "{variable} and {file} are both set: set one of them")
             }
-            Self::Unreadable { file, path, why } if is_path(path) => {
+            Self::Unreadable { file, path, why } if is_path(path) || is_public_file(file, path) => {
                 write!(f, "{file}={path} cannot be read: {why}")
             }
             Self::Unreadable { file, why, .. } => write!(
@@ -247,6 +247,12 @@ impl ConfigError {
             Self::Unknown { .. } | Self::NoText { .. } => None,
         }
     }
+}
+
+/// Whether a variable names a file without secrets, and its value is too short to be a misplaced one or has an extension.
+fn is_public_file(variable: &str, path: &str) -> bool {
+    [DESCRIPTOR, ALLOWED_CLIENTS].contains(&variable)
+        && (is_harmless(path) || is_plain_value(path) && path.contains(['.', '/']))
 }
 
 /// The variable whose name is closest to what was written.

@@ -19,8 +19,16 @@ use crate::config::{is_hidden, parse_peer};
 /// Why a text is not a valid descriptor or statement.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
+    /// It is not a JSON object.
+    #[error("it is not a zipnet {expected}: it {}", if *.is_empty { "is empty" } else { "does not begin with `{`" })]
+    NoObject {
+        /// The kind of file that was needed.
+        expected: &'static str,
+        /// Whether it has only white space.
+        is_empty: bool,
+    },
     /// It has no JSON object with the right `format` field.
-    #[error("it is not a zipnet {expected}{}", .found.map(|kind| format!(", but a {kind}")).unwrap_or_default())]
+    #[error("it is not a zipnet {expected}{}", .found.map(|kind| format!(", but a {kind}")).unwrap_or(": its `format` field is missing or unknown".to_owned()))]
     OtherKind {
         /// The kind of file that was needed.
         expected: &'static str,
@@ -242,7 +250,7 @@ fn read<T: DeserializeOwned>(text: &str, format: Format<'static>) -> Result<T, U
     }
     let text = text.trim_start_matches('\u{feff}').trim_end();
     if !text.trim_start().starts_with('{') {
-        return Err(Unreadable::OtherKind { expected: format.name, found: None });
+        return Err(Unreadable::NoObject { expected: format.name, is_empty: text.is_empty() });
     }
     check_label(&serde_json::from_str::<Labelled>(text)?.format, format)?;
     Ok(serde_json::from_str(text)?)

@@ -780,7 +780,7 @@ impl fmt::Display for Cause {
                 write!(f, "the aggregator {} is not reachable", aggregator.short())
             }
             Self::Barred => f.write_str(
-                "refused: the operator of a server refuses this client, or has done so within the last 16 rounds",
+                "refused: this client is not on the allow-list, or a server's operator has refused it within the last 16 rounds",
             ),
             Self::MaybeUnlisted(client) => write!(
                 f,

@@ -512,7 +512,7 @@ fn refused_clients_are_counted_and_notified() {
     let [refused, unlisted] = &causes(&client)[..] else { panic!("{:?}", causes(&client)) };
     assert_eq!(
         refused,
-        "refused: the operator of a server refuses this client, or has done so within the last 16 rounds"
+        "refused: this client is not on the allow-list, or a server's operator has refused it within the last 16 rounds"
     );
     assert!(unlisted.contains("may not be on the allow-list") && unlisted.contains(&client.me.to_string()));
 }

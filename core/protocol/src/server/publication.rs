@@ -179,6 +179,10 @@ impl<C: Checks> Server<C> {
         } else {
             self.send_records(aggregator, kept.record.round, out);
         }
+        // Readers ask standbys too, and one that had to fetch its records would have gaps if rounds are short.
+        for standby in self.standbys() {
+            self.send_records(standby, kept.record.round, out);
+        }
         self.published = Some(state);
     }
 

@@ -273,6 +273,10 @@ fn a_writer_survives_a_crash_fills_gaps_and_seals_only_complete_files() {
     let other = Writer::open(folder, "other", PARAMS).unwrap_err();
     assert_eq!(other.to_string(), format!("it belongs to instance {INSTANCE}"));
 
+    let private = tempfile::tempdir().unwrap();
+    fs::write(private.path().join("operator.key"), "secret").unwrap();
+    assert!(Writer::open(private.path(), INSTANCE, PARAMS).unwrap_err().to_string().contains("other files"));
+
     let partial = path(folder, "00000000.partial");
     let bytes = fs::read(&partial).unwrap();
     fs::write(&partial, &bytes[..bytes.len() - 9]).unwrap();

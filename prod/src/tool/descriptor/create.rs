@@ -35,15 +35,12 @@ pub(super) fn command() -> Command {
         flags::switch("require-countersignatures")
             .requires("release-key")
             .help("Require that the servers' boot keys countersign"),
-        flags::option("archive", "URL")
-            .action(ArgAction::Append)
-            .help("Base URL of an archive; may be repeated"),
     ];
     Command::new("create")
         .about("Create a descriptor from one statement of each operator, or refresh one")
         .arg(
             file_argument("statement", "STATEMENT")
-                .required(true)
+                .required_unless_present("refresh")
                 .action(ArgAction::Append)
                 .help("Files written by zipnet descriptor sign"),
         )
@@ -52,16 +49,24 @@ pub(super) fn command() -> Command {
                 .help("Copy this descriptor with newer statements; the fingerprint stays the same"),
         )
         .args(settings.map(|setting| setting.conflicts_with("refresh")))
+        .arg(
+            flags::option("archive", "URL")
+                .action(ArgAction::Append)
+                .help("Base URL of an archive; may be repeated. With --refresh, it replaces the list and changes the fingerprint"),
+        )
         .arg(file_option("to").help("Output file [default: standard output]"))
 }
 
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let paths = matches.get_many::<PathBuf>("statement").expect("clap requires it");
+    let paths = matches.get_many::<PathBuf>("statement").into_iter().flatten();
     let statements = paths.map(|path| read(path, parse_statement)).collect::<Result<_, _>>()?;
-    let descriptor = match matches.get_one::<PathBuf>("refresh") {
+    let mut descriptor = match matches.get_one::<PathBuf>("refresh") {
         Some(path) => refresh(path, statements)?,
         None => from_flags(matches, statements)?,
     };
+    if let Some(archives) = matches.get_many("archive") {
+        descriptor.archives = archives.cloned().collect();
+    }
     let text = descriptor.text();
     Descriptor::parse(&text).map_err(|reason| reason.to_string())?;
     let is_earlier = |there: &Descriptor| {
@@ -117,7 +122,6 @@ fn from_flags(matches: &ArgMatches, statements: Vec<Statement>) -> Result<Descri
         attestation: matches
             .get_one("release-key")
             .map(|key| Required { release_key: *key, countersignatures }),
-        archives: matches.get_many("archive").into_iter().flatten().cloned().collect(),
         ..defaults
     })
 }

@@ -107,7 +107,9 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
             last_path.display()
         ));
     }
-    destination.write(&text)?;
+    destination
+        .write(&text)
+        .map_err(|error| format!("{error}; the signed statement is in {}", last_path.display()))?;
     flags::say(&format!(
         "signed statement {} of operator {} for {}\n{}",
         statement.declares.sequence,
@@ -122,7 +124,7 @@ fn read_key(path: &Path) -> Result<Identity, String> {
     let text = input::text(path, input::MIB)
         .map_err(|reason| format!("failed to read {}: {reason}", path.display()))?;
     identity(&text).ok_or_else(|| {
-        format!("{} is not an operator key: zipnet descriptor keygen creates one", path.display())
+        format!("{} is not an operator key, or is damaged: expected 64 hexadecimal digits", path.display())
     })
 }
 
@@ -137,7 +139,8 @@ fn previous(matches: &ArgMatches, last_path: &Path, operator: PeerId) -> Result<
         known.push((path, statement));
     }
     if last_path.exists() {
-        known.push((last_path, Some(read(last_path, parse_statement)?)));
+        let advice = |error| format!("{error}; delete it, and pass your newest statement as --previous");
+        known.push((last_path, Some(read(last_path, parse_statement).map_err(advice)?)));
     }
     let mut newest = Declaration::default();
     if let Some(name) = matches.get_one::<String>("instance") {

@@ -57,6 +57,13 @@ impl Writer {
     /// If the folder is unusable, has another writer, or holds something other than this instance's archive.
     pub fn open(folder: &Path, instance: &str, params: RoundParams) -> io::Result<Self> {
         fs::create_dir_all(folder)?;
+        // The folder is served publicly. A mount point has `lost+found`.
+        let is_foreign =
+            |entry: io::Result<fs::DirEntry>| entry.is_ok_and(|it| it.file_name() != "lost+found");
+        if ![LOCK, INDEX].iter().any(|own| folder.join(own).exists()) && fs::read_dir(folder)?.any(is_foreign)
+        {
+            return Err(io::Error::other("it has other files, which would be published with the archive"));
+        }
         let lock = OpenOptions::new().append(true).create(true).open(folder.join(LOCK))?;
         lock.try_lock().map_err(|reason| match reason {
             TryLockError::WouldBlock => io::Error::other("another process is writing to it"),

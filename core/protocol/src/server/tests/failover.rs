@@ -158,6 +158,15 @@ fn standbys_get_live_headers_and_disclaimers() {
 }
 
 #[test]
+fn the_leader_sends_each_record_to_the_standbys() {
+    let (mut play, listed) = with_standbys(Step::Enrolled);
+    play.lead(0);
+    let sent = sent(&play.go(Step::Confirmed));
+    let records = sent.iter().filter(|(_, message)| matches!(message, Message::Record { .. }));
+    assert_eq!(Vec::from_iter(records.map(|(to, _)| *to)), listed.map(|bundle| bundle.peer));
+}
+
+#[test]
 fn operator_switches_to_a_listed_aggregator_and_the_list_stays_in_force() {
     let (mut play, [a, b, c]) = with_standbys(Step::Confirmed);
     assert_eq!(approvals(&play.feed(Input::Approve { aggregator: c.peer })), [c.peer]);
