@@ -14,8 +14,8 @@ from .layout import Layout, Network
 from .pages import Command, Follow, Page, Session
 
 FIRST_PAGE = "start-an-instance"
-GROUPS = {"servers": ["server1", "server2", "server3"], "clients": ["client1", "client2", "client3"]}
-HOST = re.compile(r"(new)?(server|aggregator|client)\d|releaser")
+GROUPS = {f"{kind}s": [f"{kind}{number}" for number in (1, 2, 3)] for kind in ("server", "client", "operator")}
+HOST = re.compile(r"(new)?(server|aggregator|client|operator)\d|releaser")
 # These commands change nothing, so they are repeated until they show what the page expects.
 QUERY = re.compile(r"journalctl |curl |zipnet (status|members|nodes|plan|health)\b")
 QUERY_SECONDS = 90
@@ -43,7 +43,7 @@ class Rehearsal:
                     if isinstance(action, Session):
                         await self._session(action, prefix)
                     elif isinstance(action, Follow):
-                        await self.page(pages.load(action.page), "new" if staged.new_instance else prefix)
+                        await self.page(action.load(), "new" if staged.new_instance else prefix)
             except Failure as failure:
                 raise Failure(f"{page.name}, step {step.number}: {failure}") from None
 

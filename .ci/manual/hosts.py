@@ -30,9 +30,14 @@ class Host:
         relay = [sys.executable, "-IS", str(Path(__file__).with_name("relay.py")), layout.paths("/run/systemd")]
         stand_ins = [f'{tool}() {{ {shlex.join(relay)} {tool} "$@"; }}' for tool in ("systemctl", "journalctl")]
         script = "\n".join([*stand_ins, layout.paths(self.definitions), layout.addresses(layout.paths(command))])
+        environment = {
+            "PATH": f"{layout.binaries}:{os.defpath}",
+            "HOSTNAME": f"{layout.host}.example",
+            "HOME": str(layout.path("/root/")),
+        }
         shell = await asyncio.create_subprocess_exec(
             *("bash", "--norc", "-euo", "pipefail", "-c", script),
-            env=variables | {"PATH": f"{layout.binaries}:{os.defpath}", "HOSTNAME": f"{layout.host}.example"},
+            env=variables | environment,
             cwd=folder,
             stdin=DEVNULL,
             stdout=PIPE,
@@ -53,7 +58,7 @@ class Host:
 
 @contextlib.asynccontextmanager
 async def boot(layout: Layout, definitions: str, journals: Path) -> AsyncIterator[Host]:
-    for folder in ("/etc/zipnet", "/var/lib", "/run/"):
+    for folder in ("/etc/zipnet", "/var/lib", "/run/", "/root/"):
         layout.path(folder).mkdir(0o700, parents=True)
     systemd = Systemd(layout, journals)
     try:

@@ -27,10 +27,11 @@ class Layout:
     network: Network
 
     def paths(self, text: str) -> str:
-        """Redirects every absolute path. Only /dev stays as it is."""
+        """Redirects every absolute path. Only /dev and paths that are already redirected stay as they are."""
         packaged = {"/usr/bin": self.binaries, "/usr/share/doc/zipnet/examples": ROOT / "prod/deploy/env"}
+        folders = "|".join([*packaged, "/(?:etc|var|usr|run|opt|srv|home|root|tmp)"])
         return re.sub(
-            rf"(?<![\w./}}])(?:{'|'.join(packaged)}|/(?:etc|var|usr|run|opt|srv|home|root|tmp))(?=/)",
+            rf"(?<![\w./}}])(?!{re.escape(str(self.root))}/)(?:{folders})(?=/)",
             lambda found: str(packaged.get(found[0], f"{self.root}{found[0]}")),
             text,
         )

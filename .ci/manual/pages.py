@@ -5,7 +5,7 @@ The items of its numbered list are the steps. A step may contain:
 - `console` blocks, which are executed. `server1$ command` names the hosts, and `$ command` continues on them. The lines
   below a command are its expected output;
 - `sh` blocks, which are not executed. Each must begin with the comment `# not tested`;
-- `Follow [title](page.md)`, which executes that page;
+- `Follow [title](page.md)`, which executes that page, or `Follow steps 1 to 3 of [title](page.md)`;
 - `<!-- id id -->`, which claims these steps of the page's scenarios.
 """
 
@@ -19,7 +19,7 @@ from . import PAGES, Failure
 
 PROMPT = re.compile(r"([a-z0-9,]*)\$ (.*)")
 CLAIM = re.compile(r"<!--(.*?)-->", re.DOTALL)
-FOLLOW = re.compile(r"Follow\s\[[^]]*]\(([a-z-]+)\.md\)")
+FOLLOW = re.compile(r"Follow\s(?:steps\s1\sto\s(\d+)\sof\s+)?\[[^]]*]\(([a-z-]+)\.md\)")
 UNTESTED = "# not tested"
 PARTS = ("**Pause:**", "**What can go wrong:**", "**Going back:**")
 
@@ -41,6 +41,12 @@ class Session:
 @dataclass
 class Follow:
     page: str
+    last_step: int | None = None
+
+    def load(self) -> "Page":
+        """The page, with only the steps to follow."""
+        page = load(self.page)
+        return Page(page.name, page.text, page.steps[: self.last_step])
 
 
 @dataclass
@@ -94,7 +100,7 @@ def parse(name: str, text: str) -> Page:
 def _add(step: Step, token: Token) -> None:
     if token.type in ("inline", "html_block"):
         step.claims += " ".join(CLAIM.findall(token.content)).split()
-        step.actions += map(Follow, FOLLOW.findall(token.content))
+        step.actions += (Follow(page, int(last) if last else None) for last, page in FOLLOW.findall(token.content))
     elif token.type == "fence" and token.info == "console":
         step.actions += sessions(token.content)
     elif token.type == "fence" and token.info == "sh" and token.content.startswith(UNTESTED):

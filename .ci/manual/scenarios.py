@@ -1,4 +1,7 @@
-"""Checks that a page has the operator's actions of its scenarios, in their order."""
+"""Checks that a page has the operator's actions of its scenarios, in their order.
+
+The pages use a descriptor, so they are compared with the hardened variant of each scenario.
+"""
 
 import re
 import tomllib
@@ -7,7 +10,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from . import pages
 from .pages import Follow, Page, Session, Step
 from .staging import Staging
 
@@ -26,6 +28,7 @@ COMMANDS = {
     "approve": r"zipnet approve",
     "admit": r"zipnet-tdx manifest sign|install .* release-manifest\.json",
     "publish": r"zipnet publish",
+    "publish-statement": r"(?s)zipnet descriptor sign .*zipnet descriptor publish ",
     "set-env ZIPNET_COMMITTEE_SECRET": r"cp \S+ \$conf\.committee-secret",
 }
 
@@ -39,12 +42,13 @@ class Scenario:
 
 
 def load(folder: Path) -> list[Scenario]:
-    found = []
-    for path in sorted(folder.glob("*.toml")):
-        table = tomllib.loads(path.read_text(encoding="utf-8"))
-        steps = {step["id"]: list(_verbs(step.get("do", []))) for step in table["step"]}
-        found.append(Scenario(path.name, table.get("runbook", ""), steps))
-    return found
+    return [parse(path.name, path.read_text(encoding="utf-8")) for path in sorted(folder.glob("*.toml"))]
+
+
+def parse(file: str, text: str) -> Scenario:
+    table = tomllib.loads(text)
+    steps = {step["id"]: list(_verbs(step.get("do", []))) for step in table["step"] if step.get("hardened", True)}
+    return Scenario(file, table.get("runbook", ""), steps)
 
 
 def _verbs(do: Any) -> Iterator[str]:
@@ -108,7 +112,7 @@ def _commands(step: Step) -> Iterator[str]:
         if isinstance(action, Session):
             yield from (command.text for command in action.commands)
         elif isinstance(action, Follow):
-            for followed in pages.load(action.page).steps:
+            for followed in action.load().steps:
                 yield from _commands(followed)
         else:
             yield action.text

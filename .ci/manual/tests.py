@@ -51,6 +51,25 @@ class Claims(unittest.TestCase):
     def test_a_new_verb_fails(self) -> None:
         self.assertIn("no command for `reboot`", problems(steps=STEPS | {"up": ["reboot"]}))
 
+    def test_only_steps_of_the_hardened_variant_count(self) -> None:
+        text = 'step = [{ id = "both" }, { id = "with", hardened = true }, { id = "without", hardened = false }]'
+        self.assertEqual(list(scenarios.parse("a.toml", text).steps), ["both", "with"])
+
+    def test_a_statement_must_be_signed_and_published(self) -> None:
+        steps = STEPS | {"up": ["publish-statement"]}
+        signed = PAGE.replace("systemctl start", "zipnet descriptor sign")
+        self.assertIn("no command for `publish-statement`", problems(signed, steps))
+        published = PAGE.replace("systemctl start", "zipnet descriptor sign --resign\n   $ zipnet descriptor publish")
+        self.assertEqual(problems(published, steps), "")
+
+    def test_only_the_followed_steps_count(self) -> None:
+        def following(steps: str) -> str:
+            text = PAGE.replace("Start it.", f"Follow {steps}[it](restart-a-server.md).")
+            return problems(text.replace("systemctl start", "true"))
+
+        self.assertEqual(following(""), "")
+        self.assertIn("no command for `start`", following("steps 1 to 2 of "))
+
     def test_a_scenario_without_a_page_fails(self) -> None:
         self.assertTrue(list(scenarios.orphans([Scenario("b.toml", "procedures/b", {})], ["a"])))
 
@@ -73,6 +92,10 @@ class Paths(unittest.TestCase):
     def test_system_folders_are_redirected(self) -> None:
         layout = Layout("server1", Path("/h"), Path("/b"), Network())
         self.assertEqual(layout.paths("/usr/bin/z >/etc/a x=/var/b new/etc/c"), "/b/z >/h/etc/a x=/h/var/b new/etc/c")
+
+    def test_a_path_is_redirected_only_once(self) -> None:
+        layout = Layout("server1", Path("/tmp/h"), Path("/b"), Network())
+        self.assertEqual(layout.paths(layout.paths("/etc/a")), "/tmp/h/etc/a")
 
 
 class Pauses(unittest.TestCase):
