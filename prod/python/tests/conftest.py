@@ -12,6 +12,9 @@ import pytest
 
 import zipnet
 
+# A shell starts background jobs with SIGINT ignored, and the programs under test would inherit that.
+signal.signal(signal.SIGINT, signal.default_int_handler)
+
 
 @pytest.fixture(scope="session")
 def binaries() -> Path:

@@ -7,6 +7,7 @@ use std::{fs, io};
 use zipnet_core::descriptor::Statement;
 use zipnet_facts::variable::DESCRIPTOR;
 use zipnet_node::descriptor::statement_text;
+use zipnet_scenarios::node::Role;
 
 use super::{Machines, reader};
 use crate::site::cast::NodeId;
@@ -28,6 +29,12 @@ impl Machines<'_> {
         command.env_clear().args(["descriptor", "publish"]);
         command.arg(self.put_file(operator, "statement", &statement_text(statement))?);
         command.arg("--descriptor").arg(self.get(operator).state.with_extension(DESCRIPTOR.to_lowercase()));
+        // The relay carries only the nodes' traffic, so the command dials them where they listen.
+        let home = self.cast.get(operator).home;
+        let nodes =
+            [Role::Server, Role::Aggregator].into_iter().flat_map(|role| self.cast.of_role(home, role));
+        let peers = self.cast.printed(&Vec::from_iter(nodes), &|node| self.relay.listens(node).to_string());
+        command.arg("--bootstrap").arg(peers);
         Ok(command)
     }
 }
