@@ -12,7 +12,7 @@ import pytest
 
 import zipnet
 
-# A shell starts background jobs with SIGINT ignored, and the programs under test would inherit that.
+# Background jobs start with SIGINT ignored, and the programs under test would inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
