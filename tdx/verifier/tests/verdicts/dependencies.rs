@@ -88,10 +88,16 @@ fn nothing_that_ships_is_built_with_the_simulated_platform() {
     for expected in ["zipnet-prod", "zipnet", "zipnet-node", "zipnet-tdx", "zipnet-world"] {
         assert!(shipped.contains(expected), "{expected} was looked at: {shipped:?}");
     }
-    // Only the command line fetches collateral.
-    let fetches = |member: &&&str| linked(member).iter().any(|id| name(id) == "ureq");
+    // Two crates make HTTP requests: the command line for collateral, and the transport for archives. The library
+    // links only the second, and the verifier neither.
+    let fetches =
+        |member: &&&str| list(&nodes[**member]["deps"]).any(|one| name(text(&one["pkg"])) == "ureq");
     let fetching: BTreeSet<_> = members.iter().filter(fetches).map(|member| name(member)).collect();
-    assert!(fetching.contains("zipnet-prod") && !fetching.contains("zipnet"), "{fetching:?}");
+    assert_eq!(fetching, ["zipnet-prod", "zipnet-transport"].map(String::from).into());
+    for (package, absent) in [("zipnet", "zipnet-prod"), ("zipnet-tdx", "ureq")] {
+        let member = members.iter().find(|member| name(member) == package).unwrap();
+        assert!(linked(member).iter().all(|id| name(id) != absent), "{package} links {absent}");
+    }
     // The search finds what is there: the verifier's own tests have it.
     let verifier = members.iter().find(|member| name(member) == "zipnet-tdx").unwrap();
     let tests = list(&nodes[*verifier]["deps"]).map(|one| name(text(&one["pkg"])));
