@@ -119,6 +119,10 @@ contexts! {
     OperatorStatement = "zipnet v1 operator statement",
     /// The fingerprint of an instance descriptor, which is `zipnet_link`'s.
     Descriptor = "zipnet v1 descriptor",
+    /// Header and entry to the key of a message's tag in the [`crate::coded`] layout.
+    CodedTag = "zipnet v1 coded tag",
+    /// Header and entry to the rows of a message's pieces.
+    CodedRows = "zipnet v1 coded rows",
 }
 
 /// What is left out of bitmaps.
@@ -212,11 +216,16 @@ impl Fields {
     /// The same 32 bytes where they are a key: no copy of them stays in memory.
     #[must_use]
     pub fn key(&self) -> Zeroizing<[u8; 32]> {
-        let mut output = self.0.finalize_xof();
         let mut key = Zeroizing::new([0; 32]);
-        output.fill(&mut *key);
-        output.zeroize();
+        self.fill(&mut *key);
         key
+    }
+
+    /// Fills `bytes` from the extendable output, which starts with the digest.
+    pub(crate) fn fill(&self, bytes: &mut [u8]) {
+        let mut output = self.0.finalize_xof();
+        output.fill(bytes);
+        output.zeroize();
     }
 }
 

@@ -33,6 +33,7 @@ pub mod bitmap;
 pub mod checkpoint;
 pub mod checks;
 pub mod client;
+pub mod coded;
 pub mod committee;
 pub mod countersign;
 pub mod descriptor;

@@ -2,6 +2,7 @@
 
 mod algebra;
 mod bitmaps;
+mod coded;
 mod identifiers;
 mod inclusions;
 mod keyrings;

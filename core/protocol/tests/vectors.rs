@@ -549,8 +549,9 @@ fn released_contexts() -> Vec<&'static str> {
 
 #[test]
 fn the_page_names_every_context_and_every_reason() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/protocol.md");
-    let page = std::fs::read_to_string(page).expect("the page is part of the source");
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+    let read = |name| std::fs::read_to_string(docs.join(name)).expect("the page is part of the source");
+    let page = read("protocol.md") + &read("protocol-coded.md");
     for context in Context::ALL {
         let name = context.text().strip_prefix("zipnet v1 ").expect("all begin alike");
         let spelt = [format!("\"{name}\""), format!("`{name}`"), format!("`zipnet v1 {name}`")];
