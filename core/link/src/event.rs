@@ -468,6 +468,7 @@ mod tests {
             clients: ClientSet { version: RegistryVersion(5), count: 4, root: Digest([5; 32]) },
             min_participants: 2,
             aggregator: peer(9),
+            repeat: None,
         })
     }
 

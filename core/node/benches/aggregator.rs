@@ -275,6 +275,7 @@ fn live(
         clients: clients.set(),
         min_participants: 1,
         aggregator,
+        repeat: None,
     };
     let mut signed = HeaderSignature {
         log,

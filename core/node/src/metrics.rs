@@ -578,6 +578,7 @@ mod tests {
             clients: ClientSet { version: RegistryVersion(1), count: 4, root: Digest([0; 32]) },
             min_participants: 2,
             aggregator: PeerId([9; 32]),
+            repeat: None,
         };
         Event::Core(Report::Applied(Transition::RoundOpened {
             index,

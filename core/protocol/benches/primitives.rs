@@ -173,6 +173,7 @@ fn job() -> Pair {
         clients: ClientSet { version: RegistryVersion(1), count: 1000, root: HEADER },
         min_participants: 1,
         aggregator: PeerId([4; 32]),
+        repeat: None,
     };
     let (key_epoch, clients) = (bundle.epoch, clients.into());
     let job = Job::MakePartial {

@@ -20,6 +20,8 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::absences::Absences;
+use self::absentees::Absentees;
+pub use self::absentees::ROUNDS_LEFT_OUT;
 use self::allow_list::AllowList;
 use self::countersignatures::Relay;
 use self::live_round::LiveRound;
@@ -47,6 +49,7 @@ use crate::time::Time;
 use crate::wire;
 
 mod absences;
+mod absentees;
 mod allow_list;
 mod countersignatures;
 mod folding;
@@ -156,6 +159,7 @@ pub struct Aggregator<C> {
     /// The registry must be asked for.
     wanted: Option<Retry>,
     absent: Absences,
+    absentees: Absentees,
     allow_list: AllowList,
     batch: Option<Batch>,
     /// The most entries of the next batch.
@@ -263,6 +267,7 @@ impl<C: Checks> Aggregator<C> {
             replicas: Replicas::default(),
             wanted: None,
             absent: Absences::default(),
+            absentees: Absentees::default(),
             allow_list: AllowList::default(),
             batch: None,
             batch_len: ClientBatch::LEN_MAX,
@@ -670,7 +675,10 @@ impl<C: Checks> Aggregator<C> {
             // Anybody may have sent it.
             self.replicas.discard_from(RegistryVersion(0));
         }
-        self.validate_replicas(header.clients);
+        // A repeat pins the registry of its first round, which may be out of date.
+        if header.repeat.is_none() {
+            self.validate_replicas(header.clients);
+        }
     }
 
     /// Servers say that they leave for good. Clients are told once of each, and when they link.

@@ -6,6 +6,7 @@
 
 use core::fmt::Debug;
 
+use crate::coded::{self, Code, Decoded, LotRange};
 use crate::id::{Digest, PeerId};
 use crate::key::{self, PublicKey, Signature};
 use crate::message::Header;
@@ -124,6 +125,18 @@ pub enum Check {
     ClientParticipantFloor,
     /// A client that requires countersignatures does not act on signatures of identity keys alone.
     Countersigned,
+    /// A repeat is folded and unblinded only over exactly the participants of its first round.
+    RepeatClients,
+    /// A repeat has the servers, keys and aggregator of its first round.
+    RepeatRoster,
+    /// What a client seals in a repeat depends only on its first envelope and on the range.
+    RepeatContent,
+    /// A message that may have been read in its series is never sealed in another one.
+    SeriesKept,
+    /// A client reports no outcome before it has left the series.
+    OutcomeHeld,
+    /// A first round takes the oldest queued message, whatever its lot and length.
+    NoSelection,
 }
 
 /// A vector that a keyring has made, and what it made it of: for whoever judges from outside what a run gives away.
@@ -153,7 +166,8 @@ impl Mixed<'_> {
 pub enum Mixture<'a> {
     /// A client's envelope.
     Envelope {
-        /// What it holds under the pads; `None` for cover traffic.
+        /// What it holds under the pads: a padded slot payload, or the exact bytes of a coded message. `None` for cover
+        /// traffic.
         payload: Option<&'a [u8]>,
     },
     /// A server's partial.
@@ -186,6 +200,11 @@ pub trait Checks: Clone + Debug + Send + Sync + 'static {
     /// may remember it.
     fn verify(&self, peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {
         key::verify_bytes(peer, signed, signature)
+    }
+
+    /// Decodes a coded vector. Like [`Checks::verify`], it is a pure function whose results a simulation may share.
+    fn decode(&self, code: &Code, header: &Digest, lots: LotRange, vector: &[u8]) -> Decoded {
+        coded::decode(code, header, lots, vector)
     }
 }
 

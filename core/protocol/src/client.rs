@@ -22,6 +22,8 @@ use self::attestation::Attestations;
 use self::baseline::Baseline;
 use self::countersignatures::Requirement;
 use self::send_queue::{Phase, SendQueue};
+pub use self::series::SERIES_PATIENCE;
+use self::series::{Part, Participation};
 use self::standbys::Standbys;
 use crate::checks::Checks;
 use crate::committee::FAREWELLS_KEPT;
@@ -45,6 +47,7 @@ mod header_policy;
 mod records;
 mod requests;
 mod send_queue;
+mod series;
 mod standbys;
 
 /// What a client is told at its start.
@@ -90,7 +93,7 @@ pub enum Input {
     Publish {
         /// The publisher's number for it; comes back with the outcome.
         request: RequestId,
-        /// At most [`RoundParams::payload_bytes`]; filled with zeros.
+        /// At most [`RoundParams::payload_bytes`]. A slot pads it with zeros.
         payload: Vec<u8>,
     },
     /// The publisher's deadline for a message has passed. It is reported at once, and never sealed again: as
@@ -200,6 +203,8 @@ pub struct Client<C> {
     /// Envelopes of `log` whose rounds have no confirmed record yet, by round and header.
     awaited: BTreeMap<(Round, Digest), Awaited>,
     current: Option<Current>,
+    /// Unused with slots.
+    series: Participation,
     /// Headers that every rostered server signed; all of `log`.
     headers: BTreeMap<Round, Known>,
     /// All of `log`.
@@ -238,6 +243,8 @@ struct Awaited {
     slot: u32,
     /// The message in it, by its number in `queue`. Forgotten with the outcome.
     written: Option<u64>,
+    /// In a coded instance, where the series holds the message instead.
+    part: Option<Part>,
     /// If the round was abandoned: the servers may disclaim that until then.
     disclaimed_until: Option<Time>,
 }
@@ -306,6 +313,7 @@ impl<C: Checks> Client<C> {
             queue: SendQueue::default(),
             awaited: BTreeMap::new(),
             current: None,
+            series: Participation::default(),
             headers: BTreeMap::new(),
             records: BTreeMap::new(),
             records_due: Time::NEVER,
@@ -418,6 +426,7 @@ impl<C: Checks> Client<C> {
         for until in self.awaited.values().filter_map(|awaited| awaited.disclaimed_until) {
             deadline = deadline.or(until, "the disclaimers of an abandoned round");
         }
+        deadline = deadline.or(self.series.leaves_at(), "a repeat");
         if self.between_rounds() {
             deadline = deadline.or(self.rekey_at, "a fresh round key");
         }
@@ -579,7 +588,8 @@ impl<C: Checks> Client<C> {
                     self.bundle_due = self.now;
                 }
             }
-            Done::Sealed { envelope, slot } => self.envelope_sealed(*envelope, slot, out),
+            Done::Sealed { envelope, slot } => self.envelope_sealed(*envelope, slot, None, out),
+            Done::SealedCoded { envelope, entry } => self.envelope_sealed(*envelope, 0, Some(entry), out),
             Done::Withheld { header, .. } => {
                 // Nothing was made, so the message is still unread. A key of its own makes the next header fit.
                 let is_current = self.current.as_ref().is_some_and(|current| current.digest == header);
@@ -611,6 +621,7 @@ impl<C: Checks> Client<C> {
     fn start_log(&mut self, log: LogId, out: &mut Outbox) {
         self.withdraw();
         self.log = Some(log);
+        self.series.start_log();
         self.lose(|_, _| true, out);
         self.headers.clear();
         self.records.clear();
@@ -620,6 +631,9 @@ impl<C: Checks> Client<C> {
     fn learn_header(&mut self, header: &Header, digest: Digest, out: &mut Outbox) {
         if self.current.as_ref().is_some_and(|current| current.digest != digest) {
             self.withdraw();
+        }
+        if header.repeat.is_none() && !self.headers.contains_key(&header.round) {
+            self.leave_series();
         }
         let previous = (header.previous.round, header.previous.record);
         if self.headers.len() == ROUNDS_KEPT && !self.headers.contains_key(&header.round) {
@@ -685,7 +699,9 @@ impl<C: Checks> Client<C> {
 
     /// Whether no envelope of this client is under way, so that its round key may change.
     fn between_rounds(&self) -> bool {
-        self.bundle.awaited().is_none() && self.current.as_ref().is_none_or(|current| current.over)
+        self.bundle.awaited().is_none()
+            && !self.series.is_open()
+            && self.current.as_ref().is_none_or(|current| current.over)
     }
 
     /// Does what is due.
@@ -694,6 +710,10 @@ impl<C: Checks> Client<C> {
         let now = self.now;
         self.lose(|_, awaited| awaited.disclaimed_until.is_some_and(|until| until <= now), out);
         self.bundle.start(self.config.epoch, out);
+        if self.key_ends_at <= now {
+            self.leave_series();
+        }
+        self.settle_series(out);
         self.renew_key(out);
         if self.introduces_itself()
             && self.bundle_due <= self.now
@@ -755,8 +775,7 @@ impl<C: Checks> Client<C> {
         assert!(!self.enrolled || self.bundle.get().is_some(), "only a bundle can be enrolled");
         assert!(self.log.is_some() || self.awaited.is_empty(), "envelopes are under way in a log");
         assert!(self.awaited.len() <= ROUNDS_KEPT, "old envelopes are forgotten");
-        let written = self.awaited.values().filter(|awaited| awaited.written.is_some()).count();
-        assert_eq!(self.backlog().1, written, "a sealed message is in one envelope");
+        assert_eq!(self.backlog().1, self.written().count(), "a sealed message is in one envelope");
         if let (Some(current), Some(log)) = (&self.current, self.log) {
             assert!(current.header.log == log, "the current round is one of the log");
             let newest = self.headers.last_key_value().map(|(round, _)| *round);
@@ -791,7 +810,7 @@ impl<C> fmt::Debug for Client<C> {
 /// Why a message was not taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishError {
-    /// It does not fit into a slot.
+    /// It is longer than the round parameters allow.
     TooLong {
         /// Bytes of the message.
         bytes: usize,
@@ -823,7 +842,7 @@ impl fmt::Display for PublishError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TooLong { bytes, payload_bytes } => {
-                write!(f, "accept message: {bytes} bytes exceed the slot capacity of {payload_bytes}")
+                write!(f, "accept message: {bytes} bytes exceed the limit of {payload_bytes}")
             }
             Self::QueueFull { queue_max } => {
                 write!(f, "accept message: the queue is full ({queue_max} messages)")

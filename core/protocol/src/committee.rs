@@ -20,6 +20,7 @@ use core::slice;
 use serde::{Deserialize, Serialize};
 
 use crate::bitmap::{Bitmap, index};
+use crate::broadcast::Contents;
 use crate::checks::{Check, Checks};
 use crate::digest::{chain_digest, state_digest};
 use crate::fold::xor_into;
@@ -33,11 +34,12 @@ use crate::params::RoundParams;
 use crate::refused::Refused;
 use crate::registry::ClientRegistry;
 use crate::signed::{Attributed, Signed, SignedRecord, is_majority};
-use crate::slot::SlotLayout;
 
+mod series;
 mod snapshot;
 mod transition;
 
+pub use series::Series;
 pub use snapshot::{BadSnapshot, first_snapshot};
 pub use transition::Transition;
 
@@ -125,9 +127,11 @@ impl OpenRound {
     }
 
     /// Checks that the round is live, and an aggregate's lengths and participants. Does not verify its signature.
+    /// `series` has the participants of the first round, if this one is a repeat.
     pub(crate) fn validate_aggregate(
         &self,
         aggregate: &Aggregate,
+        series: Option<&Bitmap>,
         checks: &impl Checks,
     ) -> Result<(), Refused> {
         let refused = self.refused.as_ref().ok_or(Refused::NotLive)?;
@@ -141,6 +145,9 @@ impl OpenRound {
         }
         if participants.count_ones() < header.min_participants && checks.enforce(Check::ParticipantFloor) {
             return Err(Refused::TooFewParticipants);
+        }
+        if series.is_some_and(|first| first != participants) && checks.enforce(Check::RepeatClients) {
+            return Err(Refused::WrongAggregate);
         }
         Ok(())
     }
@@ -190,6 +197,9 @@ struct State {
     records: VecDeque<SignedRecord>,
     /// Over every command entry since the newest record.
     chain: Digest,
+    /// Only in a coded instance. A snapshot appends it if there is one.
+    #[serde(skip)]
+    series: Option<Series>,
 }
 
 /// The version of the rules in this module. It is part of the machine signature: whoever changes what a command does, or
@@ -461,6 +471,31 @@ impl<C: Checks> Committee<C> {
         if header.round != self.state.opened.next() && self.checks.enforce(Check::RoundRises) {
             return Err(Refused::WrongRound);
         }
+        let clients = if header.repeat.is_some() {
+            self.check_repeat(header)?
+        } else {
+            self.check_first_round(header)?;
+            self.abandon(index, transitions);
+            self.state.series = None;
+            self.state.clients.clone()
+        };
+        let digest = header.digest();
+        let header = Arc::new(header.clone());
+        self.state.opened = header.round;
+        self.state.open = Some(OpenRound {
+            header: Arc::clone(&header),
+            digest,
+            clients,
+            signatures: BTreeMap::new(),
+            refused: None,
+            aggregate: None,
+            partials: BTreeMap::new(),
+        });
+        transitions.push(Transition::RoundOpened { index, header, digest });
+        Ok(())
+    }
+
+    fn check_first_round(&self, header: &Header) -> Result<(), Refused> {
         if header.clients != self.state.clients.set() {
             return Err(Refused::WrongRegistry);
         }
@@ -477,20 +512,6 @@ impl<C: Checks> Committee<C> {
                 return Err(Refused::TooFewParticipants);
             }
         }
-        self.abandon(index, transitions);
-        let digest = header.digest();
-        let header = Arc::new(header.clone());
-        self.state.opened = header.round;
-        self.state.open = Some(OpenRound {
-            header: Arc::clone(&header),
-            digest,
-            clients: self.state.clients.clone(),
-            signatures: BTreeMap::new(),
-            refused: None,
-            aggregate: None,
-            partials: BTreeMap::new(),
-        });
-        transitions.push(Transition::RoundOpened { index, header, digest });
         Ok(())
     }
 
@@ -527,6 +548,10 @@ impl<C: Checks> Committee<C> {
         if signature.refused.len() != open.header.clients.count {
             return Err(Refused::WrongLength);
         }
+        // The participants of a repeat are fixed.
+        if open.header.repeat.is_some() && !signature.refused.is_empty() {
+            return Err(Refused::RefusedClient);
+        }
         let (named, most) = (signature.refused.iter_ones(), refused_max(open.header.clients.count));
         let named = named.filter_map(|place| open.clients.at(place));
         let more = named.filter(|(client, _)| !kept_out.contains(*client)).count();
@@ -560,11 +585,12 @@ impl<C: Checks> Committee<C> {
         transitions: &mut Vec<Transition>,
     ) -> Result<(), Refused> {
         let checks = self.checks.clone();
+        let series = self.state.series.as_ref().map(|series| series.participants.clone());
         let open = self.current(aggregate.log, aggregate.round, aggregate.header)?;
         if open.aggregate.is_some() && checks.enforce(Check::OneAggregate) {
             return Err(Refused::AggregateIn);
         }
-        open.validate_aggregate(aggregate, &checks)?;
+        open.validate_aggregate(aggregate, series.as_ref(), &checks)?;
         let digest = aggregate.verified_by(&open.header.aggregator, &checks)?.digest();
         let mut body = aggregate.body.clone();
         if let Some(applied) = &open.aggregate {
@@ -627,8 +653,15 @@ impl<C: Checks> Committee<C> {
     }
 
     fn finalize(&mut self, index: u64, transitions: &mut Vec<Transition>) {
-        let open = self.state.open.take().expect("the caller has an open round");
-        let applied = open.aggregate.expect("partials are accepted only after the aggregate");
+        let mut open = self.state.open.take().expect("the caller has an open round");
+        let applied = open.aggregate.take().expect("partials are accepted only after the aggregate");
+        let params = open.header.params;
+        let broadcast = match params.code() {
+            Some(code) => self.decode(&code, &open, &applied),
+            None => applied.body,
+        };
+        let contents =
+            Contents::read(&params, &open.digest, &broadcast).expect("the committee made the broadcast");
         let previous = if self.checks.enforce(Check::ChainRecords) {
             self.state.previous.record
         } else {
@@ -646,8 +679,8 @@ impl<C: Checks> Committee<C> {
             header: open.digest,
             participants: applied.participants,
             servers,
-            messages: SlotLayout::new(&open.header.params, &open.digest).message_tree(&applied.body),
-            broadcast: applied.body,
+            messages: contents.tree(),
+            broadcast,
             previous,
             aggregate: applied.digest,
             partials,
@@ -688,9 +721,8 @@ impl<C: Checks> Committee<C> {
             ),
             (&state.refusals, &state.barred, state.opened, state.previous.round, state.previous.record),
         );
-        let bytes =
-            postcard::to_allocvec(&covered).expect("the state holds nothing that postcard cannot encode");
-        state_digest(&bytes)
+        let series = state.series.as_ref().map(Series::covered);
+        state_digest(&snapshot::encode(&covered, series.as_ref()))
     }
 
     fn sign_record(
@@ -1065,6 +1097,7 @@ impl<C: Checks> Committee<C> {
 
     fn abandon(&mut self, index: u64, transitions: &mut Vec<Transition>) {
         if let Some(open) = self.state.open.take() {
+            self.state.series = None;
             let (reason, missing) = open.awaited();
             transitions.push(Transition::RoundAbandoned {
                 index,

@@ -196,10 +196,11 @@ impl Fields {
         self
     }
 
-    /// Number of slots, bytes of a slot and bytes of a tag, four bytes each.
+    /// Number of slots, bytes of a slot and bytes of a tag, four bytes each. For the coded layout: zero, bytes of a row and
+    /// bytes of the longest message.
     pub fn params(&mut self, value: &RoundParams) -> &mut Self {
-        let narrow = |bytes: usize| u32::try_from(bytes).expect("parameters are made of 32-bit numbers");
-        self.u32(value.num_slots()).u32(narrow(value.slot_bytes())).u32(narrow(value.tag_len()))
+        let [first, second, third] = value.numbers();
+        self.u32(first).u32(second).u32(third)
     }
 
     /// Log, round and header digest: what most signatures begin with.

@@ -17,17 +17,17 @@ use crate::id::{Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use crate::key::{Identity, NodeSecret, PublicKey, RoundSecret, Signature};
 use crate::machine::{Done, Job};
 use crate::message::{
-    Aggregate, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Disclaimer, Envelope, Floors,
-    Header, HeaderSignature, Partial, RecordSignature, Testimony,
+    Aggregate, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Disclaimer, Floors, Header,
+    HeaderSignature, Partial, RecordSignature, Testimony,
 };
 use crate::pad::{End, PairKey, pair_key};
 use crate::params::RoundParams;
 use crate::partial::partial_body;
 use crate::random::Random;
 use crate::registry::ClientRegistry;
-use crate::seal::seal;
 use crate::signed::Signed;
-use crate::slot::Payload;
+
+mod sealing;
 
 /// The most pair keys that are kept: more than twice the largest registry never helps.
 const PAIRS_MAX: usize = 2 << 18;
@@ -71,6 +71,8 @@ struct RoundKeys {
     epochs: (Epoch, Epoch),
     pairs: Pairs,
     promise: Option<Promise>,
+    /// In a coded instance: the newest first header under which a partial was begun, and the clients of that partial.
+    first: Option<(Digest, Arc<[End]>)>,
 }
 
 /// The newest header that a round key has signed. A later one ends it.
@@ -209,7 +211,12 @@ impl<C: Checks> Keyring<C> {
             Job::MakePartial { key_epoch, header, clients, registry, .. } => {
                 let digest = header.digest();
                 let promised = self.respects_exclusions(header, registry, clients)
+                    && self.repeats_exactly(header, clients)
                     && self.give(*key_epoch, header.log, header.round, digest, Given::Partial);
+                let starts_series = promised && header.params.code().is_some() && header.repeat.is_none();
+                if let Some(keys) = self.round.as_mut().filter(|_| starts_series) {
+                    keys.first = Some((digest, Arc::clone(clients)));
+                }
                 let mixing = Some((header.params, digest));
                 let listed = promised && self.is_listed(header);
                 let shares = listed.then(|| self.shares(*key_epoch, header.group, mixing, clients, threads));
@@ -341,6 +348,9 @@ impl<C: Checks> Keyring<C> {
                 Done::BatchSigned(Box::new(batch))
             }
             Job::Seal { ref header, epoch, ref payload, cover } => self.seal(header, epoch, payload, cover),
+            Job::SealCoded { ref header, epoch, ref payload, lot, cover } => {
+                self.seal_coded(header, epoch, payload, lot, cover)
+            }
         }
     }
 
@@ -433,6 +443,16 @@ impl<C: Checks> Keyring<C> {
         registry.set() == header.clients && clients.iter().all(is_admitted)
     }
 
+    /// Whether a partial over these clients, if it is for a repeat, covers exactly those of this key's partial for the
+    /// first round. Otherwise the aggregator could drop a client and see which message disappears.
+    fn repeats_exactly(&self, header: &Header, clients: &[End]) -> bool {
+        let Some(repeat) = header.repeat.filter(|_| self.checks.enforce(Check::RepeatClients)) else {
+            return true;
+        };
+        let first = self.round.as_ref().and_then(|keys| keys.first.as_ref());
+        first.is_some_and(|(digest, own)| *digest == repeat.first && **own == *clients)
+    }
+
     /// Whether this was the last thing given by the key, and it still holds.
     fn has_given(&self, epoch: Epoch, log: LogId, round: Round, header: Digest, given: Given) -> bool {
         let Some(keys) = self.round.as_ref().filter(|keys| keys.announced_by(epoch)) else { return false };
@@ -457,7 +477,7 @@ impl<C: Checks> Keyring<C> {
                 let secret = RoundSecret::from_seed(&seed);
                 let public = self.checks.announced(secret.public());
                 let (epochs, pairs) = ((epoch, epoch), Pairs::default());
-                self.round = Some(RoundKeys { secret, public, epochs, pairs, promise: None });
+                self.round = Some(RoundKeys { secret, public, epochs, pairs, promise: None, first: None });
                 public
             }
         };
@@ -526,52 +546,6 @@ impl<C: Checks> Keyring<C> {
             }
         }
         mixed
-    }
-
-    fn seal(&mut self, header: &Header, epoch: Epoch, payload: &Payload, cover: bool) -> Done {
-        let digest = header.digest();
-        let withheld = Done::Withheld { round: header.round, header: digest };
-        if self.group.is_some_and(|group| group != header.group) {
-            return withheld;
-        }
-        let me = self.peer();
-        let Some(round) = self.round.as_mut().filter(|keys| keys.announced_by(epoch)) else {
-            return withheld;
-        };
-        let (checks, group) = (self.checks.clone(), header.group);
-        let own = end(&checks, End { peer: me, round_key: round.public });
-        let servers = header.servers.iter().map(|server| end(&checks, End::from(server)));
-        let pairs = round
-            .pairs
-            .with(&round.secret, group, servers, |shared, server| pair_key(shared, &own, server, &group));
-        let Some(pairs) = pairs else { return withheld };
-        // Drawn for cover as well: the generator takes its time.
-        let slots = u64::from(header.params.num_slots());
-        let drawn = if self.checks.enforce(Check::SlotDrawn) {
-            self.slots.below(slots)
-        } else {
-            u64::from(self.peer().0[0]).checked_rem(slots).unwrap_or_default()
-        };
-        let slot = u32::try_from(drawn).expect("a slot is below a number of 32 bits");
-        let mut heads = Heads::default();
-        let written = payload.as_bytes();
-        let body = seal(&header.params, &digest, &pairs, slot, written, cover, |body| heads.note::<C>(body));
-        if C::OBSERVES {
-            let peers = header.roster();
-            let pads: Vec<_> = peers.zip(heads.pads()).collect();
-            let what = Mixture::Envelope { payload: (!cover).then_some(written) };
-            checks.mixed(&Mixed { peer: me, header, digest, what, pads: &pads, body: &body });
-        }
-        let mut envelope = Envelope {
-            log: header.log,
-            round: header.round,
-            header: digest,
-            epoch,
-            body,
-            signature: Signature::default(),
-        };
-        envelope.signature = self.identity.sign(&envelope.signed_digest());
-        Done::Sealed { envelope: Box::new(envelope), slot }
     }
 }
 

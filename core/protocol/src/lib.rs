@@ -7,6 +7,7 @@
 //! is signed stands in [`signing`], who has signed it is asked in [`signed`], what travels stands in [`wire`], and what convicts a
 //! server in [`evidence`]. What records were made of is kept in [`parts`]. What a process shows of its platform is
 //! [`attestation`]'s, and its boot key can [`countersign`] what it signs.
+//! A [`coded`] instance repeats a full round in a [`series`]. In either layout, a record's [`broadcast`] has its messages.
 //! Outsiders check the [`inclusion`] of a message in a [`tree`] against a [`checkpoint`]. An [`archive`] keeps old records.
 //! The operators in a [`descriptor`] sign which servers are pinned.
 //! A simulation follows each [`step`] of a machine. [`legacy`] reads the state of an earlier release.
@@ -30,6 +31,7 @@ pub mod archive;
 pub mod attestation;
 mod belief;
 pub mod bitmap;
+pub mod broadcast;
 pub mod checkpoint;
 pub mod checks;
 pub mod client;
@@ -59,6 +61,7 @@ pub mod refused;
 pub mod registry;
 mod retry;
 pub mod seal;
+pub mod series;
 pub mod server;
 pub mod signed;
 pub mod signing;

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bitmap::Bitmap;
 use crate::checkpoint::Note;
+use crate::coded::Entry;
 use crate::committee::Transition;
 use crate::countersign::{self, Countersignatures, Exchange};
 use crate::evidence::Contradiction;
@@ -387,6 +388,19 @@ pub enum Job {
         /// Nothing is written: cover traffic.
         cover: bool,
     },
+    /// Client: makes the envelope of a round of a coded instance.
+    SealCoded {
+        /// The header.
+        header: Arc<Header>,
+        /// Of the client's bundle.
+        epoch: Epoch,
+        /// As in [`Job::Seal`].
+        payload: Payload,
+        /// In a repeat, the lot of the first round. `None`: draw one.
+        lot: Option<u64>,
+        /// Nothing is written: cover traffic, or a message whose lot is outside the header's range.
+        cover: bool,
+    },
 }
 
 /// What became of a [`Job`].
@@ -427,6 +441,13 @@ pub enum Done {
         /// The slot that was drawn, for cover traffic as well.
         slot: u32,
     },
+    /// Of [`Job::SealCoded`].
+    SealedCoded {
+        /// The envelope.
+        envelope: Box<Envelope>,
+        /// The lot and the length, for cover traffic as well.
+        entry: Entry,
+    },
     /// The keyring does not hold the key that the header lists for this node, or what it has promised with that key
     /// forbids the job: nothing was made, and never will be.
     Withheld {
@@ -450,6 +471,8 @@ pub enum Outcome {
     /// The slot was garbled, by another message or on purpose, so the message was not delivered. Treat it as read by
     /// everybody: the public record holds the XOR of the colliding messages, and any participant can garble a slot and
     /// still read it. Publishing it again shows that its author took part in both rounds.
+    ///
+    /// In a coded instance, the message is *lost*: its series ended without delivering it. The same warning applies.
     Collided,
     /// Nobody has read it: its rounds were confirmed without this client's envelope, or abandoned and disclaimed by their
     /// whole roster, or its deadline passed before it was sealed.

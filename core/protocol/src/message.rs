@@ -12,7 +12,10 @@ use crate::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion,
 use crate::key::{PublicKey, Signature};
 use crate::params::RoundParams;
 use crate::refused::Refused;
+use crate::series::Repeat;
 use crate::tree::Tree;
+
+mod header;
 
 /// The smallest rounds that a server takes part in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -100,7 +103,8 @@ pub struct Previous {
 }
 
 /// What a round is: everything that its pads depend on. Holds no clock times.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Header {
     /// The log.
     pub log: LogId,
@@ -122,6 +126,9 @@ pub struct Header {
     pub min_participants: u32,
     /// Who folds the round: the log's aggregator at the opening. Clients send their envelopes to it alone.
     pub aggregator: PeerId,
+    /// Only in a repeat of a coded instance.
+    #[serde(skip)]
+    pub repeat: Option<Repeat>,
 }
 
 /// A server's promise of a partial for any valid aggregate under this header.
@@ -273,10 +280,10 @@ pub struct Record {
     pub participants: Bitmap,
     /// The roster in PeerId order.
     pub servers: Vec<PeerId>,
-    /// The slots.
+    /// The slots, or the decoded messages: see [`crate::broadcast`].
     #[serde(with = "serde_bytes")]
     pub broadcast: Vec<u8>,
-    /// Of the messages in the slots: [`crate::slot::message_tree`].
+    /// Of the messages in it: [`crate::broadcast::Contents::tree`].
     pub messages: Tree,
     /// Digest of the record before it; zero for the first.
     pub previous: Digest,

@@ -2,15 +2,58 @@
 
 use core::fmt;
 
-use serde::{Deserialize, Serialize};
+use crate::coded::{Code, ROWS, TAG_BYTES};
 
-/// How the broadcast vector is cut into slots. Checked at construction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "RawParams", into = "RawParams")]
+mod encoding;
+
+/// How messages are placed in the vector. An instance keeps its layout for life.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Layout {
+    /// Each message takes a random slot: [`crate::slot`].
+    #[default]
+    Slots,
+    /// Messages share the vector through an erasure code: [`crate::coded`].
+    Coded,
+}
+
+impl Layout {
+    /// All of them, the default first.
+    pub const ALL: [Self; 2] = [Self::Slots, Self::Coded];
+
+    /// The stable name.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Slots => "slots",
+            Self::Coded => "coded",
+        }
+    }
+}
+
+impl fmt::Display for Layout {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl core::str::FromStr for Layout {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let found = Self::ALL.into_iter().find(|layout| layout.name().eq_ignore_ascii_case(text));
+        found.ok_or("the layout must be slots or coded")
+    }
+}
+
+/// The layout and the size of the broadcast vector. Checked at construction.
+///
+/// For the coded layout, the accessors that speak of slots describe its rows.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RoundParams {
     num_slots: u32,
     slot_bytes: u32,
     tag_len: u32,
+    code: Option<Code>,
 }
 
 /// The longest vector that [`RoundParams`] accepts: 64 MiB.
@@ -18,7 +61,7 @@ pub const VECTOR_BYTES_MAX: u32 = 64 << 20;
 
 impl RoundParams {
     /// 64 slots of 256 bytes with tags of 16 bytes: a vector of 16 KiB, payloads of 240 bytes.
-    pub const DEFAULT: Self = Self { num_slots: 64, slot_bytes: 256, tag_len: 16 };
+    pub const DEFAULT: Self = Self { num_slots: 64, slot_bytes: 256, tag_len: 16, code: None };
 
     /// Checks and makes parameters.
     ///
@@ -33,8 +76,45 @@ impl RoundParams {
             return Err(ParamsError::Tag { tag_len, slot_bytes });
         }
         match num_slots.checked_mul(slot_bytes) {
-            Some(bytes) if bytes <= VECTOR_BYTES_MAX => Ok(Self { num_slots, slot_bytes, tag_len }),
+            Some(bytes) if bytes <= VECTOR_BYTES_MAX => {
+                Ok(Self { num_slots, slot_bytes, tag_len, code: None })
+            }
             _ => Err(ParamsError::TooLarge { num_slots, slot_bytes }),
+        }
+    }
+
+    /// The coded layout.
+    #[must_use]
+    #[expect(clippy::as_conversions, reason = "constant, and all three are small")]
+    pub const fn coded(code: Code) -> Self {
+        Self {
+            num_slots: ROWS as u32,
+            slot_bytes: code.row_bytes() as u32,
+            tag_len: TAG_BYTES as u32,
+            code: Some(code),
+        }
+    }
+
+    /// The parameters of the coded layout; `None` for slots.
+    #[must_use]
+    pub const fn code(&self) -> Option<Code> {
+        self.code
+    }
+
+    /// The layout.
+    #[must_use]
+    pub const fn layout(&self) -> Layout {
+        if self.code.is_some() { Layout::Coded } else { Layout::Slots }
+    }
+
+    /// The three numbers that are digested and sent. A first number of zero marks the coded layout.
+    pub(crate) fn numbers(&self) -> [u32; 3] {
+        match self.code {
+            None => [self.num_slots, self.slot_bytes, self.tag_len],
+            Some(code) => {
+                let most = u32::try_from(code.max_message_bytes()).expect("a length has 16 bits");
+                [0, self.slot_bytes, most]
+            }
         }
     }
 
@@ -58,17 +138,38 @@ impl RoundParams {
         self.tag_len as usize
     }
 
-    /// Bytes of the payload at the start of a slot.
+    /// The longest message: the payload at the start of a slot, or the limit of the coded layout.
     #[must_use]
     pub const fn payload_bytes(&self) -> usize {
-        self.slot_bytes().saturating_sub(self.tag_len())
+        match self.code {
+            None => self.slot_bytes().saturating_sub(self.tag_len()),
+            Some(code) => code.max_message_bytes(),
+        }
     }
 
     /// Bytes of the whole vector.
     #[must_use]
     #[expect(clippy::as_conversions, reason = "constant, and a usize has at least 32 bits here")]
     pub const fn vector_bytes(&self) -> usize {
-        (self.num_slots as usize).saturating_mul(self.slot_bytes())
+        match self.code {
+            None => (self.num_slots as usize).saturating_mul(self.slot_bytes()),
+            Some(code) => code.vector_bytes(),
+        }
+    }
+}
+
+impl fmt::Debug for RoundParams {
+    /// Traces hold this text, so each layout prints only its own fields.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("RoundParams");
+        match &self.code {
+            None => fields
+                .field("num_slots", &self.num_slots)
+                .field("slot_bytes", &self.slot_bytes)
+                .field("tag_len", &self.tag_len),
+            Some(code) => fields.field("code", code),
+        }
+        .finish()
     }
 }
 
@@ -116,24 +217,3 @@ impl fmt::Display for ParamsError {
 }
 
 impl core::error::Error for ParamsError {}
-
-#[derive(Serialize, Deserialize)]
-struct RawParams {
-    num_slots: u32,
-    slot_bytes: u32,
-    tag_len: u32,
-}
-
-impl TryFrom<RawParams> for RoundParams {
-    type Error = ParamsError;
-
-    fn try_from(raw: RawParams) -> Result<Self, ParamsError> {
-        Self::new(raw.num_slots, raw.slot_bytes, raw.tag_len)
-    }
-}
-
-impl From<RoundParams> for RawParams {
-    fn from(params: RoundParams) -> Self {
-        Self { num_slots: params.num_slots, slot_bytes: params.slot_bytes, tag_len: params.tag_len }
-    }
-}

@@ -20,6 +20,7 @@ use core::time::Duration;
 
 use crate::aggregator::RECORD_BYTES_KEPT;
 use crate::bitmap::index;
+use crate::broadcast;
 use crate::checks::Checks;
 use crate::committee::RECORDS_KEPT;
 use crate::descriptor::Pins;
@@ -30,7 +31,6 @@ use crate::message::{Message, Record, RecordSignature};
 use crate::params::RoundParams;
 use crate::refused::Refused;
 use crate::signed::{SignedRecord, Verified, is_majority};
-use crate::slot::SlotLayout;
 use crate::time::Time;
 use crate::wire;
 
@@ -351,9 +351,7 @@ impl<C: Checks> Reader<C> {
             return refused(Refused::BadSignature);
         }
         // Its receipts would prove other messages than those that it shows.
-        if record.messages
-            != SlotLayout::new(&self.config.params, &record.header).message_tree(&record.broadcast)
-        {
+        if !broadcast::matches_tree(&self.config.params, &record) {
             return refused(Refused::Malformed);
         }
         self.answered = true;
@@ -395,7 +393,7 @@ impl<C: Checks> Reader<C> {
 
     /// Whether a record is of the right shape and of servers that this reader has reason to believe.
     fn judge_record(&self, record: &Record) -> Result<(), Refused> {
-        if record.broadcast.len() != self.config.params.vector_bytes() {
+        if !broadcast::fits(&self.config.params, &record.broadcast) {
             return Err(Refused::WrongLength);
         }
         if record.round == Round(0) {

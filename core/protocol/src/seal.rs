@@ -3,6 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::coded::{self, Code, Entry};
 use crate::id::Digest;
 use crate::pad::{Pads, PairKey};
 use crate::params::RoundParams;
@@ -21,11 +22,41 @@ pub fn seal<'a>(
     slot: u32,
     payload: &[u8],
     cover: bool,
-    mut seen: impl FnMut(&[u8]),
+    seen: impl FnMut(&[u8]),
 ) -> Vec<u8> {
     let mut body = vec![0; params.vector_bytes()];
-    let mask = u8::from(cover).wrapping_sub(1);
-    SlotLayout::new(params, header).write(slot, payload, mask, &mut body);
+    SlotLayout::new(params, header).write(slot, payload, mask(cover), &mut body);
+    blind(body, header, pairs, seen)
+}
+
+/// As [`seal`], for the coded layout. `padded` is the message, filled with zeros to the longest length.
+///
+/// # Panics
+/// If the entry or the message does not fit the code. They are the client's own.
+pub fn seal_coded<'a>(
+    code: &Code,
+    header: &Digest,
+    pairs: impl IntoIterator<Item = &'a PairKey>,
+    entry: Entry,
+    padded: &[u8],
+    cover: bool,
+    seen: impl FnMut(&[u8]),
+) -> Vec<u8> {
+    let mut body = vec![0; code.vector_bytes()];
+    coded::write(code, header, entry, padded, mask(cover), &mut body);
+    blind(body, header, pairs, seen)
+}
+
+fn mask(cover: bool) -> u8 {
+    u8::from(cover).wrapping_sub(1)
+}
+
+fn blind<'a>(
+    mut body: Vec<u8>,
+    header: &Digest,
+    pairs: impl IntoIterator<Item = &'a PairKey>,
+    mut seen: impl FnMut(&[u8]),
+) -> Vec<u8> {
     seen(&body);
     let mut pads = Pads::new();
     for pair in pairs {

@@ -42,6 +42,7 @@ mod presence;
 mod promises;
 mod publication;
 mod rate_limiter;
+mod repeats;
 mod requests;
 mod round;
 
@@ -241,7 +242,10 @@ pub struct Server<C> {
     led_at: Time,
     /// When the open round came to wait for something else.
     advanced_at: Time,
+    /// When this server saw the last first round opened.
     last_opened: Option<Time>,
+    /// When it saw that round finalized, or took over the leadership.
+    series_at: Time,
     /// A server outside the open round's roster has registered.
     newcomer: bool,
     late: LateServers,
@@ -342,6 +346,7 @@ impl<C: Checks> Server<C> {
             led_at: Time::default(),
             advanced_at: Time::default(),
             last_opened: None,
+            series_at: Time::default(),
             newcomer: false,
             late: LateServers::default(),
             abandoned: None,
@@ -713,7 +718,7 @@ impl<C: Checks> Server<C> {
         self.tried.clear();
         if self.leads() {
             if self.checks.enforce(Check::DeadlineRestarts) {
-                self.opened_at = self.now;
+                (self.opened_at, self.series_at) = (self.now, self.now);
             }
             self.published = None;
         }
@@ -762,7 +767,10 @@ impl<C: Checks> Server<C> {
             Done::Approved(approval) => out.push(Effect::Propose(Command::ApproveAggregator(approval))),
             Done::RefusalSigned(refusal) => out.push(Effect::Propose(Command::RefuseClient(refusal))),
             Done::Withheld { round: _, header } => self.promises.withheld(header),
-            Done::AggregateSigned(_) | Done::BatchSigned(_) | Done::Sealed { .. } => {
+            Done::AggregateSigned(_)
+            | Done::BatchSigned(_)
+            | Done::Sealed { .. }
+            | Done::SealedCoded { .. } => {
                 unreachable!("a server does not ask for the work of other roles")
             }
         }
@@ -800,7 +808,7 @@ impl<C: Checks> Server<C> {
 
     /// Whether this server's round key may be replaced.
     fn is_between_rounds(&self) -> bool {
-        self.committee.open().is_none() && !self.is_leaving()
+        self.committee.open().is_none() && !self.is_in_series() && !self.is_leaving()
     }
 
     /// Whether this server was retired: nothing that it says counts.

@@ -133,6 +133,7 @@ impl Header {
             clients,
             min_participants,
             aggregator,
+            repeat,
         } = self;
         let mut fields = Fields::new(Context::Header);
         fields.bytes(&log.0).u64(round.0).bytes(nonce).bytes(&group.0).params(params);
@@ -143,7 +144,11 @@ impl Header {
             boot_fields(&mut fields, server.boot.as_ref());
         }
         fields.u64(clients.version.0).u32(clients.count).bytes(&clients.root.0).u32(*min_participants);
-        fields.bytes(&aggregator.0).digest()
+        fields.bytes(&aggregator.0);
+        if let Some(repeat) = repeat {
+            fields.bytes(&repeat.first.0).u64(repeat.lots.start).u64(repeat.lots.end);
+        }
+        fields.digest()
     }
 }
 

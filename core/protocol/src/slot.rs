@@ -29,6 +29,9 @@ pub enum SlotContent<'a> {
 #[derive(Clone)]
 pub struct Payload(Vec<u8>);
 
+/// The length of the text follows its padded bytes, so that it is wiped and compared with them.
+const LENGTH_BYTES: usize = size_of::<usize>();
+
 secret!(Payload);
 
 impl Payload {
@@ -37,19 +40,36 @@ impl Payload {
     /// # Errors
     /// If it is longer than a payload.
     pub fn new(text: &[u8], params: &RoundParams) -> Result<Self, PayloadTooLong> {
-        pad_payload(text, params).map(Self)
+        if text.len() > params.payload_bytes() {
+            return Err(PayloadTooLong { bytes: text.len(), payload_bytes: params.payload_bytes() });
+        }
+        let mut payload = Self::blank(params);
+        let (padded, length) = payload.0.split_at_mut(params.payload_bytes());
+        padded[..text.len()].copy_from_slice(text);
+        length.copy_from_slice(&text.len().to_le_bytes());
+        Ok(payload)
     }
 
     /// What goes the way of a payload where there is none.
     #[must_use]
     pub fn blank(params: &RoundParams) -> Self {
-        Self(alloc::vec![0; params.payload_bytes()])
+        Self(alloc::vec![0; params.payload_bytes().saturating_add(LENGTH_BYTES)])
     }
 
     /// Exactly [`RoundParams::payload_bytes`] bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
-        &self.0
+        self.parts().0
+    }
+
+    /// The length of the text before it was padded.
+    #[must_use]
+    pub fn text_len(&self) -> usize {
+        usize::from_le_bytes(*self.parts().1)
+    }
+
+    fn parts(&self) -> (&[u8], &[u8; LENGTH_BYTES]) {
+        self.0.split_last_chunk().expect("every payload ends with its length")
     }
 }
 
@@ -97,20 +117,19 @@ impl SlotLayout {
     /// See [`read_slots`].
     pub(crate) fn read(self, broadcast: &[u8]) -> impl Iterator<Item = SlotContent<'_>> {
         let Self { params, header } = self;
-        (0..params.num_slots()).zip(broadcast.chunks_exact(params.slot_bytes())).map(
-            move |(slot, content)| {
-                // Without a branch for each byte, many are looked at in one step.
-                if content.iter().fold(0, |bits, byte| bits | byte) == 0 {
-                    return SlotContent::Empty;
-                }
-                let (payload, found) = content.split_at(params.payload_bytes());
-                if tag(&header, slot, payload)[..params.tag_len()] == *found {
-                    SlotContent::Message(payload)
-                } else {
-                    SlotContent::Garbled
-                }
-            },
-        )
+        let slots = if params.code().is_none() { params.num_slots() } else { 0 };
+        (0..slots).zip(broadcast.chunks_exact(params.slot_bytes())).map(move |(slot, content)| {
+            // Without a branch for each byte, many are looked at in one step.
+            if content.iter().fold(0, |bits, byte| bits | byte) == 0 {
+                return SlotContent::Empty;
+            }
+            let (payload, found) = content.split_at(params.payload_bytes());
+            if tag(&header, slot, payload)[..params.tag_len()] == *found {
+                SlotContent::Message(payload)
+            } else {
+                SlotContent::Garbled
+            }
+        })
     }
 
     /// See [`message_tree`].
@@ -124,9 +143,8 @@ impl SlotLayout {
     /// See [`holds`].
     pub(crate) fn holds(&self, slot: u32, payload: &[u8], broadcast: &[u8]) -> bool {
         let Self { params, header } = self;
-        let Some(content) = broadcast.chunks_exact(params.slot_bytes()).nth(index(slot)) else {
-            return false;
-        };
+        let content = broadcast.chunks_exact(params.slot_bytes()).nth(index(slot));
+        let Some(content) = content.filter(|_| params.code().is_none()) else { return false };
         let (found, found_tag) = content.split_at(params.payload_bytes());
         let tag = tag(header, slot, payload);
         (payload.ct_eq(found) & tag[..params.tag_len()].ct_eq(found_tag)).into()
@@ -150,7 +168,8 @@ pub fn write_slot(
 }
 
 /// The slots of a broadcast, in order. A broadcast of another length than the parameters say gives only the slots that
-/// are whole; whoever takes one from a peer compares the length first.
+/// are whole; whoever takes one from a peer compares the length first. The coded layout has no slots:
+/// [`crate::broadcast::Contents`] reads both layouts.
 pub fn read_slots<'a>(
     params: &RoundParams,
     header: &Digest,
@@ -186,12 +205,7 @@ pub fn holds(params: &RoundParams, header: &Digest, slot: u32, payload: &[u8], b
 /// # Errors
 /// If it is longer than a payload.
 pub fn pad_payload(text: &[u8], params: &RoundParams) -> Result<Vec<u8>, PayloadTooLong> {
-    if text.len() > params.payload_bytes() {
-        return Err(PayloadTooLong { bytes: text.len(), payload_bytes: params.payload_bytes() });
-    }
-    let mut payload = text.to_vec();
-    payload.resize(params.payload_bytes(), 0);
-    Ok(payload)
+    Payload::new(text, params).map(|payload| payload.as_bytes().to_vec())
 }
 
 /// A text does not fit into a slot.

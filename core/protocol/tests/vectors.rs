@@ -325,6 +325,7 @@ impl Example {
             clients: registry.set(),
             min_participants: 2,
             aggregator: PeerId([0x61; 32]),
+            repeat: None,
         };
         Self { params, servers, clients, registry, header }
     }

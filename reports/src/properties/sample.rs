@@ -126,6 +126,7 @@ fn header(round: u64, nonce: u8) -> Header {
         clients: ClientSet { version: RegistryVersion(1), count: 2, root: Digest::default() },
         min_participants: 1,
         aggregator: peer("aggregator"),
+        repeat: None,
     }
 }
 

@@ -111,6 +111,7 @@ impl Play {
             clients: ClientSet { version: RegistryVersion(1), count: 3, root: Digest::default() },
             min_participants: 2,
             aggregator: PeerId::default(),
+            repeat: None,
         })
     }
 

@@ -72,8 +72,14 @@ impl<C: Checks> Aggregator<C> {
             return Ok(());
         }
         let previous = self.current.take();
-        self.current =
-            Some(LiveRound::new(live, digest, union, previous, self.now, self.config.fold_deadline));
+        self.absentees.add(previous.iter().flat_map(LiveRound::absentees));
+        let mut current =
+            LiveRound::new(live, digest, union, previous.as_ref(), self.now, self.config.fold_deadline);
+        if current.header().repeat.is_some() {
+            current.continue_series(previous, &self.checks);
+            self.clients.keys().for_each(|peer| current.show(*peer, out));
+        }
+        self.current = Some(current);
         self.pin(out);
         if self.current.as_ref().is_some_and(|current| !current.is_pinned()) {
             self.wanted.get_or_insert(Retry::at(self.now));
@@ -86,7 +92,7 @@ impl<C: Checks> Aggregator<C> {
         if let Some(current) = self.current.as_mut().filter(|current| !current.is_pinned())
             && let Some(registry) = self.replicas.pinned(current.header().clients)
         {
-            current.pin(registry.clone());
+            current.pin(registry.clone(), &self.absentees.next_round());
             self.clients.keys().for_each(|peer| current.show(*peer, out));
         }
     }
@@ -126,6 +132,11 @@ impl<C: Checks> Aggregator<C> {
     pub(super) fn advance_round(&mut self, out: &mut Outbox) {
         let Some(current) = &mut self.current else { return };
         let (now, resend) = (self.now, self.config.resend);
+        for client in
+            current.recall(now, &self.checks).iter().filter(|client| self.clients.contains_key(client))
+        {
+            current.show(*client, out);
+        }
         current.finish(now, &self.checks, out);
         current.forward(now, resend, self.servers.keys().filter(|server| self.belief.believes(server)), out);
         if let Some(turnout) =

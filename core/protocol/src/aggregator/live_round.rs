@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::participants::Participants;
@@ -25,9 +26,14 @@ pub(super) struct LiveRound {
     /// The header with its signatures, encoded for clients.
     shown: ShownHeader,
     digest: Digest,
+    /// The clients that may not take part. In a repeat: all but the participants of the first round.
     refused: Bitmap,
     /// How many clients may take part.
     eligible: usize,
+    /// How many must.
+    floor: u32,
+    /// Eligible clients that are not shown the header unless the floor needs them.
+    left_out: BTreeSet<PeerId>,
     /// When the header arrived.
     since: Time,
     /// From then on, the fold ends as soon as it reaches the participant floor.
@@ -59,7 +65,7 @@ impl LiveRound {
         live: LiveHeader,
         digest: Digest,
         refused: Bitmap,
-        previous: Option<Self>,
+        previous: Option<&Self>,
         now: Time,
         fold_deadline: Duration,
     ) -> Self {
@@ -69,12 +75,16 @@ impl LiveRound {
             digest,
             eligible: index(header.clients.count.saturating_sub(refused.count_ones())),
             refused,
+            floor: header.min_participants,
+            left_out: BTreeSet::new(),
             since: now,
             closes_at: now.after(fold_deadline),
             clients: None,
             participants: Participants::new(header.clients.count),
             told: None,
-            lacked: previous.filter(Self::is_folding).and_then(|previous| previous.told),
+            lacked: previous
+                .filter(|previous| previous.is_folding())
+                .and_then(|previous| previous.told.clone()),
             tell_at: now.after(fold_deadline),
             stage: Stage::Folding(Fold::new(header.params.vector_bytes())),
             header,
@@ -102,13 +112,62 @@ impl LiveRound {
     }
 
     /// Supplies the registry that the header pins. Until then, no envelope is accepted.
-    pub(super) fn pin(&mut self, clients: ClientRegistry) {
+    pub(super) fn pin(&mut self, clients: ClientRegistry, absentees: &[PeerId]) {
+        let is_eligible =
+            |client: &&PeerId| clients.index_of(client).is_some_and(|place| !self.refused.get(place));
+        self.left_out = absentees.iter().filter(is_eligible).copied().collect();
+        if self.eligible.saturating_sub(self.left_out.len()) < index(self.floor.max(1)) {
+            self.left_out.clear();
+        }
         self.clients = Some(clients);
+    }
+
+    /// Makes a repeat wait for exactly the participants of the previous round of its series. If this process has not folded
+    /// that round, the repeat takes no envelope, and its turnout counts every client as absent.
+    pub(super) fn continue_series(&mut self, previous: Option<Self>, checks: &impl Checks) {
+        let first = |round: &Self| round.header.repeat.map_or(round.digest, |repeat| repeat.first);
+        let previous = previous.filter(|previous| {
+            first(previous) == first(self)
+                && previous.header.clients == self.header.clients
+                && !previous.is_folding()
+        });
+        let Some(Self { clients: Some(clients), participants, .. }) = previous else {
+            (self.clients, self.eligible) = (Some(ClientRegistry::default()), 0);
+            return;
+        };
+        if checks.enforce(Check::RepeatClients) {
+            let folded = participants.bitmap();
+            (0..folded.len()).filter(|place| !folded.get(*place)).for_each(|place| self.refused.set(place));
+            (self.eligible, self.floor) = (participants.count(), folded.count_ones());
+        }
+        self.clients = Some(clients);
+    }
+
+    /// Whether it is a repeat of a round that this process has not folded.
+    fn is_orphan(&self) -> bool {
+        self.header.repeat.is_some() && self.eligible == 0
+    }
+
+    /// The clients whose envelopes a repeat still lacks after the fold deadline.
+    pub(super) fn absentees(&self) -> impl Iterator<Item = PeerId> {
+        let is_late = self.header.repeat.is_some() && self.is_folding() && self.told.is_some();
+        let clients = self.clients.iter().filter(move |_| is_late).flat_map(ClientRegistry::iter);
+        let is_missing = |place: u32| !self.refused.get(place) && !self.participants.bitmap().get(place);
+        (0..).zip(clients).filter(move |(place, _)| is_missing(*place)).map(|(_, (client, _))| *client)
+    }
+
+    /// Admits and returns the clients that were left out, if the fold deadline has passed below the floor.
+    pub(super) fn recall(&mut self, now: Time, checks: &impl Checks) -> Vec<PeerId> {
+        let is_needed = !self.left_out.is_empty() && self.closes_at <= now && !self.has_enough(checks);
+        if is_needed { core::mem::take(&mut self.left_out).into_iter().collect() } else { Vec::new() }
     }
 
     /// Sends a client the header with its place, unless the fold is over.
     pub(super) fn show(&self, client: PeerId, out: &mut Outbox) {
-        if let (Stage::Folding(_), Some(clients)) = (&self.stage, &self.clients) {
+        if let (Stage::Folding(_), Some(clients)) = (&self.stage, &self.clients)
+            && !self.is_orphan()
+            && !self.left_out.contains(&client)
+        {
             out.push(Effect::Send { to: client, bytes: self.shown.to(clients.proof(&client).as_ref()) });
         }
     }
@@ -135,7 +194,7 @@ impl LiveRound {
         if clients.at(place).is_none_or(|(_, bundle)| bundle.epoch != envelope.epoch) {
             return Err(Refused::StaleEpoch);
         }
-        if self.refused.get(place) {
+        if self.refused.get(place) || self.left_out.contains(&from) {
             return Err(Refused::RefusedClient);
         }
         if envelope.body.len() != header.params.vector_bytes() {
@@ -158,7 +217,9 @@ impl LiveRound {
 
     /// Notes why a client takes no part.
     pub(super) fn decline(&mut self, client: &PeerId, reason: Refused) {
-        if let Some(place) = self.clients.as_ref().and_then(|clients| clients.index_of(client)) {
+        let place = self.clients.as_ref().and_then(|clients| clients.index_of(client));
+        // A repeat does not depend on clients outside its series.
+        if let Some(place) = place.filter(|place| self.header.repeat.is_none() || !self.refused.get(*place)) {
             self.participants.decline(place, reason);
         }
     }
@@ -182,7 +243,11 @@ impl LiveRound {
             round: self.header.round,
             header: self.digest,
             envelopes: folded.count_ones(),
-            absent: u32::try_from(absent).unwrap_or(u32::MAX),
+            absent: if self.is_orphan() {
+                self.header.clients.count
+            } else {
+                absent.try_into().unwrap_or(u32::MAX)
+            },
             declined: self.participants.declines(),
         })
     }
@@ -203,14 +268,14 @@ impl LiveRound {
         let turnout = self.count_turnout(is_linked)?;
         if self.told.as_ref() != Some(&turnout) {
             self.told = Some(turnout.clone());
-            out.report(Report::TurnoutLow { floor: self.header.min_participants, turnout: turnout.clone() });
+            out.report(Report::TurnoutLow { floor: self.floor, turnout: turnout.clone() });
         }
         Some(turnout)
     }
 
     /// Whether the participant floor is reached. Called after every envelope, so it counts no bits.
     fn has_enough(&self, checks: &impl Checks) -> bool {
-        let floor = if checks.enforce(Check::ParticipantFloor) { self.header.min_participants } else { 0 };
+        let floor = if checks.enforce(Check::ParticipantFloor) { self.floor } else { 0 };
         self.participants.count() >= index(floor.max(1))
     }
 
@@ -218,7 +283,7 @@ impl LiveRound {
     pub(super) fn finish(&mut self, now: Time, checks: &impl Checks, out: &mut Outbox) {
         let count = self.participants.count();
         if self.has_enough(checks)
-            && (count == self.eligible || self.closes_at <= now)
+            && (count.saturating_add(self.left_out.len()) == self.eligible || self.closes_at <= now)
             && let Stage::Folding(fold) = &mut self.stage
         {
             let participants = self.participants.bitmap().clone();

@@ -9,6 +9,7 @@ use miniz_oxide::inflate::decompress_to_vec_with_limit;
 
 use super::{Flaw, HEADER, Link, ROUNDS_PER_FILE, file_of};
 use crate::bitmap::index;
+use crate::broadcast::matches_tree;
 use crate::checkpoint::Note;
 use crate::checks::Checks;
 use crate::descriptor::Pins;
@@ -16,7 +17,6 @@ use crate::id::{Digest, LogId, Round};
 use crate::message::{Message, Record, RecordSignature};
 use crate::params::RoundParams;
 use crate::signed::SignedRecord;
-use crate::slot::message_tree;
 use crate::wire;
 
 /// Room beside the vector for the largest bitmap, and for the largest roster with its signatures.
@@ -93,8 +93,7 @@ impl Entry {
     /// If a signature is invalid, fewer than a majority have signed, or the signed messages are not those of the vector.
     pub fn open(&self, params: &RoundParams, checks: &impl Checks) -> Result<SignedRecord, Flaw> {
         let (record, signatures) = decode(&self.bytes, params)?;
-        let is_sound = record.broadcast.len() == params.vector_bytes()
-            && record.messages == message_tree(params, &record.header, &record.broadcast);
+        let is_sound = matches_tree(params, &record);
         let mut signed = SignedRecord::new(Arc::new(record));
         let is_signed = signed.add(&signatures, checks).is_ok() && signed.provisional();
         if is_sound && is_signed { Ok(signed) } else { Err(Flaw::Signatures(self.round)) }

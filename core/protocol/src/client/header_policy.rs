@@ -7,7 +7,7 @@ use super::{Client, Current, LOGS_MAX, Untrusted};
 use crate::aggregator::reason;
 use crate::bitmap::{Bitmap, index};
 use crate::checks::{Check, Checks};
-use crate::id::{Digest, LogId, PeerId};
+use crate::id::{Digest, Epoch, LogId, PeerId};
 use crate::machine::{Effect, Handled, Job, Outbox, Report};
 use crate::message::{Header, LiveHeader, Message, Proof};
 use crate::refused::Refused;
@@ -100,6 +100,14 @@ impl<C: Checks> Client<C> {
             return Ok(());
         }
         self.adopt_header(header, digest, out);
+        if header.repeat.is_some() && !self.may_repeat(header) {
+            // This is normal for a client that missed the first round, so the operator is not warned.
+            out.send(
+                from,
+                &Message::Declined { round: header.round, header: digest, reason: Refused::WrongHeader },
+            );
+            return Ok(());
+        }
         let place = own.inspect_err(|_| self.enrolled = false)?;
         self.barred = false;
         if !self.enrolled {
@@ -180,23 +188,38 @@ impl<C: Checks> Client<C> {
         if self.config.gates_servers {
             self.attestations.sealed_under(&header, digest);
         }
-        let cadence = u64::from(self.config.cadence.max(1));
         // Every rostered server has signed the header's floor, and an honest one unblinds no round below it.
         self.round_floor = Some(header.min_participants);
-        let too_small = header.min_participants < self.participant_floor
-            && self.checks.enforce(Check::ClientParticipantFloor);
-        let skipped = too_small || round.0.checked_rem(cadence) != Some(0) || self.has_written_in(round);
-        let message = if skipped { None } else { self.queue.start_sealing() };
         let epoch = self.bundle.get().expect("its bundle stands in the client set").epoch;
-        // Cover traffic takes the same path as a message, so the time from header to envelope does not distinguish them.
-        let cover = message.is_none();
-        let payload = message.unwrap_or(&self.blank).clone();
         let header = Arc::new(header);
         if let Some(requirement) = &mut self.requirement {
             requirement.sealed_under(&header, digest);
         }
-        out.push(Effect::Work(Job::Seal { header: Arc::clone(&header), epoch, payload, cover }));
+        let job = match header.repeat {
+            None => self.first_job(Arc::clone(&header), epoch),
+            Some(_) => self.repeat_job(Arc::clone(&header), epoch),
+        };
+        out.push(Effect::Work(job));
         self.current = Some(Current { header, digest, place, envelope: None, over: false });
+    }
+
+    /// The envelope of a round that is no repeat.
+    fn first_job(&mut self, header: Arc<Header>, epoch: Epoch) -> Job {
+        let (round, cadence) = (header.round, u64::from(self.config.cadence.max(1)));
+        let is_due = round.0.is_multiple_of(cadence) || self.series.has_passed_multiple(round, cadence);
+        let too_small = header.min_participants < self.participant_floor
+            && self.checks.enforce(Check::ClientParticipantFloor);
+        let is_held_back = !self.checks.enforce(Check::NoSelection)
+            && self.queue.peek().is_some_and(|next| next.text_len() > usize::from(header.nonce[0]));
+        let skipped = too_small || !is_due || is_held_back || self.has_written_in(round);
+        let message = if skipped { None } else { self.queue.start_sealing() };
+        // Cover traffic takes the same path as a message, so the time from header to envelope does not distinguish them.
+        let cover = message.is_none();
+        let payload = message.unwrap_or(&self.blank).clone();
+        match header.params.code() {
+            None => Job::Seal { header, epoch, payload, cover },
+            Some(_) => Job::SealCoded { header, epoch, payload, lot: None, cover },
+        }
     }
 
     pub(super) fn judge_servers(&self, log: LogId, roster: &BTreeSet<PeerId>) -> Result<(), Refused> {

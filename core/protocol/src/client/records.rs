@@ -4,6 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 
 use super::{Client, Kept, RECORD_PATIENCE, ROUNDS_KEPT};
+use crate::broadcast;
 use crate::checks::{Check, Checks};
 use crate::id::{PeerId, Round};
 use crate::machine::{Handled, Outbox, Report};
@@ -57,7 +58,7 @@ impl<C: Checks> Client<C> {
 
     /// Whether a record fits what this client knows of its round.
     fn judge_record(&self, record: &Record) -> Result<(), Refused> {
-        if record.broadcast.len() != self.config.params.vector_bytes() {
+        if !broadcast::fits(&self.config.params, &record.broadcast) {
             return Err(Refused::WrongLength);
         }
         let chained = self.checks.enforce(Check::ChainRecords);

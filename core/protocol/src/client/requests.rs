@@ -6,6 +6,7 @@ use core::hint::black_box;
 
 use super::{Awaited, Client, DISCLAIM_PATIENCE, ROUNDS_KEPT};
 use crate::checks::{Check, Checks};
+use crate::coded::Entry;
 use crate::id::{Digest, PeerId, Round};
 use crate::machine::{Effect, Handled, Outbox, Outcome, Report, RequestId};
 use crate::message::{Disclaimer, Envelope, Message, Record};
@@ -28,12 +29,9 @@ impl<C: Checks> Client<C> {
 
     pub(super) fn expire(&mut self, request: RequestId, out: &mut Outbox) {
         let current = self.current.as_ref().map(|current| current.header.round);
-        let sealed_in = |number| {
-            self.awaited
-                .iter()
-                .find(|(_, awaited)| awaited.written == Some(number))
-                .map(|((round, _), _)| *round)
-        };
+        let found = self.written().collect::<Vec<_>>();
+        let sealed_in =
+            |number| found.iter().find(|(written, _)| *written == number).map(|(_, round)| *round);
         self.queue.expire(request, current, sealed_in, out);
     }
 
@@ -54,6 +52,9 @@ impl<C: Checks> Client<C> {
             if let Some(number) = awaited.written {
                 self.queue.complete(number, Outcome::Unknown, round, out);
             }
+            if let Some(part) = awaited.part {
+                self.series.lose(part);
+            }
         }
     }
 
@@ -65,7 +66,14 @@ impl<C: Checks> Client<C> {
 
     /// Whether a message was sealed for this round.
     pub(super) fn has_written_in(&self, round: Round) -> bool {
-        self.awaited.iter().any(|((sealed, _), awaited)| *sealed == round && awaited.written.is_some())
+        self.written().any(|(_, sealed)| sealed == round)
+    }
+
+    /// The sealed messages, by their number in the queue, with the round in which each was first sealed.
+    pub(super) fn written(&self) -> impl Iterator<Item = (u64, Round)> {
+        let in_slots =
+            self.awaited.iter().filter_map(|((round, _), awaited)| Some((awaited.written?, *round)));
+        in_slots.chain(self.series.written())
     }
 
     /// The whole roster of a header says that nothing sealed under it was or will be read. What this client sealed under
@@ -111,23 +119,45 @@ impl<C: Checks> Client<C> {
             // Also under cover, so that nobody can tell. A message that is being sealed goes back as well.
             current.over = true;
             self.queue.cancel_sealing();
+            if current.header.repeat.is_some() {
+                self.leave_series();
+            }
         }
-        let awaited = self.awaited.remove(&(round, header));
-        if let Some(number) = awaited.and_then(|awaited| awaited.written) {
+        let Some(awaited) = self.awaited.remove(&(round, header)) else { return };
+        if let Some(part) = awaited.part {
+            self.stayed_unread(part, round, out);
+        } else if let Some(number) = awaited.written {
             self.queue.retry(number, round, out);
         }
     }
 
-    pub(super) fn envelope_sealed(&mut self, envelope: Envelope, slot: u32, out: &mut Outbox) {
-        let Some(current) = &mut self.current else { return };
+    /// The keyring has made an envelope, with a slot or, in a coded instance, an entry.
+    pub(super) fn envelope_sealed(
+        &mut self,
+        envelope: Envelope,
+        slot: u32,
+        entry: Option<Entry>,
+        out: &mut Outbox,
+    ) {
+        let Some(current) = &self.current else { return };
         if current.digest != envelope.header
             || (current.envelope.is_some() && self.checks.enforce(Check::SealOnce))
             || (current.envelope.is_none() && current.over)
         {
             return;
         }
-        let (written, request) = self.queue.finish_sealing().unzip();
-        let roster: Vec<PeerId> = current.header.roster().collect();
+        let (header, index) = (Arc::clone(&current.header), current.place);
+        let sealed = self.queue.finish_sealing();
+        let (written, part, request) = match entry {
+            None => (sealed.map(|(number, _)| number), None, sealed.map(|(_, request)| request)),
+            Some(entry) => {
+                let Some((part, request)) = self.join_series(&header, envelope.header, entry, sealed) else {
+                    return;
+                };
+                (None, Some(part), request)
+            }
+        };
+        let roster: Vec<PeerId> = header.roster().collect();
         out.report(Report::Sealed {
             log: envelope.log,
             round: envelope.round,
@@ -136,19 +166,21 @@ impl<C: Checks> Client<C> {
             servers: roster.clone(),
             request,
         });
-        let is_sent = written.is_some() || self.checks.enforce(Check::CoverSent);
+        let is_sent = request.is_some() || self.checks.enforce(Check::CoverSent);
         let place = (envelope.round, envelope.header);
         // Only without the rule that a client seals once, there is an earlier envelope.
         let earlier = self.awaited.remove(&place).and_then(|awaited| awaited.written);
         let written = written.or(earlier);
-        let awaited = Awaited { roster, index: current.place, slot, written, disclaimed_until: None };
+        let awaited = Awaited { roster, index, slot, written, part, disclaimed_until: None };
         self.awaited.insert(place, awaited);
         let bytes = wire::encode(&Message::Envelope(envelope));
-        let to = current.header.aggregator;
+        let to = header.aggregator;
         if is_sent && self.aggregators.contains(&to) {
             out.push(Effect::Send { to, bytes: Arc::clone(&bytes) });
         }
-        current.envelope = Some(bytes);
+        if let Some(current) = &mut self.current {
+            current.envelope = Some(bytes);
+        }
         // Whoever lets no round end, or shows many at once, gets no more remembered.
         if self.awaited.len() > ROUNDS_KEPT
             && let Some((oldest, _)) = self.awaited.first_key_value()
@@ -161,6 +193,9 @@ impl<C: Checks> Client<C> {
     /// The record tells what became of an envelope. The same is looked for under cover: the aggregator chooses the moment,
     /// and could tell who writes by the time until the next envelope.
     pub(super) fn decide(&mut self, awaited: &Awaited, record: &Record, out: &mut Outbox) {
+        if let Some(part) = awaited.part {
+            return self.tally_record(part, awaited.index, record, out);
+        }
         let payload = awaited.written.and_then(|number| self.queue.payload(number)).unwrap_or(&self.blank);
         let layout = SlotLayout::new(&self.config.params, &record.header);
         let is_there = black_box(layout.holds(awaited.slot, payload.as_bytes(), &record.broadcast));

@@ -53,6 +53,15 @@ impl SendQueue {
         self.entries.get(&number).map(|entry| &entry.payload)
     }
 
+    pub(super) fn is_expired(&self, number: u64) -> bool {
+        self.entries.get(&number).is_some_and(|entry| entry.expired)
+    }
+
+    /// The oldest queued message.
+    pub(super) fn peek(&self) -> Option<&Payload> {
+        self.entries.values().find(|entry| entry.phase == Phase::Queued).map(|entry| &entry.payload)
+    }
+
     /// Selects the oldest queued message for the current round.
     pub(super) fn start_sealing(&mut self) -> Option<&Payload> {
         let entry = self.entries.values_mut().find(|entry| entry.phase == Phase::Queued)?;

@@ -43,7 +43,7 @@ fn sealing() -> Client<Strict> {
 
 /// An envelope without a message.
 fn cover() -> Awaited {
-    Awaited { roster: vec![], index: 0, slot: 0, written: None, disclaimed_until: None }
+    Awaited { roster: vec![], index: 0, slot: 0, written: None, part: None, disclaimed_until: None }
 }
 
 #[test]

@@ -9,7 +9,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::{CANDIDATES_MAX, Committee, FAREWELLS_KEPT, OpenRound, RECORDS_KEPT, Server, State};
+use serde::Serialize;
+
+use super::{CANDIDATES_MAX, Committee, FAREWELLS_KEPT, OpenRound, RECORDS_KEPT, Series, Server, State};
 use crate::checks::{Check, Checks};
 use crate::id::{LogId, PeerId, Role, Round};
 use crate::message::Standing;
@@ -70,15 +72,23 @@ impl core::error::Error for BadSnapshot {}
 /// The snapshot of a log that has not been started yet and already has retired servers.
 #[must_use]
 pub fn first_snapshot(voters: BTreeSet<PeerId>, retired: BTreeSet<PeerId>) -> Vec<u8> {
-    postcard::to_allocvec(&State { voters, retired, ..State::default() })
-        .expect("the state holds nothing that postcard cannot encode")
+    State { voters, retired, ..State::default() }.to_bytes()
+}
+
+/// The encoding of a state, followed by that of its series if it has one.
+pub(super) fn encode(state: &impl Serialize, series: Option<&impl Serialize>) -> Vec<u8> {
+    let bytes = match series {
+        None => postcard::to_allocvec(state),
+        Some(series) => postcard::to_allocvec(&(state, series)),
+    };
+    bytes.expect("the state holds nothing that postcard cannot encode")
 }
 
 impl<C: Checks> Committee<C> {
     /// The whole state as bytes.
     #[must_use]
     pub fn snapshot(&self) -> Vec<u8> {
-        postcard::to_allocvec(&self.state).expect("the state holds nothing that postcard cannot encode")
+        self.state.to_bytes()
     }
 
     /// Replaces the state by that of a snapshot of this node's own. A peer's is [examined](Self::examine) instead.
@@ -136,16 +146,20 @@ impl<C: Checks> Committee<C> {
     }
 
     fn read(&self, snapshot: &[u8]) -> Result<State, BadSnapshot> {
-        match postcard::take_from_bytes::<State>(snapshot) {
-            Ok((state, [])) if is_canonical(&state, snapshot) => {
-                if state.fits(&self.config.params) {
-                    Ok(state)
-                } else {
-                    Err(BadSnapshot::Inconsistent)
-                }
-            }
-            Ok(_) | Err(_) => Err(BadSnapshot::Malformed),
+        let (mut state, rest) =
+            postcard::take_from_bytes::<State>(snapshot).map_err(|_| BadSnapshot::Malformed)?;
+        let is_exact = if rest.is_empty() || self.config.params.code().is_none() {
+            is_canonical(&state, snapshot)
+        } else {
+            let series = postcard::from_bytes(rest).map_err(|_| BadSnapshot::Malformed)?;
+            let is_exact = is_canonical(&(&state, &series), snapshot);
+            state.series = Some(series);
+            is_exact
+        };
+        if !is_exact {
+            return Err(BadSnapshot::Malformed);
         }
+        if state.fits(&self.config.params) { Ok(state) } else { Err(BadSnapshot::Inconsistent) }
     }
 
     /// Signatures that are few: those of servers. The clients' bundles are judged by each client for its own, when it is
@@ -163,9 +177,14 @@ impl<C: Checks> Committee<C> {
 }
 
 impl State {
+    fn to_bytes(&self) -> Vec<u8> {
+        encode(self, self.series.as_ref())
+    }
+
     /// Whether the parts fit what later commands combine them with.
     fn fits(&self, params: &RoundParams) -> bool {
         self.open.as_ref().is_none_or(|open| open.fits(params))
+            && self.series.as_ref().is_none_or(|series| series.fits(params))
     }
 
     /// Whether a machine can have come to this state.
@@ -173,6 +192,7 @@ impl State {
         self.flaw(checks).is_none()
             && self.records.iter().all(|kept| kept.digest == kept.record.digest())
             && self.open.iter().all(|open| open.digest == open.header.digest())
+            && self.series.iter().all(|series| series.digest == series.first.digest())
     }
 
     /// What in this state no machine can have come to, without what takes long to look at: digests and signatures.
@@ -223,6 +243,10 @@ impl State {
             (
                 "an open round that is not the last one opened",
                 self.open.iter().all(|open| open.header.round == self.opened),
+            ),
+            (
+                "an open round that does not fit the series",
+                self.open.iter().all(|open| open.header.repeat == self.series.as_ref().map(Series::repeat)),
             ),
         ];
         let broken = clauses.iter().find(|(_, holds)| !holds).map(|(flaw, _)| *flaw);

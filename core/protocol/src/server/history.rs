@@ -70,7 +70,9 @@ impl<C: Checks> Server<C> {
         match transition {
             Transition::RoundOpened { header, digest, .. } => {
                 self.opened_at = self.now;
-                self.last_opened = Some(self.now);
+                if header.repeat.is_none() {
+                    self.last_opened = Some(self.now);
+                }
                 self.newcomer = false;
                 self.pending = None;
                 if self.approved == Some(header.aggregator) || self.lists_aggregator(header.aggregator) {
@@ -123,6 +125,9 @@ impl<C: Checks> Server<C> {
                 self.abandoned = None;
                 self.turnout = None;
                 self.finalized_at = self.now;
+                if self.committee.series().is_some_and(|series| series.digest == record.header) {
+                    self.series_at = self.now;
+                }
             }
             Transition::RoundAbandoned { round, header, missing, reason, .. } => {
                 self.round_abandoned(*round, *header, missing, reason, is_news, out);

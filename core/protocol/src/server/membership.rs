@@ -150,14 +150,14 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Whether a stopping server has given its last partial, or waited for that long enough.
+    /// Whether a stopping server has given its last partial and ended its series, or waited for that long enough.
     pub(super) fn may_depart(&self) -> bool {
         let Some(stopping) = self.stopping else { return false };
         let owed = self.committee.open().is_some_and(|open| {
             let promised = open.signatures.contains_key(&self.config.me);
             promised && open.aggregate.is_some() && !open.partials.contains_key(&self.config.me)
         });
-        !owed || stopping.since.after(self.config.partial_budget) <= self.now
+        !(owed || self.is_in_series()) || stopping.since.after(self.config.partial_budget) <= self.now
     }
 
     /// Departure first, while the leader may be this server itself and the log is at hand; then the leadership.

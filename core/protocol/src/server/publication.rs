@@ -84,7 +84,10 @@ impl<C: Checks> Server<C> {
                 return out.send(from, &Message::AggregateApplied { round, header });
             }
             // What the log would refuse does not have to be proposed first.
-            Some(open) => open.validate_aggregate(&aggregate, &self.checks).err(),
+            Some(open) => {
+                let series = self.committee.series().map(|series| &series.participants);
+                open.validate_aggregate(&aggregate, series, &self.checks).err()
+            }
         };
         match reason {
             Some(reason) => out.refuse("aggregate", reason, from),
@@ -97,7 +100,7 @@ impl<C: Checks> Server<C> {
     }
 
     /// The aggregator says that too few clients take part. It may be wrong about that as it may fold no round at all, so
-    /// this is told to operators and used for nothing.
+    /// this is told to operators, and can only end the round early.
     pub(super) fn turned_out(&mut self, from: PeerId, turnout: Turnout, out: &mut Outbox) {
         let Some(open) = self.committee.open() else { return };
         if open.header.aggregator != from {
@@ -107,7 +110,8 @@ impl<C: Checks> Server<C> {
         if open.digest != turnout.header || open.header.round != turnout.round || open.aggregate.is_some() {
             return;
         }
-        let floor = open.header.min_participants;
+        let series = self.committee.series();
+        let floor = series.map_or(open.header.min_participants, |series| series.participants.count_ones());
         if self.turnout.as_ref() != Some(&turnout) && self.may_answer(from, RequestKind::Turnout) {
             out.report(Report::TurnoutLow { floor, turnout: turnout.clone() });
             self.turnout = Some(turnout);

@@ -8,7 +8,7 @@ use crate::bitmap::Bitmap;
 use crate::checks::{Check, Checks};
 use crate::committee::{self, OpenRound};
 use crate::countersign::Request;
-use crate::id::{Digest, LogId, Round};
+use crate::id::{Digest, LogId, PeerId, Round};
 use crate::machine::{Effect, Job, Outbox};
 use crate::message::{Command, Header, RosterServer};
 use crate::pad::End;
@@ -23,7 +23,7 @@ impl<C: Checks> Server<C> {
     pub(super) fn judge_header(&self, header: &Header) -> Result<(), Refused> {
         let me = self.config.me;
         let listed = header.servers.iter().find(|server| server.peer == me).ok_or(Refused::NotInRoster)?;
-        if self.stopping.is_some() {
+        if self.stopping.is_some() && header.repeat.is_none() {
             return Err(Refused::Stopping);
         }
         if self.committee.log() != Some(header.log) {
@@ -49,7 +49,8 @@ impl<C: Checks> Server<C> {
         }
         let all = self.committee.roster().len();
         let floor = self.config.floors.servers.and_then(|floor| usize::try_from(floor).ok()).unwrap_or(all);
-        if header.servers.len() < floor {
+        // A repeat keeps the roster that this server accepted for the first round, even if another server has joined.
+        if header.servers.len() < floor && header.repeat.is_none() {
             return Err(Refused::RosterTooSmall);
         }
         self.promises.may_sign_header(header, &self.checks)
@@ -80,7 +81,7 @@ impl<C: Checks> Server<C> {
         if !open.lists(&me) || promise.verdict.is_err() || promise.withheld {
             return;
         }
-        if !open.signatures.contains_key(&me) && self.stopping.is_none() {
+        if !open.signatures.contains_key(&me) && (self.stopping.is_none() || open.header.repeat.is_some()) {
             wanted.push(Want::SignHeader(open.digest));
         }
         if let Some(applied) = &open.aggregate {
@@ -159,7 +160,8 @@ impl<C: Checks> Server<C> {
             None => {
                 let round = open.header.round;
                 // Whoever has just come is judged within moments, and would miss a round.
-                let is_early = self.now < self.opened_at.after(self.config.resend);
+                let is_repeat = open.header.repeat.is_some();
+                let is_early = !is_repeat && self.now < self.opened_at.after(self.config.resend);
                 if is_early && !self.judged_as(&open.clients, |verdict| verdict.is_none()).is_empty() {
                     if let Some(retry) = self.tried.get_mut(&Want::SignHeader(header)) {
                         retry.due = self.opened_at.after(self.config.resend);
@@ -167,7 +169,12 @@ impl<C: Checks> Server<C> {
                     return;
                 }
                 // Signed once more, it says the same, whatever the operator has said since: the keyring sees to that.
-                let Some(refused) = self.leaves_out(&open.clients) else { return };
+                let refused = if is_repeat {
+                    Some(Bitmap::new(open.clients.len()))
+                } else {
+                    self.leaves_out(&open.clients)
+                };
+                let Some(refused) = refused else { return };
                 let key_epoch = promise.key_epoch;
                 self.promises.signs_header(log, round);
                 out.push(Effect::Work(Job::SignHeader { key_epoch, log, round, header, refused }));
@@ -207,18 +214,22 @@ impl<C: Checks> Server<C> {
     }
 
     pub(super) fn next_opening(&self) -> Time {
+        if self.due_series().is_some() { self.now } else { self.next_first_round() }
+    }
+
+    pub(super) fn next_first_round(&self) -> Time {
         self.last_opened.map_or(self.now, |last| last.after(self.config.round_period))
     }
 
     /// Whether this server leads and a round is due and possible.
     pub(super) fn wants_to_open(&self) -> bool {
-        if !self.leads() || self.stopping.is_some() {
+        if !self.leads() || (self.stopping.is_some() && self.due_series().is_none()) {
             return false;
         }
         let due = match self.committee.open() {
             None => self.next_opening() <= self.now,
             Some(open) => {
-                let newcomer = self.newcomer && open.aggregate.is_none();
+                let newcomer = self.newcomer && open.aggregate.is_none() && open.header.repeat.is_none();
                 // The round that it was to end has been finalized while it was on its way, so nobody signs it.
                 let is_stale = open.header.previous.round < self.committee.previous().round;
                 newcomer || is_stale || self.gives_up_at(open) <= self.now
@@ -230,6 +241,9 @@ impl<C: Checks> Server<C> {
     /// When a leader replaces the open round: at its deadline, or after one period if it cannot reach its floor and a
     /// round over the changed client registry might.
     pub(super) fn gives_up_at(&self, open: &OpenRound) -> Time {
+        if open.header.repeat.is_some() {
+            return self.gives_up_repeat_at(open);
+        }
         let deadline = self.opened_at.after(self.config.round_deadline);
         let turnout = self.turnout.as_ref().filter(|turnout| turnout.header == open.digest);
         let is_hopeless = turnout.is_some_and(|turnout| {
@@ -249,7 +263,9 @@ impl<C: Checks> Server<C> {
     }
 
     fn is_overdue(&self) -> bool {
-        self.opened_at.after(self.config.round_deadline) <= self.now
+        let is_repeat = self.committee.series().is_some();
+        let since = if is_repeat { self.series_at } else { self.opened_at };
+        since.after(self.config.round_deadline) <= self.now
     }
 
     /// What a round needs and this leader does not have.
@@ -259,6 +275,9 @@ impl<C: Checks> Server<C> {
         }
         if self.is_barred() {
             return Some("its end: it is barred");
+        }
+        if self.due_series().is_some() {
+            return None;
         }
         if self.committee.aggregator().is_none() {
             return Some("an aggregator");
@@ -313,15 +332,24 @@ impl<C: Checks> Server<C> {
 
     pub(super) fn attempt_open(&mut self, log: LogId, out: &mut Outbox) {
         let Some(aggregator) = self.committee.aggregator().map(|bundle| bundle.peer) else { return };
-        let servers = self.next_roster();
         let mut nonce = [0; 32];
         if self.checks.enforce(Check::FreshNonce) {
             self.random.fill(&mut nonce);
         }
+        let header = match self.due_series() {
+            Some(series) => self.repeat_header(series, nonce),
+            None => self.first_header(log, nonce, aggregator),
+        };
+        self.own_opening = Some(header.digest());
+        out.push(Effect::Propose(Command::OpenRound(header)));
+    }
+
+    fn first_header(&self, log: LogId, nonce: [u8; 32], aggregator: PeerId) -> Header {
+        let servers = self.next_roster();
         let roster = servers.iter().map(|server| &server.peer);
         let floor = self.committee.participant_floor(roster);
         let min_participants = if self.checks.enforce(Check::ParticipantFloor) { floor } else { 0 };
-        let header = Header {
+        Header {
             log,
             round: self.next_round(),
             nonce,
@@ -332,8 +360,7 @@ impl<C: Checks> Server<C> {
             clients: self.committee.clients().set(),
             min_participants,
             aggregator,
-        };
-        self.own_opening = Some(header.digest());
-        out.push(Effect::Propose(Command::OpenRound(header)));
+            repeat: None,
+        }
     }
 }

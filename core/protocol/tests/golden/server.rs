@@ -121,6 +121,7 @@ impl Stage {
                     clients: committee.clients().set(),
                     min_participants: u32::try_from(number(words, "participants", 2)).unwrap(),
                     aggregator: cast.aggregator.keyring.peer(),
+                    repeat: None,
                 });
             }
             "register" => {

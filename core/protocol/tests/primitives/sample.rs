@@ -82,6 +82,7 @@ pub(crate) fn header(servers: &[Identity], clients: ClientSet, params: RoundPara
         clients,
         min_participants: 3,
         aggregator: identity("aggregator").peer(),
+        repeat: None,
     }
 }
 

@@ -210,6 +210,7 @@ impl Cast {
             clients: self.registry(plan.version, &plan.clients).set(),
             min_participants: plan.min_participants,
             aggregator: self.aggregator.keyring.peer(),
+            repeat: None,
         };
         self.sign_header(header, &plan.roster, &plan.refused)
     }

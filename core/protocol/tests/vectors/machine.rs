@@ -157,6 +157,7 @@ impl Story {
             clients: self.committee.clients().set(),
             min_participants: 2,
             aggregator: self.committee.aggregator().expect("it was approved").peer,
+            repeat: None,
         }
     }
 

@@ -131,6 +131,7 @@ fn header(round: u64) -> Header {
         clients: ClientSet { version: RegistryVersion(1), count: 3, root: Digest::default() },
         min_participants: 1,
         aggregator: peer("aggregator"),
+        repeat: None,
     }
 }
 

@@ -268,6 +268,7 @@ impl Cast {
             clients: committee.clients().set(),
             min_participants,
             aggregator: committee.aggregator().map_or(self.aggregator.peer(), |bundle| bundle.peer),
+            repeat: None,
         }
     }
 

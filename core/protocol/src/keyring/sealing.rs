@@ -1,0 +1,101 @@
+//! How a client's keyring makes envelopes. Cover traffic draws a slot or a lot too, because drawing takes time.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use super::{Heads, Keyring, end};
+use crate::checks::{Check, Checks, Mixed, Mixture};
+use crate::coded::{Entry, LotRange};
+use crate::id::{Digest, Epoch};
+use crate::key::Signature;
+use crate::machine::Done;
+use crate::message::{Envelope, Header};
+use crate::pad::{End, PairKey, pair_key};
+use crate::seal::{seal, seal_coded};
+use crate::signed::Signed;
+use crate::slot::Payload;
+
+impl<C: Checks> Keyring<C> {
+    pub(super) fn seal(&mut self, header: &Header, epoch: Epoch, payload: &Payload, cover: bool) -> Done {
+        let digest = header.digest();
+        let (None, Some(pairs)) = (header.params.code(), self.roster_pairs(header, epoch)) else {
+            return Done::Withheld { round: header.round, header: digest };
+        };
+        let slot = self.draw(header.params.num_slots().into());
+        let slot = u32::try_from(slot).expect("a slot is below a number of 32 bits");
+        let mut heads = Heads::default();
+        let padded = payload.as_bytes();
+        let body = seal(&header.params, &digest, &pairs, slot, padded, cover, |body| heads.note::<C>(body));
+        let envelope = self.envelope(header, digest, epoch, body, &heads, (!cover).then_some(padded));
+        Done::Sealed { envelope, slot }
+    }
+
+    pub(super) fn seal_coded(
+        &mut self,
+        header: &Header,
+        epoch: Epoch,
+        payload: &Payload,
+        lot: Option<u64>,
+        cover: bool,
+    ) -> Done {
+        let digest = header.digest();
+        let (Some(code), Some(pairs)) = (header.params.code(), self.roster_pairs(header, epoch)) else {
+            return Done::Withheld { round: header.round, header: digest };
+        };
+        let LotRange { start, end } = LotRange::ALL;
+        let lot = lot.unwrap_or_else(|| start.saturating_add(self.draw(end.saturating_sub(start))));
+        let (padded, length) = (payload.as_bytes(), payload.text_len());
+        let entry =
+            Entry::new(lot, u16::try_from(length).expect("the length of a coded message has 16 bits"));
+        let mut heads = Heads::default();
+        let body = seal_coded(&code, &digest, &pairs, entry, padded, cover, |body| heads.note::<C>(body));
+        let envelope =
+            self.envelope(header, digest, epoch, body, &heads, padded.get(..length).filter(|_| !cover));
+        Done::SealedCoded { envelope, entry }
+    }
+
+    /// The pair keys with the header's servers. `None` if the round key is not that of the epoch.
+    fn roster_pairs(&mut self, header: &Header, epoch: Epoch) -> Option<Vec<PairKey>> {
+        if self.group.is_some_and(|group| group != header.group) {
+            return None;
+        }
+        let me = self.peer();
+        let round = self.round.as_mut().filter(|keys| keys.announced_by(epoch))?;
+        let (checks, group) = (&self.checks, header.group);
+        let own = end(checks, End { peer: me, round_key: round.public });
+        let servers = header.servers.iter().map(|server| end(checks, End::from(server)));
+        round
+            .pairs
+            .with(&round.secret, group, servers, |shared, server| pair_key(shared, &own, server, &group))
+    }
+
+    /// A uniformly random number below the bound.
+    fn draw(&mut self, bound: u64) -> u64 {
+        if self.checks.enforce(Check::SlotDrawn) {
+            self.slots.below(bound)
+        } else {
+            u64::from(self.peer().0[0]).checked_rem(bound).unwrap_or_default()
+        }
+    }
+
+    /// Signs a sealed vector. `heads` and `payload` are only for an observer.
+    fn envelope(
+        &self,
+        header: &Header,
+        digest: Digest,
+        epoch: Epoch,
+        body: Vec<u8>,
+        heads: &Heads,
+        payload: Option<&[u8]>,
+    ) -> Box<Envelope> {
+        if C::OBSERVES {
+            let pads: Vec<_> = header.roster().zip(heads.pads()).collect();
+            let (peer, what) = (self.peer(), Mixture::Envelope { payload });
+            self.checks.mixed(&Mixed { peer, header, digest, what, pads: &pads, body: &body });
+        }
+        let (log, round, signature) = (header.log, header.round, Signature::default());
+        let mut envelope = Envelope { log, round, header: digest, epoch, body, signature };
+        envelope.signature = self.identity.sign(&envelope.signed_digest());
+        Box::new(envelope)
+    }
+}
