@@ -87,7 +87,7 @@ impl Schedule {
             Decoded::Garbled => return None,
             Decoded::Unreadable => {
                 self.unreadable = unreadable.checked_add(1).filter(|count| *count < UNREADABLE_MAX)?;
-                self.width = (end.saturating_sub(start) / 4).max(1);
+                self.width = end.saturating_sub(start).div_ceil(4);
                 self.known.clear();
             }
             Decoded::Full(entries) => {

@@ -9,23 +9,25 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use zipnet_core::aggregator::{self, Aggregator};
-use zipnet_core::checks::Strict;
+use zipnet_core::broadcast::Contents;
+use zipnet_core::checks::{Check, Checks};
 use zipnet_core::client::{self, Client};
 use zipnet_core::committee;
 use zipnet_core::committee::Transition;
-use zipnet_core::id::{Digest, Epoch, GroupId, PeerId, Role, UniqueId};
+use zipnet_core::id::{Digest, Epoch, GroupId, PeerId, Role, Round, UniqueId};
 use zipnet_core::keyring::Keyring;
-use zipnet_core::machine::{Effect, Input, Outbox, Outcome, Report, RequestId};
+use zipnet_core::machine::{Effect, Input, Job, Outbox, Outcome, Report, RequestId};
 use zipnet_core::message::{Command, Floors, Message, Record};
 use zipnet_core::params::RoundParams;
 use zipnet_core::random::Random;
 use zipnet_core::server::{self, Server};
-use zipnet_core::slot::{SlotContent, read_slots};
 use zipnet_core::time::Time;
 use zipnet_core::wire;
 
 use crate::primitives::sample::{LOG, secret};
 use crate::roles::cast::Cast;
+
+mod series;
 
 /// Supplies the settings that these tests do not vary.
 static DEFAULTS: LazyLock<Cast> = LazyLock::new(Cast::new);
@@ -38,14 +40,26 @@ const CLIENTS: usize = 4;
 const AGGREGATOR: usize = SERVERS;
 const NODES: usize = SERVERS + 1 + CLIENTS;
 
-fn params() -> RoundParams {
-    RoundParams::new(32, 48, 16).unwrap()
+/// What all nodes of a world are built with: the round parameters, and the one rule that they lack.
+#[derive(Clone, Copy, Debug)]
+struct Build {
+    params: RoundParams,
+    without: Option<Check>,
 }
 
+impl Checks for Build {
+    fn enforce(&self, check: Check) -> bool {
+        self.without != Some(check)
+    }
+}
+
+/// May change a message from one node to another. Returns its extra delay in milliseconds, or `None` to drop it.
+type Filter = Box<dyn Fn(usize, usize, &mut Message) -> Option<u64>>;
+
 enum Machine {
-    Server(Box<Server<Strict>>),
-    Aggregator(Box<Aggregator<Strict>>),
-    Client(Box<Client<Strict>>),
+    Server(Box<Server<Build>>),
+    Aggregator(Box<Aggregator<Build>>),
+    Client(Box<Client<Build>>),
 }
 
 enum Event {
@@ -69,7 +83,7 @@ enum Event {
 
 struct Node {
     machine: Machine,
-    keyring: Keyring,
+    keyring: Keyring<Build>,
     /// Entries of the log that it has applied, if it is a server.
     applied: usize,
     stopped: bool,
@@ -88,6 +102,13 @@ struct Faults {
 const PERFECT: Faults = Faults { lost: 0, repeated: 0, delay_ms: 5, unrest: false };
 
 struct World {
+    build: Build,
+    filter: Filter,
+    /// Whether publishers send a message again that did not land.
+    republishes: bool,
+    /// Each coded envelope: its client and round, and whether it holds a message.
+    envelopes: Vec<(usize, Round, bool)>,
+    outcomes: Vec<(usize, Outcome)>,
     nodes: Vec<Node>,
     now: Time,
     events: BTreeMap<(Time, u64), Event>,
@@ -125,18 +146,18 @@ fn role(node: usize) -> Role {
 }
 
 /// A node at the start of a process; `start` tells its processes apart.
-fn node(place: usize, start: u8) -> Node {
+fn node(build: Build, place: usize, start: u8) -> Node {
     let floors = Floors { participants: 2, servers: None };
     let (group, floors) = if place < SERVERS { (Some(GROUP), Some(floors)) } else { (None, None) };
     let mut seed = [start; 32];
     seed[0] = u8::try_from(place).unwrap();
     let secret = secret(&format!("node {place} of the rounds"));
-    let keyring = Keyring::new(&secret, role(place), INSTANCE, group, floors, seed);
+    let keyring = Keyring::with_checks(build, &secret, role(place), INSTANCE, group, floors, seed);
     let me = keyring.peer();
     let machine = match role(place) {
         Role::Server => {
             let config = server::Config {
-                committee: committee::Config { instance: INSTANCE, group: GROUP, params: params() },
+                committee: committee::Config { instance: INSTANCE, group: GROUP, params: build.params },
                 me,
                 round_period: Duration::from_secs(5),
                 round_deadline: Duration::from_secs(15),
@@ -145,29 +166,29 @@ fn node(place: usize, start: u8) -> Node {
                 key_age_max: Duration::from_secs(180),
                 ..DEFAULTS.server_config()
             };
-            Machine::Server(Box::new(Server::new(config, Strict, seed)))
+            Machine::Server(Box::new(Server::new(config, build, seed)))
         }
         Role::Aggregator => {
             let config = aggregator::Config {
                 me,
                 instance: INSTANCE,
-                params: params(),
+                params: build.params,
                 ..DEFAULTS.aggregator_config()
             };
-            Machine::Aggregator(Box::new(Aggregator::new(config, Strict)))
+            Machine::Aggregator(Box::new(Aggregator::new(config, build)))
         }
         Role::Client => {
             let config = client::Config {
                 me,
                 instance: INSTANCE,
                 min_servers: Some(2),
-                params: params(),
+                params: build.params,
                 queue_max: 16,
                 rekey_after: Duration::from_secs(150),
                 key_age_max: Duration::from_secs(210),
                 ..DEFAULTS.client_config()
             };
-            Machine::Client(Box::new(Client::new(config, Strict)))
+            Machine::Client(Box::new(Client::new(config, build)))
         }
     };
     Node { machine, keyring, applied: 0, stopped: false }
@@ -175,10 +196,19 @@ fn node(place: usize, start: u8) -> Node {
 
 impl World {
     fn new(seed: u64) -> Self {
+        Self::of(Build { params: RoundParams::new(32, 48, 16).unwrap(), without: None }, seed)
+    }
+
+    fn of(build: Build, seed: u64) -> Self {
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&seed.to_le_bytes());
-        let nodes = (0..NODES).map(|place| node(place, 1)).collect();
+        let nodes = (0..NODES).map(|place| node(build, place, 1)).collect();
         let mut world = Self {
+            build,
+            filter: Box::new(|_, _, _| Some(0)),
+            republishes: true,
+            envelopes: vec![],
+            outcomes: vec![],
             nodes,
             now: Time::default(),
             events: BTreeMap::new(),
@@ -298,6 +328,9 @@ impl World {
                     self.transmit(place, self.leader, &bytes);
                 }
                 Effect::Work(job) => {
+                    if let Job::SealCoded { header, cover, .. } = &job {
+                        self.envelopes.push((place, header.round, !cover));
+                    }
                     let done = self.nodes[place].keyring.perform(&job, || [0x5a; 32]);
                     self.feed(place, Input::Done(done));
                 }
@@ -311,13 +344,15 @@ impl World {
     }
 
     fn transmit(&mut self, from: usize, to: usize, bytes: &[u8]) {
-        let message: Message = wire::decode(bytes).unwrap();
+        let mut message: Message = wire::decode(bytes).unwrap();
         self.seen.push((self.now, from, to, discriminant(&message), bytes.len()));
+        let Some(extra) = (self.filter)(from, to, &mut message) else { return };
+        let bytes = wire::encode(&message);
         let copies = 1 + u64::from(self.random.below(100) < self.faults.repeated);
         for _ in 0..copies {
             if self.random.below(100) >= self.faults.lost {
                 let delay = 1 + self.random.below(self.faults.delay_ms);
-                self.push(delay, Event::Deliver { from, to, bytes: bytes.to_vec() });
+                self.push(delay + extra, Event::Deliver { from, to, bytes: bytes.to_vec() });
             }
         }
     }
@@ -351,9 +386,11 @@ impl World {
             Report::Published { request, outcome, .. } => {
                 self.unknown += usize::from(outcome == Outcome::Unknown);
                 let text = self.texts.remove(&(place, request.0)).expect("it is told once");
+                self.outcomes.push((place, outcome));
                 match outcome {
                     Outcome::Landed => self.landed.push(text),
-                    Outcome::Collided | Outcome::Dropped | Outcome::Unknown => self.publish(place, text),
+                    _ if self.republishes => self.publish(place, text),
+                    _ => {}
                 }
             }
             _ => {}
@@ -476,7 +513,7 @@ impl World {
             }
             Event::Start(place) => {
                 self.starts += 1;
-                self.nodes[place] = node(place, self.starts);
+                self.nodes[place] = node(self.build, place, self.starts);
                 self.boot(place);
             }
         }
@@ -486,17 +523,14 @@ impl World {
     fn written(&self) -> Vec<Vec<u8>> {
         let mut written = Vec::new();
         for record in &self.records {
-            for content in read_slots(&params(), &record.header, &record.broadcast) {
-                if let SlotContent::Message(payload) = content {
-                    written.push(payload.iter().copied().take_while(|byte| *byte != 0).collect());
-                }
-            }
+            let contents = Contents::of(&self.build.params, record).unwrap();
+            written.extend(contents.messages.iter().map(|message| message.bytes().to_vec()));
         }
         written.sort();
         written
     }
 
-    fn server(&self, place: usize) -> &Server<Strict> {
+    fn server(&self, place: usize) -> &Server<Build> {
         match &self.nodes[place].machine {
             Machine::Server(machine) => machine,
             Machine::Aggregator(_) | Machine::Client(_) => panic!("node {place} is no server"),
