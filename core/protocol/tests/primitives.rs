@@ -2,7 +2,7 @@
 
 mod algebra;
 mod bitmaps;
-mod coded;
+pub(crate) mod coded;
 mod identifiers;
 mod inclusions;
 mod keyrings;

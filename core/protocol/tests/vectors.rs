@@ -31,6 +31,7 @@ use zipnet_core::slot::tag;
 use zipnet_core::tree::Tree;
 use zipnet_core::wire::{WIRE_VERSION, encode};
 
+mod coded;
 mod machine;
 mod messages;
 
@@ -574,7 +575,7 @@ fn the_python_reference_computes_the_same() {
         eprintln!("the vectors are being written: the reference is consulted without UPDATE");
         return;
     }
-    for part in ["zipnet_reference.py", "zipnet_messages.py"] {
+    for part in ["zipnet_reference.py", "zipnet_messages.py", "zipnet_coded.py"] {
         let reference = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/reference").join(part);
         let run = Command::new("python3").arg("-B").arg(&reference).arg(directory()).output();
         match run {

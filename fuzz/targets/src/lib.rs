@@ -10,6 +10,7 @@
 //! - `frames`: what two nodes say about their connection, and the peer entries in it.
 //! - `consensus`: the frames and stored values of consensus.
 //! - `snapshot`: the state of the committee, as a leader sends it or a disk returns it.
+//! - `coded`: vectors of the coded layout.
 //! - `framing`: a stream of a real link.
 //! - `rumours`: datagrams of gossip.
 //! - `roles`: the role machines, fed with altered messages.
@@ -19,6 +20,7 @@
 //! - `draw`: how bytes become decisions.
 //! - [`memory`]: how much is allocated meanwhile.
 
+mod coded;
 mod consensus;
 mod draw;
 mod evidence;
@@ -56,7 +58,7 @@ pub struct Target {
 }
 
 /// All of them.
-pub const TARGETS: [Target; 19] = [
+pub const TARGETS: [Target; 20] = [
     Target { name: "wire_message", run: wires::message, seeds: wires::message_seeds },
     Target { name: "wire_command", run: wires::command, seeds: wires::command_seeds },
     Target { name: "frame", run: frames::frame, seeds: frames::frame_seeds },
@@ -76,6 +78,7 @@ pub const TARGETS: [Target; 19] = [
     Target { name: "collateral", run: evidence::collateral, seeds: evidence::collateral_seeds },
     Target { name: "manifest", run: evidence::manifest, seeds: evidence::manifest_seeds },
     Target { name: "firmware", run: evidence::firmware, seeds: evidence::firmware_seeds },
+    Target { name: "coded", run: coded::coded, seeds: coded::seeds },
 ];
 
 /// The target of this name.

@@ -87,6 +87,7 @@ replays!(
     collateral,
     manifest,
     firmware,
+    coded,
 );
 
 /// `UPDATE=1` writes the seeds anew; other inputs stay as they are.

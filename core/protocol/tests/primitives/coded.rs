@@ -9,10 +9,10 @@ use zipnet_core::coded::{
 };
 use zipnet_core::id::Digest;
 
-const HEADER: Digest = Digest([6; 32]);
+pub(crate) const HEADER: Digest = Digest([6; 32]);
 const CODE: Code = Code::DEFAULT;
 
-type Messages = Vec<(Entry, Vec<u8>)>;
+pub(crate) type Messages = Vec<(Entry, Vec<u8>)>;
 
 fn noise(seed: u64, length: usize) -> Vec<u8> {
     let mut bytes = vec![0; length];
@@ -20,19 +20,19 @@ fn noise(seed: u64, length: usize) -> Vec<u8> {
     bytes
 }
 
-fn message(lot: u64, bytes: Vec<u8>) -> (Entry, Vec<u8>) {
+pub(crate) fn message(lot: u64, bytes: Vec<u8>) -> (Entry, Vec<u8>) {
     (Entry::new(lot, bytes.len().try_into().expect("the message is short")), bytes)
 }
 
 /// Messages of the given lengths with scattered lots, in ascending order.
-fn messages(lengths: impl IntoIterator<Item = usize>) -> Messages {
+pub(crate) fn messages(lengths: impl IntoIterator<Item = usize>) -> Messages {
     let scattered = |number: u64| number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16;
     let all = (1..).zip(lengths).map(|(number, length)| message(scattered(number), noise(number, length)));
     BTreeMap::from_iter(all).into_iter().collect()
 }
 
 /// Bytes beyond the limit are cut off.
-fn sum(code: &Code, messages: &[(Entry, Vec<u8>)]) -> Vec<u8> {
+pub(crate) fn sum(code: &Code, messages: &[(Entry, Vec<u8>)]) -> Vec<u8> {
     let mut vector = vec![0; code.vector_bytes()];
     for (entry, bytes) in messages {
         let mut padded = bytes.clone();
@@ -211,7 +211,7 @@ fn two_equal_entries_cancel_in_the_directory() {
 }
 
 /// The rows of an entry's piece as the specification gives them, sorted, without those that cancel.
-fn rows(entry: Entry, piece: usize) -> Vec<usize> {
+pub(crate) fn rows(entry: Entry, piece: usize) -> Vec<usize> {
     let mut draws = vec![0; 18 * (piece + 1)];
     let mut hasher = blake3::Hasher::new_derive_key("zipnet v1 coded rows");
     hasher.update(&HEADER.0).update(&entry.0.to_le_bytes()).finalize_xof().fill(&mut draws);
@@ -235,4 +235,20 @@ fn a_message_with_a_wrong_tag_or_padding_is_dropped() {
             Decoded::Delivered { entries: entries(&all), messages: others.clone() }
         );
     }
+}
+
+/// One message of 464 pieces whose columns are linearly dependent. The lot was found by trying each from 1.
+pub(crate) fn dependent() -> (Code, Messages) {
+    (Code::new(1, 448).expect("the parameters are valid"), vec![message(25_607, noise(1, 448))])
+}
+
+#[test]
+fn a_system_with_several_solutions_delivers_nothing() {
+    let (code, all) = dependent();
+    assert_eq!(code.pieces(all[0].0), PIECES_MAX);
+    let mut vector = sum(&code, &all);
+    assert_eq!(read(&code, &vector), Decoded::Full(entries(&all)));
+    // A contradiction takes precedence, even in the last row.
+    *vector.last_mut().expect("a vector has rows") ^= 1;
+    assert_eq!(read(&code, &vector), Decoded::Garbled);
 }

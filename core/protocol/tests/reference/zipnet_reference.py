@@ -23,7 +23,7 @@ LANES = ((0, 4, 8, 12), (1, 5, 9, 13), (2, 6, 10, 14), (3, 7, 11, 15),
 M = 0xFFFFFFFF
 
 
-def compress(chaining, block, counter, length, flags):
+def compress(chaining, block, counter, length, flags, wide=False):
     words = struct.unpack("<16I", block.ljust(64, b"\0"))
     v = list(chaining) + list(IV[:4]) + [counter & M, counter >> 32, length, flags]
     for _ in range(7):
@@ -36,7 +36,7 @@ def compress(chaining, block, counter, length, flags):
                 x = v[b] ^ v[c]
                 v[b] = (x >> second | x << (32 - second)) & M
         words = [words[place] for place in PERMUTATION]
-    return [v[i] ^ v[i + 8] for i in range(8)]
+    return [v[i] ^ v[i + 8] for i in range(8)] + [v[i + 8] ^ chaining[i] for i in range(8) if wide]
 
 
 def chunk(key, data, counter, flags, root):
@@ -65,17 +65,25 @@ def pack(words):
     return struct.pack("<8I", *words)
 
 
-def blake3(data):
+def blake3(data: bytes) -> bytes:
     return pack(tree(IV, data, 0, 0, True))
 
 
-def keyed(key, data):
+def keyed(key: bytes, data: bytes) -> bytes:
     return pack(tree(struct.unpack("<8I", key), data, 0, KEYED, True))
 
 
-def derive(context, data):
+def derive(context: str, data: bytes) -> bytes:
     key = tree(IV, context.encode(), 0, CONTEXT, True)
     return pack(tree(key, data, 0, MATERIAL, True))
+
+
+def derive_extended(context: str, data: bytes, length: int) -> bytes:
+    """The extendable output of `derive`, for at most one block of data."""
+    assert len(data) <= 64
+    key, flags = tree(IV, context.encode(), 0, CONTEXT, True), MATERIAL | CHUNK_START | CHUNK_END | ROOT
+    blocks = (compress(key, data, counter, len(data), flags, wide=True) for counter in range((length + 63) // 64))
+    return b"".join(struct.pack("<16I", *block) for block in blocks)[:length]
 
 
 # --- AES-128 in counter mode, from FIPS 197 ----------------------------------------------------------------------------
@@ -250,7 +258,7 @@ def round_checkpoint(log, round_, record, size, root):
 
 # --- The vectors -------------------------------------------------------------------------------------------------------
 
-def same(what, computed, expected):
+def same(what: str, computed: object, expected: object) -> None:
     if isinstance(computed, bytes):
         computed = computed.hex()
     if computed != expected:
