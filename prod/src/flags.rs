@@ -251,7 +251,7 @@ fn is_confidential(argument: &std::ffi::OsStr) -> bool {
     let holds = upper.contains("SECRET") || upper.contains("MESSAGE");
     // What looks like a variable belongs in front of the command.
     let is_named = if name.starts_with("--") {
-        !name.ends_with("-file") && !name.ends_with("-derivation")
+        !["-file", "-derivation", "-bytes"].iter().any(|end| name.ends_with(end))
     } else {
         has_value || is_plain_name(name)
     };
@@ -456,9 +456,15 @@ mod tests {
         {
             assert!(is_confidential(argument.as_ref()), "{argument}");
         }
-        for argument in
-            ["--secret-file=x", "--servers", "check", "messages", "/run/secrets/release", "secret.json"]
-        {
+        for argument in [
+            "--secret-file=x",
+            "--max-message-bytes",
+            "--servers",
+            "check",
+            "messages",
+            "/run/secrets/release",
+            "secret.json",
+        ] {
             assert!(!is_confidential(argument.as_ref()), "{argument}");
         }
     }

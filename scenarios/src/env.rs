@@ -27,6 +27,8 @@ pub(crate) fn is_set_by_engine(variable: &Variable) -> bool {
         | Holds::Address
         | Holds::Format
         | Holds::Derivation
+        | Holds::Layout
+        | Holds::Size
         | Holds::Platform => true,
         Holds::Name
         | Holds::Message

@@ -45,6 +45,10 @@ pub enum Holds {
     Derivation,
     /// Which lines are printed, in the syntax of `RUST_LOG`.
     Filter,
+    /// `slots` or `coded`.
+    Layout,
+    /// A size among the round parameters. Its range depends on the other sizes.
+    Size,
 }
 
 impl Holds {
@@ -67,12 +71,13 @@ impl Holds {
             Self::Peers => "PEER,…",
             Self::Address => "ADDRESS",
             Self::Time => "TIME",
-            Self::Count { .. } => "N",
+            Self::Count { .. } | Self::Size => "N",
             Self::Flag => "true|false",
             Self::Format => "human|json",
             Self::Platform => "tdx|none",
             Self::Derivation => "standard|legacy",
             Self::Filter => "FILTER",
+            Self::Layout => "slots|coded",
         }
     }
 }
@@ -195,6 +200,19 @@ variables! {
         "Peer ids of the servers that may join this committee";
     ALLOWED_CLIENTS = "ZIPNET_ALLOWED_CLIENTS", DIALLED, Holds::File, Unset::Words("any client"),
         "File with the peer ids of the clients that may take part, one per line; reloaded when it changes";
+    LAYOUT = "ZIPNET_LAYOUT", ALL, Holds::Layout, Unset::Value("slots"),
+        "How messages share a round: random slots, or a code without collisions. Like the sizes, it must be \
+         the same on all nodes";
+    NUM_SLOTS = "ZIPNET_NUM_SLOTS", ALL, Holds::Size, Unset::Value("64"),
+        "Slot layout: number of slots in a round";
+    SLOT_BYTES = "ZIPNET_SLOT_BYTES", ALL, Holds::Size, Unset::Value("256"),
+        "Slot layout: bytes in a slot, including its tag";
+    TAG_LEN = "ZIPNET_TAG_LEN", ALL, Holds::Size, Unset::Value("16"),
+        "Slot layout: bytes in the tag that detects collisions";
+    ROW_BYTES = "ZIPNET_ROW_BYTES", ALL, Holds::Size, Unset::Value("32"),
+        "Coded layout: bytes in each of a round's 480 rows, at most 128";
+    MAX_MESSAGE_BYTES = "ZIPNET_MAX_MESSAGE_BYTES", ALL, Holds::Size, Unset::Value("1024"),
+        "Coded layout: length of the longest message";
     ROUND_PERIOD = "ZIPNET_ROUND_PERIOD", SERVER, Holds::Time, Unset::Value("3s"),
         "Interval between rounds";
     ROUND_DEADLINE = "ZIPNET_ROUND_DEADLINE", SERVER, Holds::Time, Unset::Value("15s"),

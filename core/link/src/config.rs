@@ -1,11 +1,12 @@
 //! A node's configuration, parsed and validated from a map of variables.
 //!
 //! This module does no I/O. The caller merges flags, variables and files into one map (in that order of precedence), calls
-//! [`read_files`] for the `…_FILE` variables, then [`Config::from_env`]. Round parameters and versions are compiled in and
+//! [`read_files`] for the `…_FILE` variables, then [`Config::from_env`]. The versions and the default round parameters are
 //! passed as [`Build`], so that mixed-version committees can be simulated.
 //!
 //! - `reader`: parses variables and collects errors
 //! - `attesting`: the attestation settings
+//! - `parameters`: the round parameters
 //! - `derivation`: how text secrets become keys
 //! - `value`: parsers for durations, peers and addresses
 //! - `plain`: which texts are unambiguous and safe to echo
@@ -19,6 +20,7 @@ mod derivation;
 mod described;
 mod files;
 mod mistake;
+mod parameters;
 mod peer_list;
 mod plain;
 mod reader;
@@ -44,6 +46,7 @@ pub use self::attesting::{GateFiles, Wanted};
 pub use self::derivation::{Derivation, Derivations};
 pub use self::files::{content_key, read_files};
 pub use self::mistake::{ConfigError, Warning};
+pub use self::parameters::{PARAMETER_VARIABLES, parameter_settings, read_parameters};
 pub use self::peer_list::{parse_allowed_clients, parse_peer_line, parse_peer_list};
 pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
 use self::reader::Reader;
@@ -58,7 +61,7 @@ pub use crate::transport::ADDRESS_LEN_MAX;
 use crate::transport::Address;
 use crate::tuning::Tuning;
 
-/// The compiled-in parameters. Nodes whose builds differ refuse each other and name the difference.
+/// The versions and round parameters. Nodes whose builds differ refuse each other and name the difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Build {
     /// The shape of a round.
@@ -87,7 +90,7 @@ impl Build {
 /// Everything that an operator can set for one node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The compiled-in parameters.
+    /// The versions, and the round parameters from the settings or the descriptor.
     pub build: Build,
     /// `ZIPNET_INSTANCE`.
     pub instance: Instance,
@@ -231,6 +234,7 @@ impl Config {
     /// Reads and checks everything at once, so that an operator sees every mistake and not only the first.
     ///
     /// An empty value counts as unset. Variables that do not begin with `ZIPNET_` are ignored, except `RUST_LOG`.
+    /// `build` supplies the round parameters that neither a variable nor a descriptor sets.
     ///
     /// # Errors
     /// Every mistake; the node exits with [`ExitCode::Config`](zipnet_facts::ExitCode::Config).
@@ -240,7 +244,7 @@ impl Config {
         build: Build,
     ) -> Result<(Self, Vec<Warning>), Vec<ConfigError>> {
         let env = &mut env.clone();
-        let descriptor = described::apply(role, env, &build.params)?.map(Arc::new);
+        let descriptor = described::apply(role, env)?.map(Arc::new);
         let derivations = Derivations::default();
         let mut reader = Reader { role, env, errors: Vec::new(), warnings: Vec::new(), derivations };
         reader.names();
@@ -258,6 +262,7 @@ impl Config {
             reader.refuse(UNIVERSE, "a name without spaces".to_owned());
         }
         let universe = UniqueId::from_text(&universe_name);
+        let params = read_parameters(env, &build.params).map_err(|errors| reader.errors.extend(errors)).ok();
         let secret = reader.secret(instance.as_ref());
         let mut bootstrap = reader.peers(BOOTSTRAP);
         if let (Some(descriptor), Role::Client) = (&descriptor, role) {
@@ -319,14 +324,14 @@ impl Config {
                 }
                 Some(Part::Aggregator(AggregatorPart { fold_deadline, pins }))
             }
-            Role::Client => Some(Part::Client(reader.client(&build.params))),
+            Role::Client => Some(Part::Client(reader.client(params.as_ref()))),
         };
 
         let Reader { errors, warnings, derivations, .. } = reader;
-        match (instance, part, listen) {
-            (Some(instance), Some(part), Some(listen)) if errors.is_empty() => Ok((
+        match (instance, part, listen, params) {
+            (Some(instance), Some(part), Some(listen), Some(params)) if errors.is_empty() => Ok((
                 Self {
-                    build,
+                    build: Build { params, ..build },
                     instance,
                     descriptor,
                     universe_name,

@@ -10,20 +10,26 @@ use clap::{ArgAction, ArgMatches, Command};
 use zipnet::{Config, ConnectError, Mistakes, Reader, Round};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    ATTESTATION, BOOTSTRAP, COLLATERAL, DESCRIPTOR, INSTANCE, MANIFEST, MIN_SERVERS, RELEASE_KEY, SERVERS,
-    UNIVERSE,
+    ATTESTATION, BOOTSTRAP, COLLATERAL, DESCRIPTOR, INSTANCE, LAYOUT, MANIFEST, MAX_MESSAGE_BYTES,
+    MIN_SERVERS, NUM_SLOTS, RELEASE_KEY, ROW_BYTES, SERVERS, SLOT_BYTES, TAG_LEN, UNIVERSE,
 };
 
 use crate::flags;
 
 /// Variables that have a flag here. The rest of the environment belongs to the nodes of this machine, and is ignored.
-const READ: [&str; 10] = [
+const READ: [&str; 16] = [
     DESCRIPTOR,
     INSTANCE,
     UNIVERSE,
     BOOTSTRAP,
     SERVERS,
     MIN_SERVERS,
+    LAYOUT,
+    NUM_SLOTS,
+    SLOT_BYTES,
+    TAG_LEN,
+    ROW_BYTES,
+    MAX_MESSAGE_BYTES,
     ATTESTATION,
     MANIFEST,
     RELEASE_KEY,

@@ -11,35 +11,28 @@ use zipnet_facts::variable::{
 
 use super::files::content;
 use super::mistake::ConfigError;
+use super::parameters::{PARAMETER_VARIABLES, parameter_settings};
 use super::value::parse_key;
 use crate::descriptor::Descriptor;
 
 /// Reads the descriptor, if one is set, and writes its values into the variables.
 ///
 /// # Errors
-/// If it is unreadable or is for another build, or if a variable contradicts it.
+/// If it is unreadable, or if a variable contradicts it.
 pub(super) fn apply(
     role: Role,
     env: &mut BTreeMap<String, String>,
-    params: &RoundParams,
 ) -> Result<Option<Descriptor>, Vec<ConfigError>> {
     let Some((path, text)) = content(env, DESCRIPTOR) else { return Ok(None) };
     let path = path.to_owned();
     let unusable = |why| vec![ConfigError::Unreadable { file: DESCRIPTOR, path: path.clone(), why }];
     let descriptor = Descriptor::parse(text).map_err(|why| unusable(why.to_string()))?;
-    if descriptor.params != *params {
-        let show = |it: &RoundParams| format!("{}/{}/{}", it.num_slots(), it.slot_bytes(), it.tag_len());
-        return Err(unusable(format!(
-            "its round parameters (slots/slot bytes/tag bytes) are {}, but this build has {}",
-            show(&descriptor.params),
-            show(params)
-        )));
-    }
     let mut variables = Variables { env, errors: Vec::new() };
     variables.fix(INSTANCE, descriptor.operators.instance().name(), |one, other| one == other);
     variables.fix(UNIVERSE, &descriptor.universe, |one, other| {
         UniqueId::from_text(one) == UniqueId::from_text(other)
     });
+    variables.fix_parameters(&descriptor.params);
     if role == Role::Client {
         variables.raise(MIN_PARTICIPANTS, descriptor.min_participants);
         if let Some(floor) = descriptor.min_servers {
@@ -82,6 +75,21 @@ impl Variables<'_> {
         }
     }
 
+    /// Sets the round parameters. The variables of the other layout must be unset.
+    fn fix_parameters(&mut self, params: &RoundParams) {
+        let settings = parameter_settings(params);
+        for variable in PARAMETER_VARIABLES {
+            if let Some((_, value)) = settings.iter().find(|(name, _)| *name == variable) {
+                self.fix(variable, value, |set, value| {
+                    set.trim_start_matches('0').eq_ignore_ascii_case(value)
+                });
+            } else if let Some(value) = self.get(variable).map(str::to_owned) {
+                let expected = format!("no value, because the descriptor's layout is {}", params.layout());
+                self.errors.push(ConfigError::Invalid { variable, value, expected });
+            }
+        }
+    }
+
     /// Raises a floor. An unparsable value stays, and is reported with the other settings.
     fn raise(&mut self, variable: &'static str, floor: u32) {
         if self.get(variable).is_none_or(|set| set.parse().is_ok_and(|set| (1..floor).contains(&set))) {
@@ -92,6 +100,9 @@ impl Variables<'_> {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_core::coded::Code;
+    use zipnet_facts::variable::{LAYOUT, NUM_SLOTS, ROW_BYTES};
+
     use super::*;
     use crate::config::{Build, ClientPart, Config, Part, read_files};
     use crate::descriptor::Required;
@@ -142,8 +153,21 @@ mod tests {
     }
 
     #[test]
-    fn other_round_parameters_are_named() {
-        let other = Descriptor { params: RoundParams::new(32, 512, 16).unwrap(), ..descriptor() };
-        assert!(client(&other, &[]).unwrap_err().ends_with("are 32/512/16, but this build has 64/256/16"));
+    fn a_descriptor_supplies_the_round_parameters() {
+        let coded = RoundParams::coded(Code::new(64, 4096).unwrap());
+        for params in [RoundParams::new(32, 512, 16).unwrap(), coded] {
+            let (config, _) = client(&Descriptor { params, ..descriptor() }, &[]).unwrap();
+            assert_eq!(config.build.params, params);
+        }
+        let descriptor = Descriptor { params: coded, ..descriptor() };
+        assert!(client(&descriptor, &[(LAYOUT, "CODED"), (ROW_BYTES, "64")]).is_ok());
+        for (local, expected) in [
+            ((LAYOUT, "slots"), "ZIPNET_LAYOUT=slots is invalid: expected coded, as in the descriptor"),
+            ((ROW_BYTES, "32"), "ZIPNET_ROW_BYTES=32 is invalid: expected 64, as in the descriptor"),
+            ((NUM_SLOTS, "64"), "expected no value, because the descriptor's layout is coded"),
+        ] {
+            let error = client(&descriptor, &[local]).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
     }
 }

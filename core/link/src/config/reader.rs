@@ -186,13 +186,15 @@ impl<'a> Reader<'a> {
         })
     }
 
-    pub(super) fn client(&mut self, params: &RoundParams) -> ClientPart {
+    /// `params` is `None` if they are invalid.
+    pub(super) fn client(&mut self, params: Option<&RoundParams>) -> ClientPart {
         let pins: BTreeSet<_> = self.peers(SERVERS).into_iter().map(|pin| pin.peer).collect();
         if self.text(SERVERS).or(self.text(DESCRIPTOR)).is_none() {
             self.warnings.push(Warning::NoPins);
         }
         let message = self.text(MESSAGE).map(str::to_owned);
         if let Some(len) = message.as_ref().map(String::len)
+            && let Some(params) = params
             && len > params.payload_bytes()
         {
             self.errors.push(ConfigError::MessageTooLong { len, len_max: params.payload_bytes() });

@@ -27,6 +27,8 @@ fn wrong_values(variable: &Variable) -> &'static [&'static str] {
         | Holds::Address
         | Holds::Format
         | Holds::Derivation
+        | Holds::Layout
+        | Holds::Size
         | Holds::Platform => &[],
     }
 }

@@ -1,0 +1,156 @@
+//! The settings that make up the round parameters.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::coded::{Code, CodeError, PIECES_MAX, ROW_BYTES_MAX, TAG_BYTES};
+use zipnet_core::params::{Layout, ParamsError, RoundParams, VECTOR_BYTES_MAX};
+use zipnet_facts::variable::{LAYOUT, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN};
+
+use super::mistake::ConfigError;
+
+/// The variables of both layouts.
+pub const PARAMETER_VARIABLES: [&str; 6] =
+    [LAYOUT, NUM_SLOTS, SLOT_BYTES, TAG_LEN, ROW_BYTES, MAX_MESSAGE_BYTES];
+
+/// The settings that produce these parameters: the layout, then its sizes.
+#[must_use]
+pub fn parameter_settings(params: &RoundParams) -> Vec<(&'static str, String)> {
+    let sizes = sizes(params).into_iter().map(|(variable, size)| (variable, size.to_string()));
+    [(LAYOUT, params.layout().to_string())].into_iter().chain(sizes).collect()
+}
+
+/// Reads the round parameters. `defaults` supplies the layout if none is set, and the sizes of that layout.
+///
+/// # Errors
+/// If a value is malformed or out of range, or belongs to the other layout.
+pub fn read_parameters(
+    env: &BTreeMap<String, String>,
+    defaults: &RoundParams,
+) -> Result<RoundParams, Vec<ConfigError>> {
+    let get = |variable: &str| env.get(variable).map(String::as_str).filter(|value| !value.is_empty());
+    let invalid = |variable: &'static str, expected: String| {
+        let value = get(variable).unwrap_or_default().to_owned();
+        ConfigError::Invalid { variable, value, expected }
+    };
+    let layout = get(LAYOUT).map_or(Ok(defaults.layout()), str::parse);
+    let layout = layout.map_err(|_| vec![invalid(LAYOUT, "slots or coded".to_owned())])?;
+    let (standard, other) = match layout {
+        Layout::Slots => (RoundParams::DEFAULT, Layout::Coded),
+        Layout::Coded => (RoundParams::coded(Code::DEFAULT), Layout::Slots),
+    };
+    let mut sizes = sizes(if layout == defaults.layout() { defaults } else { &standard });
+    let mut errors = Vec::new();
+    for variable in PARAMETER_VARIABLES.into_iter().filter(|variable| *variable != LAYOUT) {
+        let Some(text) = get(variable) else { continue };
+        match (sizes.iter_mut().find(|(name, _)| *name == variable), text.parse()) {
+            (Some((_, size)), Ok(number)) if number > 0 => *size = number,
+            (Some(_), _) => errors.push(invalid(variable, "a positive whole number".to_owned())),
+            (None, _) => errors.push(invalid(
+                variable,
+                format!("no value, because the layout is {layout}; it applies only with {LAYOUT}={other}"),
+            )),
+        }
+    }
+    if !errors.is_empty() {
+        return Err(errors);
+    }
+    let size = |variable| sizes.iter().find(|(name, _)| *name == variable).map_or(0, |(_, size)| *size);
+    let params = match layout {
+        Layout::Slots => RoundParams::new(size(NUM_SLOTS), size(SLOT_BYTES), size(TAG_LEN))
+            .map_err(|error| slots_range(error, |variable| get(variable).is_some())),
+        Layout::Coded => {
+            Code::new(size(ROW_BYTES), size(MAX_MESSAGE_BYTES)).map(RoundParams::coded).map_err(coded_range)
+        }
+    };
+    params.map_err(|(variable, expected)| vec![invalid(variable, expected)])
+}
+
+fn sizes(params: &RoundParams) -> Vec<(&'static str, u32)> {
+    let narrow = |size: usize| u32::try_from(size).expect("a vector has at most 64 MiB");
+    match params.code() {
+        None => vec![
+            (NUM_SLOTS, params.num_slots()),
+            (SLOT_BYTES, narrow(params.slot_bytes())),
+            (TAG_LEN, narrow(params.tag_len())),
+        ],
+        Some(code) => {
+            vec![(ROW_BYTES, narrow(code.row_bytes())), (MAX_MESSAGE_BYTES, narrow(code.max_message_bytes()))]
+        }
+    }
+}
+
+/// The variable to correct, and its range. Of two variables that conflict, it names one that is set.
+fn slots_range(error: ParamsError, is_set: impl Fn(&str) -> bool) -> (&'static str, String) {
+    match error {
+        ParamsError::Zero => (NUM_SLOTS, "a positive whole number".to_owned()),
+        ParamsError::Tag { slot_bytes, .. } if is_set(TAG_LEN) => {
+            (TAG_LEN, format!("1 to 32, and less than {SLOT_BYTES} ({slot_bytes})"))
+        }
+        ParamsError::Tag { tag_len, .. } => (SLOT_BYTES, format!("more than {TAG_LEN} ({tag_len})")),
+        ParamsError::TooLarge { num_slots, slot_bytes } => (
+            if is_set(NUM_SLOTS) { NUM_SLOTS } else { SLOT_BYTES },
+            format!("a vector of at most {VECTOR_BYTES_MAX} bytes, not {num_slots} slots of {slot_bytes}"),
+        ),
+    }
+}
+
+fn coded_range(error: CodeError) -> (&'static str, String) {
+    match error {
+        CodeError::RowBytes { .. } => (ROW_BYTES, format!("1 to {ROW_BYTES_MAX}")),
+        CodeError::MaxMessageBytes { row_bytes, .. } => {
+            let most = PIECES_MAX * usize::try_from(row_bytes).expect("a row is short") - TAG_BYTES;
+            (MAX_MESSAGE_BYTES, format!("1 to {most} with {ROW_BYTES}={row_bytes}"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn coded(row_bytes: u32, max_message_bytes: u32) -> RoundParams {
+        RoundParams::coded(Code::new(row_bytes, max_message_bytes).unwrap())
+    }
+
+    fn read(settings: &[(&str, &str)], defaults: RoundParams) -> Result<RoundParams, String> {
+        let env = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        read_parameters(&env, &defaults).map_err(|errors| errors[0].to_string())
+    }
+
+    #[test]
+    fn settings_override_the_defaults_of_their_layout() {
+        let slots = RoundParams::new(8, 64, 8).unwrap();
+        assert_eq!(read(&[(LAYOUT, "")], slots), Ok(slots));
+        assert_eq!(read(&[(NUM_SLOTS, "9")], slots), Ok(RoundParams::new(9, 64, 8).unwrap()));
+        assert_eq!(read(&[(LAYOUT, "Coded")], slots), Ok(coded(32, 1024)));
+        assert_eq!(read(&[(ROW_BYTES, "64")], coded(8, 100)), Ok(coded(64, 100)));
+        assert_eq!(read(&[(LAYOUT, "slots")], coded(8, 100)), Ok(RoundParams::DEFAULT));
+        for params in [slots, coded(32, 14_832)] {
+            let env = parameter_settings(&params).into_iter().map(|(name, value)| (name.to_owned(), value));
+            assert_eq!(read_parameters(&env.collect(), &RoundParams::DEFAULT), Ok(params));
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_variable_and_its_range() {
+        for (layout, variable, value, expected) in [
+            ("", LAYOUT, "code", "slots or coded"),
+            ("", ROW_BYTES, "32", "it applies only with ZIPNET_LAYOUT=coded"),
+            ("coded", NUM_SLOTS, "64", "it applies only with ZIPNET_LAYOUT=slots"),
+            ("", NUM_SLOTS, "0", "a positive whole number"),
+            ("", SLOT_BYTES, "1k", "a positive whole number"),
+            ("", SLOT_BYTES, "16", "more than ZIPNET_TAG_LEN (16)"),
+            ("", TAG_LEN, "33", "1 to 32, and less than ZIPNET_SLOT_BYTES (256)"),
+            ("", NUM_SLOTS, "4294967295", "not 4294967295 slots of 256"),
+            ("", SLOT_BYTES, "2000000", "not 64 slots of 2000000"),
+            ("coded", ROW_BYTES, "129", "1 to 128"),
+            ("coded", MAX_MESSAGE_BYTES, "14833", "1 to 14832 with ZIPNET_ROW_BYTES=32"),
+        ] {
+            let error = read(&[(LAYOUT, layout), (variable, value)], RoundParams::DEFAULT).unwrap_err();
+            assert!(
+                error.starts_with(&format!("{variable}={value} ")) && error.ends_with(expected),
+                "{error}"
+            );
+        }
+    }
+}
