@@ -148,7 +148,7 @@ impl fmt::Display for Refusal {
             Self::WireVersion => "it was built with a different wire format: upgrade the whole instance \
                  together",
             Self::Parameters => {
-                "it was built with different round parameters: they must match across the instance"
+                "it has different round parameters: check ZIPNET_LAYOUT and its sizes, or ZIPNET_DESCRIPTOR"
             }
             Self::MachineSignature => {
                 "it was built with a different machine signature: upgrade the whole instance together"

@@ -46,7 +46,7 @@ pub use self::attesting::{GateFiles, Wanted};
 pub use self::derivation::{Derivation, Derivations};
 pub use self::files::{content_key, read_files};
 pub use self::mistake::{ConfigError, Warning};
-pub use self::parameters::{PARAMETER_VARIABLES, parameter_settings, read_parameters};
+pub use self::parameters::{PARAMETER_VARIABLES, parameter_differences, parameter_settings, read_parameters};
 pub use self::peer_list::{parse_allowed_clients, parse_peer_line, parse_peer_list};
 pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
 use self::reader::Reader;

@@ -42,6 +42,7 @@ use zipnet_core::id::{PeerId, Role};
 use zipnet_core::key::Identity;
 use zipnet_core::keyring::{Begun, Keyring, Worked};
 use zipnet_core::machine::{Done, Effect, Input, Job};
+use zipnet_core::params::RoundParams;
 use zipnet_core::random::Random;
 use zipnet_core::time::Time;
 use zipnet_facts::ExitCode;
@@ -132,6 +133,8 @@ pub struct Endpoint<H: Host> {
     pub rate_limiter: RateLimiter,
     /// The bootstrap peers and members that refuse this node: why, and when they last did.
     refusals: BTreeMap<PeerId, (Refusal, Time)>,
+    /// The round parameters of refused peers, with the time of the last warning about each.
+    other_params: BTreeMap<RoundParams, Time>,
 
     dials: BTreeMap<Address, Dial>,
     /// The signed addresses of servers and aggregators.

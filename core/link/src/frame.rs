@@ -20,6 +20,8 @@
 //! will do, or which of two connections to use. In the second case the other end may use the connection already, and ask over
 //! it whether this node lives. On a link it says nothing new: what came on another channel was faster.
 
+mod coded_hello;
+
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -279,7 +281,7 @@ impl Frame {
     pub fn encode(&self) -> Vec<u8> {
         assert!(self.within_limits(), "a frame was built beyond its limits");
         let bytes = match self {
-            Self::Hello(hello) => body(HELLO, hello),
+            Self::Hello(hello) => body(HELLO, &*coded_hello::pack(hello)),
             Self::HelloRefused { reason } => body(HELLO_REFUSED, reason),
             Self::Ping { nonce } => body(PING, nonce),
             Self::Pong { nonce } => body(PONG, nonce),
@@ -335,7 +337,7 @@ impl Frame {
             return Err(FrameError::Version(*version));
         }
         let frame = match *kind {
-            HELLO => Self::Hello(Box::new(fields(rest, link)?)),
+            HELLO => Self::Hello(Box::new(coded_hello::unpack(fields(rest, link)?)?)),
             HELLO_REFUSED => Self::HelloRefused { reason: fields(rest, link)? },
             PING => Self::Ping { nonce: fields(rest, link)? },
             PONG => Self::Pong { nonce: fields(rest, link)? },

@@ -159,6 +159,7 @@ const fn fits_role(hello: &Hello) -> bool {
 #[cfg(test)]
 mod tests {
     use zipnet_core::checks::Strict;
+    use zipnet_core::coded::Code;
 
     use super::*;
     use crate::sample::{A, B, EXPORTER, Without, hello, own, present};
@@ -202,6 +203,7 @@ mod tests {
                 },
                 Refusal::Parameters,
             ),
+            (Hello { params: RoundParams::coded(Code::DEFAULT), ..good.clone() }, Refusal::Parameters),
             (Hello { machine_signature: Digest([9; 32]), ..good.clone() }, Refusal::MachineSignature),
             (Hello { store: None, ..good.clone() }, Refusal::Role),
             (Hello { log: None, ..good.clone() }, Refusal::Malformed),

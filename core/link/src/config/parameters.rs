@@ -19,6 +19,16 @@ pub fn parameter_settings(params: &RoundParams) -> Vec<(&'static str, String)> {
     [(LAYOUT, params.layout().to_string())].into_iter().chain(sizes).collect()
 }
 
+/// The settings in which a peer's parameters differ from this node's, with both values. The sizes of different layouts are
+/// not compared.
+#[must_use]
+pub fn parameter_differences(own: &RoundParams, peer: &RoundParams) -> String {
+    let pairs = parameter_settings(own).into_iter().zip(parameter_settings(peer));
+    let differences = pairs.filter(|(own, peer)| own.0 == peer.0 && own.1 != peer.1);
+    let describe = |((variable, own), (_, peer))| format!("{variable} is {own} here and {peer} on the peer");
+    Vec::from_iter(differences.map(describe)).join(", ")
+}
+
 /// Reads the round parameters. `defaults` supplies the layout if none is set, and the sizes of that layout.
 ///
 /// # Errors
@@ -129,6 +139,18 @@ mod tests {
             let env = parameter_settings(&params).into_iter().map(|(name, value)| (name.to_owned(), value));
             assert_eq!(read_parameters(&env.collect(), &RoundParams::DEFAULT), Ok(params));
         }
+    }
+
+    #[test]
+    fn differences_have_both_values() {
+        assert_eq!(
+            parameter_differences(&coded(32, 1024), &RoundParams::DEFAULT),
+            "ZIPNET_LAYOUT is coded here and slots on the peer"
+        );
+        assert_eq!(
+            parameter_differences(&RoundParams::new(32, 256, 8).unwrap(), &RoundParams::DEFAULT),
+            "ZIPNET_NUM_SLOTS is 32 here and 64 on the peer, ZIPNET_TAG_LEN is 8 here and 16 on the peer"
+        );
     }
 
     #[test]

@@ -7,13 +7,14 @@ use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::{PeerId, Role};
 use zipnet_core::machine::Input;
+use zipnet_core::params::RoundParams;
 
 use super::Endpoint;
 use super::dial::BACKOFF_MAX;
 use super::frames::read;
 use crate::admit::evidence::Judged;
 use crate::admit::{Arrival, ConnectionId, Heard, Order, Present, Verdict, admit, hear};
-use crate::config::Derivation;
+use crate::config::{Derivation, parameter_differences};
 use crate::driver::Driver;
 use crate::event::Event;
 use crate::frame::{Farewell, Frame, Hello, Refusal, Stage};
@@ -21,6 +22,11 @@ use crate::gossip;
 use crate::host::{Conn, Host};
 use crate::limits::Standing;
 use crate::transport::{Address, Connection};
+
+/// How often the warning about one set of other round parameters is repeated.
+const MISMATCH_PAUSE: Duration = Duration::from_secs(60);
+/// The most such warnings in that time, because any peer can cause one.
+const MISMATCHES_MAX: usize = 8;
 
 impl<H: Host> Endpoint<H> {
     /// Where others dial this node, if they do.
@@ -70,11 +76,37 @@ impl<H: Host> Endpoint<H> {
         hello: Hello,
     ) {
         let Some(entry) = self.links.get(id) else { return };
-        let exporter = entry.connection.exporter();
+        let (exporter, params) = (entry.connection.exporter(), hello.params);
         match hear(&self.own, hello, &exporter, &peer, |role| driver.bars(&peer, role), self.host.checks()) {
             Ok(heard) => self.examine(driver, id, peer, &exporter, heard),
-            Err(reason) => self.refuse(driver, id, peer, reason),
+            Err(reason) => {
+                if reason == Refusal::Parameters {
+                    self.note_mismatch(id, peer, params);
+                }
+                self.refuse(driver, id, peer, reason);
+            }
         }
+    }
+
+    /// Logs which settings differ from a peer's. Both ends check each other's hello, so both do this.
+    fn note_mismatch(&mut self, id: ConnectionId, peer: PeerId, params: RoundParams) {
+        if let Some(entry) = self.links.get_mut(id) {
+            entry.other_params = Some(params);
+        }
+        let now = self.host.now();
+        self.other_params.retain(|_, warned| now.since(*warned) < MISMATCH_PAUSE);
+        if self.other_params.len() < MISMATCHES_MAX && !self.other_params.contains_key(&params) {
+            self.other_params.insert(params, now);
+            let text =
+                format!("peer={} has different round parameters: {}", peer.short(), self.mismatch(&params));
+            self.host.observe(Event::Warned(text));
+        }
+    }
+
+    /// The settings that differ from a peer's, and where this node's come from.
+    fn mismatch(&self, params: &RoundParams) -> String {
+        let source = if self.config.descriptor.is_some() { " (here, from ZIPNET_DESCRIPTOR)" } else { "" };
+        format!("{}{source}", parameter_differences(&self.own.params, params))
     }
 
     /// Whether a peer whose hello was accepted has proven the committee secret to this node.
@@ -166,7 +198,16 @@ impl<H: Host> Endpoint<H> {
         if (dialled && self.is_bootstrap_peer(&peer)) || !self.host.checks().enforce(Check::NamedJudges) {
             self.admission.refused(peer, reason);
             if let Some((reason, code)) = self.admission.verdict() {
-                self.exit(code, self.explain_refusal(driver, reason));
+                // An older release refuses a coded node for its wire version, but the layout is the cause.
+                let explanation = match self.links.get(id).and_then(|entry| entry.other_params) {
+                    Some(params) => format!(
+                        "refused by the committee: the round parameters differ: {}; correct them and start \
+                         again, no state is lost",
+                        self.mismatch(&params)
+                    ),
+                    None => self.explain_refusal(driver, reason),
+                };
+                self.exit(code, explanation);
             }
         }
         if self.is_bootstrap_peer(&peer) || self.members.contains(&peer) {

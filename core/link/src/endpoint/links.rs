@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use zipnet_core::id::{LogId, PeerId, Role};
+use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
 
 use crate::admit::evidence::{Judged, Question};
@@ -34,6 +35,8 @@ pub struct Entry<N> {
     pub(super) farewell: Option<Farewell>,
     /// The quote that the peer sent to an aggregator, to be relayed to the nodes that share pads with it.
     pub quote: Option<Arc<[u8]>>,
+    /// The peer's round parameters, if its hello was refused for them.
+    pub(super) other_params: Option<RoundParams>,
     progress: Progress,
     /// Whether the peer's welcome has arrived.
     welcomed: bool,
@@ -203,6 +206,7 @@ impl<N: Connection> Links<N> {
                 said,
                 farewell: None,
                 quote: None,
+                other_params: None,
                 progress: Progress::Fresh,
                 welcomed: false,
             },

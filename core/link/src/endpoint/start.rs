@@ -160,6 +160,7 @@ impl<H: Host> Startup<H> {
             counterparts: Counterparts::default(),
             rate_limiter: RateLimiter::new(),
             refusals: BTreeMap::new(),
+            other_params: BTreeMap::new(),
             dials: BTreeMap::new(),
             listener,
             members: BTreeSet::new(),
