@@ -19,7 +19,8 @@ COMMANDS = {
     "start": r"systemctl (start|restart|enable --now)|image boot",
     "stop": r"systemctl (stop|restart|disable --now)|zipnet leave|kill -TERM",
     "restart": r"systemctl restart",
-    "upgrade": r"apt (install|upgrade)|image boot|IMAGE=/",
+    # In scenarios, an upgrade also sets the round parameters.
+    "upgrade": r"apt (install|upgrade)|image boot|IMAGE=/|descriptor create .*--num-slots",
     "wipe": r"zipnet wipe|(mv|rm -r) /var/lib/private/zipnet/",
     "retire": r"zipnet (retire(?! --dead)|leave)",
     "retire dead": r"zipnet retire --dead",

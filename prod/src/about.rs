@@ -17,9 +17,9 @@ pub struct About {
     pub wire_version: u8,
     /// How the committee machine applies commands.
     pub machine_version: u32,
-    /// The shape of a round.
+    /// The round parameters that apply unless settings or a descriptor choose others.
     pub params: Params,
-    /// The digest that distinguishes committee machines.
+    /// The digest that distinguishes committee machines, with those parameters.
     pub machine_signature: String,
     /// The commit that it was built from, if known. Uncommitted changes are not reflected.
     #[serde(default)]
@@ -127,7 +127,7 @@ impl core::fmt::Display for About {
         writeln!(f, "{:<18}{}", "commit", self.commit.as_deref().unwrap_or("unknown"))?;
         writeln!(f, "{:<18}{}", "wire version", self.wire_version)?;
         writeln!(f, "{:<18}{}", "machine version", self.machine_version)?;
-        writeln!(f, "{:<18}{}", "parameters", self.params)?;
+        writeln!(f, "{:<18}{} (defaults)", "parameters", self.params)?;
         writeln!(f, "{:<18}{}", "machine signature", self.machine_signature)?;
         writeln!(f, "formats")?;
         for (name, version) in &self.formats {

@@ -9,7 +9,9 @@ use clap::parser::ValueSource;
 use zipnet_core::id::Role;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR, Holds};
-use zipnet_node::config::{Build, Config, ConfigError, content_key, is_path, is_plain_value, read_files};
+use zipnet_node::config::{
+    Build, Config, ConfigError, PARAMETER_VARIABLES, content_key, is_path, is_plain_value, read_files,
+};
 pub use zipnet_transport::settings::Origin;
 use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile};
 
@@ -86,7 +88,19 @@ impl Settings {
             );
         let mistakes = Config::from_env(role, &values.collect(), Build::CURRENT).err().unwrap_or_default();
         let invalid = |mistake: &ConfigError| matches!(mistake, ConfigError::Invalid { .. });
-        mistakes.iter().filter(|mistake| invalid(mistake)).filter_map(ConfigError::variable).collect()
+        // Without the descriptor, the layout that a size belongs to is unknown.
+        let may_be_right = |variable: &str| {
+            self.is_described(variable)
+                && self.0.values.get(variable).is_some_and(|(value, _)| value.parse::<u32>().is_ok())
+        };
+        let wrong = mistakes.iter().filter(|mistake| invalid(mistake)).filter_map(ConfigError::variable);
+        wrong.filter(|variable| !may_be_right(variable)).collect()
+    }
+
+    /// Whether a variable is a round parameter that a descriptor supplies.
+    fn is_described(&self, variable: &str) -> bool {
+        PARAMETER_VARIABLES.contains(&variable)
+            && self.0.values.get(DESCRIPTOR).is_some_and(|(path, _)| !path.is_empty())
     }
 
     /// The configuration as lines, secrets left out.
@@ -115,7 +129,11 @@ impl Settings {
                     }
                 }
                 None => {
-                    let default = known.default().unwrap_or("not set");
+                    let default = if self.is_described(variable) {
+                        "as in the descriptor"
+                    } else {
+                        known.default().unwrap_or("not set")
+                    };
                     if origins {
                         format!("# {variable}: {default}  # default")
                     } else {

@@ -46,6 +46,7 @@ mod legacy;
 mod local;
 mod message;
 mod node;
+mod parameters;
 mod processes;
 mod publish;
 mod reading;
@@ -134,10 +135,10 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         Some(("receipt", matches)) => receipt::run(matches),
         Some(("audit", matches)) => Ok(audit::run(matches)),
         Some(("parts", matches)) => standing::parts(&node::find(matches, environment).await?, matches).await,
-        Some(("local", matches)) => local::run(matches).await,
+        Some(("local", matches)) => local::run(matches, environment).await,
         Some(("bench", matches)) => bench::run(matches).await,
-        Some(("init", matches)) => init::run(matches),
-        Some(("descriptor", matches)) => descriptor::run(matches).await,
+        Some(("init", matches)) => init::run(matches, environment),
+        Some(("descriptor", matches)) => descriptor::run(matches, environment).await,
         Some(("keys", _)) => {
             flags::print(&fresh_secret());
             Ok(0)

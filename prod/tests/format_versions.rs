@@ -31,6 +31,7 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::MANIFEST, 2, "prod/tests/fixtures/manifest-2.json"),
     (formats::ARCHIVE, 1, "prod/tests/fixtures/archive-1"),
     (formats::DESCRIPTOR, 1, "prod/tests/fixtures/descriptor-1.json"),
+    (formats::DESCRIPTOR, 2, "prod/tests/fixtures/descriptor-2.json"),
     (formats::STATEMENT, 1, "prod/tests/fixtures/statement-1.json"),
     (formats::SCENARIO, 1, "prod/tests/fixtures/8f9bb1c/schemas/scenario.v1.json.gz"),
     (formats::SCENARIO, 1, "sim/tests/fixtures/d345382/scenarios"),

@@ -63,8 +63,8 @@ pub const RECEIPT: Format<'static> = Format::new("receipt", 1);
 pub const EVIDENCE: Format<'static> = Format::new("evidence", 1);
 /// TDX release manifests. One without `rtmr0` and `grace_until` is still written as version 1.
 pub const MANIFEST: Format<'static> = Format::new("manifest", 2).reads_from(1);
-/// Instance descriptors.
-pub const DESCRIPTOR: Format<'static> = Format::new("descriptor", 1);
+/// Instance descriptors. One with the slot layout is still written as version 1.
+pub const DESCRIPTOR: Format<'static> = Format::new("descriptor", 2).reads_from(1);
 /// Operator statements: in their own files, in descriptors and in state folders.
 pub const STATEMENT: Format<'static> = Format::new("statement", 1);
 /// The index and the record files of `zipnet archive`.

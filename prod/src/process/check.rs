@@ -169,11 +169,11 @@ fn state(config: &Config, folder: &Path, me: PeerId, is_running: bool) -> Result
     let kept = Kept::from_text(&std::fs::read_to_string(folder.join(kept::FILE)).unwrap_or_default());
     if present.is_some_and(|(_, other)| other != group) {
         warn(if kept.lists(group, Reason::OtherGroup) {
-            "starting would restore the log that was set aside for this committee secret"
+            "starting would restore the log that was set aside for these settings"
         } else {
-            "the state folder belongs to a different committee secret, instance or build: starting would \
-             set its log aside. Unless you are rotating the secret, check ZIPNET_COMMITTEE_SECRET and \
-             ZIPNET_INSTANCE"
+            "the state folder belongs to a different committee secret, instance, build or round parameters: \
+             starting would set its log aside until the previous settings return. Unless you intend that, \
+             check ZIPNET_COMMITTEE_SECRET, ZIPNET_INSTANCE, ZIPNET_DESCRIPTOR, and ZIPNET_LAYOUT with its sizes"
         });
     } else if kept.lists(group, Reason::NewLog) {
         warn(

@@ -10,6 +10,7 @@ mod publish;
 mod show;
 mod sign;
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -44,11 +45,11 @@ pub(super) fn command() -> Command {
 }
 
 /// Runs a subcommand.
-pub(super) async fn run(matches: &ArgMatches) -> Outcome {
+pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     match matches.subcommand() {
         Some(("keygen", matches)) => sign::keygen(matches),
         Some(("sign", matches)) => sign::run(matches),
-        Some(("create", matches)) => create::run(matches),
+        Some(("create", matches)) => create::run(matches, environment),
         Some(("show", matches)) => show::run(matches),
         Some(("verify", matches)) => show::verify(matches),
         Some(("publish", matches)) => publish::run(matches).await,

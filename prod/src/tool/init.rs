@@ -1,6 +1,6 @@
 //! `zipnet init`: the keys, descriptor and settings of a new deployment.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, ErrorKind, Write as _};
 use std::net::SocketAddr;
@@ -11,11 +11,12 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::descriptor::{Declaration, ENTRIES_MAX};
 use zipnet_core::id::{PeerId, Role};
 use zipnet_core::instance::Instance;
+use zipnet_core::params::RoundParams;
 use zipnet_node::config::parse_peer_address;
 use zipnet_node::descriptor::{Descriptor, statement_text};
 
 use super::descriptor::{self, identity, last_statement_path, new_key};
-use super::{Outcome, fresh_secret, quoted};
+use super::{Outcome, fresh_secret, parameters, quoted};
 use crate::{files, flags};
 
 /// The default of `ZIPNET_FIRST_VOTERS`, and the smallest committee that survives the loss of a server.
@@ -62,6 +63,7 @@ pub(super) fn command() -> Command {
                 .default_value("1")
                 .help("Number of operator keys; servers are assigned in turn"),
         )
+        .args(parameters::arguments())
 }
 
 /// The name becomes part of a unit name and of file names.
@@ -92,14 +94,19 @@ struct Node {
 
 struct Deployment {
     instance: String,
+    params: RoundParams,
     min_participants: u16,
     operators: usize,
     nodes: Vec<Node>,
 }
 
 /// Writes the folder, or nothing.
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let deployment = Deployment::new(matches)?;
+pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let params = match parameters::read(matches, environment) {
+        Ok(params) => params,
+        Err(code) => return Ok(code),
+    };
+    let deployment = Deployment::new(matches, params)?;
     let folder: &PathBuf = matches.get_one("folder").expect("clap requires it");
     DirBuilder::new().mode(0o700).create(folder).map_err(|reason| match reason.kind() {
         ErrorKind::AlreadyExists => {
@@ -117,7 +124,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
 }
 
 impl Deployment {
-    fn new(matches: &ArgMatches) -> Result<Self, String> {
+    fn new(matches: &ArgMatches, params: RoundParams) -> Result<Self, String> {
         let count = |name| *matches.get_one::<u16>(name).expect("it is required or has a default");
         let addresses =
             |name| Vec::from_iter(matches.get_many::<String>(name).into_iter().flatten().cloned());
@@ -159,7 +166,7 @@ impl Deployment {
             }));
         }
         let instance = matches.get_one::<String>("instance").expect("clap requires it").clone();
-        Ok(Self { instance, min_participants, operators, nodes })
+        Ok(Self { instance, params, min_participants, operators, nodes })
     }
 
     fn with_role(&self, role: Role) -> impl Iterator<Item = &Node> {
@@ -213,7 +220,8 @@ impl Deployment {
             fs::write(last_statement_path(&path), statement_text(&statement))?;
             statements.push(statement);
         }
-        descriptor::with_defaults(statements, None, self.min_participants.into()).map_err(io::Error::other)
+        descriptor::with_defaults(statements, self.params, None, self.min_participants.into())
+            .map_err(io::Error::other)
     }
 
     /// A node's env file. The install script rewrites the paths that start with `./`.

@@ -1,5 +1,6 @@
 //! A whole instance on this machine: real processes, real sockets on loopback.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -7,10 +8,11 @@ use std::time::Duration;
 use clap::{ArgMatches, Command};
 use zipnet::{Config, PeerAddress, Reader};
 use zipnet_core::descriptor::{Declaration, ENTRIES_MAX};
+use zipnet_core::params::RoundParams;
 
 use super::processes::{Network, Node, bin_dir, keep};
 use super::tail::Style;
-use super::{Outcome, descriptor, fresh_secret, quoted};
+use super::{Outcome, descriptor, fresh_secret, parameters, quoted};
 use crate::{admin, files, flags};
 
 /// The command line.
@@ -34,6 +36,7 @@ pub(super) fn command() -> Command {
                 .help("Stop after this many rounds"),
         )
         .arg(flags::duration_option("period").default_value("2s").help("Interval between rounds"))
+        .args(parameters::arguments())
         .arg(bin_dir())
         .arg(keep().help(
             "Keep the nodes' state folders, their audit logs and the descriptor in this folder [default: a temporary folder]",
@@ -44,7 +47,11 @@ pub(super) fn command() -> Command {
 ///
 /// # Errors
 /// If a node cannot be started, or ends by itself.
-pub(super) async fn run(matches: &ArgMatches) -> Outcome {
+pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let params = match parameters::read(matches, environment) {
+        Ok(params) => params,
+        Err(code) => return Ok(code),
+    };
     let number = |name: &str| usize::from(*matches.get_one::<u16>(name).expect("it has a default"));
     let (servers, clients) = (number("servers"), number("clients"));
     let rounds = matches.get_one("rounds").copied();
@@ -66,7 +73,7 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
     }
     let mut nodes = Vec::new();
     let outcome = tokio::select! {
-        outcome = go_on(&mut network, &mut nodes, (servers, clients), period, rounds) => outcome,
+        outcome = go_on(&mut network, &mut nodes, (servers, clients), params, period, rounds) => outcome,
         () = asked => Ok(0),
         () = flags::cut_off() => Ok(0),
     };
@@ -79,10 +86,11 @@ async fn go_on(
     network: &mut Network,
     nodes: &mut Vec<Node>,
     (servers, clients): (usize, usize),
+    params: RoundParams,
     period: Duration,
     rounds: Option<u64>,
 ) -> Outcome {
-    let path = start(network, nodes, servers, clients).await?;
+    let path = start(network, nodes, servers, clients, params).await?;
     flags::say("every node is up; each client publishes a message in every round. Ctrl-C stops them all");
     flags::say(&format!("descriptor: {}", path.display()));
     flags::say(&format!(
@@ -114,6 +122,7 @@ async fn start(
     nodes: &mut Vec<Node>,
     servers: usize,
     clients: usize,
+    params: RoundParams,
 ) -> Result<PathBuf, String> {
     let names = |role: &'static str, count| (1..=count).map(move |number| (role, format!("{role}-{number}")));
     let identity =
@@ -121,7 +130,8 @@ async fn start(
     let key = identity(&fresh_secret());
     let write = |path: &Path, declaration: &Declaration| {
         let floor = if clients > 1 { 2 } else { 1 };
-        let text = descriptor::with_defaults(vec![declaration.clone().sign(&key)], None, floor)?.text();
+        let text =
+            descriptor::with_defaults(vec![declaration.clone().sign(&key)], params, None, floor)?.text();
         files::replace(path, text.as_bytes())
             .map_err(|reason| format!("failed to write {}: {reason}", path.display()))?;
         Ok::<_, String>(("ZIPNET_DESCRIPTOR", path.display().to_string()))

@@ -144,3 +144,44 @@ fn version_1_of_descriptors_and_statements_opens() {
         assert!(human.lines().all(|line| line.len() <= 80), "{human}");
     }
 }
+
+#[test]
+fn version_2_of_descriptors_opens() {
+    let fixtures = Operator(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures"));
+    fixtures.ok("verify ./descriptor-2.json ./statement-1.json").assert_stdout("valid statement 2");
+    fixtures
+        .ok("show ./descriptor-2.json")
+        .assert_stdout("coded: 64-byte rows, messages of up to 10240 bytes");
+    let stored: serde_json::Value =
+        serde_json::from_slice(&fs::read(fixtures.path("descriptor-2.json")).unwrap()).unwrap();
+    let shown = fixtures.ok("show ./descriptor-2.json --format json").json();
+    assert!(stored.as_object().unwrap().iter().all(|(name, value)| shown[name] == *value), "{shown}");
+}
+
+#[test]
+fn create_takes_the_round_parameters_from_flags_and_variables() {
+    let (_scratch, operator) = operator();
+    let slots = operator.ok("create ./1 --num-slots 8").json();
+    assert_eq!(
+        (&slots["format"], &slots["parameters"]["num_slots"]),
+        (&json!("zipnet descriptor 1"), &json!(8))
+    );
+    operator.run("create ./1 --row-bytes 64").assert_code(78).assert_stderr("only with ZIPNET_LAYOUT=coded");
+
+    let (statement, coded) = (operator.path("1"), operator.path("coded"));
+    let environment = variables([("ZIPNET_LAYOUT", "coded"), ("ZIPNET_ROW_BYTES", "8")]);
+    run("zipnet", &["descriptor", "create", &statement, "--row-bytes", "64", "--to", &coded], &environment)
+        .assert_code(0);
+    assert_eq!(
+        operator.ok("create --refresh ./coded").json()["parameters"],
+        json!({"layout": "coded", "row_bytes": 64, "max_message_bytes": 1024})
+    );
+
+    let environment = variables([("ZIPNET_DESCRIPTOR", &coded), ("ZIPNET_ROW_BYTES", "32")]);
+    run("client", &["check"], &environment)
+        .assert_code(78)
+        .assert_stderr("ZIPNET_ROW_BYTES=32 is invalid: expected 64, as in the descriptor");
+    run("client", &["config", "show"], &environment)
+        .assert_stdout("# ZIPNET_LAYOUT: as in the descriptor\n")
+        .assert_stdout("\nZIPNET_ROW_BYTES=32\n");
+}

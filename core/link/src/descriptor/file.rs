@@ -10,7 +10,7 @@ use zipnet_core::descriptor::{Declaration, Invalid, Operators, Statement};
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::instance::{Instance, InstanceError};
 use zipnet_core::key::Signature;
-use zipnet_core::params::RoundParams;
+use zipnet_core::params::{Layout, RoundParams};
 use zipnet_facts::formats::{DESCRIPTOR, Format, STATEMENT};
 
 use super::{Descriptor, Required};
@@ -105,6 +105,9 @@ impl Descriptor {
     /// The first problem.
     pub fn parse(text: &str) -> Result<Self, Unreadable> {
         let file: DescriptorFile = read(text, DESCRIPTOR)?;
+        if check_label(&file.format, DESCRIPTOR)? < format_for(file.parameters.layout()).version {
+            return Err(Unreadable::Field("the coded layout needs the format `zipnet descriptor 2`"));
+        }
         let is_plain =
             |text: &String| !text.is_empty() && !text.chars().any(|c| is_hidden(c) || c.is_whitespace());
         if !is_plain(&file.universe) {
@@ -137,7 +140,7 @@ impl Descriptor {
     #[must_use]
     pub fn text(&self) -> String {
         pretty(&DescriptorFile {
-            format: label(DESCRIPTOR),
+            format: label(format_for(self.params.layout())),
             instance: self.operators.instance().name().to_owned(),
             universe: self.universe.clone(),
             parameters: self.params,
@@ -215,16 +218,25 @@ impl TryFrom<StatementFile> for Statement {
     }
 }
 
+/// The oldest version that can describe a layout, so that older releases read every descriptor that they can use.
+const fn format_for(layout: Layout) -> Format<'static> {
+    match layout {
+        Layout::Slots => Format { version: 1, ..DESCRIPTOR },
+        Layout::Coded => Format { version: 2, ..DESCRIPTOR },
+    }
+}
+
 fn label(format: Format<'_>) -> String {
     format!("zipnet {} {}", format.name, format.version)
 }
 
-fn check_label(found: &str, expected: Format<'static>) -> Result<(), Unreadable> {
+/// Returns the version.
+fn check_label(found: &str, expected: Format<'static>) -> Result<u32, Unreadable> {
     let words = found.strip_prefix("zipnet ").and_then(|words| words.split_once(' '));
     match words.map(|(kind, version)| (kind, version.parse())) {
         Some((kind, Ok(version))) if kind == expected.name => {
-            if version == expected.version {
-                Ok(())
+            if (expected.oldest..=expected.version).contains(&version) {
+                Ok(version)
             } else {
                 Err(Unreadable::Version(version))
             }

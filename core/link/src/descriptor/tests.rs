@@ -1,4 +1,5 @@
 use zipnet_core::checks::Strict;
+use zipnet_core::coded::Code;
 use zipnet_core::descriptor::{Declaration, Statement};
 use zipnet_core::id::{LogId, Round};
 use zipnet_core::instance::Instance;
@@ -33,6 +34,18 @@ pub(crate) fn descriptor() -> Descriptor {
     }
 }
 
+fn coded() -> Descriptor {
+    Descriptor { params: RoundParams::coded(Code::DEFAULT), ..descriptor() }
+}
+
+#[test]
+fn only_the_coded_layout_needs_format_2() {
+    for (written, label) in [(descriptor(), "zipnet descriptor 1"), (coded(), "zipnet descriptor 2")] {
+        assert!(written.text().contains(label));
+        assert_eq!(Descriptor::parse(&written.text()).unwrap(), written);
+    }
+}
+
 #[test]
 fn files_are_read_however_an_editor_saves_them() {
     let attestation = Some(Required { release_key: [7; 32], countersignatures: true });
@@ -57,7 +70,9 @@ fn an_error_names_its_cause() {
         (secret.clone(), "it is not a zipnet descriptor"),
         (statement_text(&statement(1, 1, &[1])), "it is not a zipnet descriptor, but a statement"),
         (text[..text.len() / 2].to_owned(), "it is damaged or incomplete: EOF"),
-        (text.replace("descriptor 1\"", "descriptor 2\", \"layout\": 1"), "format version 2"),
+        (text.replace("descriptor 1\"", "descriptor 3\", \"layout\": 1"), "format version 3"),
+        (coded().text().replace("descriptor 2", "descriptor 1"), "needs the format `zipnet descriptor 2`"),
+        (coded().text().replace("\"row_bytes\": 32", "\"row_bytes\": 129"), "a row must have 1 to 128 bytes"),
         (text.replace("min_servers", "min_server"), "unknown field `min_server`"),
         (text.replace("server-1:7000", "server-9:7000"), "was changed after it was signed"),
         (text.replacen("acme.mainnet", "acme.testnet", 1), "is for another instance"),
@@ -72,7 +87,8 @@ fn an_error_names_its_cause() {
 
 #[test]
 fn the_fingerprint_covers_what_no_signature_does() {
-    let changes: [fn(&mut Descriptor); 8] = [
+    let changes: [fn(&mut Descriptor); 9] = [
+        |it| *it = coded(),
         |it| it.universe.push('x'),
         |it| it.params = RoundParams::new(32, 512, 16).unwrap(),
         |it| it.min_participants = 1,

@@ -1,21 +1,22 @@
 //! Makes a descriptor from statements, or a copy of one with newer statements.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use clap::{ArgAction, ArgMatches, Command};
 use zipnet_core::checks::Strict;
 use zipnet_core::descriptor::{Operators, Statement};
 use zipnet_core::instance::Instance;
+use zipnet_core::params::RoundParams;
 use zipnet_core::registry::CLIENTS_MAX;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::UNIVERSE;
-use zipnet_node::config::{Build, parse_peer};
+use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{Descriptor, Required, parse_statement};
 
 use super::{Destination, Document, file_argument, file_option, read, reused_sequence, show};
 use crate::flags;
-use crate::tool::Outcome;
+use crate::tool::{Outcome, parameters};
 
 pub(super) fn command() -> Command {
     let count = |name| flags::option(name, "N").value_parser(clap::value_parser!(u32).range(1..));
@@ -48,7 +49,7 @@ pub(super) fn command() -> Command {
             file_option("refresh")
                 .help("Copy this descriptor with newer statements; the fingerprint stays the same"),
         )
-        .args(settings.map(|setting| setting.conflicts_with("refresh")))
+        .args(settings.into_iter().chain(parameters::arguments()).map(|setting| setting.conflicts_with("refresh")))
         .arg(
             flags::option("archive", "URL")
                 .action(ArgAction::Append)
@@ -57,12 +58,15 @@ pub(super) fn command() -> Command {
         .arg(file_option("to").help("Output file [default: standard output]"))
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
+pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let paths = matches.get_many::<PathBuf>("statement").into_iter().flatten();
     let statements = paths.map(|path| read(path, parse_statement)).collect::<Result<_, _>>()?;
     let mut descriptor = match matches.get_one::<PathBuf>("refresh") {
         Some(path) => refresh(path, statements)?,
-        None => from_flags(matches, statements)?,
+        None => match parameters::read(matches, environment) {
+            Ok(params) => from_flags(matches, statements, params)?,
+            Err(code) => return Ok(code),
+        },
     };
     if let Some(archives) = matches.get_many("archive") {
         descriptor.archives = archives.cloned().collect();
@@ -90,9 +94,10 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     Ok(0)
 }
 
-/// A descriptor for this build in the default universe, without attestation or archives.
+/// A descriptor in the default universe, without attestation or archives.
 pub(in crate::tool) fn with_defaults(
     statements: Vec<Statement>,
+    params: RoundParams,
     min_operators: Option<u32>,
     min_participants: u32,
 ) -> Result<Descriptor, String> {
@@ -103,7 +108,7 @@ pub(in crate::tool) fn with_defaults(
         operators: Operators::new(instance, statements, min_operators, &Strict)
             .map_err(|invalid| invalid.to_string())?,
         universe: universe.to_owned(),
-        params: Build::CURRENT.params,
+        params,
         min_participants,
         min_servers: None,
         attestation: None,
@@ -111,10 +116,14 @@ pub(in crate::tool) fn with_defaults(
     })
 }
 
-fn from_flags(matches: &ArgMatches, statements: Vec<Statement>) -> Result<Descriptor, String> {
+fn from_flags(
+    matches: &ArgMatches,
+    statements: Vec<Statement>,
+    params: RoundParams,
+) -> Result<Descriptor, String> {
     let count = |name| matches.get_one::<u32>(name).copied();
     let min_participants = count("min-participants").expect("it has a default");
-    let defaults = with_defaults(statements, count("min-operators"), min_participants)?;
+    let defaults = with_defaults(statements, params, count("min-operators"), min_participants)?;
     let countersignatures = matches.get_flag("require-countersignatures");
     Ok(Descriptor {
         universe: matches.get_one::<String>("universe").unwrap_or(&defaults.universe).clone(),

@@ -7,7 +7,7 @@ use clap::{ArgAction, ArgMatches, Command};
 use serde_json::{Value, json};
 use zipnet_core::descriptor::{Declaration, Statement};
 use zipnet_core::id::{Digest, PeerId};
-use zipnet_node::config::{Build, parse_peer};
+use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{Descriptor, parse_statement, statement_text};
 
 use super::create::adopt;
@@ -104,19 +104,17 @@ pub(super) fn verify(matches: &ArgMatches) -> Outcome {
     Ok(0)
 }
 
-/// Why a client of this build cannot take part with a descriptor.
+/// Why clients cannot take part with a descriptor.
 pub(super) fn unusable(descriptor: &Descriptor) -> Option<String> {
     let operators = &descriptor.operators;
-    if operators.is_suspended() {
-        return Some(format!(
+    operators.is_suspended().then(|| {
+        format!(
             "too many operators have resigned, so clients accept no round: {} still name servers, and the \
              descriptor requires {}",
             operators.active().count(),
             operators.min_operators()
-        ));
-    }
-    (descriptor.params != Build::CURRENT.params)
-        .then(|| "the descriptor's round parameters differ from those of this build".to_owned())
+        )
+    })
 }
 
 fn row(label: &str, value: &dyn std::fmt::Display) -> String {
@@ -129,11 +127,24 @@ fn descriptor_rows(descriptor: &Descriptor) -> Vec<String> {
     let servers =
         min_servers.map_or_else(|| "the pinned servers".to_owned(), |floor| format!("{floor} servers"));
     let (least, all) = (operators.min_operators(), operators.statements().len());
+    let rounds = match params.code() {
+        None => {
+            let (count, size, tag) = (params.num_slots(), params.slot_bytes(), params.tag_len());
+            format!("{count} slots of {size} bytes, including a {tag}-byte tag")
+        }
+        Some(code) => {
+            format!(
+                "coded: {}-byte rows, messages of up to {} bytes",
+                code.row_bytes(),
+                code.max_message_bytes()
+            )
+        }
+    };
     let mut rows = vec![
         row("instance", &operators.instance().name()),
         row("fingerprint", &descriptor.fingerprint()),
         row("universe", universe),
-        row("rounds", &format!("{} slots of {} bytes", params.num_slots(), params.slot_bytes())),
+        row("rounds", &rounds),
         row("floors", &format!("{min_participants} participants, {servers}, {least} of {all} operators")),
         row(
             "attestation",
