@@ -123,3 +123,68 @@ fn check_predicts_the_start_beside_a_running_node_and_changes_nothing() {
     std::fs::rename(&server.folder, scratch.path().join("elsewhere")).unwrap();
     server.process().wait_text("was deleted or replaced");
 }
+
+/// Restarts a node with the coded layout, which its bootstrap peer refuses, and then with the right one.
+fn mistype_the_layout(node: &mut Node) {
+    node.process_mut().kill();
+    node.set("ZIPNET_LAYOUT", "coded");
+    node.begin();
+    node.process_mut().assert_exits(77);
+    assert_eq!(node.process().wait_event("refused-by-peer").field("reason"), Some("parameters"));
+    let exit = node.process().wait_event("exiting").message;
+    assert!(exit.contains("ZIPNET_LAYOUT is coded here and slots on the peer"), "{exit}");
+    restart(node, "ZIPNET_LAYOUT", "");
+}
+
+#[test]
+fn a_wrong_layout_is_refused_by_name_and_costs_no_state() {
+    let mut instance = Instance::start(2, |_| {});
+    let log = instance.servers[0].data("/status")["log"].clone();
+    let resumes = |instance: &Instance, before: u64| {
+        instance.wait_rounds(2);
+        for server in &instance.servers {
+            assert!(server.data("/status")["log"] == log && server.round() > before, "{}", server.name);
+        }
+    };
+    check(&instance.servers[1], "ZIPNET_LAYOUT", "coded")
+        .assert_code(0)
+        .assert_stderr("would set its log aside");
+
+    let before = instance.servers[0].round();
+    mistype_the_layout(&mut instance.servers[1]);
+    instance.servers[1].process().wait_text("restored the log");
+    instance.servers[0].process().wait_text("ZIPNET_LAYOUT is slots here and coded on the peer");
+    mistype_the_layout(&mut instance.aggregator);
+    mistype_the_layout(&mut instance.clients[0]);
+    resumes(&instance, before);
+
+    // With the same mistake on all servers, they start another log, which no other node joins.
+    let before = instance.servers[0].round();
+    for layout in ["coded", "slots"] {
+        instance.servers.iter_mut().for_each(|server| server.process_mut().kill());
+        for server in &mut instance.servers {
+            restart(server, "ZIPNET_LAYOUT", layout);
+        }
+        until("a log", || {
+            let current = instance.servers[0].data("/status")["log"].clone();
+            (current.is_string() && (current == log) == (layout == "slots")).then_some(())
+        });
+    }
+    // The aggregator and the clients were refused meanwhile, and may have exited.
+    for node in [&mut instance.aggregator].into_iter().chain(&mut instance.clients) {
+        restart(node, "ZIPNET_LAYOUT", "");
+    }
+    resumes(&instance, before);
+}
+
+#[test]
+fn the_same_layout_on_all_nodes_is_accepted_and_shows_in_the_metrics() {
+    let instance = Instance::start(2, |node| node.set("ZIPNET_LAYOUT", "coded"));
+    instance.clients[0].tool(&["publish", "hello"]).assert_code(0);
+    let metric = |name| instance.servers[0].metric(name, "");
+    assert_eq!([metric("zipnet_coded_messages_total"), metric("zipnet_coded_message_bytes_total")], [1, 5]);
+    assert_eq!(
+        [metric("zipnet_coded_vector_bytes"), metric("zipnet_coded_series_incomplete_total")],
+        [16_384, 0]
+    );
+}

@@ -406,6 +406,22 @@ facts! {
         #[serde(flatten)]
         end: RoundEnd,
     },
+    /// Applied: the vector of a coded round is decoded.
+    RoundDecoded = "round-decoded" {
+        round: Round,
+        /// One of delivered, full, unreadable and garbled.
+        verdict: Name,
+        /// False for the first round of a series.
+        repeat: bool,
+        /// Whether a repeat is to follow.
+        continues: bool,
+        /// How many messages were delivered.
+        messages: u32,
+        /// Their total length.
+        bytes: u64,
+        /// How many messages failed their check.
+        dropped: u32,
+    },
     /// Applied: a round is given up.
     RoundAbandoned = "round-abandoned" {
         round: Round,

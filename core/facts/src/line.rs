@@ -7,6 +7,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt::Write as _;
 
+use zipnet_core::broadcast::Verdict;
 use zipnet_core::id::{PeerId, Role, UniqueId};
 use zipnet_core::refused::Refused;
 
@@ -170,6 +171,9 @@ impl Fact {
             Self::RoundFinalized { .. } => (Info, target::COMMITTEE),
             // Catching up is no sign of health: the line that operators wait for is about this server's own rounds.
             Self::RoundApplied { .. } => (Debug, target::COMMITTEE),
+            Self::RoundDecoded { verdict, .. } => {
+                (if *verdict == Verdict::Delivered.name() { Debug } else { Info }, target::COMMITTEE)
+            }
             Self::RoundAbandoned { .. } => (Warn, target::COMMITTEE),
             Self::RecordConfirmed { .. } => (Debug, target::COMMITTEE),
             Self::ServerRegistered { .. } => (Info, target::COMMITTEE),
@@ -353,6 +357,10 @@ impl Fact {
             }
             Self::RoundApplied { end: RoundEnd { round, participants, .. } } => format!(
                 "committee: round applied without this server round={round} participants={participants}"
+            ),
+            Self::RoundDecoded { round, verdict, repeat, continues, messages, bytes, dropped } => format!(
+                "committee: round decoded round={round} verdict={verdict} repeat={repeat} continues={continues} \
+                 messages={messages} bytes={bytes} dropped={dropped}"
             ),
             Self::RoundAbandoned { round, reason, missing, .. } => format!(
                 "committee: round abandoned round={round} reason={}{}",

@@ -112,7 +112,7 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
 
     fn next_effect(&mut self, endpoint: &Endpoint<H>) -> Option<Effect> {
         loop {
-            match self.runner.next_effect(&endpoint.host)? {
+            match self.runner.next_effect(&endpoint.host, &endpoint.own.params)? {
                 Effect::Report(outcome @ Report::Published { .. }) => self.outcomes.push(outcome),
                 Effect::Report(report) => {
                     (self.output)(&report);

@@ -3,10 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::attestation::{Clearance, Rejection};
+use zipnet_core::broadcast::{Contents, Status, Verdict};
+use zipnet_core::coded::LotRange;
 use zipnet_core::committee::Transition;
 use zipnet_core::evidence::Contradiction;
-use zipnet_core::id::{LogId, PeerId, RaftId, Role, StoreId};
+use zipnet_core::id::{LogId, PeerId, RaftId, Role, Round, StoreId};
 use zipnet_core::machine::Report;
+use zipnet_core::message::{Header, Record};
 use zipnet_core::refused::Refused;
 use zipnet_facts::{Change, ExitCode, Fact, Line, RoundEnd, Stall};
 
@@ -59,6 +62,8 @@ pub enum Event {
         report: Report,
         term: u64,
     },
+    /// The round that was just finished is a coded one, with this result.
+    Decoded(Decoding),
     /// The log says this of the time before this process took part. It is no news: nothing is counted by it.
     Past(Report),
     /// Consensus reports.
@@ -150,6 +155,44 @@ pub struct Holds {
     pub roster: Vec<PeerId>,
 }
 
+/// The result of a coded round, in numbers. All of it is public.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Decoding {
+    /// The round.
+    pub round: Round,
+    /// Its verdict, and its place in its series.
+    pub status: Status,
+    /// Whether the series has now delivered all lots.
+    pub completes: bool,
+    /// The number of delivered messages.
+    pub messages: u32,
+    /// Their total length.
+    pub bytes: u64,
+    /// The number of messages that failed their check.
+    pub dropped: u32,
+    /// The size of the vector.
+    pub vector_bytes: u64,
+}
+
+impl Decoding {
+    /// Summarizes the record of the round with this header. `None` for the slot layout.
+    #[must_use]
+    pub fn of(header: &Header, record: &Record) -> Option<Self> {
+        let code = header.params.code()?;
+        let Contents { messages, garbled, status } = Contents::of(&header.params, record)?;
+        let status = status?;
+        Some(Self {
+            round: record.round,
+            status,
+            completes: status.verdict == Verdict::Delivered && header.lots().end == LotRange::ALL.end,
+            messages: messages.len().try_into().ok()?,
+            bytes: messages.iter().map(|message| message.payload.len()).sum::<usize>().try_into().ok()?,
+            dropped: garbled,
+            vector_bytes: code.vector_bytes().try_into().ok()?,
+        })
+    }
+}
+
 impl Event {
     /// The line that operators see, if there is one.
     #[must_use]
@@ -184,6 +227,15 @@ impl Event {
                 assert!(has_term, "another report has no term");
                 report_fact(report, Some(*term))
             }
+            Self::Decoded(Decoding { round, status, messages, bytes, dropped, .. }) => Fact::RoundDecoded {
+                round: *round,
+                verdict: status.verdict.name().into(),
+                repeat: status.is_repeat,
+                continues: status.continues,
+                messages: *messages,
+                bytes: *bytes,
+                dropped: *dropped,
+            },
             Self::Past(report) => Fact::ReadAgain { again: Box::new(report_fact(report, None)) },
             Self::Consensus(event) => return consensus_fact(event),
             Self::OpeningRound { index } => Fact::OpeningRound { index: *index },
@@ -700,6 +752,15 @@ mod tests {
             report => Event::Core(report),
         }));
         events.extend(reports().into_iter().take(1).map(Event::Past));
+        events.push(Event::Decoded(Decoding {
+            round: Round(7),
+            status: Status { verdict: Verdict::Full, is_repeat: false, continues: true },
+            completes: false,
+            messages: 0,
+            bytes: 0,
+            dropped: 0,
+            vector_bytes: 16_384,
+        }));
         events.push(Event::Holds(Holds::default()));
         events.push(Event::EvidenceEnding(BTreeMap::new()));
         events

@@ -3,8 +3,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use zipnet_core::broadcast::{Contents, Status};
 use zipnet_core::committee::RECORDS_KEPT;
 use zipnet_core::id::Round;
+use zipnet_core::message::Record;
+use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
 
 use crate::status::{Finalized, RecordView};
@@ -17,6 +20,12 @@ const _: () = assert!(KEPT >= RECORDS_KEPT, "a record that servers still show is
 /// How many rounds a record may lag behind what the aggregator or a client has done since.
 const KEPT: usize = 16;
 
+/// The place of a coded record in its series. `None` for the slot layout.
+#[must_use]
+pub fn series_status(params: &RoundParams, record: &Record) -> Option<Status> {
+    params.code().and_then(|_| Contents::of(params, record)?.status)
+}
+
 /// The most recent rounds of this process.
 #[derive(Clone, Debug, Default)]
 pub struct OwnRounds {
@@ -26,7 +35,9 @@ pub struct OwnRounds {
     declined: VecDeque<Round>,
     /// The newest record seen of these rounds, or of any round for a reader, and when it arrived.
     last: Option<(Finalized, Time)>,
-    /// The last two intervals between records.
+    /// When the newest record arrived that is not a repeat's.
+    last_first: Option<Time>,
+    /// The last two intervals between such records. Repeats follow at once, and say nothing about the round period.
     gaps: [Duration; 2],
     /// The newest records that a client has seen, oldest first.
     records: VecDeque<RecordView>,
@@ -47,20 +58,24 @@ impl OwnRounds {
 
     /// A record was seen. It counts only if this process had a part in its round, because peers resend old records after a
     /// restart.
-    pub fn saw(&mut self, now: Time, round: Round, participants: u32) {
-        if self.has(round) {
-            self.count(now, round, participants);
+    pub fn saw(&mut self, now: Time, params: &RoundParams, record: &Record) {
+        if self.has(record.round) {
+            self.count(now, params, record);
         }
     }
 
     /// Counts a record as progress, unless it is the last one again.
-    pub fn count(&mut self, now: Time, round: Round, participants: u32) {
+    pub fn count(&mut self, now: Time, params: &RoundParams, record: &Record) {
+        let round = record.round;
         if self.last.is_some_and(|(seen, _)| seen.round == round) {
             return;
         }
         self.finalized = self.finalized.saturating_add(1);
-        let seen = Finalized { round, participants, age: Duration::ZERO };
-        if let Some((_, before)) = self.last.replace((seen, now)) {
+        let participants = record.participants.count_ones();
+        self.last = Some((Finalized { round, participants, age: Duration::ZERO }, now));
+        if series_status(params, record).is_none_or(|status| !status.is_repeat)
+            && let Some(before) = self.last_first.replace(now)
+        {
             self.gaps = [self.gaps[1], now.since(before)];
         }
     }
@@ -112,8 +127,43 @@ fn remember(rounds: &mut VecDeque<Round>, round: Round) {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_core::bitmap::Bitmap;
+    use zipnet_core::broadcast::encode;
+    use zipnet_core::coded::{Code, Decoded};
+    use zipnet_core::id::{Digest, LogId};
+    use zipnet_core::tree::Tree;
+
     use super::*;
     use crate::sample::broken;
+
+    const CODED: &RoundParams = &RoundParams::coded(Code::DEFAULT);
+
+    fn record(round: u64, is_repeat: bool) -> Record {
+        Record {
+            log: LogId::default(),
+            round: Round(round),
+            header: Digest::default(),
+            participants: Bitmap::from_ones(3, [0, 1, 2]).expect("within the length"),
+            servers: Vec::new(),
+            broadcast: encode(&Decoded::Unreadable, is_repeat, true),
+            messages: Tree::default(),
+            previous: Digest::default(),
+            aggregate: Digest::default(),
+            partials: Vec::new(),
+            index: 0,
+            chain: Digest::default(),
+        }
+    }
+
+    #[test]
+    fn repeats_are_progress_but_do_not_shorten_the_estimated_period() {
+        let mut rounds = OwnRounds::default();
+        for (round, at) in (1..).zip([0, 1, 60, 61, 120, 121, 122]) {
+            rounds.count(Time(at), CODED, &record(round, at % 60 != 0));
+        }
+        assert_eq!(rounds.gaps, [Duration::from_nanos(60); 2]);
+        assert_eq!(rounds.last(Time(122)).map(|last| last.age), Some(Duration::ZERO));
+    }
 
     #[test]
     fn headers_of_strangers_displace_no_round_of_its_own() {
@@ -149,13 +199,13 @@ mod tests {
     #[test]
     fn a_record_counts_once_and_only_if_the_process_had_a_part_in_it() {
         let mut rounds = OwnRounds::default();
-        rounds.saw(Time(1), Round(7), 3);
+        rounds.saw(Time(1), CODED, &record(7, false));
         assert_eq!((rounds.finalized, rounds.last(Time(2))), (0, None), "it is an old one");
         rounds.takes_part(Round(8));
         for at in 3..5 {
-            rounds.saw(Time(at), Round(8), 3);
+            rounds.saw(Time(at), CODED, &record(8, false));
         }
-        rounds.count(Time(9), Round(10), 3);
+        rounds.count(Time(9), CODED, &record(10, false));
         let last = Finalized { round: Round(10), participants: 3, age: Duration::from_nanos(1) };
         assert_eq!((rounds.finalized, rounds.last(Time(10))), (2, Some(last)));
         assert_eq!(rounds.gaps, [0, 6].map(Duration::from_nanos));

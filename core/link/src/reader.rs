@@ -72,11 +72,11 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
     }
 
     fn next_effect(&mut self, endpoint: &Endpoint<H>) -> Option<Effect> {
-        let effect = self.runner.next_effect(&endpoint.host)?;
+        let effect = self.runner.next_effect(&endpoint.host, &endpoint.own.params)?;
         if let Effect::Report(report) = &effect {
             // A reader takes part in no round, so every record counts as progress.
             if let Report::RecordSeen { record, .. } = report {
-                self.runner.rounds.count(endpoint.host.now(), record.round, record.participants.count_ones());
+                self.runner.rounds.count(endpoint.host.now(), &endpoint.own.params, record);
             }
             (self.output)(report);
         }

@@ -1,6 +1,7 @@
 //! A state machine that only the event loop drives: that of every role except the server.
 
 use zipnet_core::machine::{Effect, Outbox, Report};
+use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
 
 use crate::host::Host;
@@ -36,12 +37,12 @@ impl<M: Machine> Runner<M> {
     }
 
     /// Removes the oldest effect, and notes what it says about rounds.
-    pub fn next_effect(&mut self, host: &impl Host) -> Option<Effect> {
+    pub fn next_effect(&mut self, host: &impl Host, params: &RoundParams) -> Option<Effect> {
         let effect = self.outbox.pop()?;
         match &effect {
             Effect::Report(Report::RecordSeen { record, digest, confirmed, .. }) => {
                 self.rounds.list(RecordView::of(record, *digest, *confirmed));
-                self.rounds.saw(host.now(), record.round, record.participants.count_ones());
+                self.rounds.saw(host.now(), params, record);
             }
             Effect::Report(Report::AggregateForwarded { round, .. } | Report::Sealed { round, .. }) => {
                 self.rounds.takes_part(*round);
@@ -75,7 +76,6 @@ mod tests {
     use zipnet_core::checks::Strict;
     use zipnet_core::id::Role;
     use zipnet_core::machine::Input;
-    use zipnet_core::params::RoundParams;
     use zipnet_core::reader::{Config, Reader};
 
     use super::*;
@@ -89,7 +89,7 @@ mod tests {
         let mut runner = Runner::new(Reader::new(config, Strict));
         runner.step(&Offline, Input::Linked { peer: peer(9), role: Role::Server });
         assert_eq!(broken(|| runner.check(Time(0), Time(0))), "an effect was not carried out");
-        while runner.next_effect(&Offline).is_some() {}
+        while runner.next_effect(&Offline, &params).is_some() {}
         assert_eq!(broken(|| runner.check(Time(0), Time(0))), "");
         assert_eq!(broken(|| runner.check(Time(0), runner.deadline())), "the machine missed a tick");
     }

@@ -12,6 +12,7 @@ use zipnet_core::committee::Transition;
 use zipnet_core::id::{Epoch, PeerId, Role};
 use zipnet_core::machine::{Effect, Input, Report};
 use zipnet_core::message::Turnout;
+use zipnet_core::params::RoundParams;
 use zipnet_core::step::Step;
 use zipnet_core::time::Time;
 use zipnet_link::control::{Control, Controls, Exit};
@@ -55,6 +56,7 @@ pub(crate) async fn run<W: Observer, C: Checks>(
     host.follow(Step::Aggregator(&settings));
     let mut driver = AggregatorDriver {
         runner: Runner::new(Aggregator::new(settings, host.checks.clone())),
+        params: startup.own.params,
         pins: part.pins.clone(),
         saved,
         writes: startup.mailbox(),
@@ -70,6 +72,7 @@ pub(crate) async fn run<W: Observer, C: Checks>(
 
 struct AggregatorDriver<W: Observer, C: Checks> {
     runner: Runner<Aggregator<C>>,
+    params: RoundParams,
     pins: BTreeSet<PeerId>,
     /// The trusted servers, as the state folder has them.
     saved: Written<Believed>,
@@ -115,18 +118,17 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
             self.runner.outbox.report(Report::Applied(Transition::ClientsChanged { version, count: 0 }));
         }
         if let Some(record) = self.runner.machine.newest() {
-            let (round, participants) = (record.round, record.participants.count_ones());
             // A standby takes part in no round, so every record counts as progress.
             if self.runner.machine.stands_by_for().is_some() {
-                self.runner.rounds.count(now, round, participants);
+                self.runner.rounds.count(now, &self.params, record);
             } else {
-                self.runner.rounds.saw(now, round, participants);
+                self.runner.rounds.saw(now, &self.params, record);
             }
         }
     }
 
     fn next_effect(&mut self, node: &Node<W, C>) -> Option<Effect> {
-        self.runner.next_effect(&node.host)
+        self.runner.next_effect(&node.host, &self.params)
     }
 
     fn control(&mut self, node: &mut Node<W, C>, control: Control) -> Option<Control> {
@@ -251,6 +253,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
         view.clients = aggregator.registry().map_or(0, |registry| registry.len());
         view.log = aggregator.log();
         view.turnout = aggregator.turnout();
+        view.expect_repeat(&self.params, aggregator.newest());
         view.declines = aggregator.declines();
         if let Some(header) = aggregator.header() {
             view.min_participants = header.min_participants;

@@ -14,7 +14,7 @@ use zipnet_core::machine::Report;
 use zipnet_core::time::Time;
 
 use crate::consensus;
-use crate::event::{Event, Holds};
+use crate::event::{Decoding, Event, Holds};
 
 /// What a metric is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +51,11 @@ const EVIDENCE_ENDING: &str = "zipnet_evidence_ending";
 const AGGREGATES: &str = "zipnet_aggregates_forwarded_total";
 const ENVELOPES_FOLDED: &str = "zipnet_envelopes_folded_total";
 const ENVELOPES_SEALED: &str = "zipnet_envelopes_sealed_total";
+const CODED_BYTES: &str = "zipnet_coded_message_bytes_total";
+const CODED_MESSAGES: &str = "zipnet_coded_messages_total";
+const CODED_ROUNDS: &str = "zipnet_coded_rounds_total";
+const SERIES_INCOMPLETE: &str = "zipnet_coded_series_incomplete_total";
+const VECTOR_BYTES: &str = "zipnet_coded_vector_bytes";
 const BUILD_INFO: &str = "zipnet_build_info";
 
 /// Every metric by name, with its help text.
@@ -67,6 +72,11 @@ const TABLE: &[(&str, Kind, &str)] = &[
     (BUILD_INFO, Kind::Gauge, "Always 1; the labels describe the build."),
     (CLIENTS, Kind::Gauge, "Clients in the registry."),
     (CLIENTS_REFUSED, Kind::Counter, "Client refusals applied, by server."),
+    (CODED_BYTES, Kind::Counter, "Bytes of the messages that coded rounds have delivered."),
+    (CODED_MESSAGES, Kind::Counter, "Messages that coded rounds have delivered."),
+    (CODED_ROUNDS, Kind::Counter, "Coded rounds finalized, by kind (first or repeat) and verdict."),
+    (SERIES_INCOMPLETE, Kind::Counter, "Series that ended early, and may have lost messages."),
+    (VECTOR_BYTES, Kind::Gauge, "Size of the vector of a coded round."),
     (ENVELOPES_FOLDED, Kind::Counter, "Envelopes that this aggregator has folded, including cover traffic."),
     (ENVELOPES_SEALED, Kind::Counter, "Envelopes that this client has sealed, including cover traffic."),
     (
@@ -133,6 +143,8 @@ pub struct Metrics {
     opened: Option<Time>,
     /// When a round was last finalized, or this node started.
     finalized: Time,
+    /// Whether the last coded round announced a repeat.
+    awaits_repeat: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -175,6 +187,7 @@ impl Metrics {
             linked: BTreeSet::new(),
             opened: None,
             finalized: now,
+            awaits_repeat: false,
         };
         let labels = vec![
             ("machine_version", build.machine_version.to_string()),
@@ -210,6 +223,7 @@ impl Metrics {
     pub fn observe(&mut self, now: Time, event: &Event) {
         match event {
             Event::Core(report) => self.report(now, report),
+            Event::Decoded(decoding) => self.decoded(decoding),
             Event::Consensus(event) => self.consensus(event),
             Event::Restored { index, .. } => self.committed(*index),
             Event::Holds(Holds { servers, clients, roster }) => {
@@ -341,10 +355,7 @@ impl Metrics {
             Report::AggregateForwarded { participants, .. } => {
                 self.clear(ENVELOPES_MISSING);
                 self.add(AGGREGATES, Labels::new());
-                self.set(
-                    ENVELOPES_FOLDED,
-                    self.total(ENVELOPES_FOLDED).saturating_add((*participants).into()),
-                );
+                self.increase(ENVELOPES_FOLDED, (*participants).into());
             }
             Report::Sealed { .. } => self.add(ENVELOPES_SEALED, Labels::new()),
             Report::Refused { kind, reason, .. } => self.reject(kind, reason.name()),
@@ -407,6 +418,22 @@ impl Metrics {
         }
     }
 
+    fn decoded(&mut self, decoding: &Decoding) {
+        let Decoding { status, completes, messages, bytes, vector_bytes, .. } = *decoding;
+        let kind = if status.is_repeat { "repeat" } else { "first" };
+        self.add(
+            CODED_ROUNDS,
+            vec![("kind", kind.to_owned()), ("verdict", status.verdict.name().to_owned())],
+        );
+        self.increase(CODED_MESSAGES, messages.into());
+        self.increase(CODED_BYTES, bytes);
+        self.set(VECTOR_BYTES, vector_bytes);
+        let previous_was_cut = self.awaits_repeat && !status.is_repeat;
+        let gives_up = !status.continues && !completes;
+        self.increase(SERIES_INCOMPLETE, u64::from(previous_was_cut) + u64::from(gives_up));
+        self.awaits_repeat = status.continues;
+    }
+
     fn consensus(&mut self, event: &consensus::Event) {
         match event {
             consensus::Event::Leader { me, .. } => self.set(LEADER_IS_LOCAL, (*me).into()),
@@ -461,6 +488,10 @@ impl Metrics {
 
     fn set(&mut self, name: &'static str, value: u64) {
         self.values.insert((name, Labels::new()), value);
+    }
+
+    fn increase(&mut self, name: &'static str, by: u64) {
+        self.set(name, self.total(name).saturating_add(by));
     }
 
     /// Whatever labels a gauge has had, none of them counts any more.
@@ -540,6 +571,7 @@ mod tests {
     use std::sync::Arc;
 
     use zipnet_core::bitmap::Bitmap;
+    use zipnet_core::broadcast::{Status, Verdict};
     use zipnet_core::id::{Digest, Epoch, GroupId, LogId, RaftId, RegistryVersion, Round, StoreId};
     use zipnet_core::key::PublicKey;
     use zipnet_core::machine::Abandonment;
@@ -622,6 +654,22 @@ mod tests {
         }))
     }
 
+    /// A coded round. If it delivers, it has two messages and completes its series.
+    fn decoded(verdict: Verdict, is_repeat: bool, continues: bool) -> Event {
+        let completes = verdict == Verdict::Delivered;
+        let (messages, bytes) = if completes { (2, 480) } else { (0, 0) };
+        let status = Status { verdict, is_repeat, continues };
+        Event::Decoded(Decoding {
+            round: Round(1),
+            status,
+            completes,
+            messages,
+            bytes,
+            dropped: 0,
+            vector_bytes: 16_384,
+        })
+    }
+
     /// A server that has seen a bit of everything.
     fn busy() -> Metrics {
         let mut metrics = Metrics::new(Time(0), "acme.mainnet", peer(1), &build(Role::Server), Some(2));
@@ -666,6 +714,11 @@ mod tests {
             }),
             Event::Unlinked { peer: peer(3), role: Role::Server, farewell: None },
             Event::Core(Report::Applied(Transition::ClientRefused { server: peer(2), client: peer(0xc1) })),
+            // One series is complete, one misses its repeat, and one is garbled.
+            decoded(Verdict::Full, false, true),
+            decoded(Verdict::Delivered, true, false),
+            decoded(Verdict::Full, false, true),
+            decoded(Verdict::Garbled, false, false),
         ];
         for (second, event) in events.iter().enumerate() {
             let now = Time(u64::try_from(second).expect("few") * SECOND);

@@ -485,7 +485,7 @@ fn cut_to(view: &View, server: PeerId) -> Option<Cause> {
 fn lacking(view: &View, turnout: &Turnout) -> Cause {
     let is_away = |(_, state): &(&PeerId, &ServerState)| **state == ServerState::Departed;
     let away = view.servers.iter().filter(is_away).map(|(peer, _)| *peer).collect();
-    Cause::TooFewEnvelopes { floor: view.min_participants, turnout: turnout.clone(), away }
+    Cause::TooFewEnvelopes { floor: view.envelopes_needed(turnout.round), turnout: turnout.clone(), away }
 }
 
 fn of_aggregator(view: &View) -> Vec<Cause> {

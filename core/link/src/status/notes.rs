@@ -181,7 +181,8 @@ pub(super) fn awaited(view: &View, open: &OpenRound) -> String {
         Awaits::Aggregate => match (&view.turnout, view.aggregator) {
             (Some(turnout), _) if turnout.round == open.round => format!(
                 "waiting for clients: {} of {} envelopes received",
-                turnout.envelopes, view.min_participants
+                turnout.envelopes,
+                view.envelopes_needed(open.round)
             ),
             (_, Some(aggregator)) => format!("waiting for the aggregate of {}", aggregator.short()),
             (_, None) => "waiting for an aggregate".to_owned(),

@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::attestation::{Clearance, Rejection};
 use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Role, Round};
 use zipnet_core::message::{Record, Turnout};
+use zipnet_core::params::RoundParams;
 use zipnet_core::refused::Refused;
 
 use crate::founding::{Step, is_majority_lost};
 use crate::members::{Removal, ServerState};
+use crate::own_rounds::series_status;
 
 /// What a node knows of itself and the others.
 #[derive(Clone, Debug)]
@@ -107,6 +109,8 @@ pub struct View {
     /// How many clients take part in the open round, from the moment on when they were waited for long enough; until then,
     /// how many took part in the last one if too few did.
     pub turnout: Option<Turnout>,
+    /// The repeat that the newest record announces, and the number of participants, all of which it needs.
+    pub repeat: Option<(Round, u32)>,
     /// Servers that do not approve this aggregator, and why.
     pub disapproved: Vec<(PeerId, Refused)>,
     /// The last header that a client was shown, if it takes no part under it.
@@ -274,6 +278,7 @@ impl View {
             far: BTreeSet::new(),
             cut: BTreeSet::new(),
             turnout: None,
+            repeat: None,
             disapproved: Vec::new(),
             declined: None,
             finalized: None,
@@ -335,6 +340,18 @@ impl View {
         let alive = alive.copied().collect();
         let listed = self.servers.get(&target).is_some_and(|state| *state != ServerState::Retired);
         Removal { voters: self.voters.clone(), alive, asked: self.me, target, listed, dead }
+    }
+
+    /// Notes the repeat that the newest record announces, if any.
+    pub fn expect_repeat(&mut self, params: &RoundParams, newest: Option<&Record>) {
+        let continued = newest.filter(|record| series_status(params, record).is_some_and(|it| it.continues));
+        self.repeat = continued
+            .map(|record| (Round(record.round.0.saturating_add(1)), record.participants.count_ones()));
+    }
+
+    /// The number of envelopes that a round needs.
+    pub(super) fn envelopes_needed(&self, round: Round) -> u32 {
+        self.repeat.filter(|(repeat, _)| *repeat == round).map_or(self.min_participants, |(_, all)| all)
     }
 
     /// The aggregator in use, if this node is a standby.

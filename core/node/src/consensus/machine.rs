@@ -6,10 +6,12 @@
 use std::fmt;
 use std::io;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use openraft_rt::AsyncRuntime;
 use redb::{ReadTransaction, TableDefinition, WriteTransaction};
 use zipnet_core::id::{Digest, RaftId};
 
@@ -30,6 +32,10 @@ const COVERS: &str = "covers";
 /// Under this name stands what [`Machine::followed`] said last.
 pub(super) const FOLLOWED: &str = "followed";
 
+/// The pause after a slow command. A plain yield would not do: the machine's lock is not fair, so a thread that waits for it
+/// could lose it to the next command every time.
+const PAUSE: Duration = Duration::from_millis(1);
+
 /// Where a snapshot comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
@@ -46,6 +52,12 @@ pub trait Machine: Send + 'static {
     /// Applies the next command. Called in the order of the log, once per entry after a start or a restore; indexes of
     /// entries that carry no command are left out.
     fn apply(&mut self, index: u64, term: u64, command: &[u8]);
+
+    /// Whether the last command may have taken tens of milliseconds. Other tasks then run before the next entry is applied,
+    /// so that replaying many such commands does not block heartbeats.
+    fn was_slow(&self) -> bool {
+        false
+    }
 
     /// A change of membership was applied.
     fn members(&mut self, index: u64, members: &Members);
@@ -196,6 +208,9 @@ impl<W: World, M: Machine> RaftStateMachine<Types<W::Runtime>> for MachineStore<
             (self.on_event)(Event::Applied { index, term, digest: Digest(digest.into()) });
             if let Some(responder) = responder {
                 responder.send(());
+            }
+            if matches!(entry.payload, Payload::Normal(_)) && lock(&self.machine).was_slow() {
+                W::Runtime::sleep(PAUSE).await;
             }
         }
         Ok(())

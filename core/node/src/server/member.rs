@@ -5,11 +5,13 @@
 //! queued for the event loop.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee::{BadSnapshot, Transition};
 use zipnet_core::id::{PeerId, Round};
 use zipnet_core::machine::{Effect, Outbox, Report};
+use zipnet_core::message::Header;
 use zipnet_core::server::{Input, Server};
 use zipnet_core::step::Step;
 use zipnet_link::endpoint::Mailbox;
@@ -18,7 +20,7 @@ use zipnet_link::machine::Machine as _;
 
 use super::ServerEvent;
 use crate::consensus::{CorruptSnapshot, Machine, Members, Source};
-use crate::event::{Event, Holds};
+use crate::event::{Decoding, Event, Holds};
 
 /// A server's state machine and its queued effects.
 pub(super) struct Member<H: Host> {
@@ -32,6 +34,8 @@ pub(super) struct Member<H: Host> {
     /// The index and term of the last applied entry.
     index: u64,
     term: u64,
+    /// The header of the coded round that was open before that entry.
+    coded: Option<Arc<Header>>,
     /// The last summary of the replicated state that was reported.
     reported: Option<Holds>,
     mailbox: Mailbox<H, ServerEvent>,
@@ -58,6 +62,7 @@ impl<H: Host> Member<H> {
             started_at: None,
             index: 0,
             term: 0,
+            coded: None,
             reported: None,
             mailbox,
             is_notified: false,
@@ -150,8 +155,14 @@ impl<H: Host> Member<H> {
         self.note_retirement(&report);
         let finished = matches!(report, Report::Applied(Transition::RoundFinalized { .. }))
             .then(|| Event::Finished { report: report.clone(), term: self.term });
+        let decoded = match (&report, &self.coded) {
+            (Report::Applied(Transition::RoundFinalized { record, .. }), Some(header)) => {
+                Decoding::of(header, record).map(Event::Decoded)
+            }
+            _ => None,
+        };
         self.host.observe(Event::Core(report));
-        if let Some(event) = finished {
+        for event in finished.into_iter().chain(decoded) {
             self.host.observe(event);
         }
     }
@@ -173,8 +184,15 @@ impl<H: Host> Machine for Member<H> {
     fn apply(&mut self, index: u64, term: u64, command: &[u8]) {
         assert!((self.term, self.index) < (term, index), "the log goes back");
         (self.index, self.term) = (index, term);
+        let open = self.server.committee().open().map(|open| &open.header);
+        self.coded = open.filter(|header| header.params.code().is_some()).cloned();
         self.handle(Input::Committed { index, command: command.to_vec() });
         self.report_state();
+    }
+
+    /// The command that closes a coded round decodes its vector.
+    fn was_slow(&self) -> bool {
+        self.coded.is_some() && self.server.committee().open().is_none()
     }
 
     fn members(&mut self, _: u64, members: &Members) {

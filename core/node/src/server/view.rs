@@ -11,6 +11,7 @@ use zipnet_core::server::Server;
 use zipnet_core::time::Time;
 use zipnet_link::driver::Status;
 use zipnet_link::host::lock;
+use zipnet_link::own_rounds::series_status;
 
 use super::ServerDriver;
 use crate::event::Observer;
@@ -110,9 +111,14 @@ fn describe_rounds<W: Observer, C: Checks>(
     view: &mut View,
 ) {
     let committee = server.committee();
-    let newest = committee.records().iter().rev().take(2).map(|kept| &kept.record.participants);
-    let missed = newest.map(|participants| participants.len().saturating_sub(participants.count_ones()));
-    view.missed_clients = missed.min().filter(|_| committee.records().len() > 1).unwrap_or(0);
+    let params = &node.own.params;
+    let records = || committee.records().iter().rev().map(|kept| &*kept.record);
+    view.expect_repeat(params, records().next());
+    // A repeat has the participants of its first round.
+    let mut missed = records()
+        .filter(|record| series_status(params, record).is_none_or(|status| !status.is_repeat))
+        .map(|record| record.participants.len().saturating_sub(record.participants.count_ones()));
+    view.missed_clients = missed.next().min(missed.next()).unwrap_or(0);
     view.roster = match (committee.open(), committee.records().back()) {
         (Some(open), _) => open.header.servers.iter().map(|server| server.peer).collect(),
         (None, Some(kept)) => kept.record.servers.clone(),

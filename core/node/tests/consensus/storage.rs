@@ -1,13 +1,15 @@
-//! The log on disk, compared with a list.
+//! The log on disk, compared with a list, and its replay.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
 
+use futures_util::{FutureExt, stream};
 use openraft::entry::RaftEntry;
-use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
+use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use zipnet_core::checks::Strict;
 use zipnet_node::consensus::types::{Entry, LogId, Payload};
-use zipnet_node::consensus::{Command, LogStore};
+use zipnet_node::consensus::{Command, CorruptSnapshot, LogStore, Machine, MachineStore, Members, Source};
 use zipnet_node::tuning::Tuning;
 
 use super::hostile::Random;
@@ -147,5 +149,56 @@ fn whatever_it_is_asked_for_the_log_is_what_a_list_would_be() {
                 }
             }
         }
+    });
+}
+
+/// Counts its commands, and calls them slow from the third on.
+struct Counter(u32);
+
+impl Machine for Counter {
+    fn apply(&mut self, _: u64, _: u64, _: &[u8]) {
+        self.0 += 1;
+    }
+
+    fn was_slow(&self) -> bool {
+        self.0 >= 3
+    }
+
+    fn members(&mut self, _: u64, _: &Members) {}
+
+    fn snapshot(&self) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn restore(&mut self, _: &[u8], _: Source) -> Result<(), CorruptSnapshot> {
+        Ok(())
+    }
+
+    fn examine(&self, _: &[u8]) -> Result<(), CorruptSnapshot> {
+        Ok(())
+    }
+
+    fn followed(&self) -> Option<u64> {
+        None
+    }
+
+    fn follow(&mut self, _: Option<u64>) {}
+}
+
+#[test]
+fn a_replay_yields_after_a_slow_command() {
+    block_on(async {
+        let machine = Arc::new(Mutex::new(Counter(0)));
+        let store = MachineStore::open(&Memory::default(), id(1), Arc::clone(&machine), deaf()).await;
+        let mut store = store.expect("the disk is sound");
+        let entry = |index| -> Entry {
+            Entry::new(LogId::new_term_index(1, index), Payload::Normal(Command(vec![7].into())))
+        };
+        let mut replay = pin!(store.apply(stream::iter((1..=40).map(|index| Ok((entry(index), None))))));
+        let applied = || machine.lock().expect("nothing has panicked").0;
+        assert!(replay.as_mut().now_or_never().is_none());
+        assert!((3..40).contains(&applied()));
+        replay.await.expect("the disk is sound");
+        assert_eq!(applied(), 40);
     });
 }
