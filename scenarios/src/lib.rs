@@ -10,6 +10,7 @@
 //! - [`verbs`]: the one table of verbs; the model's enums, the reader and the schema come from it.
 //! - [`words`]: the closed lists of names (signals, log events, reasons, metrics, rules).
 //! - [`node`]: how a scenario names nodes.
+//! - [`params`]: the round parameters, for both layouts.
 //! - [`value`]: durations, bounded integers, and values that are drawn from the seed.
 //! - [`duration`]: how durations are written, in scenarios and on the command line.
 //! - [`env`](mod@env): what may be set of the variables of nodes.
@@ -26,6 +27,7 @@ pub mod diagnostic;
 pub mod env;
 pub mod folder;
 pub mod node;
+pub mod params;
 pub mod scenario;
 pub mod schema;
 pub mod tuning;

@@ -53,7 +53,10 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let seeds = body.take::<Option<Vec<Int<0, { u64::MAX }>>>>("seeds", None);
     let choices = Choice::read_all(&mut body);
     let limits = one_or_defaults(&mut body, "limits", limits);
-    let deployments = topology::deployments(&mut body);
+    let mut deployments = topology::deployments(&mut body);
+    if let Some(Some(layout)) = one(&mut body, "override", |body| body.take("layout", None)) {
+        deployments.iter_mut().flatten().for_each(|deployment| deployment.params.layout = layout);
+    }
     let runbook = runbook(&mut body, deployments.as_ref().and_then(|all| all.first()));
     let hardened = one(&mut body, "hardened", |_| Some(()));
     let network = one_or_defaults(&mut body, "network", network);
@@ -259,7 +262,8 @@ fn workload(body: &mut Body<'_, '_, '_>, place: Place, room: u64) -> Option<Work
         let greatest = payload_bytes.0.greatest().get();
         if greatest > room {
             let span = body.key_span("do");
-            let expected = format!("payloads of at most {room} bytes, which is the capacity of a slot");
+            let expected =
+                format!("payloads of at most {room} bytes, which is the longest that a round carries");
             body.reader.error(Kind::OutOfRange, span, expected, format!("{greatest} bytes"));
         }
     }

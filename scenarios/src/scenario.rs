@@ -12,6 +12,7 @@ use crate::verbs::{Always, Check, Condition, Do, FaultDo, Sometimes, Verbs as _,
 use crate::words::{Guard, Metric, Property, Stat};
 
 pub use crate::argument::{Bootstrap, FaultId, Identity, Image, Latency, StepId};
+pub use crate::params::Params;
 pub use crate::reader::Place;
 
 /// The version of the format, `schema = 1`.
@@ -172,25 +173,6 @@ fn names(nodes: &[NodeRef], role: Role, number: u32) -> bool {
     nodes
         .iter()
         .any(|node| node.role == role && (node.which == Which::All || node.which == Which::Number(number)))
-}
-
-/// The parameters of a round.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Params {
-    /// How many slots.
-    pub num_slots: u64,
-    /// Bytes of each.
-    pub slot_bytes: u64,
-    /// Bytes of each slot's tag.
-    pub tag_len: u64,
-}
-
-impl Params {
-    /// The bytes that a slot has for a payload.
-    #[must_use]
-    pub const fn payload_len(&self) -> u64 {
-        self.slot_bytes.saturating_sub(self.tag_len)
-    }
 }
 
 /// Actions of operators that the seed chooses; they follow the steps of the file.

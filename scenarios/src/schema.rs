@@ -9,12 +9,13 @@ use crate::body::{Argument as _, Shape};
 use crate::duration::TERM_PATTERN;
 use crate::env::is_set_by_engine;
 use crate::node::Nodes;
+use crate::params::{MessageBytes, RowBytes};
 use crate::runbook::RUNBOOKS;
 use crate::scenario::{ACTIONS_MAX, BANDWIDTH_KIB_MAX};
 use crate::tuning::TUNING;
 use crate::value::{Draw, Int};
 use crate::verbs::{PlaceTable, Row, tables};
-use crate::words::{Guard, Metric, Property, Stat, Word};
+use crate::words::{Guard, Layout, Metric, Property, Stat, Word};
 
 /// The schema as text, as it is checked in under `schema/scenario.v1.json`.
 #[must_use]
@@ -72,6 +73,7 @@ fn schema() -> Json {
             "topology": deployment(&[]),
             "instance": list(deployment(&[("name", json!({ "type": "string", "pattern": "^[a-z0-9]{1,16}$" }), true)])),
             "hardened": object(&[]),
+            "override": object(&[("layout", Layout::shape().schema(), true)]),
             "network": object(&[
                 ("latency", Shape::Latency.schema(), false),
                 ("loss", Shape::Share.schema(), false),
@@ -218,6 +220,9 @@ fn deployment(more: &[(&str, Json, bool)]) -> Json {
                 ("num_slots", integer(1, 4096), false),
                 ("slot_bytes", integer(32, 65_536), false),
                 ("tag_len", integer(8, 31), false),
+                ("layout", Layout::shape().schema(), false),
+                ("row_bytes", RowBytes::shape().schema(), false),
+                ("max_message_bytes", MessageBytes::shape().schema(), false),
             ]),
             false,
         ),

@@ -10,6 +10,7 @@ use crate::body::{Argument, Body, Shape};
 use crate::diagnostic::Kind;
 use crate::env::Env;
 use crate::node::{NodeRef, Nodes};
+use crate::params::{MessageBytes, RowBytes};
 use crate::reader::{Place, Reader, Value};
 use crate::value::{Draw, Int, Permille, Share, Span, Spread};
 use crate::words::{
@@ -306,6 +307,10 @@ verbs! {
             num_slots: Option<Int<1, 4096>>,
             /// How many bytes a slot has.
             slot_bytes: Option<Int<32, 65536>>,
+            /// How many bytes a coded row has.
+            row_bytes: Option<RowBytes>,
+            /// The length of the longest coded message.
+            max_message_bytes: Option<MessageBytes>,
             /// Whether it applies commands as its signature declares.
             apply: Apply = "'same'",
             /// The TDX image that contains it. If omitted, a guest gets an image that no manifest admits.

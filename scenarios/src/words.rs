@@ -42,6 +42,16 @@ macro_rules! words {
 }
 
 words! {
+    /// How messages are placed in the vector.
+    Layout {
+        /// Each message takes a random slot.
+        Slots = "slots",
+        /// Messages share the vector through an erasure code.
+        Coded = "coded",
+    }
+}
+
+words! {
     /// What a choice is about, and what its subject is then.
     Concern {
         /// The whole run. The subject is `end`.

@@ -245,11 +245,7 @@ fn write_deployment(page: &mut Page, deployment: &Deployment) {
         }
     }
     page.line(&format!("first_voters = {}", deployment.first_voters));
-    let params = deployment.params;
-    page.line(&format!(
-        "params = {{ num_slots = {}, slot_bytes = {}, tag_len = {} }}",
-        params.num_slots, params.slot_bytes, params.tag_len
-    ));
+    page.key("params", Some(deployment.params.write()));
     write_env(page, "env", &deployment.env);
     write_env(page, "server_env", &deployment.server_env);
     write_env(page, "aggregator_env", &deployment.aggregator_env);

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use zipnet_core::checks::{Check, Checks, Mixed};
+use zipnet_core::coded::{Code, Decoded, LotRange};
 use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::key::{PublicKey, Signature};
 use zipnet_reports::properties::Seen;
@@ -285,6 +286,10 @@ impl Checks for Defects {
 
     fn verify(&self, peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {
         Remembering.verify(peer, signed, signature)
+    }
+
+    fn decode(&self, code: &Code, header: &Digest, lots: LotRange, vector: &[u8]) -> Decoded {
+        Remembering.decode(code, header, lots, vector)
     }
 
     fn enforce(&self, check: Check) -> bool {

@@ -33,6 +33,7 @@ pub(crate) mod selection;
 pub(crate) mod task;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod variant;
 
 use choice::{Choice, DEFAULT_SEEDS, Permille, Seeds, Shard};
 use process::{Fence, Job, Outcome};

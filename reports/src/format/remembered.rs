@@ -1,14 +1,15 @@
-//! A cache of signature verification results.
+//! Caches of signature verification results and of decoded vectors.
 //!
 //! A broadcast signature is verified by every node that receives it, and by its model. In a simulation, one of them
 //! verifies and the others hit the cache. Verification is a pure function of its inputs, so a run does the
-//! same either way, in less than half the time.
+//! same either way, in less than half the time. Likewise, all servers decode the same coded vector.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::PeerId;
+use zipnet_core::coded::{self, Code, Decoded, LotRange};
+use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::key::{self, Signature};
 
 /// The cache capacity, more than a round of the largest cluster needs. A full cache is cleared.
@@ -17,11 +18,18 @@ const KEPT_MAX: usize = 1_024;
 /// The cache key: signature, signer and message.
 type Question = ([u8; 64], PeerId, Vec<u8>);
 
+/// How many decoded vectors are kept. The oldest is dropped first.
+const VECTORS_MAX: usize = 32;
+
+/// The arguments of a decoding.
+type Vector = (Digest, Code, LotRange, Vec<u8>);
+
 thread_local! {
+    static DECODED: RefCell<VecDeque<(Vector, Decoded)>> = const { RefCell::new(VecDeque::new()) };
     static VERDICTS: RefCell<BTreeMap<Question, bool>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// Enforces every rule, and verifies no signature twice.
+/// Enforces every rule, and reuses recent verifications and decodings.
 #[derive(Clone, Copy, Debug)]
 pub struct Remembering;
 
@@ -39,11 +47,24 @@ impl Checks for Remembering {
             *known.entry(question).or_insert_with(|| key::verify_bytes(peer, signed, signature))
         })
     }
+
+    fn decode(&self, code: &Code, header: &Digest, lots: LotRange, vector: &[u8]) -> Decoded {
+        let question = (*header, *code, lots, vector.to_vec());
+        DECODED.with_borrow_mut(|known| {
+            if let Some((_, decoded)) = known.iter().find(|(asked, _)| *asked == question) {
+                return decoded.clone();
+            }
+            let decoded = coded::decode(code, header, lots, vector);
+            known.truncate(VECTORS_MAX - 1);
+            known.push_front((question, decoded.clone()));
+            decoded
+        })
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::{Digest, UniqueId};
+    use zipnet_core::id::UniqueId;
     use zipnet_core::key::{Identity, NodeSecret};
 
     use super::*;
@@ -65,6 +86,18 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_decoding_is_reused_only_for_the_same_vector() {
+        let (code, header) = (Code::DEFAULT, Digest([1; 32]));
+        let mut vector = vec![0; code.vector_bytes()];
+        for byte in (0..40).chain([0, 39, 0]) {
+            *vector.last_mut().unwrap() = byte;
+            let decoded = Remembering.decode(&code, &header, LotRange::ALL, &vector);
+            assert_eq!(matches!(decoded, Decoded::Delivered { .. }), byte == 0);
+        }
+        assert_eq!(DECODED.with_borrow(VecDeque::len), VECTORS_MAX);
     }
 
     #[test]

@@ -86,7 +86,7 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
         let found = format!("`servers = {servers}`, which can never form a majority");
         body.reader.error(Kind::ImpossibleTopology, span, expected, found);
     }
-    let params = params(body);
+    let params = Params::read(body);
     let mut env = |key: &'static str, roles: &[Role]| {
         body.reader.env_of = roles.to_vec();
         let env = body.take::<Env>(key, None);
@@ -157,19 +157,6 @@ fn measured(body: &mut Body<'_, '_, '_>) -> Option<Vec<&'static str>> {
         names.push(name);
     }
     names.into_iter().collect()
-}
-
-fn params(body: &mut Body<'_, '_, '_>) -> Option<Params> {
-    let default = Params { num_slots: 64, slot_bytes: 256, tag_len: 16 };
-    let Some(value) = body.value("params") else {
-        return Some(default);
-    };
-    let mut table = Body::of(body.reader, value, "a table of round parameters")?;
-    let num_slots = table.take::<Int<1, 4096>>("num_slots", Some("64"));
-    let slot_bytes = table.take::<Int<32, 65_536>>("slot_bytes", Some("256"));
-    let tag_len = table.take::<Int<8, 31>>("tag_len", Some("16"));
-    table.finish();
-    Some(Params { num_slots: num_slots?.get(), slot_bytes: slot_bytes?.get(), tag_len: tag_len?.get() })
 }
 
 /// Floors that the topology can never reach.

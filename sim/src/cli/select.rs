@@ -2,12 +2,15 @@
 
 use std::path::PathBuf;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
 use zipnet_reports::Exit;
 use zipnet_scenarios::builtin;
+use zipnet_scenarios::words::{Layout, Word as _};
 
 use crate::sweep::report::annotate;
 use crate::sweep::selection::{self, Selected, Unreadable};
+use crate::sweep::variant::Variant;
 use crate::ui::say::{Format, say, warn};
 use crate::ui::terminal;
 
@@ -28,12 +31,22 @@ pub(super) struct SelectFlags {
     /// Other commands take the PATH hardened:FILE.
     #[arg(long)]
     hardened: bool,
+    /// Use this layout instead of that of the files.
+    ///
+    /// Other commands take the PATH coded:FILE or slots:FILE.
+    #[arg(long, value_name = "LAYOUT", ignore_case = true, value_parser = layouts())]
+    layout: Option<Layout>,
     /// Only scenarios with this tag; repeat to accept any of several.
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
     /// How to print the results.
     #[arg(long, value_enum, default_value_t = Format::Human)]
     pub(super) format: Format,
+}
+
+fn layouts() -> impl TypedValueParser<Value = Layout> {
+    PossibleValuesParser::new(Layout::ALL.iter().map(|(_, name, _)| *name))
+        .try_map(|name| Layout::parse(&name.to_ascii_lowercase()).ok_or("there is no such layout"))
 }
 
 pub(super) fn check(flags: &SelectFlags) -> Result<Exit, Exit> {
@@ -92,9 +105,8 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
         })?;
         paths.extend(found.into_iter().map(builtin::Builtin::path));
     }
-    if flags.hardened {
-        paths.iter_mut().for_each(|path| *path = selection::hardened(path));
-    }
+    let variant = Variant { hardened: flags.hardened, layout: flags.layout };
+    paths.iter_mut().for_each(|path| *path = variant.path(path));
     let all = selection::read(&paths).map_err(|refusals| {
         let mut exit = Exit::Held;
         for refusal in refusals {

@@ -185,12 +185,24 @@ impl<S: Site> Run<'_, S> {
                 self.rewire();
                 Ok(())
             }
-            Do::Upgrade { node, wire_version, machine_version, num_slots, slot_bytes, apply, image } => {
+            Do::Upgrade {
+                node,
+                wire_version,
+                machine_version,
+                num_slots,
+                slot_bytes,
+                row_bytes,
+                max_message_bytes,
+                apply,
+                image,
+            } => {
                 let upgrade = Upgrade {
                     wire_version: wire_version.map(|version| version.get()),
                     machine_version: machine_version.map(|version| version.get()),
                     num_slots: num_slots.map(|slots| slots.get()),
                     slot_bytes: slot_bytes.map(|bytes| bytes.get()),
+                    row_bytes: row_bytes.map(|bytes| bytes.get()),
+                    max_message_bytes: max_message_bytes.map(|bytes| bytes.get()),
                     apply: *apply,
                     ..Upgrade::PATCH
                 };

@@ -18,6 +18,8 @@ pub(crate) struct Upgrade {
     pub(crate) num_slots: Option<u64>,
     pub(crate) slot_bytes: Option<u64>,
     pub(crate) tag_len: Option<u64>,
+    pub(crate) row_bytes: Option<u64>,
+    pub(crate) max_message_bytes: Option<u64>,
     pub(crate) apply: Apply,
     /// It is a binary that a deployment starts with, and so not a patch release.
     pub(crate) is_original: bool,
@@ -31,6 +33,8 @@ impl Upgrade {
         num_slots: None,
         slot_bytes: None,
         tag_len: None,
+        row_bytes: None,
+        max_message_bytes: None,
         apply: Apply::Same,
         is_original: false,
     };
@@ -41,7 +45,21 @@ impl Upgrade {
             num_slots: self.num_slots.or(Some(params.num_slots)),
             slot_bytes: self.slot_bytes.or(Some(params.slot_bytes)),
             tag_len: self.tag_len.or(Some(params.tag_len)),
+            row_bytes: self.row_bytes.or(params.row_bytes),
+            max_message_bytes: self.max_message_bytes.or(params.max_message_bytes),
             ..self
+        }
+    }
+
+    /// The round parameters of a node whose deployment has `params`, after this upgrade.
+    pub(crate) fn params(&self, params: Params) -> Params {
+        Params {
+            num_slots: self.num_slots.unwrap_or(params.num_slots),
+            slot_bytes: self.slot_bytes.unwrap_or(params.slot_bytes),
+            tag_len: self.tag_len.unwrap_or(params.tag_len),
+            layout: params.layout,
+            row_bytes: self.row_bytes.or(params.row_bytes),
+            max_message_bytes: self.max_message_bytes.or(params.max_message_bytes),
         }
     }
 
@@ -55,6 +73,8 @@ impl Upgrade {
             )
             && fits(self.num_slots, binary.num_slots)
             && fits(self.slot_bytes, binary.slot_bytes)
+            && fits(self.row_bytes, binary.row_bytes)
+            && fits(self.max_message_bytes, binary.max_message_bytes)
             && (self.apply == Apply::Same || self.apply == binary.apply)
     }
 }

@@ -28,7 +28,6 @@ use zipnet_core::checks::Check;
 use zipnet_core::committee::{self, MACHINE_VERSION};
 use zipnet_core::id::PeerId;
 use zipnet_core::machine::RequestId;
-use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
 use zipnet_core::wire::WIRE_VERSION;
 use zipnet_facts::ExitCode;
@@ -761,17 +760,14 @@ impl Site for Machines {
 
     fn install(&mut self, node: NodeId, upgrade: &Upgrade) -> Result<(), Refusal> {
         let small = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
-        let number = |len: usize| u32::try_from(len).unwrap_or(u32::MAX);
         let mut build = build_of(self.cast.deployment(node));
         if let Some(version) = upgrade.wire_version {
             build.wire_version = u8::try_from(version).unwrap_or(u8::MAX);
         }
         build.machine_version = upgrade.machine_version.map_or(build.machine_version, small);
-        let own = build.params;
-        let slots = upgrade.num_slots.map_or(own.num_slots(), small);
-        let bytes = upgrade.slot_bytes.map_or(number(own.slot_bytes()), small);
-        let tag_len = upgrade.tag_len.map_or(number(own.tag_len()), small);
-        build.params = RoundParams::new(slots, bytes, tag_len)
+        build.params = upgrade
+            .params(self.cast.deployment(node).params)
+            .round()
             .map_err(|_| Refusal("the binary would have invalid round parameters".to_owned()))?;
         let machine = self.get_mut(node);
         machine.build = build;
@@ -1037,12 +1033,8 @@ impl Site for Machines {
 
 /// What the binaries of a deployment are built as.
 fn build_of(deployment: &Deployment) -> Build {
-    let number = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
-    let params = deployment.params;
-    let params =
-        RoundParams::new(number(params.num_slots), number(params.slot_bytes), number(params.tag_len));
     Build {
-        params: params.expect("scenarios are checked when they are read"),
+        params: deployment.params.round().expect("scenarios are checked when they are read"),
         wire_version: WIRE_VERSION,
         machine_version: MACHINE_VERSION,
     }

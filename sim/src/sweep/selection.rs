@@ -14,25 +14,12 @@ use zipnet_scenarios::words::Deviation;
 use zipnet_scenarios::words::Word as _;
 use zipnet_scenarios::{Diagnostic, Scenario, folder};
 
+use super::variant::Variant;
 use crate::ui::say::warn;
 use crate::ui::terminal;
 
 /// The largest scenario file. One that lists the choices of a long run has a few megabytes.
 const SCENARIO_BYTES_MAX: u64 = 32 * input::MIB;
-
-/// In front of a path, it selects the scenario with [`HARDENED_TABLE`] added. Results and commands name a run by this path.
-const HARDENED: &str = "hardened:";
-const HARDENED_TABLE: &str = "[hardened]";
-
-/// The path that selects scenarios in the hardened configuration.
-pub(crate) fn hardened(path: &Path) -> PathBuf {
-    format!("{HARDENED}{}", unhardened(path).unwrap_or(path).display()).into()
-}
-
-/// The path that [`hardened`] was given, if it made this one.
-fn unhardened(path: &Path) -> Option<&Path> {
-    path.to_str()?.strip_prefix(HARDENED).map(Path::new)
-}
 
 /// A scenario that was read, as the parent of its runs knows it. The runs read the file themselves.
 #[derive(Clone, Debug)]
@@ -157,12 +144,11 @@ fn builtin_hint(path: &Path) -> String {
 pub(crate) fn read(paths: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreadable>> {
     let (mut files, mut refusals) = (Vec::new(), Vec::new());
     for path in paths {
-        let plain = unhardened(path).unwrap_or(path);
+        let (variant, plain) = Variant::split(path);
         let found =
             Builtin::at(plain).map_or_else(|| zipnet_scenarios::list(plain), |_| Ok(vec![plain.to_owned()]));
         match found {
-            Ok(found) if plain != path => files.extend(found.iter().map(|file| hardened(file))),
-            Ok(found) => files.extend(found),
+            Ok(found) => files.extend(found.iter().map(|file| variant.path(file))),
             Err(reason) => refusals.push(Unreadable::Path { path: path.clone(), reason }),
         }
     }
@@ -211,11 +197,9 @@ pub(crate) fn load(path: &Path) -> Result<(Scenario, String), Unreadable> {
 
 /// Reads the text of a file, or of the built-in scenario with this [path](Builtin::path).
 pub(crate) fn read_text(path: &Path) -> Result<String, Unreadable> {
-    if let Some(plain) = unhardened(path) {
-        // The table goes last, so that line numbers stay those of the file.
-        let text = read_text(plain)?;
-        let has_table = text.lines().any(|line| line.trim_start().starts_with(HARDENED_TABLE));
-        return Ok(if has_table { text } else { format!("{text}\n{HARDENED_TABLE}\n") });
+    let (variant, plain) = Variant::split(path);
+    if plain != path {
+        return read_text(plain).map(|text| variant.text(text));
     }
     if let Some(builtin) = Builtin::at(path) {
         return Ok(builtin.text.to_owned());
@@ -284,8 +268,8 @@ pub(crate) const fn bound(amount: Amount) -> u64 {
 
 /// `folder/stem`, with a number behind it where that is taken.
 fn name(path: &Path, others: &[Selected]) -> String {
-    let prefix = if unhardened(path).is_some() { "hardened-" } else { "" };
-    let path = unhardened(path).unwrap_or(path);
+    let (variant, path) = Variant::split(path);
+    let prefix = variant.prefix('-');
     let path = Builtin::at(path).map_or(path, |builtin| Path::new(builtin.name));
     let word = |part: Option<&std::ffi::OsStr>| part.map(|part| part.to_string_lossy().into_owned());
     let stem = word(path.file_stem()).unwrap_or_default();

@@ -55,11 +55,14 @@ impl Impostor {
             Seen::Mixed(Mixed { header, what: Mixture::Envelope { payload }, .. }) => {
                 let written = Payload::new(payload.unwrap_or_default(), &header.params)
                     .expect("the client has sealed it");
-                Job::Seal {
-                    header: Arc::new((*header).clone()),
-                    epoch: self.epoch,
-                    payload: written,
-                    cover: payload.is_none(),
+                let (epoch, cover) = (self.epoch, payload.is_none());
+                let header = Arc::new((*header).clone());
+                if header.params.code().is_some() {
+                    // Like the client, it draws a lot only for a first round.
+                    let lot = header.repeat.map(|_| header.lots().start);
+                    Job::SealCoded { header, epoch, payload: written, lot, cover }
+                } else {
+                    Job::Seal { header, epoch, payload: written, cover }
                 }
             }
             _ => return,
