@@ -5,6 +5,7 @@ pub mod baseline;
 pub(crate) mod blocks;
 pub mod broadcast;
 pub mod coverage;
+pub mod delivery;
 pub mod effect;
 pub mod events;
 pub(crate) mod exit;

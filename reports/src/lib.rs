@@ -20,7 +20,9 @@ pub use format::run::{Checkpoint, Class, Counts, Failure, LineError, Related, Ru
 pub use format::seconds::{Seconds, SecondsError};
 pub use format::sweep::{Build, Finding, Hunt, Line, Measured, Plan, ScenarioResult, Seen, SweepResult};
 pub use format::verdict::Verdict;
-pub use format::{audit_log, baseline, broadcast, coverage, effect, events, input, remembered, trace};
+pub use format::{
+    audit_log, baseline, broadcast, coverage, delivery, effect, events, input, remembered, trace,
+};
 pub use render::junit::{Case, Outcome, Suite, junit};
 pub use render::report::Report;
 pub use render::{cluster, report, timeline};

@@ -56,7 +56,8 @@ impl Params {
     }
 
     /// The row size and the message limit. The default slots give the default code.
-    const fn code(&self) -> (u64, u64) {
+    #[must_use]
+    pub const fn code(&self) -> (u64, u64) {
         const fn min(one: u64, other: u64) -> u64 {
             if one < other { one } else { other }
         }

@@ -54,7 +54,8 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let choices = Choice::read_all(&mut body);
     let limits = one_or_defaults(&mut body, "limits", limits);
     let mut deployments = topology::deployments(&mut body);
-    if let Some(Some(layout)) = one(&mut body, "override", |body| body.take("layout", None)) {
+    let layout = one(&mut body, "override", |body| body.take("layout", None));
+    if let Some(Some(layout)) = layout {
         deployments.iter_mut().flatten().for_each(|deployment| deployment.params.layout = layout);
     }
     let runbook = runbook(&mut body, deployments.as_ref().and_then(|all| all.first()));
@@ -130,6 +131,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         limits: limits?,
         deployments: deployments?,
         hardened: hardened?.is_some(),
+        layout: layout?,
         network: network?,
         tuning: tuning?,
         generated: generated?,

@@ -9,7 +9,7 @@ use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::tuning::Tuning;
 use crate::value::{Draw, Int, Share, Span};
 use crate::verbs::{Always, Check, Condition, Do, FaultDo, Sometimes, Verbs as _, WorkloadDo};
-use crate::words::{Guard, Metric, Property, Stat};
+use crate::words::{Guard, Layout, Metric, Property, Stat};
 
 pub use crate::argument::{Bootstrap, FaultId, Identity, Image, Latency, StepId};
 pub use crate::params::Params;
@@ -47,6 +47,8 @@ pub struct Scenario {
     pub deployments: Vec<Deployment>,
     /// Whether every deployment has a descriptor, floors, named aggregators and allow-lists.
     pub hardened: bool,
+    /// The layout of `[override]`. All deployments have it, and no seed draws another.
+    pub layout: Option<Layout>,
     /// What links do to messages.
     pub network: Network,
     /// What nodes are told that no operator sets; none: as the seed decides.

@@ -785,10 +785,20 @@ words! {
         EnvelopesSealed = "zipnet_envelopes_sealed_total",
         /// No metric of a node: how many honest participants each finalized round hides. For thresholds of simulations.
         Anonymity = "anonymity",
+        /// How many messages count for `delivery_ppm`. Only for thresholds of simulations.
+        DeliveryMessages = "delivery_messages",
+        /// How many of a million messages land. Only for thresholds of simulations.
+        DeliveryPpm = "delivery_ppm",
     }
 }
 
 impl Metric {
+    /// Whether it needs the fate of every message.
+    #[must_use]
+    pub const fn is_of_delivery(self) -> bool {
+        matches!(self, Self::DeliveryMessages | Self::DeliveryPpm)
+    }
+
     /// Whether it is a length of time.
     #[must_use]
     pub fn is_time(self) -> bool {

@@ -129,6 +129,11 @@ fn written(scenario: &Scenario) -> String {
         page.table("[hardened]");
     }
 
+    if scenario.layout.is_some() {
+        page.table("[override]");
+        page.key("layout", scenario.layout.write());
+    }
+
     page.table("[network]");
     page.key("latency", scenario.network.latency.write());
     page.key("loss", scenario.network.loss.write());

@@ -3,6 +3,7 @@
 //! - `help`: the groups of commands in the top-level help. A new command needs a place there.
 //! - `select`: which scenarios are meant; `check` and `list`.
 //! - `run`: the flags of a sweep.
+//! - `delivery`: delivery against load.
 
 use std::path::PathBuf;
 
@@ -19,6 +20,7 @@ use crate::sweep::one;
 use crate::ui::say::{Format, finish, note, say};
 use crate::ui::terminal;
 
+mod delivery;
 pub(crate) mod doctor;
 mod help;
 pub(crate) mod init;
@@ -50,6 +52,14 @@ enum Command {
     /// control (disks, clocks, other builds, Byzantine nodes) is skipped and listed as "not controlled". A scenario that
     /// depends on it, or on something that cannot be observed from outside, is inconclusive.
     Run(RunFlags),
+    /// Plot delivery against load for both layouts.
+    ///
+    /// Simulates 240-byte messages at each load, with all properties checked. Load is the payload offered in a round, in percent
+    /// of the 16 KiB vector. Each point is also measured with churn: on average every 1,000 seconds, each client crashes for 5 to
+    /// 20 seconds, and is restarted for 5.
+    ///
+    /// Example: zipnet-sim delivery --messages 1000 --out delivery.svg
+    Delivery(delivery::Flags),
     /// Create a starter scenario and a GitHub Actions workflow.
     ///
     /// Writes DIR/scenarios/restart-a-server.toml and DIR/.github/workflows/zipnet-scenarios.yml. If either exists, nothing is
@@ -171,6 +181,7 @@ pub fn main() -> Exit {
 fn execute(command: Command) -> Result<Exit, Exit> {
     match command {
         Command::Run(flags) => run::run(flags),
+        Command::Delivery(flags) => delivery::run(&flags),
         Command::Init(flags) => Ok(init::run(&flags)),
         Command::Branch(flags) => flags.run(),
         Command::Crash(flags) => crash::run(&flags),

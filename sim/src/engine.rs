@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
 use zipnet_facts::ExitCode;
+use zipnet_reports::delivery::Delivery;
 use zipnet_reports::{Class, Counts, Failure, Related, RunResult, Seconds, Step, Verdict};
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::node::Role;
@@ -529,7 +530,12 @@ impl<'a, S: Site> Run<'a, S> {
     /// Takes note of the situation in which something is done to a node.
     fn cover(&mut self, what: &str, node: NodeId) {
         if self.site.is_up(node) {
-            self.situations.insert(format!("{what} {}", self.witness.of(node).situation()));
+            let servers = self.servers_up(self.site.cast().get(node).home);
+            let is_repeat = |header| self.site.is_repeat(header);
+            let in_repeat =
+                servers.iter().flat_map(|server| self.witness.of(*server).open_rounds()).any(is_repeat);
+            let during = if in_repeat { " during a repeat" } else { "" };
+            self.situations.insert(format!("{what} {}{during}", self.witness.of(node).situation()));
         }
     }
 
@@ -577,8 +583,8 @@ impl<'a, S: Site> Run<'a, S> {
             let metric = threshold.metric;
             for node in self.servers_up(0) {
                 let value = match metric {
-                    // One for each round, at the end.
-                    Metric::Anonymity => None,
+                    // These are known at the end.
+                    Metric::Anonymity | Metric::DeliveryMessages | Metric::DeliveryPpm => None,
                     Metric::RoundDuration => {
                         let longest = self.witness.of(node).longest_round;
                         longest.and_then(|longest| u64::try_from(longest.as_millis()).ok())
@@ -601,14 +607,27 @@ impl<'a, S: Site> Run<'a, S> {
         let verdict = found.as_ref().map_or(Verdict::Held, |found| found.verdict);
         let failure = found.map(|found| self.failure(found));
         let (counts, sent, counted_at) = self.counted.take().unwrap_or_else(|| self.count());
-        let Outcome { live, chain, events, checkpoints, crowds, checked, held_back, statuses } =
-            self.site.outcome();
+        let Outcome {
+            live,
+            chain,
+            events,
+            checkpoints,
+            crowds,
+            verdicts,
+            delivery,
+            checked,
+            held_back,
+            statuses,
+        } = self.site.outcome();
         let thresholds = self.scenario.thresholds.iter().map(|threshold| {
-            let samples = if threshold.metric == Metric::Anonymity {
-                let times = |rounds: u64| usize::try_from(rounds).unwrap_or(usize::MAX);
-                crowds.iter().flat_map(|(crowd, rounds)| iter::repeat_n(*crowd, times(*rounds))).collect()
-            } else {
-                self.samples.get(&threshold.metric).copied().into_iter().collect()
+            let samples = match threshold.metric {
+                Metric::Anonymity => {
+                    let times = |rounds: u64| usize::try_from(rounds).unwrap_or(usize::MAX);
+                    crowds.iter().flat_map(|(crowd, rounds)| iter::repeat_n(*crowd, times(*rounds))).collect()
+                }
+                Metric::DeliveryMessages => delivery.iter().map(Delivery::counted).collect(),
+                Metric::DeliveryPpm => delivery.iter().filter_map(Delivery::per_million).collect(),
+                metric => self.samples.get(&metric).copied().into_iter().collect(),
             };
             (threshold.id.clone(), samples)
         });
@@ -636,6 +655,8 @@ impl<'a, S: Site> Run<'a, S> {
             sometimes: self.sometimes.clone(),
             thresholds: thresholds.collect(),
             crowds: crowds.into_iter().collect(),
+            verdicts,
+            delivery,
             checked,
             steps: self.steps.clone(),
             draws: self.draws(),

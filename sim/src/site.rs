@@ -17,15 +17,17 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
-use zipnet_core::id::{GroupId, PeerId};
+use zipnet_core::id::{Digest, GroupId, PeerId};
 use zipnet_core::machine::RequestId;
+use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 use zipnet_node::status::Status;
+use zipnet_reports::delivery::{Delivery, Verdicts};
 use zipnet_reports::properties::{Named, Violation, sentence};
 use zipnet_reports::{Checkpoint, Counts, Related};
 use zipnet_scenarios::Scenario;
-use zipnet_scenarios::scenario::{Expectation, Image};
+use zipnet_scenarios::scenario::{Deployment, Expectation, Image};
 use zipnet_scenarios::verbs::Always;
 use zipnet_scenarios::words::{self, Deviation, DiskFate, Update};
 
@@ -264,6 +266,11 @@ pub(crate) trait Site {
 
     /// How often things happened so far, beside rounds and elections, and how many messages of each kind nodes have sent.
     fn counted(&self) -> (Counts, BTreeMap<String, u64>);
+
+    /// Whether the round with this header is known to be a repeat. Only a simulation sees headers.
+    fn is_repeat(&self, _: &Digest) -> bool {
+        false
+    }
 
     /// The results of the run other than its counters.
     fn outcome(&self) -> Outcome;
@@ -543,12 +550,20 @@ pub(crate) struct Outcome {
     pub(crate) checkpoints: Vec<Checkpoint>,
     /// The number of finalized rounds for each anonymity set size.
     pub(crate) crowds: Vec<(u64, u64)>,
+    pub(crate) verdicts: Verdicts,
+    /// Only if a threshold needs it.
+    pub(crate) delivery: Option<Delivery>,
     /// How many cases each property has checked.
     pub(crate) checked: BTreeMap<String, u64>,
     /// Messages that a client was to write and did not, so that the run can be compared with one in which it does.
     pub(crate) held_back: u64,
     /// Each node's status at the requested event, as `zipnet status` prints it.
     pub(crate) statuses: BTreeMap<String, String>,
+}
+
+/// The round parameters that the nodes of a deployment start with.
+fn round_params(deployment: &Deployment) -> RoundParams {
+    deployment.params.round().expect("scenarios are checked when they are read")
 }
 
 /// The properties that a scenario asks for beyond those that are always on.

@@ -81,10 +81,11 @@ impl Stage {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
     }
 
-    /// The same scripts as another build, which says that it makes 32 slots.
+    /// The same scripts as another build, with another machine version.
     fn other_build(&self) {
-        let replacements = [("\"num_slots\":64", "\"num_slots\":32"), ("booting\"", "booting anew\"")];
-        self.copy_binaries("builds/fewer-slots", &replacements);
+        let replacements =
+            [("\"machine_version\":1", "\"machine_version\":2"), ("booting\"", "booting anew\"")];
+        self.copy_binaries("builds/next-machine", &replacements);
     }
 
     fn script(&self, role: &str, act: &str) {
@@ -264,13 +265,12 @@ fn guests_need_a_node_that_believes_in_them() {
 #[test]
 fn nodes_are_upgraded_to_another_build_where_there_is_one() {
     let steps = "[[step]]\nid = \"upgrade\"\nsay = \"It gets another binary.\"\ndo = [\n\
-                 { upgrade = { node = \"client-1\", num_slots = 32 } },\n\
+                 { upgrade = { node = \"client-1\", machine_version = 2 } },\n\
                  { restart = { node = \"client-1\", signal = \"KILL\" } },\n]\n\
                  until.log-event = { node = \"client-1\", event = \"booting\", since = \"step\", within = \"20s\" }\n";
     let stage = Stage::new("builds", Cast::default(), &format!("{STARTS}{steps}"));
     let failure = stage.failure(Verdict::Inconclusive, 3);
-    let missing = "another build of the binaries (wire version 1, machine version 1, 32 slots of 256 bytes with tags \
-                   of 16) is not controlled";
+    let missing = "another build of the binaries (wire version 1, machine version 2) is not controlled";
     assert_eq!(failure.property, "upgrade", "{failure:?}");
     assert!(failure.detail.contains(missing), "{failure:?}");
     stage.other_build();
@@ -301,13 +301,15 @@ fn a_patch_upgrade_installs_the_binaries_of_the_upgrade_folder() {
 }
 
 #[test]
-fn another_shape_of_rounds_is_another_build() {
-    let stage = Stage::new("shape", Cast::default(), &format!("params = {{ num_slots = 32 }}\n{STARTS}"));
-    let failure = stage.failure(Verdict::Inconclusive, 3);
-    has(&failure.detail, "32 slots of 256 bytes with tags of 16) is not controlled");
-    assert!(stage.pids().is_empty());
-    stage.other_build();
-    stage.result(0);
+fn only_other_round_parameters_are_passed_as_settings() {
+    let client = r#"say settings "settings=$ZIPNET_LAYOUT/$ZIPNET_NUM_SLOTS/$ZIPNET_ROW_BYTES.""#;
+    let told = "[[step]]\nid = \"told\"\nsay = \"It prints them.\"\ndo.wait = { for = \"1s\" }\n";
+    for (params, expected) in [("", "//"), ("num_slots = 32", "/32/"), ("layout = \"coded\"", "coded//32")] {
+        let cast = Cast { client, ..Cast::default() };
+        let stage = Stage::new("shape", cast, &format!("params = {{ {params} }}\n{STARTS}{told}"));
+        stage.passes();
+        has(&stage.artefact("nodes/client-1.log"), &format!("settings={expected}."));
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod cli_surface;
 mod cli_sweep;
 mod cold_start;
 mod consensus;
+mod delivery;
 mod engine_scenarios;
 mod explaining;
 mod first_run;

@@ -8,6 +8,7 @@ mod legacy;
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
+use zipnet_core::broadcast::Verdict;
 use zipnet_core::id::{PeerId, Round};
 use zipnet_facts::Fact;
 
@@ -30,6 +31,8 @@ pub enum Effect {
 pub enum Unlogged {
     /// A server casts a vote, which is not on its disk yet.
     Voted { term: u64, candidate: PeerId },
+    /// The first server to finalize a coded round has decoded it.
+    Decoded { round: Round, verdict: Verdict, repeat: bool },
     /// A node has panicked.
     Panicked { text: String },
     /// The metrics of a node, where a run is observed from outside.
@@ -56,6 +59,9 @@ impl Effect {
             Self::Logged(fact) => fact.text(),
             Self::Unlogged(Unlogged::Voted { term, candidate }) => {
                 format!("committee: vote cast term={term} candidate={}", candidate.short())
+            }
+            Self::Unlogged(Unlogged::Decoded { round, verdict, repeat }) => {
+                format!("round decoded round={round} verdict={} repeat={repeat}", verdict.name())
             }
             Self::Unlogged(Unlogged::Panicked { text } | Unlogged::Metrics { text }) => text.clone(),
         }
@@ -86,6 +92,11 @@ pub(crate) enum Milestone {
         round: Round,
         is_abandoned: bool,
     },
+    Decoded {
+        round: Round,
+        verdict: Verdict,
+        repeat: bool,
+    },
     Leader {
         term: u64,
         local: bool,
@@ -94,7 +105,13 @@ pub(crate) enum Milestone {
 
 impl Milestone {
     pub(crate) fn of(detail: &str) -> Option<Self> {
-        let Some(Effect::Logged(fact)) = Effect::read(detail) else { return legacy::milestone(detail) };
+        let fact = match Effect::read(detail) {
+            Some(Effect::Logged(fact)) => fact,
+            Some(Effect::Unlogged(Unlogged::Decoded { round, verdict, repeat })) => {
+                return Some(Self::Decoded { round, verdict, repeat });
+            }
+            Some(Effect::Unlogged(_)) | None => return legacy::milestone(detail),
+        };
         Some(match fact {
             Fact::Spawning { peer, .. } => Self::Spawned { peer: peer.short() },
             Fact::RoundOpened { round, header, .. } => Self::Opened { round, header: header.short() },

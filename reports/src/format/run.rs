@@ -6,6 +6,7 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
+use crate::format::delivery::{Delivery, Verdicts};
 use crate::format::sweep;
 use crate::{Exit, Seconds, Verdict};
 
@@ -76,6 +77,12 @@ pub struct RunResult {
     /// How many finalized rounds hid their messages among so many honest clients, by that number.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub crowds: BTreeMap<u64, u64>,
+    /// The verdicts of a simulation's coded rounds.
+    #[serde(default, skip_serializing_if = "Verdicts::is_empty")]
+    pub verdicts: Verdicts,
+    /// The fate of a simulation's messages, if a threshold is about their delivery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivery: Option<Delivery>,
     /// How many cases each property has checked, by its name. A property that was waived is missing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub checked: BTreeMap<String, u64>,
@@ -480,6 +487,8 @@ pub(crate) fn sample() -> RunResult {
         sometimes: [("abandoned".into(), true)].into(),
         thresholds: [("duration".into(), vec![1, 2])].into(),
         crowds: [(4, 3)].into(),
+        verdicts: Verdicts::default(),
+        delivery: None,
         checked: [("agreement".into(), 9), ("durability".into(), 0)].into(),
         steps: vec![Step {
             id: "swap[server-1]".into(),

@@ -120,6 +120,12 @@ impl<'a> Timeline<'a> {
                     self.end(Track::Rounds);
                 }
             }
+            Milestone::Decoded { round, verdict, repeat } => {
+                let last = self.spans.iter_mut().rfind(|span| span.track == Track::Rounds);
+                if let Some(span) = last.filter(|span| span.label == format!("{round} finalized")) {
+                    span.label = format!("{round} {}{}", if repeat { "repeat " } else { "" }, verdict.name());
+                }
+            }
             Milestone::Leader { term, local: true } => {
                 self.begin(Track::Leads { node }, &format!("leads term {term}"));
             }

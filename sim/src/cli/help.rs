@@ -8,7 +8,7 @@ use crate::ui::terminal;
 
 /// The commands in the top-level help. Every command that is not hidden belongs to one group.
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Run scenarios", &["run", "list", "merge"]),
+    ("Run scenarios", &["run", "list", "merge", "delivery"]),
     ("Write scenarios", &["init", "check", "schema"]),
     ("Search for failures", &["crash", "branch"]),
     ("Debug a failure", &["show", "explain", "shrink", "replay", "diff"]),

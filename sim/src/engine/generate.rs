@@ -19,6 +19,7 @@ use crate::search::swarm;
 use crate::world::random::Random;
 
 mod features;
+mod layout;
 mod mistakes;
 
 use features::{Features, PINNED};
@@ -32,16 +33,17 @@ const CLIENTS_MIN: usize = 2;
 /// The scenario with the steps that the seed adds to it.
 #[must_use]
 pub fn whole(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
-    if scenario.generated.as_ref().is_some_and(|generated| generated.swarm) {
-        Cow::Owned(swarmed(scenario, seed))
-    } else {
-        with_steps(scenario, seed)
+    match &scenario.generated {
+        None => Cow::Borrowed(scenario),
+        Some(generated) if generated.swarm => Cow::Owned(swarmed(scenario, seed)),
+        Some(_) => Cow::Owned(layout::drawn(with_steps(scenario, seed).into_owned(), seed)),
     }
 }
 
 /// The same in a size and under faults that the seed decides.
 pub(crate) fn swarmed(scenario: &Scenario, seed: u64) -> Scenario {
-    swarm::stormy(&with_steps(&swarm::resized(scenario, seed), seed), seed)
+    let whole = with_steps(&swarm::resized(scenario, seed), seed).into_owned();
+    swarm::stormy(&layout::drawn(whole, seed), seed)
 }
 
 fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {

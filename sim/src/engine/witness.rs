@@ -83,6 +83,7 @@ pub(super) struct Opened {
     pub(super) home: usize,
     pub(super) log: LogId,
     pub(super) round: Round,
+    pub(super) header: Digest,
     roster: Vec<PeerId>,
 }
 
@@ -375,7 +376,7 @@ impl Witness {
                 if !self.headers.contains_key(header) {
                     self.headers.insert(*header, self.opened.len());
                     let (log, round, roster) = (*log, *round, servers.clone());
-                    self.opened.push(Opened { seq, home, log, round, roster });
+                    self.opened.push(Opened { seq, home, log, round, header: *header, roster });
                 }
             }
             Fact::RoundLive { header, .. } => {
@@ -462,6 +463,11 @@ impl Known {
     /// Whether the committee may turn it away: it had said farewell, or may have lied itself out.
     pub(super) const fn may_be_retired(&self) -> bool {
         self.had_left || self.liar
+    }
+
+    /// The headers of the rounds that it saw open and not end.
+    pub(super) fn open_rounds(&self) -> impl Iterator<Item = &Digest> {
+        self.open.keys()
     }
 
     /// What it is, and how far it has got: `leader after round-opened`.

@@ -12,14 +12,14 @@ use crate::site::cast::NodeId;
 use crate::world::random::Random;
 
 impl<S: Site> Run<'_, S> {
-    /// For each round that has opened since the last look, hands payloads to some clients of its deployment.
+    /// For each round other than a repeat that has opened since the last look, hands payloads to some clients of its deployment.
     pub(super) fn drive_workloads(&mut self) {
         let opened = self.witness.opened_from(self.answered);
         if opened.is_empty() {
             return;
         }
         let mut rounds: BTreeMap<usize, usize> = BTreeMap::new();
-        for round in opened {
+        for round in opened.iter().filter(|round| !self.site.is_repeat(&round.header)) {
             *rounds.entry(round.home).or_default() += 1;
         }
         self.answered += opened.len();

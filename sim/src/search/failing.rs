@@ -63,6 +63,8 @@ impl Flags {
 
 /// The path, in the current folder, of a scenario derived from another one.
 pub(crate) fn named_after(scenario: &Path, how: &str) -> PathBuf {
+    // A prefix in the new name would select a variant of another file.
+    let (_, scenario) = Variant::split(scenario);
     PathBuf::from(format!("{}-{how}.toml", scenario.file_stem().unwrap_or_default().display()))
 }
 

@@ -12,7 +12,7 @@ use zipnet_scenarios::node::{NodeRef, Role, Which};
 use zipnet_scenarios::scenario::{Deployment, Expectation, Fault, Latency, Placed, Step, StepId};
 use zipnet_scenarios::value::{Draw, Drawn, Int, Span};
 use zipnet_scenarios::verbs::{Check, Condition, Do, FaultDo, WorkloadDo};
-use zipnet_scenarios::words::{DiskFate, Since, Word as _};
+use zipnet_scenarios::words::{DiskFate, Layout, Since, Word as _};
 
 use crate::search::strike::{anybody_may_end, longer, range, span, with_faults};
 use crate::world::random::Random;
@@ -30,11 +30,22 @@ pub(crate) fn resized(scenario: &Scenario, seed: u64) -> Scenario {
     Some(in_any_size(scenario, seed)).filter(fits).unwrap_or_else(|| scenario.clone())
 }
 
+/// Whether a step publishes a message or changes the round parameters.
+pub(crate) fn needs_its_params(scenario: &Scenario) -> bool {
+    scenario.steps.iter().flat_map(|step| &step.acts).any(|act| {
+        matches!(
+            act.verb,
+            Do::Publish { .. }
+                | Do::Upgrade { num_slots: Some(_), .. }
+                | Do::Upgrade { row_bytes: Some(_), .. }
+                | Do::Upgrade { max_message_bytes: Some(_), .. }
+        )
+    })
+}
+
 fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
     let (mut scenario, random) = (scenario.clone(), &mut Random::new(seed).fork("size"));
-    let acts = || scenario.steps.iter().flat_map(|step| &step.acts).map(|act| &act.verb);
-    let needs_shape =
-        acts().any(|act| matches!(act, Do::Publish { .. } | Do::Upgrade { num_slots: Some(_), .. }));
+    let needs_shape = needs_its_params(&scenario);
     let main = &mut scenario.deployments[0];
     if !needs_shape {
         (main.params.num_slots, main.params.slot_bytes) =
@@ -126,7 +137,12 @@ pub(crate) fn words(scenario: &Scenario) -> String {
         .iter()
         .map(|fault| format!("{} on {}", fault.act.verb(), fault.act.aim().0))
         .collect();
-    format!("With {} clients, and storms of {}.", scenario.main().clients, faults.join(", "))
+    let Deployment { clients, params, .. } = scenario.main();
+    let rows = match params.layout {
+        Layout::Slots => String::new(),
+        Layout::Coded => format!(", {}-byte coded rows", params.code().0),
+    };
+    format!("With {clients} clients{rows}, and storms of {}.", faults.join(", "))
 }
 
 /// A fault for the storms in these steps, or `None` if it is allowed in none of them.

@@ -41,12 +41,14 @@ impl Upgrade {
 
     /// The same with the omitted round parameters filled in, so that it means one binary in every deployment.
     fn with(self, params: Params) -> Self {
+        let params = self.params(params);
+        let (row_bytes, max_message_bytes) = params.code();
         Self {
-            num_slots: self.num_slots.or(Some(params.num_slots)),
-            slot_bytes: self.slot_bytes.or(Some(params.slot_bytes)),
-            tag_len: self.tag_len.or(Some(params.tag_len)),
-            row_bytes: self.row_bytes.or(params.row_bytes),
-            max_message_bytes: self.max_message_bytes.or(params.max_message_bytes),
+            num_slots: Some(params.num_slots),
+            slot_bytes: Some(params.slot_bytes),
+            tag_len: Some(params.tag_len),
+            row_bytes: Some(row_bytes),
+            max_message_bytes: Some(max_message_bytes),
             ..self
         }
     }

@@ -23,6 +23,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use zipnet_core::id::PeerId;
 use zipnet_core::machine::{Outcome as Fate, RequestId};
+use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
 use zipnet_facts::{Fact, VARIABLES};
 use zipnet_node::config::{Config, read_files};
@@ -39,7 +40,7 @@ use crate::site::cast::{self, Cast, Hint, NodeId, instance_of, list_text};
 use crate::site::wires::{self, Paths};
 use crate::site::{
     Ailment, Breach, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired,
-    Site, Started, Stop, Told, Upgrade, named,
+    Site, Started, Stop, Told, Upgrade, named, round_params,
 };
 use crate::stopwatch::{Stopwatch, sleep};
 use crate::world::chance::Chance;
@@ -141,6 +142,8 @@ fn at_once<F: Future>(future: F) -> F::Output {
 struct Machine {
     /// The build that is installed.
     build: Build,
+    /// The round parameters that its settings select.
+    params: RoundParams,
     /// The folder of the installed binaries, if a patch upgrade has replaced them.
     patched: Option<PathBuf>,
     /// Its state folder.
@@ -207,13 +210,13 @@ impl<'a> Machines<'a> {
         let mut readers = Vec::new();
         for (home, deployment) in scenario.deployments.iter().enumerate() {
             let name = if home == 0 { "reader".to_owned() } else { format!("{}-reader", deployment.name) };
-            // A deployment whose build is missing does not run at all.
-            let folder = binaries.of(binaries.with(&deployment.params)).unwrap_or_else(|| binaries.folder());
+            let (folder, env) = (binaries.folder(), build::settings(round_params(deployment)));
             let (instance, listens) = (instance_of(deployment), relay.listens(cast.len() + home));
-            readers.push(Reader::new(&name, &instance, folder, listens, state, logs));
+            readers.push(Reader::new(&name, &instance, folder, env, listens, state, logs));
         }
         let machine = |(node, member): (NodeId, &cast::Member)| Machine {
-            build: binaries.with(&cast.deployment(node).params),
+            build: binaries.own(),
+            params: round_params(cast.deployment(node)),
             patched: None,
             state: state.join(&member.name),
             stdout: logs.join(format!("{}.out", member.name)),
@@ -248,7 +251,7 @@ impl<'a> Machines<'a> {
             relay,
             readers,
             properties: Watch::new(named(scenario)),
-            broadcasts: Broadcasts::default(),
+            broadcasts: Broadcasts::new(scenario.deployments.iter().map(|it| it.params.layout).collect()),
             discretion: Discretion::default(),
             heard: Vec::new(),
             lines: 0,
@@ -519,8 +522,9 @@ impl Site for Machines<'_> {
         // The property checkers need log lines of this level.
         env.insert("RUST_LOG".to_owned(), "trace".to_owned());
         env.retain(|_, value| !value.is_empty());
-        let node_build = self.get(node).build.node();
-        let params = node_build.map(|build| build.params).unwrap_or_default();
+        let params = self.get(node).params;
+        env.extend(build::settings(params));
+        let node_build = self.get(node).build.node(params);
         for (variable, text) in
             self.cast.files(node, &env, params, &|node| self.relay.advertises(node).to_string())
         {
@@ -666,15 +670,17 @@ impl Site for Machines<'_> {
             let what = "a build that changes the state differently from what it declares";
             return Err(self.uncontrolled(what.to_owned()));
         }
-        let first = self.binaries.with(&self.cast.deployment(node).params);
-        let mut build = first;
-        build.wire_version = upgrade.wire_version.unwrap_or(build.wire_version);
-        build.machine_version = upgrade.machine_version.unwrap_or(build.machine_version);
-        build.params.num_slots = upgrade.num_slots.unwrap_or(build.params.num_slots);
-        build.params.slot_bytes = upgrade.slot_bytes.unwrap_or(build.params.slot_bytes);
-        build.params.tag_len = upgrade.tag_len.unwrap_or(build.params.tag_len);
-        let patch = self.binaries.patch_of(build).filter(|_| build == first && !upgrade.is_original);
+        let deployment = self.cast.deployment(node);
+        let params = upgrade.params(deployment.params).round().map_err(Refusal)?;
+        let first = self.binaries.own();
+        let build = Build {
+            wire_version: upgrade.wire_version.unwrap_or(first.wire_version),
+            machine_version: upgrade.machine_version.unwrap_or(first.machine_version),
+        };
+        let is_patch = build == first && params == round_params(deployment) && !upgrade.is_original;
+        let patch = self.binaries.patch().filter(|_| is_patch);
         let machine = self.get_mut(node);
+        machine.params = params;
         (machine.build, machine.patched) =
             patch.map_or((build, None), |(build, folder)| (build, Some(folder)));
         self.binaries_of(node).map(drop)
@@ -705,7 +711,7 @@ impl Site for Machines<'_> {
     }
 
     fn payload_bytes(&self, node: NodeId) -> usize {
-        usize::try_from(self.cast.deployment(node).params.payload_len()).unwrap_or(usize::MAX)
+        self.get(node).params.payload_bytes()
     }
 
     async fn publish(&mut self, node: NodeId, payload: Vec<u8>) -> Result<RequestId, String> {

@@ -4,6 +4,7 @@
 //! to a `Collector`, which checks them immediately.
 //!
 //! - `collector`: the nodes' events
+//! - `ledger`: the verdicts of coded rounds, and the fate of messages
 //! - `platforms`: attestation evidence and its verification
 //! - `paths`: network partitions and degraded paths
 //! - `ailments`: faults that degrade a running node
@@ -26,7 +27,7 @@ use futures_util::future::{Either, join_all, select};
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::Check;
 use zipnet_core::committee::{self, MACHINE_VERSION};
-use zipnet_core::id::PeerId;
+use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
 use zipnet_core::wire::WIRE_VERSION;
@@ -57,7 +58,7 @@ use crate::site::tuning;
 use crate::site::wires::{self, Paths};
 use crate::site::{
     Ailment, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired, Site,
-    Started, Stop, Told, Upgrade, named,
+    Started, Stop, Told, Upgrade, named, round_params,
 };
 use crate::util::lock;
 use crate::world::chain::{Log, NodeIndex, Recorder, View};
@@ -75,6 +76,7 @@ mod collector;
 mod impostor;
 mod inspector;
 mod key_scan;
+mod ledger;
 mod paths;
 mod platforms;
 mod remains;
@@ -83,6 +85,7 @@ mod submissions;
 use collector::{Collector, Start};
 use impostor::Impostor;
 use inspector::Inspector;
+use ledger::Ledger;
 use remains::Remains;
 use submissions::Submissions;
 
@@ -171,6 +174,9 @@ pub fn run(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResul
         recorder.stop_at(event);
     }
     let collector = Collector::new(recorder.clone(), named(scenario));
+    if scenario.thresholds.iter().any(|threshold| threshold.metric.is_of_delivery()) {
+        collector.ledger(Ledger::follow_messages);
+    }
     let sink = collector.clone();
     let config = NetworkConfig { model: wires::model(scenario), ..NetworkConfig::default() };
     let chance = Chance::new(seed, scenario.choices.as_deref());
@@ -399,6 +405,17 @@ impl Machines {
         RequestId(self.last_request)
     }
 
+    /// Enters a message that a client is given into the ledger.
+    fn offer(&self, node: NodeId, request: RequestId, payload: &[u8]) {
+        let machine = self.get(node);
+        self.collector.ledger(|ledger| {
+            ledger.offer(node, request, &machine.build.params, payload);
+            if machine.told_to_stop {
+                ledger.interrupt(node);
+            }
+        });
+    }
+
     /// Which rules a node enforces.
     fn checks(&self, node: NodeId) -> Defects {
         let machine = self.get(node);
@@ -465,6 +482,7 @@ impl Machines {
         machine.process = None;
         machine.exit = None;
         self.collector.killed(node, now);
+        self.collector.ledger(|ledger| ledger.interrupt(node));
     }
 
     /// A node's view of its state. None if it does not respond.
@@ -660,6 +678,7 @@ impl Site for Machines {
     }
 
     fn terminate(&mut self, node: NodeId) {
+        self.collector.ledger(|ledger| ledger.interrupt(node));
         let machine = self.get_mut(node);
         machine.told_to_stop = true;
         if let Some(handle) = &machine.handle {
@@ -812,6 +831,7 @@ impl Site for Machines {
             return Err("take a message, because it is down".to_owned());
         };
         let request = self.next_request();
+        self.offer(node, request, &payload);
         match SimRuntime::timeout(VIEW_WAIT, handle.submit(request, payload)).await.ok().flatten() {
             Some(Err(error)) => Err(format!("take the message: {error}")),
             // A frozen client accepts it when it resumes.
@@ -827,6 +847,7 @@ impl Site for Machines {
             handle.refuse(BTreeSet::new());
             self.held_back += 1;
         } else {
+            self.offer(node, request, &payload);
             self.submissions.submit(handle, request, payload);
         }
     }
@@ -1009,6 +1030,10 @@ impl Site for Machines {
         }
     }
 
+    fn is_repeat(&self, header: &Digest) -> bool {
+        self.collector.ledger(|ledger| ledger.is_repeat(header))
+    }
+
     fn outcome(&self) -> Outcome {
         let recorder = self.simulation.recorder();
         recorder.seal();
@@ -1024,6 +1049,8 @@ impl Site for Machines {
             events: recorder.events(),
             checkpoints: checkpoints.collect(),
             crowds: self.collector.crowds().into_iter().collect(),
+            verdicts: self.collector.ledger(|ledger| ledger.verdicts()),
+            delivery: self.collector.ledger(|ledger| ledger.delivery()),
             checked: self.collector.cases(),
             held_back: self.held_back,
             statuses: self.statuses.clone(),
@@ -1033,9 +1060,5 @@ impl Site for Machines {
 
 /// What the binaries of a deployment are built as.
 fn build_of(deployment: &Deployment) -> Build {
-    Build {
-        params: deployment.params.round().expect("scenarios are checked when they are read"),
-        wire_version: WIRE_VERSION,
-        machine_version: MACHINE_VERSION,
-    }
+    Build { params: round_params(deployment), wire_version: WIRE_VERSION, machine_version: MACHINE_VERSION }
 }

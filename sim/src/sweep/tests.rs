@@ -77,6 +77,8 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         sometimes: [].into(),
         thresholds: [].into(),
         crowds: BTreeMap::new(),
+        verdicts: zipnet_reports::delivery::Verdicts::default(),
+        delivery: None,
         checked: BTreeMap::new(),
         steps: Vec::new(),
         not_controlled: Vec::new(),

@@ -35,6 +35,8 @@ impl Spreads {
             ("messages between nodes", run.counts.messages),
             ("rounds abandoned", run.counts.rounds_abandoned),
             ("rounds finalized", run.counts.rounds_finalized),
+            ("coded series", run.verdicts.first.values().copied().fold(0, u64::saturating_add)),
+            ("repeats finalized", run.verdicts.repeats.values().copied().fold(0, u64::saturating_add)),
         ];
         for (name, count) in counts {
             self.counts.entry(name).or_default().add(count, 1, run.seed);

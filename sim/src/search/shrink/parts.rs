@@ -8,6 +8,7 @@ use zipnet_scenarios::scenario::StepId;
 use zipnet_scenarios::tuning::Tuning;
 use zipnet_scenarios::value::{Draw, Drawn, Int, Share, Span};
 use zipnet_scenarios::verbs::Do;
+use zipnet_scenarios::words::Layout;
 
 /// A part that can be removed or simplified.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub(super) enum Part {
     Losses,
     /// Node settings that differ from production.
     Tuning,
+    /// The coded layout.
+    Code,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +54,7 @@ pub(super) fn parts(scenario: &Scenario) -> Vec<Part> {
         (Table::Faults, scenario.faults.len()),
         (Table::Steps, scenario.steps.len()),
     ];
-    let mut parts = vec![Part::Losses, Part::Tuning];
+    let mut parts = vec![Part::Losses, Part::Tuning, Part::Code];
     for (table, count) in tables {
         parts.extend(ranges(count).into_iter().map(|range| Part::Tables(table, range)));
     }
@@ -97,6 +100,10 @@ pub(super) fn without(scenario: &Scenario, part: &Part) -> Option<Scenario> {
             network.bandwidth_kib = Draw(Drawn::Fixed(Int::new(0)?));
         }
         Part::Tuning => smaller.tuning = Some(Tuning::default()),
+        Part::Code => {
+            smaller.layout = smaller.layout.map(|_| Layout::Slots);
+            smaller.deployments.iter_mut().for_each(|deployment| deployment.params.layout = Layout::Slots);
+        }
         Part::Tables(Table::Thresholds, range) => drop(smaller.thresholds.drain(range.clone())),
         Part::Tables(Table::Expects, range) => drop(smaller.expects.drain(range.clone())),
         Part::Tables(Table::Workloads, range) => drop(smaller.workloads.drain(range.clone())),

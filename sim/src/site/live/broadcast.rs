@@ -9,8 +9,10 @@ use serde::Deserialize;
 
 use zipnet_core::id::{LogId, Round};
 use zipnet_core::machine::RequestId;
+use zipnet_core::slot::trimmed;
 
 use zipnet_reports::properties::Violation;
+use zipnet_scenarios::words::Layout;
 
 use crate::site::Breach;
 
@@ -35,8 +37,10 @@ type Key = (String, u64);
 /// The state that these checks need.
 #[derive(Debug, Default)]
 pub(super) struct Broadcasts {
-    /// Without trailing zeros, like all payloads here: they are indistinguishable from a slot's padding.
-    given: BTreeSet<Vec<u8>>,
+    /// By deployment.
+    layouts: Vec<Layout>,
+    /// The payloads, as each layout carries them.
+    given: BTreeSet<(Layout, Vec<u8>)>,
     /// By process and number: what was to be published.
     requests: BTreeMap<(u64, RequestId), Vec<u8>>,
     /// By deployment: the messages of every round that was read.
@@ -57,20 +61,29 @@ struct Receipt {
 }
 
 impl Broadcasts {
+    /// For deployments with these layouts.
+    pub(super) fn new(layouts: Vec<Layout>) -> Self {
+        Self { layouts, ..Self::default() }
+    }
+
+    fn layout(&self, home: usize) -> Layout {
+        self.layouts.get(home).copied().unwrap_or(Layout::Slots)
+    }
+
     /// A client gets a payload, or may have got it.
     pub(super) fn give(&mut self, payload: &[u8]) {
-        self.given.insert(trimmed(payload));
+        self.given.extend(self.layouts.iter().map(|layout| (*layout, carried(*layout, payload))));
     }
 
     /// Records the request ID under which the client accepted a payload.
     pub(super) fn requested(&mut self, process: u64, request: RequestId, payload: &[u8]) {
-        self.requests.insert((process, request), trimmed(payload));
+        self.requests.insert((process, request), payload.to_vec());
     }
 
     /// Records a client's claim that a message was published in a round.
     pub(super) fn told(&mut self, process: u64, request: RequestId, home: usize, client: &str, round: Round) {
         if let Some(payload) = self.requests.get(&(process, request)) {
-            let payload = payload.clone();
+            let payload = carried(self.layout(home), payload);
             self.receipts.push(Receipt { client: client.to_owned(), home, round: round.0, payload });
         }
     }
@@ -89,12 +102,12 @@ impl Broadcasts {
         let Ok(broadcast) = serde_json::from_str::<Broadcast>(line) else {
             return broken(format!("it printed no round: {line}"));
         };
-        let mut messages = BTreeSet::new();
+        let (layout, mut messages) = (self.layout(home), BTreeSet::new());
         for slot in &broadcast.slots {
-            let Some(message) = slot.message() else {
+            let Some(message) = slot.bytes().map(|bytes| carried(layout, &bytes)) else {
                 return broken(format!("it printed a slot without a message: {slot:?}"));
             };
-            if !self.given.contains(&message) {
+            if !self.given.contains(&(layout, message.clone())) {
                 let text = String::from_utf8_lossy(&message).into_owned();
                 return broken(format!(
                     "r{} contains a message that no client was given: {text:?}",
@@ -151,18 +164,18 @@ fn breach(node: &str, detail: String) -> Box<Breach> {
 }
 
 impl Slot {
-    fn message(&self) -> Option<Vec<u8>> {
+    fn bytes(&self) -> Option<Vec<u8>> {
         match (&self.text, &self.hex) {
-            (Some(text), None) => Some(trimmed(text.as_bytes())),
-            (None, Some(digits)) => Some(trimmed(&hex::decode(digits).ok()?)),
+            (Some(text), None) => Some(text.as_bytes().to_vec()),
+            (None, Some(digits)) => hex::decode(digits).ok(),
             (Some(_), Some(_)) | (None, None) => None,
         }
     }
 }
 
-fn trimmed(payload: &[u8]) -> Vec<u8> {
-    let len = payload.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-    payload.get(..len).unwrap_or_default().to_vec()
+/// What a layout preserves of a payload. Trailing zeros cannot be told from a slot's padding.
+fn carried(layout: Layout, payload: &[u8]) -> Vec<u8> {
+    if layout == Layout::Slots { trimmed(payload) } else { payload }.to_vec()
 }
 
 #[cfg(test)]
@@ -182,7 +195,7 @@ mod tests {
     }
 
     fn broadcasts() -> Broadcasts {
-        let mut broadcasts = Broadcasts::default();
+        let mut broadcasts = Broadcasts::new(vec![Layout::Slots, Layout::Coded]);
         for (request, payload) in [(0, &b"hello"[..]), (1, &[0xff, 0, 1, 0, 0][..])] {
             broadcasts.give(payload);
             broadcasts.requested(PROCESS, RequestId(request), payload);
@@ -201,6 +214,15 @@ mod tests {
         assert!(!broadcasts.is_awaited() && broadcasts.are_read());
         finish(&mut broadcasts, &[1]);
         broadcasts.judge(0).expect("every receipt is proven");
+    }
+
+    #[test]
+    fn coded_messages_are_compared_with_their_trailing_zeros() {
+        let read = |hex: &str| broadcasts().read(1, &line(1, &format!(r#"{{"slot":0,"hex":"{hex}"}}"#)));
+        assert_eq!(
+            ["ff0001", "ff00010000", "ff0001000000"].map(|hex| read(hex).is_ok()),
+            [false, true, false]
+        );
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The binaries of nodes, of one build or of several.
 
 use core::fmt;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,7 +9,6 @@ use std::process::Command;
 use serde::Deserialize;
 use zipnet_core::params::RoundParams;
 use zipnet_scenarios::node::Role;
-use zipnet_scenarios::scenario::Params;
 
 use super::reader;
 
@@ -31,33 +31,40 @@ pub(crate) struct Binaries {
     upgrade: Option<(Build, PathBuf)>,
 }
 
-/// The build parameters that binaries report.
+/// The versions that binaries report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct Build {
     pub(super) wire_version: u64,
     pub(super) machine_version: u64,
-    pub(super) params: Shape,
 }
 
 impl Build {
     /// The same as the node's own type; none if no node can be built like that.
-    pub(super) fn node(&self) -> Option<zipnet_node::config::Build> {
-        let number = |number: u64| u32::try_from(number).ok();
-        let Shape { num_slots, slot_bytes, tag_len } = self.params;
+    pub(super) fn node(&self, params: RoundParams) -> Option<zipnet_node::config::Build> {
         Some(zipnet_node::config::Build {
-            params: RoundParams::new(number(num_slots)?, number(slot_bytes)?, number(tag_len)?).ok()?,
+            params,
             wire_version: u8::try_from(self.wire_version).ok()?,
-            machine_version: number(self.machine_version)?,
+            machine_version: u32::try_from(self.machine_version).ok()?,
         })
     }
 }
 
-/// The shape of the rounds that they make.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-pub(super) struct Shape {
-    pub(super) num_slots: u64,
-    pub(super) slot_bytes: u64,
-    pub(super) tag_len: u64,
+/// The variables that select these round parameters. The defaults need none, so that older binaries run with them.
+pub(super) fn settings(params: RoundParams) -> BTreeMap<String, String> {
+    let values = match params.code() {
+        None if params == RoundParams::DEFAULT => Vec::new(),
+        None => vec![
+            ("ZIPNET_NUM_SLOTS", params.num_slots().to_string()),
+            ("ZIPNET_SLOT_BYTES", params.slot_bytes().to_string()),
+            ("ZIPNET_TAG_LEN", params.tag_len().to_string()),
+        ],
+        Some(code) => vec![
+            ("ZIPNET_LAYOUT", params.layout().to_string()),
+            ("ZIPNET_ROW_BYTES", code.row_bytes().to_string()),
+            ("ZIPNET_MAX_MESSAGE_BYTES", code.max_message_bytes().to_string()),
+        ],
+    };
+    values.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 impl Binaries {
@@ -86,15 +93,14 @@ impl Binaries {
         &self.folder
     }
 
-    /// The first build, with rounds of this shape.
-    pub(super) fn with(&self, params: &Params) -> Build {
-        let Params { num_slots, slot_bytes, tag_len, .. } = *params;
-        Build { params: Shape { num_slots, slot_bytes, tag_len }, ..self.own }
+    /// The first build.
+    pub(super) const fn own(&self) -> Build {
+        self.own
     }
 
-    /// The binaries that replace a build in a patch upgrade, if there are any for its round parameters.
-    pub(super) fn patch_of(&self, build: Build) -> Option<(Build, PathBuf)> {
-        self.upgrade.clone().filter(|(patch, _)| patch.params == build.params)
+    /// The binaries that a patch upgrade installs, if there are any.
+    pub(super) fn patch(&self) -> Option<(Build, PathBuf)> {
+        self.upgrade.clone()
     }
 
     /// Where the binaries of a build are, if they are anywhere.
@@ -148,13 +154,6 @@ fn asked(path: &Path) -> Result<Build, String> {
 
 impl fmt::Display for Build {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { wire_version, machine_version, params } = self;
-        write!(f, "wire version {wire_version}, machine version {machine_version}, {params}")
-    }
-}
-
-impl fmt::Display for Shape {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} slots of {} bytes with tags of {}", self.num_slots, self.slot_bytes, self.tag_len)
+        write!(f, "wire version {}, machine version {}", self.wire_version, self.machine_version)
     }
 }

@@ -22,6 +22,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 pub(super) struct Reader {
     binary: PathBuf,
     instance: String,
+    env: BTreeMap<String, String>,
     listens: SocketAddr,
     state: PathBuf,
     printed: Tail,
@@ -37,6 +38,7 @@ impl Reader {
         name: &str,
         instance: &str,
         binaries: &Path,
+        env: BTreeMap<String, String>,
         listens: SocketAddr,
         state: &Path,
         logs: &Path,
@@ -44,6 +46,7 @@ impl Reader {
         Self {
             binary: binaries.join(BINARY),
             instance: instance.to_owned(),
+            env,
             listens,
             state: state.join(name),
             printed: Tail::new(logs.join(format!("{name}.out"))),
@@ -74,7 +77,7 @@ impl Reader {
                 &format!("--state-dir={}", self.state.display()),
             ];
             let (out, complaints) = (self.printed.path(), &self.complaints);
-            let process = Process::start(&self.binary, &arguments, &BTreeMap::new(), out, complaints)?;
+            let process = Process::start(&self.binary, &arguments, &self.env, out, complaints)?;
             self.process = Some(process);
         }
         self.printed.lines(false)

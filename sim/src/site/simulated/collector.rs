@@ -24,6 +24,7 @@ use zipnet_reports::properties::history::History;
 use zipnet_reports::properties::{self, Named, Seen, Subject, Watch};
 use zipnet_scenarios::words::{Property, Word as _};
 
+use super::ledger::Ledger;
 use super::remains::Remains;
 use crate::site::Breach;
 use crate::site::cast::NodeId;
@@ -53,6 +54,7 @@ struct State {
     recorder: Recorder,
     watch: Watch,
     history: History,
+    ledger: Ledger,
     /// Whether durable state is read from the disks. Only the `model` property needs it.
     reads_disks: bool,
     nodes: Vec<Known>,
@@ -81,6 +83,7 @@ impl Collector {
             recorder,
             watch: Watch::new(named),
             history: History::default(),
+            ledger: Ledger::default(),
             reads_disks: true,
             nodes: Vec::new(),
             told: Vec::new(),
@@ -258,6 +261,11 @@ impl Collector {
         self.state().nodes.get(node)?.metrics.as_ref().map(read)
     }
 
+    /// Reads or updates the ledger.
+    pub(super) fn ledger<T>(&self, with: impl FnOnce(&mut Ledger) -> T) -> T {
+        with(&mut self.state().ledger)
+    }
+
     /// The round keys that a peer has drawn.
     pub(super) fn announced(&self, peer: PeerId) -> BTreeSet<PublicKey> {
         self.state().announced.get(&peer).cloned().unwrap_or_default()
@@ -297,6 +305,12 @@ impl State {
             self.judge(node, now, seen);
         }
         self.told.extend(fact.map(|fact| (node, now, fact)));
+        if let Event::Core(report) | Event::Past(report) | Event::Finished { report, .. } = event
+            && let Some(verdict) = self.ledger.see(node, report)
+        {
+            let at = current_node().unwrap_or(NodeIndex::NOBODY);
+            self.recorder.note(now, at, Kind::Effect, &Effect::Unlogged(verdict).to_json());
+        }
     }
 
     fn judge(&mut self, node: NodeId, now: Time, seen: Seen<'_>) {

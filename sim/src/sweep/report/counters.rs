@@ -11,6 +11,8 @@ pub(super) struct Sums {
     pub(super) cpu: Seconds,
     pub(super) counts: Counts,
     faults: BTreeMap<String, u64>,
+    /// Coded rounds by kind and verdict.
+    verdicts: BTreeMap<String, u64>,
     /// They were made on real processes.
     live: bool,
     /// What those left out, each once.
@@ -28,6 +30,10 @@ impl Sums {
             for (fault, times) in &result.faults {
                 let sum = sums.faults.entry(fault.clone()).or_default();
                 *sum = sum.saturating_add(*times);
+            }
+            for (name, rounds) in result.verdicts.named() {
+                let sum = sums.verdicts.entry(name).or_default();
+                *sum = sum.saturating_add(rounds);
             }
             for what in &result.not_controlled {
                 if !sums.not_controlled.contains(what) {
@@ -48,7 +54,9 @@ impl core::fmt::Display for Sums {
                 ["syncs", "messages", "drops", "duplicates", "bytes sent", "bytes written", "dials"];
             counts.retain(|(name, _)| !elsewhere.contains(name));
         }
-        let counts: Vec<_> = counts.into_iter().map(|(name, count)| format!("{name} {count}")).collect();
+        let verdicts = self.verdicts.iter().map(|(name, rounds)| (name.as_str(), *rounds));
+        let counts: Vec<_> =
+            counts.into_iter().chain(verdicts).map(|(name, count)| format!("{name} {count}")).collect();
         f.write_str(&counts.join(", "))?;
         let faults: Vec<_> = self.faults.iter().map(|(fault, times)| format!("{fault} {times}")).collect();
         if faults.is_empty() { Ok(()) } else { write!(f, "; faults: {}", faults.join(", ")) }
