@@ -31,8 +31,6 @@ pub enum Effect {
 pub enum Unlogged {
     /// A server casts a vote, which is not on its disk yet.
     Voted { term: u64, candidate: PeerId },
-    /// The first server to finalize a coded round has decoded it.
-    Decoded { round: Round, verdict: Verdict, repeat: bool },
     /// A node has panicked.
     Panicked { text: String },
     /// The metrics of a node, where a run is observed from outside.
@@ -59,9 +57,6 @@ impl Effect {
             Self::Logged(fact) => fact.text(),
             Self::Unlogged(Unlogged::Voted { term, candidate }) => {
                 format!("committee: vote cast term={term} candidate={}", candidate.short())
-            }
-            Self::Unlogged(Unlogged::Decoded { round, verdict, repeat }) => {
-                format!("round decoded round={round} verdict={} repeat={repeat}", verdict.name())
             }
             Self::Unlogged(Unlogged::Panicked { text } | Unlogged::Metrics { text }) => text.clone(),
         }
@@ -92,26 +87,27 @@ pub(crate) enum Milestone {
         round: Round,
         is_abandoned: bool,
     },
-    Decoded {
-        round: Round,
-        verdict: Verdict,
-        repeat: bool,
-    },
+    Decoded(Decoded),
     Leader {
         term: u64,
         local: bool,
     },
 }
 
+/// The result of a coded round.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub(crate) struct Decoded {
+    pub(crate) round: Round,
+    pub(crate) verdict: Verdict,
+    pub(crate) repeat: bool,
+}
+
 impl Milestone {
     pub(crate) fn of(detail: &str) -> Option<Self> {
-        let fact = match Effect::read(detail) {
-            Some(Effect::Logged(fact)) => fact,
-            Some(Effect::Unlogged(Unlogged::Decoded { round, verdict, repeat })) => {
-                return Some(Self::Decoded { round, verdict, repeat });
-            }
-            Some(Effect::Unlogged(_)) | None => return legacy::milestone(detail),
-        };
+        if name(detail).is_some_and(|name| name == "round-decoded") {
+            return serde_json::from_str(detail).ok().map(Self::Decoded);
+        }
+        let Some(Effect::Logged(fact)) = Effect::read(detail) else { return legacy::milestone(detail) };
         Some(match fact {
             Fact::Spawning { peer, .. } => Self::Spawned { peer: peer.short() },
             Fact::RoundOpened { round, header, .. } => Self::Opened { round, header: header.short() },

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::format::effect::Milestone;
+use crate::format::effect::{Decoded, Milestone};
 use crate::format::events::{Event, Events};
 use crate::words::printable;
 
@@ -120,7 +120,7 @@ impl<'a> Timeline<'a> {
                     self.end(Track::Rounds);
                 }
             }
-            Milestone::Decoded { round, verdict, repeat } => {
+            Milestone::Decoded(Decoded { round, verdict, repeat }) => {
                 let last = self.spans.iter_mut().rfind(|span| span.track == Track::Rounds);
                 if let Some(span) = last.filter(|span| span.label == format!("{round} finalized")) {
                     span.label = format!("{round} {}{}", if repeat { "repeat " } else { "" }, verdict.name());
@@ -180,6 +180,15 @@ fn struck<'a>(links: &Links<'a>) -> BTreeSet<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_coded_round_is_labeled_with_its_verdict() {
+        let mut timeline = Timeline::default();
+        timeline.begin(Track::Rounds, "r7 finalized");
+        let detail = r#"{"event":"round-decoded","round":7,"verdict":"full","repeat":true,"continues":true}"#;
+        timeline.reach("n0", Milestone::of(detail).unwrap());
+        assert_eq!(timeline.spans[0].label, "r7 repeat full");
+    }
 
     #[test]
     fn steps_rounds_and_faults_last_from_event_to_event() {

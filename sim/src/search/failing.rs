@@ -12,6 +12,7 @@ use crate::search::flags::defects;
 use crate::sweep::one::Extra;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::selection;
+use crate::sweep::variant::Variant;
 use crate::ui::input::Input;
 use crate::ui::say::warn;
 use crate::ui::{output, values};

@@ -174,14 +174,14 @@ pub fn run(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResul
         recorder.stop_at(event);
     }
     let collector = Collector::new(recorder.clone(), named(scenario));
-    if scenario.thresholds.iter().any(|threshold| threshold.metric.is_of_delivery()) {
-        collector.ledger(Ledger::follow_messages);
-    }
     let sink = collector.clone();
     let config = NetworkConfig { model: wires::model(scenario), ..NetworkConfig::default() };
     let chance = Chance::new(seed, scenario.choices.as_deref());
     if options.choices {
         chance.record();
+    }
+    if scenario.thresholds.iter().any(|threshold| threshold.metric.is_of_delivery()) {
+        collector.ledger(Ledger::follow_messages);
     }
     let witness = collector.clone();
     let run = || {

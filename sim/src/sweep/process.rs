@@ -252,10 +252,9 @@ fn attempt(job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
 }
 
 /// Makes a run that held twice more as it shows from outside, in one of them with clients that do not write, and says
-/// whether the two look the same. Does nothing if the job does not ask for that, or if the run has coded records: their
-/// sizes and their repeats show how much was written.
+/// whether the two look the same. Does nothing if the job does not ask for that.
 fn unlinked(first: RunResult, job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
-    if !job.unlink || first.verdict != Verdict::Held || !first.verdicts.is_empty() {
+    if !job.unlink || first.verdict != Verdict::Held {
         return Ok(first);
     }
     let pair = |window: Option<&Range<u64>>| {

@@ -305,11 +305,8 @@ impl State {
             self.judge(node, now, seen);
         }
         self.told.extend(fact.map(|fact| (node, now, fact)));
-        if let Event::Core(report) | Event::Past(report) | Event::Finished { report, .. } = event
-            && let Some(verdict) = self.ledger.see(node, report)
-        {
-            let at = current_node().unwrap_or(NodeIndex::NOBODY);
-            self.recorder.note(now, at, Kind::Effect, &Effect::Unlogged(verdict).to_json());
+        if let Event::Core(report) | Event::Past(report) | Event::Finished { report, .. } = event {
+            self.ledger.see(node, report);
         }
     }
 

@@ -10,7 +10,6 @@ use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
 use zipnet_core::slot::trimmed;
 use zipnet_reports::delivery::{Delivery, Verdicts};
-use zipnet_reports::effect::Unlogged;
 
 use crate::site::cast::NodeId;
 use crate::util::count;
@@ -85,24 +84,26 @@ impl Ledger {
         }
     }
 
-    /// Takes in a node's report. Returns the verdict of a coded round the first time that it is finalized.
-    pub(super) fn see(&mut self, node: NodeId, report: &Report) -> Option<Unlogged> {
+    /// Takes in a node's report.
+    pub(super) fn see(&mut self, node: NodeId, report: &Report) {
         match report {
             Report::Applied(Transition::RoundOpened { header, digest, .. }) => {
                 self.open(*digest, header.params, header.repeat.is_some());
             }
-            Report::Applied(Transition::RoundFinalized { record, .. }) => return self.finalize(record),
+            Report::Applied(Transition::RoundFinalized { record, .. }) => self.finalize(record),
             Report::RecordSeen { record, confirmed: true, .. } => self.confirm(record),
             Report::Sealed { header, request: Some(request), .. } => {
-                self.message(node, *request)?.sealed.push(*header);
+                if let Some(message) = self.message(node, *request) {
+                    message.sealed.push(*header);
+                }
             }
             Report::Published { request, outcome, .. } => {
-                let pending = self.message(node, *request).filter(|message| message.fate == Fate::Pending);
-                pending?.fate = Fate::Reported(*outcome);
+                if let Some(message) = self.message(node, *request).filter(|it| it.fate == Fate::Pending) {
+                    message.fate = Fate::Reported(*outcome);
+                }
             }
             _ => {}
         }
-        None
     }
 
     fn message(&mut self, node: NodeId, request: RequestId) -> Option<&mut Message> {
@@ -116,12 +117,11 @@ impl Ledger {
         }
     }
 
-    fn finalize(&mut self, record: &Record) -> Option<Unlogged> {
-        let opened = self.rounds.get_mut(&record.header);
-        let opened = opened.filter(|opened| opened.params.code().is_some() && opened.status.is_none())?;
-        let status = Contents::of(&opened.params, record)?.status?;
-        opened.status = Some(status);
-        Some(Unlogged::Decoded { round: record.round, verdict: status.verdict, repeat: status.is_repeat })
+    fn finalize(&mut self, record: &Record) {
+        let Some(opened) = self.rounds.get_mut(&record.header) else { return };
+        if opened.params.code().is_some() && opened.status.is_none() {
+            opened.status = Contents::of(&opened.params, record).and_then(|contents| contents.status);
+        }
     }
 
     fn confirm(&mut self, record: &Record) {
