@@ -151,14 +151,14 @@ mod tests {
     }
 
     fn round(params: &str, tables: &str) -> RoundParams {
-        let scenario = read(params, tables).unwrap();
-        let again = crate::read("written", &scenario.to_toml()).unwrap();
+        let scenario = read(params, tables).expect("it is valid");
+        let again = crate::read("written", &scenario.to_toml()).expect("what is written can be read");
         assert_eq!(again.main().params, scenario.main().params);
-        scenario.main().params.round().unwrap()
+        scenario.main().params.round().expect("nodes accept them")
     }
 
     fn coded(row_bytes: u32, max_message_bytes: u32) -> RoundParams {
-        RoundParams::coded(Code::new(row_bytes, max_message_bytes).unwrap())
+        RoundParams::coded(Code::new(row_bytes, max_message_bytes).expect("they fit"))
     }
 
     #[test]
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_message_limit_must_fit_the_rows() {
-        let error = read("row_bytes = 1, max_message_bytes = 449", "").unwrap_err();
+        let error = read("row_bytes = 1, max_message_bytes = 449", "").expect_err("it is too long");
         assert!(error.contains("at most 448 bytes"), "{error}");
     }
 }
