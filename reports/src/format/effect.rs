@@ -8,6 +8,7 @@ mod legacy;
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
+use zipnet_core::broadcast::Verdict;
 use zipnet_core::id::{PeerId, Round};
 use zipnet_facts::Fact;
 
@@ -86,14 +87,26 @@ pub(crate) enum Milestone {
         round: Round,
         is_abandoned: bool,
     },
+    Decoded(Decoded),
     Leader {
         term: u64,
         local: bool,
     },
 }
 
+/// The result of a coded round.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub(crate) struct Decoded {
+    pub(crate) round: Round,
+    pub(crate) verdict: Verdict,
+    pub(crate) repeat: bool,
+}
+
 impl Milestone {
     pub(crate) fn of(detail: &str) -> Option<Self> {
+        if name(detail).is_some_and(|name| name == "round-decoded") {
+            return serde_json::from_str(detail).ok().map(Self::Decoded);
+        }
         let Some(Effect::Logged(fact)) = Effect::read(detail) else { return legacy::milestone(detail) };
         Some(match fact {
             Fact::Spawning { peer, .. } => Self::Spawned { peer: peer.short() },

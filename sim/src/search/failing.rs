@@ -12,6 +12,7 @@ use crate::search::flags::defects;
 use crate::sweep::one::Extra;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::selection;
+use crate::sweep::variant::Variant;
 use crate::ui::input::Input;
 use crate::ui::say::warn;
 use crate::ui::{output, values};
@@ -63,6 +64,8 @@ impl Flags {
 
 /// The path, in the current folder, of a scenario derived from another one.
 pub(crate) fn named_after(scenario: &Path, how: &str) -> PathBuf {
+    // A prefix in the new name would select a variant of another file.
+    let (_, scenario) = Variant::split(scenario);
     PathBuf::from(format!("{}-{how}.toml", scenario.file_stem().unwrap_or_default().display()))
 }
 
