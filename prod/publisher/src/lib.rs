@@ -42,6 +42,7 @@ mod reader;
 mod running;
 mod warning;
 
+pub use zipnet_core::broadcast::{Status as Decoding, Verdict};
 pub use zipnet_core::checkpoint::{Checkpoint, Note, Origin, Unreadable};
 pub use zipnet_core::evidence::{Contradiction, NoEvidence};
 pub use zipnet_core::id::{Digest, LogId, PeerId, Round};

@@ -103,8 +103,8 @@ impl Publisher {
         }
     }
 
-    /// Queues a message for one of the next rounds. Short text is filled with zeros, so that its length does not tell who
-    /// wrote it.
+    /// Queues a message for one of the next rounds. A slot pads it with zeros, so trailing zeros are lost. A coded
+    /// instance delivers its exact bytes, and reports the outcome once the round and its repeats are over.
     ///
     /// # Errors
     /// If the client does not take it; nothing was sent then.
@@ -212,18 +212,22 @@ pub struct Delivery {
 /// What became of a message, and in which round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Publication {
-    /// What became of it.
+    /// What became of it. In a coded instance, [`Outcome::Collided`] means that no round of its series delivered it.
     pub outcome: Outcome,
-    /// The last round that it was sealed for. `None` if the publisher ended before that was known: the outcome is
-    /// [`Outcome::Unknown`] then. Also `None` if its deadline passed in the queue.
+    /// The round that it landed in, or else the last one that it was sealed for, not counting repeats. `None` if the
+    /// publisher ended before that was known: the outcome is [`Outcome::Unknown`] then. Also `None` if its deadline passed
+    /// in the queue.
     pub round: Option<Round>,
 }
 
 /// Why a message was not taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
-    /// It does not fit into a slot.
-    #[error("send a message: {bytes} bytes exceed the slot capacity of {payload_bytes}")]
+    /// It is longer than [`Config::payload_bytes`].
+    #[error(
+        "send a message: {bytes} bytes exceed the limit of {payload_bytes}, which the descriptor, \
+         ZIPNET_SLOT_BYTES or ZIPNET_MAX_MESSAGE_BYTES sets for the whole instance"
+    )]
     TooLong {
         /// Bytes of the message.
         bytes: usize,

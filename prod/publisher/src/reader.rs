@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use futures_core::Stream;
 use tokio::sync::mpsc;
+use zipnet_core::broadcast::{Contents, Delivered};
 use zipnet_core::checkpoint::Note;
 use zipnet_core::evidence::Contradiction;
 use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
@@ -15,12 +16,14 @@ use zipnet_core::machine::Report;
 use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
 use zipnet_core::refused::Refused;
-use zipnet_core::slot::{SlotContent, read_slots, trimmed};
+use zipnet_core::slot::trimmed;
+use zipnet_core::tree::Tree;
 use zipnet_facts::ExitCode;
 use zipnet_link::config::Part;
 
 use self::archives::Archives;
 use self::catch_up::{CatchUp, Node};
+use crate::Decoding;
 use crate::config::Config;
 use crate::position::Position;
 use crate::running::{ConnectError, Ended, Running};
@@ -58,6 +61,8 @@ pub struct Reader {
     log: Option<LogId>,
     warn: Warn,
 }
+
+type Item = Result<(Broadcast, Option<Decoding>), Doubt>;
 
 /// Something the node has seen, and how much was lost before it because nobody read.
 #[derive(Debug)]
@@ -134,6 +139,11 @@ impl Reader {
 
     /// The next broadcast or doubt; `None` once the node has ended. Giving the future up loses nothing.
     pub async fn next(&mut self) -> Option<Result<Broadcast, Doubt>> {
+        core::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
+    }
+
+    /// Like [`Self::next`], with the verdict of a coded round and its place in its series. That is `None` with slots.
+    pub async fn next_with_decoding(&mut self) -> Option<Result<(Broadcast, Option<Decoding>), Doubt>> {
         core::future::poll_fn(|context| self.poll_item(context)).await
     }
 
@@ -150,7 +160,7 @@ impl Reader {
         self.running.end().await
     }
 
-    fn poll_item(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Broadcast, Doubt>>> {
+    fn poll_item(&mut self, context: &mut Context<'_>) -> Poll<Option<Item>> {
         Poll::Ready(match ready!(self.poll_sight(context)) {
             Some(Sight::Record { record, digest, confirmed, note }) => {
                 Some(Ok(Broadcast::of(&self.params, &record, digest, confirmed, *note)))
@@ -209,7 +219,7 @@ impl Stream for Reader {
     type Item = Result<Broadcast, Doubt>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.poll_item(context)
+        self.poll_item(context).map_ok(|(broadcast, _)| broadcast)
     }
 }
 
@@ -261,9 +271,10 @@ pub struct Broadcast {
     pub participants: u32,
     /// The roster, in the order of peer ids.
     pub servers: Vec<PeerId>,
-    /// What was said, by slot.
+    /// The messages, in the order of [`Message::slot`].
     pub messages: Vec<Message>,
-    /// Slots in which two messages collided, or somebody wrote garbage.
+    /// Slots with a collision or garbage. In a coded round, messages that failed their check; a round that could not be
+    /// decoded at all has none, and says so in its [`Decoding`].
     pub garbled: u32,
     /// What the servers have signed, with their signatures.
     pub note: Note,
@@ -272,14 +283,15 @@ pub struct Broadcast {
 /// A message. Nobody knows whose.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// Where it stood in the broadcast, from 0. Drawn at random by its author.
+    /// Its position in the broadcast, from 0: a random slot, or its index among the messages of a coded round.
     pub slot: u32,
-    /// All bytes of the slot's payload: what was sent, and zeros behind it.
+    /// In a coded instance, exactly what was sent. With slots, that padded with zeros to the slot's capacity.
     pub bytes: Vec<u8>,
 }
 
 impl Message {
-    /// The bytes without the zeros at the end.
+    /// The bytes without trailing zeros, in either layout. This suits text; for binary messages, use
+    /// [`Broadcast::payloads`].
     #[must_use]
     pub fn trimmed(&self) -> &[u8] {
         trimmed(&self.bytes)
@@ -299,21 +311,32 @@ impl Broadcast {
     /// # Errors
     /// If the servers have signed other messages than these. No honest one does.
     pub fn proofs(&self) -> Result<Vec<InclusionProof>, NoProof> {
-        let messages: Vec<_> = self.messages.iter().map(Message::trimmed).collect();
-        InclusionProof::all(&messages, &self.note)
+        InclusionProof::all(&self.payloads(), &self.note)
     }
 
-    fn of(params: &RoundParams, record: &Record, digest: Digest, confirmed: bool, note: Note) -> Self {
-        let mut messages = Vec::new();
-        let mut garbled = 0;
-        for (slot, content) in (0_u32..).zip(read_slots(params, &record.header, &record.broadcast)) {
-            match content {
-                SlotContent::Empty => {}
-                SlotContent::Message(bytes) => messages.push(Message { slot, bytes: bytes.to_vec() }),
-                SlotContent::Garbled => garbled += 1,
-            }
+    /// Each message as the servers have signed it: its exact bytes in a coded instance, and without trailing zeros with
+    /// slots.
+    #[must_use]
+    pub fn payloads(&self) -> Vec<&[u8]> {
+        // A broadcast has no field for its layout, but only one of the two forms matches the signed tree.
+        let exact: Vec<_> = self.messages.iter().map(|message| &message.bytes[..]).collect();
+        if Tree::of(exact.iter().copied()) == self.note.checkpoint.tree {
+            return exact;
         }
-        Self {
+        self.messages.iter().map(Message::trimmed).collect()
+    }
+
+    fn of(
+        params: &RoundParams,
+        record: &Record,
+        digest: Digest,
+        confirmed: bool,
+        note: Note,
+    ) -> (Self, Option<Decoding>) {
+        // The node and the archives pass on only records that fit the parameters.
+        let contents = Contents::of(params, record).unwrap_or_default();
+        let message = |it: &Delivered<'_>| Message { slot: it.position, bytes: it.payload.to_vec() };
+        let broadcast = Self {
             log: record.log,
             round: record.round,
             digest,
@@ -321,10 +344,11 @@ impl Broadcast {
             confirmed,
             participants: record.participants.count_ones(),
             servers: record.servers.clone(),
-            messages,
-            garbled,
+            messages: contents.messages.iter().map(message).collect(),
+            garbled: contents.garbled,
             note,
-        }
+        };
+        (broadcast, contents.status)
     }
 }
 

@@ -177,7 +177,10 @@ async fn what_is_published_lands_and_is_read() {
     let payload_bytes = network.config("none").payload_bytes();
     let refused = one.send(vec![b'x'; payload_bytes + 1]).await.expect_err("too long");
     assert_eq!(refused, SendError::TooLong { bytes: payload_bytes + 1, payload_bytes });
-    assert_eq!(refused.to_string(), "send a message: 241 bytes exceed the slot capacity of 240");
+    assert!(
+        refused.to_string().starts_with("send a message: 241 bytes exceed the limit of 240, "),
+        "{refused}"
+    );
 
     // One that comes later has the rounds before, and is told which of those that it wants are gone.
     let from = broadcasts[0].round;

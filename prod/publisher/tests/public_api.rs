@@ -442,3 +442,16 @@ fn what_came_after_8f9bb1c_keeps_its_types() {
 
 const _: fn(Config, String) -> Config = Config::archive;
 const _: fn(LogId, Round, Digest) -> zipnet::Position = zipnet::Position::new;
+
+// The coded layout.
+use zipnet::{Decoding, Verdict};
+
+implement!(Decoding, Verdict => Copy + Debug + Eq + Send + Sync + 'static);
+fields!(Decoding { verdict: Verdict, is_repeat: bool, continues: bool });
+const _: fn(&Broadcast) -> Vec<&[u8]> = Broadcast::payloads;
+const _: fn(Reader) = |mut reader| {
+    resolves_to::<Option<Result<(Broadcast, Option<Decoding>), Doubt>>>(reader.next_with_decoding());
+};
+const _: fn(Verdict) -> &'static str = |verdict| match verdict {
+    Verdict::Delivered | Verdict::Full | Verdict::Unreadable | Verdict::Garbled => verdict.name(),
+};

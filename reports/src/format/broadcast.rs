@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use serde::Deserialize;
+use zipnet_core::broadcast::{Contents, Status, Verdict};
 use zipnet_core::checkpoint::{Note, Origin};
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
 use zipnet_core::signed::is_majority;
-use zipnet_core::slot::{SlotContent, read_slots, trimmed};
+use zipnet_core::slot::trimmed;
 use zipnet_core::tree::Tree;
 
 use crate::format::input;
@@ -25,8 +26,14 @@ pub struct Broadcast {
     pub servers: Vec<PeerId>,
     confirmed: bool,
     slots: Vec<Slot>,
-    collisions: usize,
+    collisions: u32,
     checkpoint: String,
+    /// This and the next two are only in the lines of a coded instance.
+    verdict: Option<Verdict>,
+    #[serde(default)]
+    repeat: bool,
+    #[serde(default)]
+    continues: bool,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -80,17 +87,13 @@ impl Broadcast {
     /// # Errors
     /// What differs.
     pub fn compare(&self, params: &RoundParams, record: &Record) -> Result<(), &'static str> {
-        let (mut messages, mut collisions) = (Vec::new(), 0);
-        for (slot, content) in (0..).zip(read_slots(params, &record.header, &record.broadcast)) {
-            match content {
-                SlotContent::Message(payload) => messages.push((slot, trimmed(payload).to_vec())),
-                SlotContent::Garbled => collisions += 1,
-                SlotContent::Empty => {}
-            }
-        }
+        let contents = Contents::of(params, record).ok_or("a record of other round parameters")?;
+        let messages: Vec<_> =
+            contents.messages.iter().map(|it| (it.position, it.bytes().to_vec())).collect();
         let differences = [
             (messages != self.messages()?, "different messages"),
-            (collisions != self.collisions, "a different number of collisions"),
+            (contents.garbled != self.collisions, "a different number of collisions"),
+            (contents.status != self.status(), "a different verdict or place in its series"),
             (record.previous != self.previous, "a different previous record"),
             (record.servers != self.servers, "a different roster"),
             (record.participants.count_ones() != self.participants, "a different number of participants"),
@@ -98,6 +101,13 @@ impl Broadcast {
         differences.into_iter().find(|(differs, _)| *differs).map_or(Ok(()), |(_, what)| Err(what))
     }
 
+    /// The verdict and the place in a series that the line claims; `None` with slots.
+    #[must_use]
+    pub fn status(&self) -> Option<Status> {
+        self.verdict.map(|verdict| Status { verdict, is_repeat: self.repeat, continues: self.continues })
+    }
+
+    /// The messages with their positions, as the message tree covers them.
     fn messages(&self) -> Result<Vec<(u32, Vec<u8>)>, &'static str> {
         let message = |slot: &Slot| {
             let payload = match (&slot.text, &slot.hex) {
@@ -105,7 +115,7 @@ impl Broadcast {
                 (None, Some(digits)) => hex::decode(digits).ok()?,
                 (Some(_), Some(_)) | (None, None) => return None,
             };
-            Some((slot.slot, trimmed(&payload).to_vec()))
+            Some((slot.slot, if self.verdict.is_some() { payload } else { trimmed(&payload).to_vec() }))
         };
         self.slots.iter().map(message).collect::<Option<_>>().ok_or("a slot that cannot be read")
     }
