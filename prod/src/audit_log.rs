@@ -13,12 +13,13 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use zipnet_core::key::Identity;
+use zipnet_core::params::RoundParams;
 use zipnet_facts::variable::{
     ANNOUNCE_INTERVAL, FIRST_VOTERS, FOLD_DEADLINE, MIN_PARTICIPANTS, MIN_SERVERS, ROUND_DEADLINE,
     ROUND_PERIOD,
 };
 use zipnet_facts::{Account, Fact};
-use zipnet_node::config::{Config, Part};
+use zipnet_node::config::{Config, Part, parameter_settings};
 use zipnet_node::node::Handle;
 use zipnet_reports::audit_log::{Entry, Header, MAGIC, SUFFIX, Writer};
 
@@ -110,6 +111,11 @@ pub(crate) fn settings(config: &Config) -> BTreeMap<String, u64> {
         ]),
         Part::Aggregator(part) => settings.push((FOLD_DEADLINE, millis(part.fold_deadline))),
         Part::Client(_) | Part::Reader(_) => {}
+    }
+    // Only sizes are numbers. Their names show the layout.
+    if config.build.params != RoundParams::DEFAULT {
+        let parameters = parameter_settings(&config.build.params).into_iter();
+        settings.extend(parameters.filter_map(|(name, value)| Some((name, value.parse().ok()?))));
     }
     settings.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }

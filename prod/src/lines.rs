@@ -1,8 +1,28 @@
-//! Standard input as one message on each line.
+//! Standard input as one message on each line, and what to say about input that an instance cannot carry.
 
 use std::io::{BufRead, Read as _};
 
 use tokio::sync::mpsc;
+use zipnet_core::params::{Layout, RoundParams};
+use zipnet_facts::variable::{MAX_MESSAGE_BYTES, SLOT_BYTES};
+
+/// Why a message that is too long is refused.
+pub(crate) fn too_long(params: &RoundParams) -> String {
+    let variable = match params.layout() {
+        Layout::Slots => SLOT_BYTES,
+        Layout::Coded => MAX_MESSAGE_BYTES,
+    };
+    let most = params.payload_bytes();
+    format!("a message has at most {most} bytes; the instance's descriptor or {variable} sets the limit")
+}
+
+/// A warning if readers will not get the exact bytes of this message.
+pub(crate) fn lost_zeros(params: &RoundParams, message: &[u8]) -> Option<&'static str> {
+    (params.layout() == Layout::Slots && message.ends_with(&[0])).then_some(
+        "warning: the message ends in zero bytes, which readers cannot tell from the padding of its slot; only \
+         the coded layout preserves them",
+    )
+}
 
 /// Reads standard input on a thread of its own: reading blocks and cannot be given up, so that ends with the process.
 pub(crate) fn of_stdin(payload_bytes: usize) -> mpsc::Receiver<std::io::Result<Line>> {
@@ -46,6 +66,8 @@ fn read_line(from: &mut impl BufRead, payload_bytes: usize) -> std::io::Result<O
 mod tests {
     use std::io::{self, BufReader, Read};
 
+    use zipnet_core::coded::Code;
+
     use super::*;
 
     /// A text that ends with an error.
@@ -55,6 +77,20 @@ mod tests {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             if self.0.is_empty() { Err(io::ErrorKind::InvalidData.into()) } else { self.0.read(buffer) }
         }
+    }
+
+    #[test]
+    fn limits_and_trailing_zeros_are_explained_by_layout() {
+        let (slots, coded) = (RoundParams::DEFAULT, RoundParams::coded(Code::DEFAULT));
+        assert!(too_long(&slots).contains("240 bytes; the instance's descriptor or ZIPNET_SLOT_BYTES"));
+        assert!(
+            too_long(&coded).contains("1024 bytes; the instance's descriptor or ZIPNET_MAX_MESSAGE_BYTES")
+        );
+        assert!(lost_zeros(&slots, b"a\0").is_some());
+        assert_eq!(
+            [lost_zeros(&slots, b"\0a"), lost_zeros(&slots, b""), lost_zeros(&coded, b"a\0")],
+            [None; 3]
+        );
     }
 
     #[test]

@@ -345,9 +345,9 @@ async fn serve(
         drop(tokio::spawn(criteria.watch(handle.clone(), move |fact| lines.tell(fact))));
     }
     let (ended, end) = oneshot::channel();
-    let payload_bytes = config.build.params.payload_bytes();
-    let publishing = stdin
-        .map(|stdin| tokio::spawn(publish_lines(stdin, handle.clone(), journal.clone(), payload_bytes, end)));
+    let params = config.build.params;
+    let publishing =
+        stdin.map(|stdin| tokio::spawn(publish_lines(stdin, handle.clone(), journal.clone(), params, end)));
 
     let exit = run_node(world, config, controls).await;
     let spent = departed.get().map_or(Duration::ZERO, Instant::elapsed);

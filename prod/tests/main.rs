@@ -5,6 +5,7 @@ mod archive;
 mod attestation;
 mod audit;
 mod cluster;
+mod coded;
 mod collateral;
 mod compat;
 mod containers;

@@ -98,10 +98,10 @@ fn a_message_waits_below_the_clients_floor_until_its_deadline_and_is_never_sent_
     instance.wait_rounds(2);
 
     let refused = client.tool(&["publish", &"x".repeat(241)]);
-    assert_eq!(
-        (refused.code, refused.stderr.lines().last()),
-        (1, Some("error: a message has at most 240 bytes"))
-    );
+    refused.assert_code(1).assert_stderr("error: a message has at most 240 bytes; ");
+    let file = instance.folder().join("message").display().to_string();
+    std::fs::write(&file, b"binary\0").unwrap();
+    client.tool(&["publish", "--file", &file, "--within", "1ms"]).assert_stderr("ends in zero bytes");
     instance.servers[0].tool(&["publish", "hello"]).assert_code(1).assert_stderr("is not a client");
 }
 

@@ -129,9 +129,8 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
                 && let Some(receipt) = self.receipts.remove(&request)
             {
                 let is_in_record = matches!(outcome, Outcome::Landed | Outcome::Collided);
-                let record =
-                    self.runner.rounds.records().filter(|it| is_in_record && it.round == round).last();
-                receipt.send((Fate { outcome, round }, record.map(|record| record.participants))).ok();
+                let participants = self.runner.rounds.participants(round).filter(|_| is_in_record);
+                receipt.send((Fate { outcome, round }, participants)).ok();
             }
             endpoint.host.observe(Event::Core(report));
         }

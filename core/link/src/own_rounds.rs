@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use zipnet_core::committee::RECORDS_KEPT;
 use zipnet_core::id::Round;
+use zipnet_core::series::REPEATS_MAX;
 use zipnet_core::time::Time;
 
 use crate::status::{Finalized, RecordView};
@@ -16,6 +17,9 @@ const _: () = assert!(KEPT >= RECORDS_KEPT, "a record that servers still show is
 
 /// How many rounds a record may lag behind what the aggregator or a client has done since.
 const KEPT: usize = 16;
+
+/// How many records a client remembers. An outcome comes at the end of a series, and may name its first round.
+const REMEMBERED: usize = RECORDS_KEPT + REPEATS_MAX as usize;
 
 /// The most recent rounds of this process.
 #[derive(Clone, Debug, Default)]
@@ -69,13 +73,19 @@ impl OwnRounds {
     pub(crate) fn list(&mut self, record: RecordView) {
         self.records.retain(|listed| listed.digest != record.digest);
         self.records.push_back(record);
-        if self.records.len() > RECORDS_KEPT {
+        if self.records.len() > REMEMBERED {
             self.records.pop_front();
         }
     }
 
+    /// As many of the newest records as a server shows.
     pub(crate) fn records(&self) -> impl Iterator<Item = &RecordView> {
-        self.records.iter()
+        self.records.iter().skip(self.records.len().saturating_sub(RECORDS_KEPT))
+    }
+
+    /// The number of participants in a recent record.
+    pub(crate) fn participants(&self, round: Round) -> Option<u32> {
+        self.records.iter().rfind(|record| record.round == round).map(|record| record.participants)
     }
 
     /// The last record counted.
@@ -112,6 +122,8 @@ fn remember(rounds: &mut VecDeque<Round>, round: Round) {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_core::id::{Digest, LogId};
+
     use super::*;
     use crate::sample::broken;
 
@@ -128,6 +140,25 @@ mod tests {
             rounds.takes_part(Round(round));
         }
         assert!(!rounds.has(Round(7)) && rounds.has(Round(8)), "no more than a record may lag behind");
+    }
+
+    #[test]
+    fn the_first_record_of_the_longest_series_is_remembered() {
+        let mut rounds = OwnRounds::default();
+        for round in 1..=REPEATS_MAX + 1 {
+            rounds.list(RecordView {
+                log: LogId::default(),
+                round: Round(round.into()),
+                digest: Digest([round; 32]),
+                previous: Digest([round - 1; 32]),
+                participants: 5,
+                servers: Vec::new(),
+                confirmed: true,
+            });
+        }
+        assert_eq!(rounds.participants(Round(1)), Some(5));
+        assert_eq!(rounds.records().count(), RECORDS_KEPT);
+        assert_eq!(rounds.records().last().map(|record| record.round), Some(Round(17)));
     }
 
     #[test]

@@ -19,7 +19,7 @@ const FORMAT: &str = "c2sp.org/tlog-proof@v1\n";
 /// It is written with `to_string` and read with `parse`. Believe none of it before [`InclusionProof::verify`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InclusionProof {
-    /// Without zeros at the end.
+    /// Its exact bytes in a coded instance; with slots, without trailing zeros.
     pub message: Vec<u8>,
     /// Its place among the messages of the round.
     pub index: u64,

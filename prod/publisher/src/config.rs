@@ -9,11 +9,13 @@ use std::sync::Arc;
 
 use zipnet_core::id::{PeerId, Role, Round, UniqueId};
 use zipnet_core::key::NodeSecret;
-use zipnet_core::params::RoundParams;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR};
+use zipnet_core::params::{Layout, RoundParams};
+use zipnet_facts::variable::{
+    ALLOWED_CLIENTS, DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN,
+};
 use zipnet_link::config::{
     Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
-    content_key, read_files,
+    content_key, parameter_settings, read_files, read_parameters,
 };
 use zipnet_link::status::CONNECT_TIMEOUT;
 use zipnet_link::transport::Address;
@@ -59,11 +61,11 @@ impl Config {
         Self::from_variables(&BTreeMap::from([("ZIPNET_INSTANCE".to_owned(), instance.to_owned())]))
     }
 
-    /// Takes the instance, its addresses, pins and floors from a descriptor file, like `ZIPNET_DESCRIPTOR`. The pins then
-    /// follow the operators' signed statements. Setters can add pins and raise floors, but not lower them.
+    /// Takes the instance, its layout, addresses, pins and floors from a descriptor file, like `ZIPNET_DESCRIPTOR`. The pins
+    /// then follow the operators' signed statements. Setters can add pins and raise floors, but not lower them.
     ///
     /// # Errors
-    /// If the file cannot be read, or is not a valid descriptor for this build.
+    /// If the file cannot be read, or is not a valid descriptor.
     pub fn from_descriptor(path: impl AsRef<Path>) -> Result<Self, Mistakes> {
         let path = path.as_ref().to_string_lossy().into_owned();
         Self::from_variables(&BTreeMap::from([(DESCRIPTOR.to_owned(), path)]))
@@ -118,6 +120,39 @@ impl Config {
         self.node.universe = UniqueId::from_text(name);
         self.node.universe_name = name.to_owned();
         self
+    }
+
+    /// Uses the coded layout with these sizes, like `ZIPNET_LAYOUT=coded`. They must be those of the instance.
+    ///
+    /// # Errors
+    /// If a size is out of range, or the descriptor has other round parameters.
+    pub fn coded_layout(self, row_bytes: u32, max_message_bytes: u32) -> Result<Self, Mistakes> {
+        self.layout(Layout::Coded, &[(ROW_BYTES, row_bytes), (MAX_MESSAGE_BYTES, max_message_bytes)])
+    }
+
+    /// Uses the slot layout with these sizes instead of 64, 256 and 16. They must be those of the instance.
+    ///
+    /// # Errors
+    /// If a size is out of range, or the descriptor has other round parameters.
+    pub fn slot_layout(self, num_slots: u32, slot_bytes: u32, tag_len: u32) -> Result<Self, Mistakes> {
+        self.layout(Layout::Slots, &[(NUM_SLOTS, num_slots), (SLOT_BYTES, slot_bytes), (TAG_LEN, tag_len)])
+    }
+
+    fn layout(mut self, layout: Layout, sizes: &[(&str, u32)]) -> Result<Self, Mistakes> {
+        let sizes = sizes.iter().map(|(name, size)| ((*name).to_owned(), size.to_string()));
+        let variables = sizes.chain([(LAYOUT.to_owned(), layout.to_string())]).collect();
+        let params = read_parameters(&variables, &RoundParams::DEFAULT).map_err(Mistakes)?;
+        if let Some(descriptor) = &self.node.descriptor
+            && let Some(((variable, value), (_, described))) = parameter_settings(&params)
+                .into_iter()
+                .zip(parameter_settings(&descriptor.params))
+                .find(|(given, described)| given != described)
+        {
+            let expected = format!("{described}, as in the descriptor");
+            return Err(Mistakes(vec![ConfigError::Invalid { variable, value, expected }]));
+        }
+        self.node.build.params = params;
+        Ok(self)
     }
 
     /// Who this node is. Without it, a fresh identity is drawn: nobody can tell that two runs are of one publisher, and
@@ -306,6 +341,8 @@ impl Config {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_link::descriptor::Descriptor;
+
     use super::*;
 
     #[test]
@@ -324,6 +361,24 @@ mod tests {
         let [warning] = &config.warnings()[..] else { panic!("{:?}", config.warnings()) };
         assert!(warning.to_string().starts_with("ZIPNET_SERVERS is not set"), "{warning}");
         assert_eq!(config.server(PeerId([1; 32])).warnings(), []);
+    }
+
+    #[test]
+    fn a_layout_sets_the_message_limit_and_cannot_contradict_a_descriptor() {
+        let config = || Config::new("acme.mainnet").unwrap();
+        assert_eq!(config().coded_layout(32, 4096).unwrap().payload_bytes(), 4096);
+        assert_eq!(config().slot_layout(8, 512, 16).unwrap().payload_bytes(), 496);
+        let error = config().coded_layout(129, 4096).unwrap_err().to_string();
+        assert!(error.starts_with("ZIPNET_ROW_BYTES=129 is invalid"), "{error}");
+
+        let descriptor = Descriptor::parse(include_str!("../../tests/fixtures/descriptor-1.json")).unwrap();
+        let mut described = config();
+        described.node.descriptor = Some(Arc::new(descriptor));
+        let described = described.slot_layout(64, 256, 16).unwrap();
+        assert_eq!(
+            described.coded_layout(32, 1024).unwrap_err().to_string(),
+            "ZIPNET_LAYOUT=coded is invalid: expected slots, as in the descriptor"
+        );
     }
 
     #[test]

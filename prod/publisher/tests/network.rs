@@ -8,7 +8,9 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use zipnet::{
     Broadcast, Config, ConnectError, Doubt, ExitCode, Outcome, Publisher, Reader, Refusal, Round, SendError,
+    Verdict,
 };
+use zipnet_core::coded::Code;
 use zipnet_core::id::{Role, UniqueId};
 use zipnet_core::params::RoundParams;
 use zipnet_node::config::{Build, Config as NodeConfig};
@@ -195,6 +197,40 @@ async fn what_is_published_lands_and_is_read() {
     assert_eq!(receipt.await.outcome, Outcome::Unknown);
     reader.close().await.unwrap();
     one.close().await.unwrap();
+    network.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_coded_instance_delivers_exact_bytes() {
+    let params = RoundParams::coded(Code::new(8, 300).unwrap());
+    let network = Network::start(Build { params, ..Build::CURRENT }).await;
+    let config = |name| network.config(name).coded_layout(8, 300).unwrap();
+    let one = Publisher::connect(config("one")).await.unwrap();
+    let other = Publisher::connect(config("other")).await.unwrap();
+    let mut reader = Reader::connect(config("reader")).await.unwrap();
+    assert_eq!(one.send([0; 301]).await.unwrap_err(), SendError::TooLong { bytes: 301, payload_bytes: 300 });
+
+    for sent in [&b""[..], b"zeros\0\0", &[0; 300]] {
+        let delivery =
+            tokio::time::timeout(PATIENCE, one.send(sent).await.unwrap().delivery()).await.unwrap();
+        assert_eq!((delivery.outcome, delivery.participants), (Outcome::Landed, Some(2)));
+        let (broadcast, decoding) = loop {
+            let item = tokio::time::timeout(PATIENCE, reader.next_with_decoding()).await.unwrap();
+            let (broadcast, decoding) = item.unwrap().unwrap();
+            if broadcast.confirmed && Some(broadcast.round) == delivery.round {
+                break (broadcast, decoding.unwrap());
+            }
+        };
+        assert_eq!((decoding.verdict, decoding.is_repeat), (Verdict::Delivered, false));
+        assert_eq!(broadcast.messages[0].bytes, sent);
+        assert_eq!(broadcast.payloads(), [sent]);
+        let proof: zipnet::InclusionProof = broadcast.proofs().unwrap()[0].to_string().parse().unwrap();
+        assert_eq!(proof.verify(&broadcast.servers), Ok((broadcast.log, broadcast.round)));
+        assert_eq!(proof.message, sent);
+    }
+    reader.close().await.unwrap();
+    one.close().await.unwrap();
+    other.close().await.unwrap();
     network.stop().await;
 }
 

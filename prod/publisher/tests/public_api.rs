@@ -455,3 +455,5 @@ const _: fn(Reader) = |mut reader| {
 const _: fn(Verdict) -> &'static str = |verdict| match verdict {
     Verdict::Delivered | Verdict::Full | Verdict::Unreadable | Verdict::Garbled => verdict.name(),
 };
+const _: fn(Config, u32, u32) -> Result<Config, Mistakes> = Config::coded_layout;
+const _: fn(Config, u32, u32, u32) -> Result<Config, Mistakes> = Config::slot_layout;

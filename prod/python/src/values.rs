@@ -3,7 +3,7 @@
 use pyo3::call::PyCallArgs;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
-use zipnet::{Broadcast, Delivery, Doubt, PeerId, Status, Warning};
+use zipnet::{Broadcast, Decoding, Delivery, Doubt, PeerId, Status, Warning};
 
 /// Delays the conversion until PyO3 holds the GIL.
 pub(crate) struct ToPython<T>(pub(crate) T);
@@ -61,7 +61,7 @@ impl Value for Delivery {
     }
 }
 
-impl Value for Result<Broadcast, Doubt> {
+impl Value for Result<(Broadcast, Option<Decoding>), Doubt> {
     fn to_python<'py>(&self, py: Python<'py>) -> Object<'py> {
         match self {
             Ok(broadcast) => broadcast.to_python(py),
@@ -70,19 +70,29 @@ impl Value for Result<Broadcast, Doubt> {
     }
 }
 
-impl Value for Broadcast {
+impl Value for Decoding {
     fn to_python<'py>(&self, py: Python<'py>) -> Object<'py> {
-        let messages = self.messages.iter().map(|it| new(py, "Message", (it.slot, it.trimmed(), &it.bytes)));
+        let verdict = new(py, "Verdict", (self.verdict.name(),))?;
+        new(py, "Decoding", (verdict, self.is_repeat, self.continues))
+    }
+}
+
+impl Value for (Broadcast, Option<Decoding>) {
+    fn to_python<'py>(&self, py: Python<'py>) -> Object<'py> {
+        let (broadcast, decoding) = self;
+        let messages = broadcast.messages.iter().zip(broadcast.payloads());
+        let messages = messages.map(|(it, data)| new(py, "Message", (it.slot, data, &it.bytes)));
         let fields = (
-            self.log.to_string(),
-            self.round.0,
-            self.digest.to_string(),
-            self.previous.to_string(),
-            self.confirmed,
-            self.participants,
-            peers(py, &self.servers)?,
+            broadcast.log.to_string(),
+            broadcast.round.0,
+            broadcast.digest.to_string(),
+            broadcast.previous.to_string(),
+            broadcast.confirmed,
+            broadcast.participants,
+            peers(py, &broadcast.servers)?,
             PyTuple::new(py, messages.collect::<PyResult<Vec<_>>>()?)?,
-            self.garbled,
+            broadcast.garbled,
+            decoding.map(ToPython),
         );
         new(py, "Broadcast", fields)
     }

@@ -1,5 +1,6 @@
-"""One `zipnet local` for all tests. BIN names the folder with the binaries and examples/chat."""
+"""One `zipnet local` per layout. BIN names the folder with the binaries and examples/chat."""
 
+import contextlib
 import os
 import re
 import signal
@@ -21,11 +22,12 @@ def binaries() -> Path:
     return Path(os.environ.get("BIN", Path(__file__).parents[3] / "target/debug"))
 
 
-@pytest.fixture(scope="session")
-def descriptor(binaries: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    folder = tmp_path_factory.mktemp("local")
+@contextlib.contextmanager
+def local_instance(binaries: Path, folder: Path, *flags: str) -> Iterator[Path]:
+    """Run `zipnet local`, and give the path of its descriptor."""
     log = folder / "output.txt"
     command = [binaries / "zipnet", "local", "--clients=2", "--period=1s", "--keep", folder / "run"]
+    command.extend(flags)
     with log.open("w") as out, subprocess.Popen(command, stdout=out, stderr=out) as local:
         try:
             deadline = time.monotonic() + 120
@@ -36,6 +38,18 @@ def descriptor(binaries: Path, tmp_path_factory: pytest.TempPathFactory) -> Iter
             yield Path(line[1])
         finally:
             local.send_signal(signal.SIGINT)
+
+
+@pytest.fixture(scope="session")
+def descriptor(binaries: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    with local_instance(binaries, tmp_path_factory.mktemp("local")) as path:
+        yield path
+
+
+@pytest.fixture
+def coded_config(binaries: Path, tmp_path: Path) -> Iterator[zipnet.Config]:
+    with local_instance(binaries, tmp_path, "--layout=coded") as path:
+        yield zipnet.Config.from_descriptor(path, connect_timeout=60)
 
 
 @pytest.fixture

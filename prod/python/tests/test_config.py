@@ -109,3 +109,9 @@ async def test_a_port_in_use_is_typed_and_a_failing_handler_is_logged(silent_add
 async def test_sending_needs_a_connection():
     with pytest.raises(zipnet.ClosedError, match="async with"):
         await zipnet.Publisher(zipnet.Config("acme.test")).send("hello")
+
+
+def test_the_layout_sets_the_message_limit():
+    assert zipnet.Config("acme", layout="coded", max_message_bytes=4096).payload_bytes == 4096
+    with pytest.raises(zipnet.ConfigError, match="ZIPNET_ROW_BYTES"):
+        zipnet.Config("acme", row_bytes=64)

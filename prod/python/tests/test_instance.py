@@ -34,6 +34,20 @@ async def test_a_published_message_is_read(config):
         await publisher.send("late")
 
 
+async def test_a_coded_instance_delivers_exact_bytes(coded_config):
+    async with (
+        zipnet.Publisher(coded_config, wait_ready=True) as publisher,
+        zipnet.Reader(coded_config) as reader,
+    ):
+        for data in (bytes(range(256)) + bytes(100), b""):
+            sent = await (await publisher.send(data))
+            assert sent.outcome is zipnet.Outcome.LANDED
+            while (broadcast := await confirmed(reader)).round < sent.round:
+                pass
+            assert (data, data) in [(it.data, it.padded) for it in broadcast.messages]
+            assert broadcast.decoding == zipnet.Decoding(zipnet.Verdict.DELIVERED, False, False)
+
+
 async def test_bad_messages_are_rejected(config):
     limit = config.payload_bytes
     async with zipnet.Publisher(config) as publisher:

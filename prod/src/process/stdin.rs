@@ -7,6 +7,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 use zipnet_core::machine::{Outcome, RequestId};
+use zipnet_core::params::RoundParams;
 use zipnet_facts::Fact;
 use zipnet_node::node::{Fate, Handle, Receipt};
 use zipnet_world::world::expire_after;
@@ -34,10 +35,10 @@ pub(super) async fn publish_lines(
     Stdin { within }: Stdin,
     handle: Handle,
     journal: Journal,
-    payload_bytes: usize,
+    params: RoundParams,
     mut end: oneshot::Receiver<()>,
 ) -> bool {
-    let mut lines = lines::of_stdin(payload_bytes);
+    let mut lines = lines::of_stdin(params.payload_bytes());
     let mut known = FuturesUnordered::new();
     let mut waiting: BTreeSet<u64> = BTreeSet::new();
     let (mut number, mut more, mut all_landed, mut goes_on) = (0, true, true, true);
@@ -65,12 +66,13 @@ pub(super) async fn publish_lines(
                 }
                 Some(Ok(None)) => {
                     number += 1;
-                    let reason = format!("a message has at most {payload_bytes} bytes");
+                    let reason = lines::too_long(&params);
                     flags::print_patiently(format!("refused line={number}: {reason}\n")).await;
                     all_landed = false;
                 }
                 Some(Ok(Some(line))) => {
                     number += 1;
+                    lines::lost_zeros(&params, &line).into_iter().for_each(flags::say);
                     // A full queue empties by a message a round.
                     let request = RequestId(LINES_FROM + number);
                     match submit(&handle, request, line).await {

@@ -14,11 +14,11 @@ use hdrhistogram::Histogram;
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
 use tokio::task::JoinHandle;
+use zipnet_core::broadcast::Contents;
 use zipnet_core::id::{Role, Round};
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_core::params::RoundParams;
-use zipnet_core::slot::{SlotContent, read_slots};
 use zipnet_facts::{Account, Fact};
 use zipnet_node::config::{Build, Config};
 use zipnet_node::event::Event;
@@ -124,6 +124,7 @@ struct Plan {
     period: Duration,
     lasts: Duration,
     rolling: bool,
+    params: RoundParams,
 }
 
 /// What was measured.
@@ -199,7 +200,14 @@ async fn measure(plan: &Plan, network: &mut Network, nodes: &mut Vec<Node>) -> R
     let mut clients = Vec::new();
     for number in 0..plan.clients {
         let folder = network.folder(&format!("client-{number}"));
-        clients.push(Client::start(network.instance(), &bootstrap, folder, number, Arc::clone(&ledger))?);
+        clients.push(Client::start(
+            network.instance(),
+            &bootstrap,
+            plan.params,
+            folder,
+            number,
+            Arc::clone(&ledger),
+        )?);
     }
     flags::say(&format!(
         "{} servers, an aggregator and {} clients run; waiting for all to be registered",
@@ -423,7 +431,7 @@ struct Ledger {
     messages: BTreeMap<Sent, Vec<u8>>,
     fates: BTreeMap<Sent, (Outcome, u64)>,
     refused: usize,
-    /// What stood in the slots of each confirmed round.
+    /// The messages of each confirmed round.
     broadcasts: BTreeMap<u64, BTreeSet<Vec<u8>>>,
 }
 
@@ -432,15 +440,11 @@ impl Ledger {
         self.messages.len().saturating_sub(self.fates.len())
     }
 
-    fn observe(&mut self, event: &Event) {
+    fn observe(&mut self, params: &RoundParams, event: &Event) {
         let Event::Core(Report::RecordSeen { record, confirmed: true, .. }) = event else { return };
         self.broadcasts.entry(record.round.0).or_insert_with(|| {
-            let slots = read_slots(&RoundParams::DEFAULT, &record.header, &record.broadcast);
-            let messages = slots.filter_map(|slot| match slot {
-                SlotContent::Message(payload) => Some(payload[..MESSAGE].to_vec()),
-                SlotContent::Empty | SlotContent::Garbled => None,
-            });
-            messages.collect()
+            let messages = Contents::of(params, record).unwrap_or_default().messages;
+            messages.iter().filter_map(|message| Some(message.payload.get(..MESSAGE)?.to_vec())).collect()
         });
     }
 
@@ -498,6 +502,7 @@ impl Client {
     fn start(
         instance: &str,
         bootstrap: &str,
+        params: RoundParams,
         folder: PathBuf,
         number: usize,
         ledger: Arc<Mutex<Ledger>>,
@@ -508,7 +513,7 @@ impl Client {
             ("ZIPNET_INSTANCE".to_owned(), instance.to_owned()),
             ("ZIPNET_BOOTSTRAP".to_owned(), bootstrap.to_owned()),
         ]);
-        let (mut config, _) = Config::from_env(Role::Client, &variables, Build::CURRENT)
+        let (mut config, _) = Config::from_env(Role::Client, &variables, Build { params, ..Build::CURRENT })
             .map_err(|mistakes| mistakes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
         config.secret = Some(Arc::new(secret));
         let failed =
@@ -518,7 +523,7 @@ impl Client {
         let link = QuicLink::bind(&identity, ([127, 0, 0, 1], 0).into(), None, limits)
             .map_err(|reason| failed("its socket", reason.to_string()))?;
         link.only_dial();
-        let sink = move |event: Event| lock(&ledger).observe(&event);
+        let sink = move |event: Event| lock(&ledger).observe(&params, &event);
         let (handle, controls) = node::control();
         let running = tokio::spawn(run_node(RealWorld::new(link, disk, Arc::new(sink)), config, controls));
         Ok(Self { number, handle, running, requests: 0 })

@@ -196,11 +196,11 @@ async fn watch(
                     flags::print_patiently(format!("{name:<14}{text}\n")).await;
                 }
             }
-            item = reader.next() => match item {
+            item = reader.next_with_decoding() => match item {
                 None => return Err("the reader stopped unexpectedly".to_owned()),
                 Some(Err(doubt)) => return Err(doubt.to_string()),
-                Some(Ok(broadcast)) => {
-                    flags::print_patiently(Style::Human.render(&broadcast)).await;
+                Some(Ok((broadcast, decoding))) => {
+                    flags::print_patiently(Style::Human.render(&broadcast, decoding)).await;
                     // One that was provisional comes again.
                     seen += u64::from(broadcast.confirmed);
                     if rounds.is_some_and(|rounds| seen >= rounds) {

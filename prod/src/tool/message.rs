@@ -1,6 +1,12 @@
-//! How a published message is printed. Its author is not trusted with the reader's terminal.
+//! How a published message is printed and saved. Its author is not trusted with the reader's terminal.
 
+use std::path::Path;
+use std::{fs, io};
+
+use console::Term;
 use serde_json::{Value, json};
+use textwrap::core::display_width;
+use zipnet::Broadcast;
 use zipnet_node::config::is_hidden;
 
 /// A message for people. Text stands as it is. It is put in quotes, with escapes, if it has invisible characters or could be
@@ -23,12 +29,60 @@ pub(super) fn shown(bytes: &[u8]) -> String {
     format!("\"{}\"", escaped.collect::<String>())
 }
 
-/// A message for programs.
+/// A message as an indented line, which is folded if standard output is a terminal.
+pub(super) fn indented(bytes: &[u8]) -> String {
+    let columns = Term::stdout().size_checked().map(|(_, columns)| usize::from(columns));
+    folded(&shown(bytes), columns.unwrap_or(usize::MAX))
+}
+
+/// Breaks a text into lines with a mark of their own. If the terminal broke them, an author could forge the line of a round.
+fn folded(text: &str, columns: usize) -> String {
+    const FIRST: &str = "    ";
+    const FURTHER: &str = "\n  > ";
+    let (mut lines, mut column) = (FIRST.to_owned(), FIRST.len());
+    for c in text.chars() {
+        // A variation selector may have no width, and yet widen the character before it.
+        let width = display_width(c.encode_utf8(&mut [0; 4])).max(1);
+        if column + width > columns {
+            lines.push_str(FURTHER);
+            column = FIRST.len();
+        }
+        lines.push(c);
+        column += width;
+    }
+    lines + "\n"
+}
+
+/// The payload of a slot, for programs.
 pub(super) fn slot(number: u32, payload: &[u8]) -> Value {
-    match std::str::from_utf8(zipnet_core::slot::trimmed(payload)) {
+    text_or_hex(number, zipnet_core::slot::trimmed(payload), payload)
+}
+
+/// A message of a coded round, for programs. Both forms have its exact bytes.
+pub(super) fn exact(number: u32, message: &[u8]) -> Value {
+    text_or_hex(number, message, message)
+}
+
+fn text_or_hex(number: u32, text: &[u8], payload: &[u8]) -> Value {
+    match std::str::from_utf8(text) {
         Ok(text) if is_plain(text) => json!({ "slot": number, "text": text }),
         Ok(_) | Err(_) => json!({ "slot": number, "hex": hex::encode(payload) }),
     }
+}
+
+/// Writes one file per message of a round, named `<log>-<round>-<slot>.<extension>`.
+pub(super) fn write_each(
+    folder: &Path,
+    broadcast: &Broadcast,
+    extension: &str,
+    contents: impl IntoIterator<Item = impl AsRef<[u8]>>,
+) -> io::Result<()> {
+    let Broadcast { log, round, messages, .. } = broadcast;
+    fs::create_dir_all(folder)?;
+    messages.iter().zip(contents).try_for_each(|(message, content)| {
+        let name = format!("{}-{round}-{}.{extension}", log.short(), message.slot);
+        fs::write(folder.join(name), content)
+    })
 }
 
 fn is_plain(text: &str) -> bool {
@@ -72,6 +126,18 @@ mod tests {
         ] {
             assert_eq!(shown(text.as_bytes()), text);
             assert_eq!(slot(0, text.as_bytes())["text"], text);
+        }
+    }
+
+    #[test]
+    fn a_long_message_is_folded_into_marked_lines() {
+        let forged = format!("{:76}r8  4 participants  confirmed", "hello");
+        assert_eq!(folded(&forged, 80), format!("    {:76}\n  > r8  4 participants  confirmed\n", "hello"));
+        assert_eq!(folded(&forged, usize::MAX), format!("    {forged}\n"));
+        for text in [shown(&[0xff; 10_240]), "a\u{6f22}".repeat(500)] {
+            let lines = folded(&text, 80);
+            assert!(lines.lines().all(|line| display_width(line) <= 80), "{lines}");
+            assert_eq!(lines.lines().map(|line| &line[4..]).collect::<String>(), text);
         }
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use clap::{Arg, ArgMatches, Command};
 use zipnet_core::id::Role;
 use zipnet_core::machine::Outcome as Fate;
-use zipnet_node::config::Build;
+use zipnet_core::params::{Layout, RoundParams};
 use zipnet_node::status::Status;
 
 use super::Outcome;
@@ -37,7 +37,7 @@ pub(super) fn command() -> Command {
             flags::option("file", "FILE")
                 .value_parser(clap::value_parser!(PathBuf))
                 .conflicts_with("message")
-                .help("Publish the bytes of this file as one message; - is standard input"),
+                .help("Publish this file as one message, byte for byte; - is all of standard input"),
         )
         .arg(
             flags::duration_option("within")
@@ -62,13 +62,14 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             "warning: this client has only just joined: an observer can attribute a message in these rounds to it",
         );
     }
-    let most = Build::CURRENT.params.payload_bytes();
-    let too_long = format!("a message has at most {most} bytes");
+    // Clients of earlier releases do not report their parameters, and have the default ones.
+    let params = status.parameters.unwrap_or_default();
+    let (most, too_long) = (params.payload_bytes(), lines::too_long(&params));
     if let Some(message) = one_message(matches, most)? {
         if message.len() > most {
             return Err(too_long);
         }
-        return Ok(u8::from(!publish(&folder, message, matches).await?));
+        return Ok(u8::from(!publish(&folder, &params, message, matches).await?));
     }
     let (mut input, mut all_landed, mut number) = (lines::of_stdin(most), true, 0_u64);
     while let Some(line) = input.recv().await {
@@ -76,7 +77,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         let line =
             line.map_err(|reason| format!("failed to read line {number} of standard input: {reason}"))?;
         let message = line.ok_or_else(|| format!("stopped at line {number}: {too_long}"))?;
-        all_landed &= publish(&folder, message, matches).await?;
+        all_landed &= publish(&folder, &params, message, matches).await?;
     }
     if number == 0 {
         return Err("nothing to publish: standard input is empty".to_owned());
@@ -90,13 +91,23 @@ fn one_message(matches: &ArgMatches, most: usize) -> Result<Option<Vec<u8>>, Str
         return Ok(matches.get_one::<OsString>("message").cloned().map(OsString::into_vec));
     };
     let mut message = Vec::new();
-    let read = std::fs::File::open(if path == Path::new("-") { Path::new("/dev/stdin") } else { path })
-        .and_then(|file| file.take(most as u64 + 1).read_to_end(&mut message));
+    let limit = most as u64 + 1;
+    let read = if path == Path::new("-") {
+        std::io::stdin().take(limit).read_to_end(&mut message)
+    } else {
+        std::fs::File::open(path).and_then(|file| file.take(limit).read_to_end(&mut message))
+    };
     read.map(|_| Some(message)).map_err(|reason| format!("failed to read {}: {reason}", path.display()))
 }
 
 /// Publishes one message and prints its outcome. True if it landed.
-async fn publish(folder: &Path, message: Vec<u8>, matches: &ArgMatches) -> Result<bool, String> {
+async fn publish(
+    folder: &Path,
+    params: &RoundParams,
+    message: Vec<u8>,
+    matches: &ArgMatches,
+) -> Result<bool, String> {
+    lines::lost_zeros(params, &message).into_iter().for_each(flags::say);
     let within: Duration = *matches.get_one("within").expect("it has a default");
     let queued = order_with(folder, &format!("/publish?within_ms={}", within.as_millis()), message).await?;
     let path = format!("/publish/{}", queued.map_err(|sentence| format!("failed to {sentence}"))?["request"]);
@@ -123,6 +134,10 @@ async fn publish(folder: &Path, message: Vec<u8>, matches: &ArgMatches) -> Resul
         Some(Fate::Landed) => {}
         Some(Fate::Dropped) => flags::say(
             "note: no node could have read the message, so it is safe to publish it again; zipnet status shows what the client is waiting for",
+        ),
+        Some(Fate::Collided) if params.layout() == Layout::Coded => flags::say(
+            "note: the message was lost: its round was garbled, or overfull and not repeated to the end. It may \
+             have been read; sending it again narrows down its author",
         ),
         Some(Fate::Collided | Fate::Unknown) | None => {
             flags::say("note: the message may have been read; sending it again narrows down its author");

@@ -1,7 +1,6 @@
 //! Receipts: files that show to anybody that a message was broadcast.
 
 use std::path::Path;
-use std::{fs, io};
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet::{Broadcast, InclusionProof, PeerId};
@@ -56,9 +55,9 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
 fn verify(path: &str, servers: &[PeerId]) -> Result<String, String> {
     let proof = read(Path::new(path)).map_err(|reason| format!("{path} is not a receipt: {reason}"))?;
     let (log, round) = proof.verify(servers).map_err(|reason| format!("{path} fails to {reason}"))?;
-    let message = message::shown(&proof.message);
+    let message = message::indented(&proof.message);
     Ok(format!(
-        "every named server has signed that this message is in the record of {round} in log {log}:\n    {message}\n"
+        "every named server has signed that this message is in the record of {round} in log {log}:\n{message}"
     ))
 }
 
@@ -74,13 +73,8 @@ fn read(path: &Path) -> Result<InclusionProof, String> {
 /// # Errors
 /// What the system says, or that the servers have signed other messages.
 pub(super) fn write(folder: &Path, broadcast: &Broadcast) -> Result<(), String> {
-    let Broadcast { log, round, messages, .. } = broadcast;
-    let failed = |reason: io::Error| format!("failed to write receipts to {}: {reason}", folder.display());
+    let round = broadcast.round;
     let proofs = broadcast.proofs().map_err(|reason| format!("the record of {round} fails to {reason}"))?;
-    fs::create_dir_all(folder).map_err(failed)?;
-    for (message, proof) in messages.iter().zip(proofs) {
-        let name = format!("{}-{round}-{}.tlog-proof", log.short(), message.slot);
-        fs::write(folder.join(name), proof.to_string()).map_err(failed)?;
-    }
-    Ok(())
+    message::write_each(folder, broadcast, "tlog-proof", proofs.iter().map(ToString::to_string))
+        .map_err(|reason| format!("failed to write receipts to {}: {reason}", folder.display()))
 }

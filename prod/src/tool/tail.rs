@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use clap::{ArgMatches, Command};
 use serde_json::{Value, json};
-use zipnet::{Broadcast, Config, Doubt, ExitCode, Message, Position, Reader, Refused, Round};
+use zipnet::{
+    Broadcast, Config, Decoding, Doubt, ExitCode, Message, Position, Reader, Refused, Round, Verdict,
+};
 use zipnet_facts::variable::DESCRIPTOR;
 
-use super::message::{shown, slot};
-use super::{Outcome, evidence, reading, receipt};
+use super::{Outcome, evidence, message, reading, receipt};
 use crate::{files, flags};
 
 /// How long a link may take, if no other time is said.
@@ -50,6 +51,10 @@ pub(super) fn command() -> Command {
             "Write a receipt to this folder for each message of a confirmed round; check it with zipnet \
              receipt verify",
         ))
+        .arg(flags::option("save", "FOLDER").help(
+            "Write each message of a confirmed round to a file in this folder, byte for byte; with slots, \
+             without trailing zeros",
+        ))
         .arg(flags::format_argument())
 }
 
@@ -85,8 +90,9 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         () = &mut asked => return Ok(u8::from(count.is_some())),
         () = flags::cut_off() => return Ok(0),
     };
-    let folder = matches.get_one::<String>("evidence").map(Path::new);
-    let receipts = matches.get_one::<String>("receipts").map(Path::new);
+    let folder = |flag| matches.get_one::<String>(flag).map(Path::new);
+    let folders =
+        Folders { evidence: folder("evidence"), receipts: folder("receipts"), messages: folder("save") };
     let over = async {
         match within {
             Some(within) => tokio::time::sleep_until(started + within).await,
@@ -98,7 +104,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let is_opted_in = matches.contains_id("archive") || reading::is_set(matches, environment, DESCRIPTOR);
     let mut tally = Tally { has_start, lists_gaps: has_start && is_opted_in, ..Tally::default() };
     let outcome = tokio::select! {
-        outcome = follow(&mut reader, (style, folder), receipts, bookmark, count, &mut tally) => outcome,
+        outcome = follow(&mut reader, style, folders, bookmark, count, &mut tally) => outcome,
         () = over => match count {
             Some(count) => Err(format!("timed out waiting for rounds: received {} of {count}", tally.rounds)),
             None => Ok(()),
@@ -111,24 +117,39 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     outcome.and(closed).and_then(|()| tally.code())
 }
 
+/// Where files are written, besides the output.
+#[derive(Clone, Copy)]
+struct Folders<'a> {
+    evidence: Option<&'a Path>,
+    receipts: Option<&'a Path>,
+    messages: Option<&'a Path>,
+}
+
 /// Prints until there is enough. Whoever reads it may take any time.
 async fn follow(
     reader: &mut Reader,
-    (style, folder): (Style, Option<&Path>),
-    receipts: Option<&Path>,
+    style: Style,
+    folders: Folders<'_>,
     mut bookmark: Option<Bookmark>,
     count: Option<u64>,
     tally: &mut Tally,
 ) -> Result<(), String> {
     while count.is_none_or(|count| tally.rounds < count) {
-        let item = reader.next().await.ok_or("the reader stopped unexpectedly")?;
+        let item = reader.next_with_decoding().await.ok_or("the reader stopped unexpectedly")?;
+        let decoding = item.as_ref().ok().and_then(|(_, decoding)| *decoding);
+        let item = item.map(|(broadcast, _)| broadcast);
         tally.take(&item);
         match item {
             Ok(broadcast) => {
-                if let Some(folder) = receipts.filter(|_| broadcast.confirmed) {
+                if let Some(folder) = folders.receipts.filter(|_| broadcast.confirmed) {
                     receipt::write(folder, &broadcast)?;
                 }
-                flags::print_patiently(style.render(&broadcast)).await;
+                if let Some(folder) = folders.messages.filter(|_| broadcast.confirmed) {
+                    message::write_each(folder, &broadcast, "bin", broadcast.payloads()).map_err(
+                        |reason| format!("failed to write messages to {}: {reason}", folder.display()),
+                    )?;
+                }
+                flags::print_patiently(style.render(&broadcast, decoding)).await;
                 // What nobody has read is read again next time.
                 if let Some(bookmark) =
                     bookmark.as_mut().filter(|_| broadcast.confirmed && !flags::is_cut_off())
@@ -146,7 +167,7 @@ async fn follow(
                 if lacks_pin(&doubt) && tally.is_news(hint) {
                     flags::say(hint);
                 }
-                keep_evidence(&doubt, folder);
+                keep_evidence(&doubt, folders.evidence);
                 if let Some(gap) = gap(&doubt).filter(|_| style == Style::Json && tally.lists_gaps) {
                     flags::print_patiently(format!("{gap}\n")).await;
                 }
@@ -264,19 +285,21 @@ const fn lacks_pin(doubt: &Doubt) -> bool {
 
 impl Style {
     /// A round, with the line breaks at its end.
-    pub(super) fn render(self, broadcast: &Broadcast) -> String {
+    pub(super) fn render(self, broadcast: &Broadcast, decoding: Option<Decoding>) -> String {
         match self {
-            Self::Human => human(broadcast),
-            Self::Json => record(broadcast).to_string() + "\n",
+            Self::Human => human(broadcast, decoding),
+            Self::Json => record(broadcast, decoding).to_string() + "\n",
         }
     }
 }
 
-fn human(broadcast: &Broadcast) -> String {
+fn human(broadcast: &Broadcast, decoding: Option<Decoding>) -> String {
     let standing = if broadcast.confirmed { "confirmed" } else { "provisional" };
-    let mut text = format!("{}  {} participants  {standing}\n", broadcast.round, broadcast.participants);
+    let remarks = decoding.map(remarks).unwrap_or_default();
+    let mut text =
+        format!("{}  {} participants  {standing}{remarks}\n", broadcast.round, broadcast.participants);
     for message in &broadcast.messages {
-        writeln!(text, "    {}", shown(message.trimmed())).expect(INFALLIBLE);
+        text += &message::indented(if decoding.is_some() { &message.bytes } else { message.trimmed() });
     }
     if broadcast.garbled > 0 {
         writeln!(text, "    ({} garbled)", broadcast.garbled).expect(INFALLIBLE);
@@ -284,11 +307,19 @@ fn human(broadcast: &Broadcast) -> String {
     text
 }
 
-fn record(broadcast: &Broadcast) -> Value {
-    let slot = |message: &Message| slot(message.slot, &message.bytes);
+/// What distinguishes a coded round from a first round that has delivered everything.
+fn remarks(Decoding { verdict, is_repeat, continues }: Decoding) -> String {
+    let remarks =
+        [(is_repeat, "repeat"), (verdict != Verdict::Delivered, verdict.name()), (continues, "continues")];
+    remarks.iter().filter(|(applies, _)| *applies).flat_map(|(_, remark)| ["  ", remark]).collect()
+}
+
+fn record(broadcast: &Broadcast, decoding: Option<Decoding>) -> Value {
+    let form = if decoding.is_some() { message::exact } else { message::slot };
+    let slot = |message: &Message| form(message.slot, &message.bytes);
     let servers: Vec<_> = broadcast.servers.iter().map(ToString::to_string).collect();
     let slots: Vec<_> = broadcast.messages.iter().map(slot).collect();
-    json!({
+    let mut record = json!({
         "round": broadcast.round.0,
         "log": broadcast.log.to_string(),
         "digest": broadcast.digest.to_string(),
@@ -299,7 +330,13 @@ fn record(broadcast: &Broadcast) -> Value {
         "slots": slots,
         "collisions": broadcast.garbled,
         "checkpoint": broadcast.note.to_string(),
-    })
+    });
+    if let Some(Decoding { verdict, is_repeat, continues }) = decoding {
+        record["verdict"] = verdict.name().into();
+        record["repeat"] = is_repeat.into();
+        record["continues"] = continues.into();
+    }
+    record
 }
 
 fn gap(doubt: &Doubt) -> Option<Value> {
@@ -348,7 +385,7 @@ mod tests {
             b"\xff\x00\xfe",
         ];
         assert_eq!(
-            Style::Human.render(&broadcast(7, &said)),
+            Style::Human.render(&broadcast(7, &said), None),
             "r7  3 participants  confirmed\n    hello\n    sch\u{f6}n\n    \"\\u{1b}[2Jgone\"\n    \
              \"two\\nlines\"\n    \"\\u{202e}evil\"\n    0xff00fe\n    (1 garbled)\n"
         );
@@ -356,7 +393,7 @@ mod tests {
 
     #[test]
     fn scripts_get_one_object_for_each_record() {
-        let line = Style::Json.render(&broadcast(7, &[b"hello", b"\x1b"]));
+        let line = Style::Json.render(&broadcast(7, &[b"hello", b"\x1b"]), None);
         assert_eq!(line.matches('\n').count(), 1);
         let value: Value = serde_json::from_str(&line).unwrap();
         let names: Vec<_> = value.as_object().unwrap().keys().map(String::as_str).collect();
@@ -381,6 +418,38 @@ mod tests {
         );
         assert_eq!(value["slots"][0], json!({ "slot": 0, "text": "hello" }));
         assert_eq!(value["slots"][1], json!({ "slot": 1, "hex": format!("1b{}", "00".repeat(11)) }));
+    }
+
+    #[test]
+    fn coded_messages_keep_their_exact_bytes_in_every_form() {
+        let said: [&[u8]; 4] = [b"hello", b"hello\0", b"", b"\xff\0"];
+        let messages = (0..).zip(said).map(|(slot, said)| Message { slot, bytes: said.to_vec() }).collect();
+        let padded = broadcast(7, &[b"hello", b""]);
+        assert_eq!(padded.payloads(), [&b"hello"[..], b""]);
+        let coded = Broadcast { messages, garbled: 0, ..broadcast(7, &said) };
+        assert_eq!(Vec::from_iter(coded.proofs().unwrap().into_iter().map(|proof| proof.message)), said);
+
+        let decoding = Decoding { verdict: Verdict::Delivered, is_repeat: true, continues: false };
+        assert_eq!(
+            Style::Human.render(&coded, Some(decoding)),
+            "r7  3 participants  confirmed  repeat\n    hello\n    \"hello\\u{0}\"\n    \"\"\n    0xff00\n"
+        );
+        let value = record(&coded, Some(decoding));
+        assert_eq!(
+            value["slots"],
+            json!([
+                { "slot": 0, "text": "hello" },
+                { "slot": 1, "hex": "68656c6c6f00" },
+                { "slot": 2, "text": "" },
+                { "slot": 3, "hex": "ff00" },
+            ])
+        );
+        assert_eq!(
+            json!([value["verdict"], value["repeat"], value["continues"]]),
+            json!(["delivered", true, false])
+        );
+        let full = Decoding { verdict: Verdict::Full, is_repeat: false, continues: true };
+        assert_eq!(remarks(full), "  full  continues");
     }
 
     #[test]

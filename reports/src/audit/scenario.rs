@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::id::{PeerId, Role};
-use zipnet_facts::variable::{FIRST_VOTERS, Holds};
+use zipnet_facts::variable::{
+    FIRST_VOTERS, Holds, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN,
+};
 use zipnet_facts::{ExitCode, Fact, Farewell, Variable};
 
 use crate::format::audit_log::Header;
@@ -18,6 +20,8 @@ const SPARE_MILLIS: u64 = 600_000;
 const STOP_MILLIS: u64 = 5_000;
 /// How long a process may have lived after the last fact that it has written.
 const UNWRITTEN_MICROS: i64 = 10_000_000;
+/// The longest message of a workload without `payload_bytes`.
+const PAYLOAD_BYTES: u64 = 200;
 
 type Settings = BTreeMap<String, u64>;
 
@@ -110,7 +114,7 @@ servers = {servers}
 aggregators = {aggregators}
 clients = {clients}
 first_voters = {voters}
-{down}server_env = {env}
+{params}{down}server_env = {env}
 
 # Logs do not tell how fast the network was. This is a local one.
 [network]
@@ -122,7 +126,7 @@ latency = {{ median = "1ms", p99 = "10ms" }}
 [[workload]]
 id = "chatter"
 say = "No log tells who published what. Here, half of the clients publish in every round."
-do.publish = {{ permille = 500 }}
+do.publish = {{ permille = 500{payload} }}
 {steps}
 [[expect]]
 id = "one-output-per-round"
@@ -135,6 +139,8 @@ always.agreement = {{ on = "round-output" }}
         aggregators = aggregators.len(),
         clients = clients.len(),
         down = if down.is_empty() { String::new() } else { format!("down = {down:?}\n") },
+        params = settings.map(params).unwrap_or_default(),
+        payload = settings.and_then(payload).unwrap_or_default(),
         env = env(Role::Server, settings),
         steps = steps(&deeds, first, last),
     ))
@@ -175,6 +181,29 @@ fn steps(deeds: &[(i64, Role, String, Deed<'_>)], first: i64, last: i64) -> Stri
         .iter()
         .map(|(id, say, does)| format!("\n[[step]]\nid = \"{id}\"\nsay = \"{say}\"\ndo = [{does}]\n"))
         .collect()
+}
+
+/// The line with the round parameters. Logs have none if they are the default ones.
+fn params(settings: &Settings) -> String {
+    let names = [
+        (NUM_SLOTS, "num_slots"),
+        (SLOT_BYTES, "slot_bytes"),
+        (TAG_LEN, "tag_len"),
+        (ROW_BYTES, "row_bytes"),
+        (MAX_MESSAGE_BYTES, "max_message_bytes"),
+    ];
+    let sizes =
+        names.iter().filter_map(|(variable, key)| Some(format!("{key} = {}", settings.get(*variable)?)));
+    let layout = settings.contains_key(ROW_BYTES).then(|| r#"layout = "coded""#.to_owned());
+    let pairs = Vec::from_iter(layout.into_iter().chain(sizes));
+    if pairs.is_empty() { String::new() } else { format!("params = {{ {} }}\n", pairs.join(", ")) }
+}
+
+/// The argument that shortens the workload's messages, if the instance cannot carry those of the default length.
+fn payload(settings: &Settings) -> Option<String> {
+    let of_slots = || settings.get(SLOT_BYTES)?.checked_sub(*settings.get(TAG_LEN)?);
+    let limit = settings.get(MAX_MESSAGE_BYTES).copied().or_else(of_slots)?;
+    (limit < PAYLOAD_BYTES).then(|| format!(", payload_bytes = {{ min = 1, max = {limit} }}"))
 }
 
 /// The settings as a table of variables.
@@ -295,4 +324,26 @@ fn told(process: &Process) -> impl Iterator<Item = (i64, &Fact)> {
 
 fn millis(from: i64, to: i64) -> u64 {
     u64::try_from(to.saturating_sub(from) / 1_000).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn round_parameters_are_taken_from_the_sizes_in_a_log() {
+        let extracted = |sizes: &[(&str, u64)]| {
+            let settings = sizes.iter().map(|(name, size)| ((*name).to_owned(), *size)).collect();
+            params(&settings) + &payload(&settings).unwrap_or_default() + &env(Role::Server, Some(&settings))
+        };
+        assert_eq!(extracted(&[]), "{  }");
+        assert_eq!(
+            extracted(&[(ROW_BYTES, 8), (MAX_MESSAGE_BYTES, 200)]),
+            "params = { layout = \"coded\", row_bytes = 8, max_message_bytes = 200 }\n{  }"
+        );
+        assert_eq!(
+            extracted(&[(NUM_SLOTS, 8), (SLOT_BYTES, 64), (TAG_LEN, 16)]),
+            "params = { num_slots = 8, slot_bytes = 64, tag_len = 16 }\n, payload_bytes = { min = 1, max = 48 }{  }"
+        );
+    }
 }

@@ -42,6 +42,7 @@ pub struct Header {
     /// Which file of the process, from zero. No number is used twice.
     pub file: u32,
     /// The variables that decide when there are rounds: times in milliseconds, and counts, with zero for one that is not set.
+    /// Also the sizes among the round parameters, unless these are the default ones.
     pub settings: BTreeMap<String, u64>,
     /// The end of the chain of the file before; none in the first file of a process.
     #[serde(default, skip_serializing_if = "Option::is_none")]

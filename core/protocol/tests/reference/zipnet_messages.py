@@ -994,6 +994,14 @@ def parts_of(published, entries):
         "partials": [partials[named] for named in record["partials"]], "entries": entries}
 
 
+def opens_coded_round(entry):
+    try:
+        (kind, value), _ = COMMAND[0](entry[1:])
+    except Refused:
+        return False
+    return kind == 1 and value["num_slots"] == 0
+
+
 def audit_file(path):
     """Says what an auditor wants to know of a file that a server has written."""
     v = json.loads(pathlib.Path(path).read_text(encoding="utf-8"))
@@ -1001,6 +1009,8 @@ def audit_file(path):
     kind, published = decode(MESSAGE, unhex(v["message"]))
     need(kind == 11, "no record")
     entries = [(entry["index"], unhex(entry["bytes"])) for entry in v["entries"]]
+    if any(opens_coded_round(entry) for _, entry in entries):
+        sys.exit("not audited: this program does not support the coded layout; use zipnet-sim conform")
     given = parts_of(published, entries)
     confirmed = audit(**given)
     record = published["record"]

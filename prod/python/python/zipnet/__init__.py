@@ -20,6 +20,7 @@ from ._values import (
     Behind,
     Broadcast,
     Contradicted,
+    Decoding,
     Delivery,
     Doubt,
     Message,
@@ -29,6 +30,7 @@ from ._values import (
     Position,
     Refused,
     Status,
+    Verdict,
 )
 
 __all__ = [
@@ -40,6 +42,7 @@ __all__ = [
     "ConnectError",
     "ConnectTimeoutError",
     "Contradicted",
+    "Decoding",
     "Delivery",
     "Doubt",
     "Message",
@@ -58,5 +61,6 @@ __all__ = [
     "StartupError",
     "Status",
     "StoppedError",
+    "Verdict",
     "ZipnetError",
 ]

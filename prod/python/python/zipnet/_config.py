@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Sequence
-from typing import Self, TypedDict, Unpack
+from typing import Literal, Self, TypedDict, Unpack
 
 from . import _native
 from ._errors import ConfigError
@@ -52,18 +52,36 @@ class Config:
         *,
         universe: str | None = None,
         secret: str | None = None,
+        layout: Literal["slots", "coded"] | None = None,
+        num_slots: int | None = None,
+        slot_bytes: int | None = None,
+        tag_len: int | None = None,
+        row_bytes: int | None = None,
+        max_message_bytes: int | None = None,
         **options: Unpack[Options],
     ) -> None:
-        """Configure the instance with this name, such as "acme.mainnet", without a descriptor."""
-        self._native = _load(instance=instance, universe=universe, secret=secret).with_options(
-            **options
-        )
+        """Configure the instance with this name, such as "acme.mainnet", without a descriptor.
+
+        `layout` and the five sizes must be those of the instance. They are the settings
+        `ZIPNET_LAYOUT`, `ZIPNET_NUM_SLOTS` and so on.
+        """
+        self._native = _load(
+            instance=instance,
+            universe=universe,
+            secret=secret,
+            layout=layout,
+            num_slots=num_slots,
+            slot_bytes=slot_bytes,
+            tag_len=tag_len,
+            row_bytes=row_bytes,
+            max_message_bytes=max_message_bytes,
+        ).with_options(**options)
 
     @classmethod
     def from_descriptor(
         cls, path: str | os.PathLike[str], *, secret: str | None = None, **options: Unpack[Options]
     ) -> Self:
-        """Take the instance, its addresses, pins and floors from a descriptor file."""
+        """Take the instance, its layout, addresses, pins and floors from a descriptor file."""
         return cls._wrap(_load(descriptor=os.fspath(path), secret=secret).with_options(**options))
 
     @classmethod
@@ -88,12 +106,12 @@ class Config:
         return self._native.payload_bytes()
 
 
-def _load(**settings: str | None) -> _native.Config:
+def _load(**settings: str | int | None) -> _native.Config:
     variables = {}
     for name, value in settings.items():
         # The library would treat it as unset, and for example draw a random identity.
         if value == "":
             raise ConfigError(f"{name} must not be empty")
         if value is not None:
-            variables[f"ZIPNET_{name.upper()}"] = value
+            variables[f"ZIPNET_{name.upper()}"] = str(value)
     return _native.Config.from_variables(variables)

@@ -16,7 +16,10 @@ class Outcome(enum.StrEnum):
     LANDED = "landed"
     """It is in a record that the whole roster signed."""
     COLLIDED = "collided"
-    """Its slot was garbled. Assume that everyone can read it; sending it again is risky."""
+    """It was lost: its slot was garbled, or no round of its coded series delivered it.
+
+    Assume that everyone can read it; sending it again is risky.
+    """
     DROPPED = "dropped"
     """No one has read it, so it is safe to send again."""
     UNKNOWN = "unknown"
@@ -29,7 +32,7 @@ class Delivery:
 
     outcome: Outcome
     round: int | None
-    """The last round that it was sent in, if known."""
+    """The round that it landed in, or else the last one that it was sent in, without repeats."""
     participants: int | None
     """An upper bound on the anonymity set, if the message landed or collided."""
 
@@ -61,10 +64,33 @@ class Message:
     """An anonymous message. It is untrusted, and may contain terminal escapes."""
 
     slot: int
+    """Its slot, or its index among the messages of a coded round."""
     data: bytes
-    """The payload without trailing zeros."""
+    """In a coded instance, exactly what was sent. With slots, that without trailing zeros."""
     padded: bytes = field(repr=False)
-    """The whole payload, for binary formats that may end in zeros."""
+    """The slot's whole payload, for formats that may end in zeros. Equals `data` if coded."""
+
+
+class Verdict(enum.StrEnum):
+    """What the servers found in a coded round. Only a delivered one has messages."""
+
+    DELIVERED = "delivered"
+    FULL = "full"
+    """The messages did not fit."""
+    UNREADABLE = "unreadable"
+    """There were too many messages to list, or noise."""
+    GARBLED = "garbled"
+    """A participant broke the rules of the code."""
+
+
+@dataclass(frozen=True)
+class Decoding:
+    """The verdict of a coded round, and its place in its series."""
+
+    verdict: Verdict
+    is_repeat: bool
+    continues: bool
+    """Whether a repeat is to follow."""
 
 
 @dataclass(frozen=True)
@@ -82,7 +108,9 @@ class Broadcast:
     servers: tuple[str, ...]
     messages: tuple[Message, ...]
     garbled: int
-    """The number of slots with a collision or garbage."""
+    """The number of slots with a collision or garbage, or of coded messages with a wrong tag."""
+    decoding: Decoding | None = None
+    """`None` with slots."""
 
     @property
     def position(self) -> Position:
