@@ -189,6 +189,8 @@ impl Run {
         let digits = hex::encode(message(0));
         let shortened = lines.replace(&digits, digits.strip_suffix("00").unwrap());
         self.audit(&shortened, &[]).assert_code(1).assert_stdout("signed different messages");
+        let relabelled = lines.replace(r#""verdict":"full""#, r#""verdict":"garbled""#);
+        self.audit(&relabelled, &[]).assert_code(1).assert_stdout("a different verdict");
     }
 
     fn audit(&self, broadcasts: &str, flags: &[&str]) -> Ended {

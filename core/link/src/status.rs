@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use zipnet_core::attestation::{Clearance, Rejection};
 use zipnet_core::id::{PeerId, Role};
+use zipnet_core::params::RoundParams;
 use zipnet_facts::fact::Name;
 
 pub use self::cause::{Cause, causes};
@@ -66,6 +67,8 @@ impl fmt::Display for Matter {
 pub struct Status {
     /// The instance's name.
     pub instance: String,
+    /// Its round parameters. Releases that do not report them have the default ones.
+    pub parameters: RoundParams,
     /// This node, in full.
     pub peer: String,
     /// Its role.
@@ -204,6 +207,7 @@ impl Status {
         });
         Self {
             instance: view.instance.clone(),
+            parameters: view.params,
             peer: view.me.to_string(),
             role: Name::Borrowed(if view.reads { "reader" } else { view.role.name() }),
             ready: causes.is_empty(),

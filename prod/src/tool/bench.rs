@@ -20,7 +20,7 @@ use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_core::params::RoundParams;
 use zipnet_facts::{Account, Fact};
-use zipnet_node::config::{Build, Config};
+use zipnet_node::config::{Build, Config, parameter_settings};
 use zipnet_node::event::Event;
 use zipnet_node::node::{self, Exit, Fate, Handle};
 use zipnet_world::disk::Folder;
@@ -29,8 +29,9 @@ use zipnet_world::world::{RealWorld, random, run as run_node};
 
 use super::Outcome as Ended;
 use super::node::page;
+use super::parameters;
 use super::processes::{Network, Node, bin_dir};
-use crate::flags;
+use crate::{flags, lines};
 
 /// How long all clients may take to be registered.
 const ENROL: Duration = Duration::from_secs(120);
@@ -69,6 +70,7 @@ pub(super) fn command() -> Command {
                 flags::switch("rolling-restart")
                     .help("Restart every server in turn, halfway through"),
             )
+            .args(parameters::arguments())
             .arg(bin_dir())
             .arg(flags::format_argument()),
     )
@@ -78,11 +80,19 @@ pub(super) fn command() -> Command {
 ///
 /// # Errors
 /// If a node cannot be started, or ends by itself.
-pub(super) async fn run(matches: &ArgMatches) -> Ended {
+pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ended {
     let Some(("live", matches)) = matches.subcommand() else { unreachable!("clap requires it") };
     let number = |name: &str| usize::from(*matches.get_one::<u16>(name).expect("it has a default"));
     let time = |name: &str| *matches.get_one::<Duration>(name).expect("it has a default");
+    let params = match parameters::read(matches, environment) {
+        Ok(params) => params,
+        Err(code) => return Ok(code),
+    };
+    if params.payload_bytes() < MESSAGE {
+        return Err(format!("the benchmark sends {MESSAGE} bytes, but {}", lines::too_long(&params)));
+    }
     let plan = Plan {
+        params,
         servers: number("servers"),
         clients: number("clients"),
         publish: number("publish"),
@@ -99,6 +109,11 @@ pub(super) async fn run(matches: &ArgMatches) -> Ended {
         ("ZIPNET_FIRST_VOTERS", plan.servers.min(3).to_string()),
     ];
     network.aggregator = vec![("ZIPNET_FOLD_DEADLINE", period)];
+    // The binaries of an earlier release do not know these variables.
+    if params != RoundParams::DEFAULT {
+        network.servers.extend(parameter_settings(&params));
+        network.aggregator.extend(parameter_settings(&params));
+    }
     let mut nodes = Vec::new();
     let measured = tokio::select! {
         measured = measure(&plan, &mut network, &mut nodes) => measured,

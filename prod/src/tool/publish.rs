@@ -62,8 +62,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             "warning: this client has only just joined: an observer can attribute a message in these rounds to it",
         );
     }
-    // Clients of earlier releases do not report their parameters, and have the default ones.
-    let params = status.parameters.unwrap_or_default();
+    let params = status.parameters;
     let (most, too_long) = (params.payload_bytes(), lines::too_long(&params));
     if let Some(message) = one_message(matches, most)? {
         if message.len() > most {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use zipnet_core::broadcast::Status;
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_facts::{Fact, RoundEnd};
 
@@ -17,6 +18,8 @@ struct Claim {
     participants: u32,
     /// Its place among the rosters.
     roster: usize,
+    /// Only in a coded instance. The checkpoint covers it only through the record's digest.
+    status: Option<Status>,
 }
 
 #[derive(Default)]
@@ -43,15 +46,15 @@ impl Broadcasts {
     }
 
     fn add(&mut self, line: Broadcast) {
-        let (place, verified) = ((line.log, line.round), line.verify());
+        let (place, verified, status) = ((line.log, line.round), line.verify(), line.status());
         if self.rosters.last() != Some(&line.servers) {
             self.rosters.push(line.servers);
         }
         let roster = self.rosters.len() - 1;
         let claim =
-            Claim { record: line.digest, previous: line.previous, participants: line.participants, roster };
+            Claim { record: line.digest, previous: line.previous, participants: line.participants, roster, status };
         // A provisional record is printed again when it is confirmed.
-        let content = |it: &Claim| (it.record, it.previous, it.participants, &self.rosters[it.roster]);
+        let content = |it: &Claim| (it.record, it.previous, it.participants, it.status, &self.rosters[it.roster]);
         let differs = self.claims.get(&place).is_some_and(|(before, _)| content(before) != content(&claim));
         self.claims.insert(place, (claim, false));
         self.violate(place, verified.err().or(differs.then_some("the file has two versions of it")));
@@ -69,6 +72,13 @@ impl Broadcasts {
                 if let Some(place) = place.filter(|place| self.claims.contains_key(place)) {
                     self.violate(place, Some("the logs show that it was abandoned"));
                 }
+            }
+            Fact::RoundDecoded { round, verdict, repeat, continues, .. } => {
+                let Some(place) = self.logs.get(&node).map(|log| (*log, *round)) else { return };
+                let Some((claim, _)) = self.claims.get(&place) else { return };
+                let claimed = claim.status.map(|it| (it.verdict.name(), it.is_repeat, it.continues));
+                let differs = claimed != Some((verdict.as_ref(), *repeat, *continues));
+                self.violate(place, differs.then_some("the logs have a different verdict or place in a series"));
             }
             Fact::RoundFinalized { end } | Fact::RoundApplied { end } => self.compare(end),
             _ => {}

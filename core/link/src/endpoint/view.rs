@@ -44,6 +44,7 @@ impl<H: Host> Endpoint<H> {
     pub(crate) fn progress(&self, driver: &dyn Status<H>) -> View {
         let now = self.host.now();
         let mut view = View::lonely(self.config.instance.name(), self.own.peer, self.own.role);
+        view.params = self.config.build.params;
         view.uptime = now.since(self.started);
         view.announce_interval = self.config.announce_interval;
         driver.progress(now, &mut view);

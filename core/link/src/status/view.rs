@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::attestation::{Clearance, Rejection};
 use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Role, Round};
 use zipnet_core::message::{Record, Turnout};
+use zipnet_core::params::RoundParams;
 use zipnet_core::refused::Refused;
 
 use crate::founding::{Step, is_majority_lost};
@@ -16,6 +17,8 @@ use crate::members::{Removal, ServerState};
 pub struct View {
     /// The instance's name.
     pub instance: String,
+    /// Its round parameters.
+    pub params: RoundParams,
     /// This node.
     pub me: PeerId,
     /// Its role.
@@ -229,6 +232,7 @@ impl View {
     pub fn lonely(instance: &str, me: PeerId, role: Role) -> Self {
         Self {
             instance: instance.to_owned(),
+            params: RoundParams::DEFAULT,
             me,
             role,
             uptime: Duration::ZERO,
