@@ -51,10 +51,16 @@ impl Broadcasts {
             self.rosters.push(line.servers);
         }
         let roster = self.rosters.len() - 1;
-        let claim =
-            Claim { record: line.digest, previous: line.previous, participants: line.participants, roster, status };
+        let claim = Claim {
+            record: line.digest,
+            previous: line.previous,
+            participants: line.participants,
+            roster,
+            status,
+        };
         // A provisional record is printed again when it is confirmed.
-        let content = |it: &Claim| (it.record, it.previous, it.participants, it.status, &self.rosters[it.roster]);
+        let content =
+            |it: &Claim| (it.record, it.previous, it.participants, it.status, &self.rosters[it.roster]);
         let differs = self.claims.get(&place).is_some_and(|(before, _)| content(before) != content(&claim));
         self.claims.insert(place, (claim, false));
         self.violate(place, verified.err().or(differs.then_some("the file has two versions of it")));
@@ -78,7 +84,10 @@ impl Broadcasts {
                 let Some((claim, _)) = self.claims.get(&place) else { return };
                 let claimed = claim.status.map(|it| (it.verdict.name(), it.is_repeat, it.continues));
                 let differs = claimed != Some((verdict.as_ref(), *repeat, *continues));
-                self.violate(place, differs.then_some("the logs have a different verdict or place in a series"));
+                self.violate(
+                    place,
+                    differs.then_some("the logs have a different verdict or place in a series"),
+                );
             }
             Fact::RoundFinalized { end } | Fact::RoundApplied { end } => self.compare(end),
             _ => {}
