@@ -114,7 +114,7 @@ impl Run {
             ["files", "archive"].map(|name| instance.folder().join(name).display().to_string());
         let tail = start(&["tail", "--format", "json", "--save", &files, "--receipts", &files]);
         let archiver = start(&["archive", &archive]);
-        tail.wait_text("\"verdict\"");
+        tail.wait_for(0, "a record", |line| line.raw.contains("\"verdict\""));
         until("the archive has a record", || {
             (fs::read_to_string(format!("{archive}/index")).ok()?.split_whitespace().count() == 8)
                 .then_some(())
