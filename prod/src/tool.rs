@@ -136,7 +136,7 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         Some(("audit", matches)) => Ok(audit::run(matches)),
         Some(("parts", matches)) => standing::parts(&node::find(matches, environment).await?, matches).await,
         Some(("local", matches)) => local::run(matches, environment).await,
-        Some(("bench", matches)) => bench::run(matches).await,
+        Some(("bench", matches)) => bench::run(matches, environment).await,
         Some(("init", matches)) => init::run(matches, environment),
         Some(("descriptor", matches)) => descriptor::run(matches, environment).await,
         Some(("keys", _)) => {

@@ -1,4 +1,4 @@
-//! The round parameters of the commands that create an instance: `local`, `init` and `descriptor create`.
+//! The round parameters of the commands that create an instance: `local`, `bench`, `init` and `descriptor create`.
 
 use std::collections::BTreeMap;
 

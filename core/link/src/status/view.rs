@@ -18,6 +18,8 @@ use crate::own_rounds::series_status;
 pub struct View {
     /// The instance's name.
     pub instance: String,
+    /// Its round parameters.
+    pub params: RoundParams,
     /// This node.
     pub me: PeerId,
     /// Its role.
@@ -233,6 +235,7 @@ impl View {
     pub fn lonely(instance: &str, me: PeerId, role: Role) -> Self {
         Self {
             instance: instance.to_owned(),
+            params: RoundParams::DEFAULT,
             me,
             role,
             uptime: Duration::ZERO,
