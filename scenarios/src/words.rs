@@ -277,6 +277,20 @@ words! {
         LeakIdentityKey = "leak-identity-key",
         /// An aggregator uses leaked identity keys to tell clients that broadcast rounds were disclaimed, or left them out.
         ForgeOutcomes = "forge-outcomes",
+        /// An aggregator folds repeats without one of their participants, and a server accepts such aggregates.
+        DropFromRepeats = "drop-from-repeats",
+        /// An aggregator withholds the headers of some repeats from one client each.
+        WithholdRepeats = "withhold-repeats",
+        /// An aggregator withholds some records from one client each.
+        WithholdRecords = "withhold-records",
+        /// A leader proposes repeats that are not due, and an aggregator shows clients repeats without the honest servers.
+        AlterRepeats = "alter-repeats",
+        /// A client takes part in first rounds only.
+        MissRepeats = "miss-repeats",
+        /// A client sends random bytes as its vector.
+        WriteNoise = "write-noise",
+        /// A client writes more messages into each coded round than fit.
+        Overfill = "overfill",
     }
 }
 
@@ -490,6 +504,13 @@ impl Deviation {
             | Self::StageRounds
             | Self::LeakIdentityKey
             | Self::ForgeOutcomes
+            | Self::DropFromRepeats
+            | Self::WithholdRepeats
+            | Self::WithholdRecords
+            | Self::AlterRepeats
+            | Self::MissRepeats
+            | Self::WriteNoise
+            | Self::Overfill
             | Self::SayNothing => &[],
         }
     }
@@ -721,6 +742,18 @@ words! {
         ClientParticipantFloor = "client-participant-floor",
         /// A client that requires countersignatures does not act on signatures of identity keys alone.
         Countersigned = "countersigned",
+        /// A repeat is unblinded only over exactly the participants of its first round.
+        RepeatClients = "repeat-clients",
+        /// A repeat has the servers, keys and aggregator of its first round.
+        RepeatRoster = "repeat-roster",
+        /// What a client seals in a repeat depends only on its first envelope and on the range.
+        RepeatContent = "repeat-content",
+        /// A message that may have been read in its series is never sealed in another one.
+        SeriesKept = "series-kept",
+        /// A client reports no outcome before it has left the series.
+        OutcomeHeld = "outcome-held",
+        /// A first round takes the oldest queued message, whatever its lot and length.
+        NoSelection = "no-selection",
     }
 }
 

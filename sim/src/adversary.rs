@@ -10,6 +10,7 @@
 //! - `forger`: small changes to signed messages
 //! - `signed_mutator`, `forged_rounds`: validly signed forgeries, for servers and clients; built on `mutation` and `ring`
 //! - `hosts`: outcomes that are forged with the identity keys of honest TDX guests
+//! - `series`: attacks on the repeats of a coded instance
 //! - `censor`: selective message omission
 //! - `quote_replay`: replay of attestation evidence
 //! - `stranger`: unregistered peers, and a server that sends arbitrary messages
@@ -26,13 +27,13 @@ use zipnet_core::checks::Check;
 use zipnet_core::committee;
 use zipnet_core::id::{Digest, PeerId, UniqueId};
 use zipnet_core::key::{Identity, NodeSecret};
-use zipnet_core::message::{Aggregate, Command, Message, Partial, RecordSignature};
+use zipnet_core::message::{Aggregate, Command, Header, Message, Partial, RecordSignature};
 use zipnet_core::wire;
 use zipnet_node::consensus::codec::{decode_frame, encode_frame};
 use zipnet_node::world::Channel;
 use zipnet_scenarios::words::Deviation;
 
-use crate::defect::{Announced, Switch};
+use crate::defect::{Announced, Openings, Switch};
 use crate::util::lock;
 use crate::world::network::Tap;
 use crate::world::random::Random;
@@ -49,6 +50,7 @@ mod parts;
 mod quote_replay;
 mod replayer;
 mod ring;
+mod series;
 mod signed_mutator;
 mod stranger;
 
@@ -63,6 +65,7 @@ use self::forged_rounds::ForgedRounds;
 use self::forger::Forger;
 use self::parts::protocol;
 use self::replayer::Replayer;
+use self::series::{AlteringLeader, SeriesAttack};
 use self::signed_mutator::SignedMutator;
 use self::stranger::Stranger;
 
@@ -92,6 +95,7 @@ pub(crate) struct Liar {
     /// The checks that are disabled while the node deviates.
     left_out: Arc<AtomicU64>,
     announced: Announced,
+    openings: Openings,
     overheard: Overheard,
     shown: Shown,
     ring: Ring,
@@ -114,6 +118,7 @@ struct Shared {
     censor: Option<Censor>,
     signed_mutator: Option<SignedMutator>,
     forged_rounds: Option<ForgedRounds>,
+    series_attack: Option<SeriesAttack>,
 }
 
 impl Liar {
@@ -140,9 +145,10 @@ impl Liar {
             censor: None,
             signed_mutator: None,
             forged_rounds: None,
+            series_attack: None,
         };
-        let (left_out, announced) = (Arc::default(), Announced::default());
-        Self { shared: Arc::new(Mutex::new(shared)), left_out, announced, overheard, shown, ring }
+        let (left_out, announced, openings) = Default::default();
+        Self { shared: Arc::new(Mutex::new(shared)), left_out, announced, openings, overheard, shown, ring }
     }
 
     /// Switches to this deviation. `other` is the node whose round key it copies, if it copies one.
@@ -157,7 +163,8 @@ impl Liar {
                 .then(|| SignedMutator::new(random.fork("perjurer"), own, ring()));
             shared.forged_rounds = (deviation == Deviation::StageRounds)
                 .then(|| ForgedRounds::new(random.fork("theatre"), ring()));
-            if deviation == Deviation::LeakIdentityKey {
+            shared.series_attack = SeriesAttack::new(deviation, &self.ring);
+            if matches!(deviation, Deviation::LeakIdentityKey | Deviation::AlterRepeats) {
                 self.ring.join(shared.secret);
             }
             shared.deviation = deviation;
@@ -167,8 +174,12 @@ impl Liar {
                 Switch::bit(Check::ParticipantFloor)
             }
             Deviation::SignAnything => Switch::bit(Check::ProposalsJudged),
+            Deviation::DropFromRepeats => Switch::bit(Check::RepeatClients),
             _ => 0,
         };
+        let leader =
+            (deviation == Deviation::AlterRepeats).then(|| AlteringLeader::new(random.fork("repeats")));
+        self.openings.set(leader.map(|mut leader| move |header: &mut Header| leader.alter(header)));
         self.left_out.store(left_out, Ordering::SeqCst);
         let copies = matches!(deviation, Deviation::CopyServerKey | Deviation::CopyClientKey);
         self.announced.copy(other.filter(|_| copies).map(Self::announced));
@@ -224,6 +235,11 @@ impl Liar {
         self.announced.clone()
     }
 
+    /// How the node changes the headers that it proposes.
+    pub(crate) fn openings(&self) -> Openings {
+        self.openings.clone()
+    }
+
     /// The tap that rewrites the node's messages.
     pub(crate) fn tap(&self) -> Arc<dyn Tap> {
         Arc::new(self.clone())
@@ -251,6 +267,9 @@ impl Tap for Liar {
             }
             (Deviation::StageRounds, Channel::Protocol) => {
                 shared.forged_rounds.as_mut().is_none_or(|rounds| rounds.hears(from, message))
+            }
+            (_, Channel::Protocol) if shared.series_attack.is_some() => {
+                shared.series_attack.as_mut().is_none_or(|attack| attack.hears(from, message))
             }
             // It replicates nothing, so it is never promoted to voter.
             (Deviation::LeadUninvited, Channel::Consensus | Channel::Bulk) => false,
@@ -389,6 +408,9 @@ impl Shared {
             && let Some(identity) = &self.identity
         {
             self.byzantine_leader.controls(identity.peer(), message);
+        }
+        if let (Channel::Protocol, Some(attack)) = (channel, &mut self.series_attack) {
+            return Some(attack.says(to, message, self.identity.as_ref()?)?.iter().map(protocol).collect());
         }
         let log = matches!(channel, Channel::Consensus | Channel::Bulk);
         match self.deviation {

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex};
 use zipnet_core::checks::{Check, Checks, Mixed};
 use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::key::{PublicKey, Signature};
+use zipnet_core::message::Header;
 use zipnet_reports::properties::Seen;
 use zipnet_reports::remembered::Remembering;
 
@@ -87,6 +88,12 @@ const RULES: &[(Check, &str)] = &[
     (Check::AggregatorNamed, "zipnet-canary:aggregator-named"),
     (Check::ClientParticipantFloor, "zipnet-canary:client-participant-floor"),
     (Check::Countersigned, "zipnet-canary:countersigned"),
+    (Check::RepeatClients, "zipnet-canary:repeat-clients"),
+    (Check::RepeatRoster, "zipnet-canary:repeat-roster"),
+    (Check::RepeatContent, "zipnet-canary:repeat-content"),
+    (Check::SeriesKept, "zipnet-canary:series-kept"),
+    (Check::OutcomeHeld, "zipnet-canary:outcome-held"),
+    (Check::NoSelection, "zipnet-canary:no-selection"),
 ];
 
 /// The engine reads the clock of the machine that it runs on.
@@ -156,6 +163,7 @@ pub(crate) struct Defects {
     always: u64,
     at_will: Switch,
     announced: Announced,
+    openings: Openings,
     onlooker: Onlooker,
 }
 
@@ -223,6 +231,25 @@ impl fmt::Debug for Announced {
     }
 }
 
+/// How a Byzantine leader changes the headers that it proposes. Clones share state.
+#[derive(Clone, Default)]
+pub(crate) struct Openings(Arc<Mutex<Option<Box<Alter>>>>);
+
+type Alter = dyn FnMut(&mut Header) + Send;
+
+impl Openings {
+    /// Applies this function to each header from now on, or none.
+    pub(crate) fn set(&self, alter: Option<impl FnMut(&mut Header) + Send + 'static>) {
+        *lock(&self.0) = alter.map(|alter| -> Box<Alter> { Box::new(alter) });
+    }
+}
+
+impl fmt::Debug for Openings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Openings(altered: {})", lock(&self.0).is_some())
+    }
+}
+
 /// Rules that a node leaves out for as long as somebody wants. Clones are the same switch.
 #[derive(Clone, Default)]
 pub(crate) struct Switch(pub(crate) Arc<AtomicU64>);
@@ -259,6 +286,12 @@ impl Defects {
         Self { announced, ..self }
     }
 
+    /// The same, with these changes to the headers that it proposes.
+    #[must_use]
+    pub(crate) fn opening_with(self, openings: Openings) -> Self {
+        Self { openings, ..self }
+    }
+
     /// The same, watched.
     #[must_use]
     pub(crate) fn watched_by(self, onlooker: Onlooker) -> Self {
@@ -281,6 +314,12 @@ impl Checks for Defects {
         let announced = self.announced.instead_of(own);
         self.onlooker.show(Seen::Drawn(&own));
         announced
+    }
+
+    fn opening(&self, header: &mut Header) {
+        if let Some(alter) = lock(&self.openings.0).as_mut() {
+            alter(header);
+        }
     }
 
     fn verify(&self, peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {

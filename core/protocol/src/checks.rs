@@ -196,6 +196,9 @@ pub trait Checks: Clone + Debug + Send + Sync + 'static {
         own
     }
 
+    /// A leader is about to propose this header. Only a simulated Byzantine leader changes it.
+    fn opening(&self, _: &mut Header) {}
+
     /// Whether the peer signed the bytes. The answer depends on nothing else, so whoever runs many nodes in one process
     /// may remember it.
     fn verify(&self, peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {

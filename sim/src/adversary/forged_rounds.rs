@@ -1,28 +1,31 @@
 //! An aggregator that holds server keys and sends each client forged rounds that never took place.
 //!
 //! A real committee needs a rare fault to skip a round, shrink its roster or begin another log. This one does all that in
-//! seconds, in any order, and slightly mutates every third message.
+//! seconds, in any order, and slightly mutates every third message. In a coded instance, it also asks for any number of
+//! repeats of any recent first round, with any ranges.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use zipnet_core::bitmap::Bitmap;
+use zipnet_core::broadcast::Contents;
 use zipnet_core::id::{Counter, Digest, Epoch, LogId, PeerId, Round};
 use zipnet_core::key::Signature;
 use zipnet_core::message::{
-    Announcement, Bundle, Header, HeaderSignature, LiveHeader, Message, Previous, Record, RecordSignature,
-    RosterServer, Standing,
+    Announcement, Bundle, Header, HeaderSignature, LiveHeader, Message, Previous, Proof, Record,
+    RecordSignature, RosterServer, Standing,
 };
 use zipnet_core::refused::Refused;
 use zipnet_core::registry::ClientRegistry;
-use zipnet_core::slot::message_tree;
+use zipnet_core::series::Repeat;
 use zipnet_core::wire;
 use zipnet_node::world::Channel;
 
 use super::forger::spoil;
 use super::mutation::Mutator;
-use super::parts::{protocol, remember, some_of, unsigned_aborts};
+use super::parts::{coded_broadcast, protocol, remember, some_of, unsigned_aborts};
 use super::ring::Ring;
+use super::series::other_lots;
 use crate::world::random::Random;
 
 /// How many past headers and messages it can reuse.
@@ -62,6 +65,10 @@ struct Play {
     logs: BTreeMap<LogId, (Round, Previous)>,
     bundles: Vec<Bundle>,
     headers: Vec<Header>,
+    /// The first rounds of a coded instance, with the client's place in them.
+    firsts: Vec<(Header, Option<Proof>)>,
+    /// Permille of headers in the current sequence that are repeats.
+    repeats: u32,
     signatures: Vec<Vec<RecordSignature>>,
     said: Vec<Message>,
     /// The steps of the current sequence. Some are omitted, so that the client waits for them in vain.
@@ -110,6 +117,8 @@ impl Play {
             logs,
             bundles: Vec::from_iter(bundle),
             headers,
+            firsts: Vec::new(),
+            repeats: 600,
             signatures,
             said,
             act: SCENES.into(),
@@ -119,6 +128,9 @@ impl Play {
     fn next(&mut self, ring: &Ring) -> Option<Message> {
         if self.random.permille(20) {
             self.act = SCENES.into_iter().filter(|_| self.random.permille(500)).collect();
+            if self.real.params.code().is_some() {
+                self.repeats = *self.random.pick(&[300, 600, 1_000])?;
+            }
         }
         let signature = Signature::default();
         let mut message = match self.random.pick(&self.act)? {
@@ -178,6 +190,7 @@ impl Play {
             round: *round,
             nonce: random.bytes(),
             previous: *previous,
+            repeat: None,
             ..self.real.clone()
         };
         // A round whose record has not been sent yet.
@@ -203,7 +216,13 @@ impl Play {
             registry.apply(&Vec::from_iter(others.chain([own.clone()])), &[], Counter(1));
             (header.clients, place) = (registry.set(), registry.proof(&own.peer));
         }
+        if header.params.code().is_some() {
+            self.join_series(&mut header, &mut place);
+        }
         self.slip(&mut header);
+        if header.params.code().is_some() && header.repeat.is_none() {
+            remember(&mut self.firsts, (header.clone(), place.clone()), LATELY);
+        }
         let (log, round, digest, signature) =
             (header.log, header.round, header.digest(), Signature::default());
         let signatures = header.servers.iter().map(|listed| {
@@ -215,17 +234,36 @@ impl Play {
         Some(Message::LiveFor { live: Box::new(LiveHeader { header, signatures }), place })
     }
 
+    /// Makes some headers a repeat of a recent first round, mostly with its parties.
+    fn join_series(&mut self, header: &mut Header, place: &mut Option<Proof>) {
+        let random = &mut self.random;
+        let first = if random.permille(850) { self.firsts.first() } else { random.pick(&self.firsts) };
+        let Some((first, first_place)) = first.filter(|_| random.permille(self.repeats)) else { return };
+        let last = self.headers.first().unwrap_or(first).lots();
+        let lots = if random.permille(200) { last } else { other_lots(last, random) };
+        header.repeat = Some(Repeat { first: first.digest(), lots });
+        if random.permille(900) {
+            header.servers.clone_from(&first.servers);
+        }
+        if random.permille(900) {
+            (header.clients, *place) = (first.clients, first_place.clone());
+        }
+    }
+
     fn record(&mut self) -> Option<Message> {
         let shown = recent(&self.headers, &mut self.random)?;
-        let (header, broadcast) =
-            (shown.digest(), vec![*self.random.pick(&[0, 0xff])?; shown.params.vector_bytes()]);
+        let header = shown.digest();
+        let broadcast = match shown.params.code() {
+            Some(_) => coded_broadcast(shown.repeat.is_some(), &mut self.random),
+            None => vec![*self.random.pick(&[0, 0xff])?; shown.params.vector_bytes()],
+        };
         let mut record = Record {
             log: shown.log,
             round: shown.round,
             header,
             participants: self.some_of(shown.clients.count, 600),
             servers: shown.servers.iter().map(|listed| listed.peer).collect(),
-            messages: message_tree(&shown.params, &header, &broadcast),
+            messages: Contents::read(&shown.params, &header, &broadcast)?.tree(),
             broadcast,
             previous: shown.previous.record,
             aggregate: Digest::default(),

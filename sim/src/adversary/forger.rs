@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::bitmap::Bitmap;
+use zipnet_core::broadcast::Contents;
 use zipnet_core::id::{Counter, Epoch, PeerId};
 use zipnet_core::key::{Identity, Signature};
 use zipnet_core::message::{
@@ -17,7 +18,8 @@ use zipnet_node::consensus::codec::{Frame, Request};
 use zipnet_node::consensus::types::{LogId, Membership, SnapshotMeta, StoredMembership};
 use zipnet_node::world::Channel;
 
-use super::parts::unsigned_aborts;
+use super::parts::{coded_broadcast, unsigned_aborts};
+use super::series::other_repeat;
 use crate::world::random::Random;
 
 /// Permille of messages that are forged.
@@ -138,7 +140,7 @@ impl Forger {
     fn header(&mut self, LiveHeader { header, signatures }: &mut LiveHeader) -> Option<()> {
         let place = self.random.index(header.servers.len().max(1));
         let first = signatures.first()?.clone();
-        match self.random.below(5) {
+        match self.random.below(5 + u64::from(header.params.code().is_some())) {
             0 => header.nonce.reverse(),
             1 => header.servers.get_mut(place)?.round_key.0.reverse(),
             2 => header.round.0 += 1,
@@ -146,6 +148,7 @@ impl Forger {
                 header.servers.remove(place);
                 signatures.remove(place);
             }
+            5 => header.repeat = other_repeat(header, &mut self.random),
             _ => header.min_participants ^= 1,
         }
         match self.random.below(4) {
@@ -161,8 +164,15 @@ impl Forger {
     }
 
     fn record(&mut self, record: &mut Record, signatures: &mut Vec<RecordSignature>) -> Option<()> {
+        let params = self.live.as_ref().map(|live| live.header.params);
         match self.random.below(4) {
             0 => record.participants = Bitmap::new(record.participants.len()),
+            // Well formed, so that only its signatures give it away.
+            1 if params.is_some_and(|params| params.code().is_some()) => {
+                let forged = coded_broadcast(self.random.permille(500), &mut self.random);
+                record.messages = Contents::read(&params?, &record.header, &forged)?.tree();
+                (forged != record.broadcast).then(|| record.broadcast = forged)?;
+            }
             1 => record.broadcast.fill(0xff),
             2 => record.previous.0[0] ^= 1,
             // One signature, repeated to reach the required count.

@@ -40,6 +40,11 @@ impl Mutator {
                     self.change(name, field, random);
                 }
             }
+            // A coded header is a pair of its fields and its repeat.
+            (Value::Array(pair), None) if pair.len() == 2 && pair[0].get("params").is_some() => {
+                let place = usize::from(random.permille(300));
+                self.change(["fields of a header", "repeat"][place], &mut pair[place], random);
+            }
             (Value::Array(items), None) if !items.is_empty() => {
                 let place = random.index(items.len());
                 match (random.below(8), items[place].as_u64()) {
@@ -70,7 +75,12 @@ impl Mutator {
 mod tests {
     use std::collections::BTreeSet;
 
-    use zipnet_core::message::Floors;
+    use zipnet_core::coded::{Code, LotRange};
+    use zipnet_core::id::Digest;
+    use zipnet_core::message::{Floors, Header};
+    use zipnet_core::params::RoundParams;
+    use zipnet_core::registry::ClientRegistry;
+    use zipnet_core::series::Repeat;
 
     use super::*;
 
@@ -86,5 +96,39 @@ mod tests {
             mutants.collect::<BTreeSet<_>>(),
             [(5, 3), (0, 3), (4, 3), (6, 3), (5, 0), (5, 2), (5, 4)].into()
         );
+    }
+
+    #[test]
+    fn each_part_of_a_repeat_is_mutated() {
+        let (mut mutator, mut random) = (Mutator::default(), Random::new(1));
+        let repeat = Repeat { first: Digest(random.bytes()), lots: LotRange { start: 5, end: 9 } };
+        let (log, round, nonce, group, previous, servers, aggregator) = Default::default();
+        let clients = ClientRegistry::new().set();
+        let (params, min_participants) = (RoundParams::coded(Code::DEFAULT), 2);
+        let first = Header {
+            log,
+            round,
+            nonce,
+            group,
+            params,
+            previous,
+            servers,
+            clients,
+            min_participants,
+            aggregator,
+            repeat: None,
+        };
+        let mutate = |turn: u32| {
+            let mut header = Header { repeat: (!turn.is_multiple_of(4)).then_some(repeat), ..first.clone() };
+            let before = header.repeat;
+            mutator.mutate(&mut header, &mut random);
+            (before, header.repeat)
+        };
+        let changes: Vec<_> = (0..1_000).map(mutate).collect();
+        assert!(changes.contains(&(Some(repeat), None)) && changes.contains(&(None, Some(repeat))));
+        let mutants: Vec<_> = changes.iter().filter_map(|(_, after)| *after).collect();
+        assert!(mutants.iter().any(|mutant| mutant.first != repeat.first));
+        assert!(mutants.iter().any(|mutant| mutant.lots.start != 5));
+        assert!(mutants.iter().any(|mutant| mutant.lots.end != 9));
     }
 }

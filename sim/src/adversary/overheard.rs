@@ -20,13 +20,14 @@ use zipnet_node::consensus::types::{Entry, LogId, Payload, StoredMembership, Vot
 
 use crate::util::lock;
 
-/// The checks of the adversary's state machine: all rules apply, but its own unsigned forgeries pass verification.
+/// The checks of the adversary's state machine: its own unsigned forgeries pass verification, and it can take a
+/// participant out of a repeat. All other rules apply.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unsigned;
 
 impl Checks for Unsigned {
-    fn enforce(&self, _: Check) -> bool {
-        true
+    fn enforce(&self, check: Check) -> bool {
+        check != Check::RepeatClients
     }
 
     fn verify(&self, _: &PeerId, _: &[u8], _: &Signature) -> bool {

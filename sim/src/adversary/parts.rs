@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 use zipnet_core::bitmap::Bitmap;
+use zipnet_core::broadcast;
+use zipnet_core::coded::{Decoded, Entry, LotRange};
 use zipnet_core::key::Signature;
 use zipnet_core::message::{Disclaimer, Header, Message, RosterServer};
 use zipnet_core::wire;
@@ -25,6 +27,19 @@ pub(super) fn unsigned_aborts(header: &Header) -> Message {
 /// A random subset that contains each of the clients with this probability.
 pub(super) fn some_of(clients: u32, permille: u32, random: &mut Random) -> Option<Bitmap> {
     Bitmap::from_ones(clients, (0..clients).filter(|_| random.permille(permille)))
+}
+
+/// The broadcast of a coded record with a random verdict. Most say that their series continues.
+pub(super) fn coded_broadcast(is_repeat: bool, random: &mut Random) -> Vec<u8> {
+    let entry = Entry::new(random.range(1, LotRange::ALL.end - 1), 1);
+    let decoded = match random.below(5) {
+        0 => Decoded::Full(vec![entry]),
+        1 => Decoded::Unreadable,
+        2 => Decoded::Garbled,
+        3 => Decoded::Delivered { entries: vec![entry], messages: Vec::new() },
+        _ => Decoded::Delivered { entries: vec![entry], messages: vec![(entry, vec![0xff])] },
+    };
+    broadcast::encode(&decoded, is_repeat, random.permille(800))
 }
 
 /// Adds an item to a list that is ordered newest first and holds at most `most` items.

@@ -18,6 +18,7 @@ use super::mutation::Mutator;
 use super::parts::{protocol, some_of};
 use super::replayer::commands;
 use super::ring::Ring;
+use super::series::other_repeat;
 use crate::world::random::Random;
 
 /// Permille of messages that are preceded by a mutated copy, and of replies to the leader preceded by a command.
@@ -109,7 +110,8 @@ impl SignedMutator {
         let some = some_of(header.clients.count, 400, random)?;
         Some(match random.below(100) {
             0..20 => {
-                Command::OpenRound(Header { round: round.next(), nonce: random.bytes(), ..header.clone() })
+                let (nonce, repeat) = (random.bytes(), other_repeat(header, random));
+                Command::OpenRound(Header { round: round.next(), nonce, repeat, ..header.clone() })
             }
             20..30 => Command::SignHeader(HeaderSignature {
                 log,

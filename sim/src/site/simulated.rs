@@ -404,7 +404,7 @@ impl Machines {
     fn checks(&self, node: NodeId) -> Defects {
         let machine = self.get(node);
         let planted = self.planted.on(machine.host.index()).with_switch(machine.liar.switch());
-        let planted = planted.announcing(machine.liar.announced());
+        let planted = planted.announcing(machine.liar.announced()).opening_with(machine.liar.openings());
         // A record that no other server makes of the same log: the plainest way to apply differently.
         if machine.drifted { planted.without(Check::ChainRecords) } else { planted }
     }

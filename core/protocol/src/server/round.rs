@@ -336,10 +336,11 @@ impl<C: Checks> Server<C> {
         if self.checks.enforce(Check::FreshNonce) {
             self.random.fill(&mut nonce);
         }
-        let header = match self.due_series() {
+        let mut header = match self.due_series() {
             Some(series) => self.repeat_header(series, nonce),
             None => self.first_header(log, nonce, aggregator),
         };
+        self.checks.opening(&mut header);
         self.own_opening = Some(header.digest());
         out.push(Effect::Propose(Command::OpenRound(header)));
     }
