@@ -621,8 +621,9 @@ impl<C: Checks> Client<C> {
     fn start_log(&mut self, log: LogId, out: &mut Outbox) {
         self.withdraw();
         self.log = Some(log);
-        self.series.start_log();
+        self.leave_series();
         self.lose(|_, _| true, out);
+        self.settle_series(out);
         self.headers.clear();
         self.records.clear();
     }

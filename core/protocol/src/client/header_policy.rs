@@ -206,7 +206,8 @@ impl<C: Checks> Client<C> {
     /// The envelope of a round that is no repeat.
     fn first_job(&mut self, header: Arc<Header>, epoch: Epoch) -> Job {
         let (round, cadence) = (header.round, u64::from(self.config.cadence.max(1)));
-        let is_due = round.0.is_multiple_of(cadence) || self.series.has_passed_multiple(round, cadence);
+        // Only the header may decide this. If the client's past did, the aggregator could make it the only one that is due.
+        let is_due = round.0.is_multiple_of(cadence);
         let too_small = header.min_participants < self.participant_floor
             && self.checks.enforce(Check::ClientParticipantFloor);
         let is_held_back = !self.checks.enforce(Check::NoSelection)

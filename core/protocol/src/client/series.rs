@@ -32,8 +32,6 @@ pub(super) struct Participation {
     open: Option<Open>,
     /// That series, and earlier ones with envelopes that are still awaited.
     tallies: BTreeMap<SeriesId, Tally>,
-    /// The last first round that this client sealed.
-    last_first: Option<Round>,
 }
 
 struct Open {
@@ -77,16 +75,6 @@ impl Participation {
     /// The first round of each message under way, by its number in the queue.
     pub(super) fn written(&self) -> impl Iterator<Item = (u64, Round)> {
         self.tallies.iter().filter_map(|((round, _), tally)| Some((tally.written?, *round)))
-    }
-
-    /// Whether a multiple of the cadence lies between the last first round and this one. Repeats use up round numbers,
-    /// and could otherwise take every multiple.
-    pub(super) fn has_passed_multiple(&self, round: Round, cadence: u64) -> bool {
-        self.last_first.is_some_and(|last| last.0.checked_div(cadence) < round.0.checked_div(cadence))
-    }
-
-    pub(super) fn start_log(&mut self) {
-        (self.open, self.last_first) = (None, None);
     }
 
     /// The fate of this envelope will not be known.
@@ -139,7 +127,6 @@ impl<C: Checks> Client<C> {
                 self.series.tallies.insert(id, tally);
             }
             self.series.open = Some(Open { id, first: Arc::clone(header), until: Time::NEVER });
-            self.series.last_first = Some(header.round);
         }
         let id = self.series.open.as_ref()?.id;
         let has_lot = header.lots().contains(entry.lot());
