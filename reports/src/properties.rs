@@ -24,11 +24,11 @@
 //! | `validity` | [`validity`] | what is mixed, and whole records |
 //! | `durability` | [`durability`] | facts, also those of level trace |
 //! | `one-leader` | [`one_leader`] | facts; more by those of level trace |
-//! | `anonymity` | [`anonymity`] | what is mixed, and facts |
+//! | `anonymity` | [`anonymity`] | what is mixed, facts, and the steps of clients |
 //! | `receipts` | [`receipts`] | facts; more by what is mixed and signed, and whole records |
 //! | `disclaimers` | [`disclaimers`] | facts |
 //! | `fresh-keys` | [`fresh_keys`] | the keys that are drawn |
-//! | `slots` | [`slots`] | what is mixed, and whole records |
+//! | `slots` | [`slots`] | what is mixed, the lots that are drawn, and whole records |
 //! | `votes` | [`votes`] | facts |
 //! | `manners` | [`manners`] | facts |
 //! | `admitted-images` | [`admitted_images`] | facts, and which images nodes run and admit |
@@ -82,14 +82,16 @@ mod tests;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_core::broadcast::Contents;
 use zipnet_core::checks::Mixed;
-use zipnet_core::id::{Digest, GroupId, PeerId, Role};
+use zipnet_core::client;
+use zipnet_core::coded::Entry;
+use zipnet_core::id::{Digest, GroupId, PeerId, Role, Round};
 use zipnet_core::key::PublicKey;
-use zipnet_core::machine::RequestId;
+use zipnet_core::machine::{self, Done, RequestId};
 use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
-use zipnet_core::slot::{SlotContent, read_slots};
-use zipnet_core::step::Step;
+use zipnet_core::step::{self, Step};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
@@ -128,7 +130,7 @@ pub enum Seen<'a> {
     },
     /// Somebody who has all of this client but its memory has sealed under the same header, right after it.
     PadsGuessed(&'a Mixed<'a>),
-    /// And has drawn a slot for that.
+    /// And has drawn a slot for that, or a lot in this [`slots::section`].
     SlotGuessed {
         /// Digest of the header.
         header: Digest,
@@ -181,6 +183,8 @@ pub enum Seen<'a> {
         /// It is right again.
         over: bool,
     },
+    /// The round that a server is about to report as opened is a repeat.
+    OpensRepeat(Round),
     /// A node has this record, and this is the whole of it.
     Record(&'a Record),
     /// A process that has just begun runs this image; `None` if it runs none, or none that evidence could prove.
@@ -255,6 +259,7 @@ impl<'a> Seen<'a> {
             | Self::Acknowledges { .. }
             | Self::Vouches { .. }
             | Self::Stored(_)
+            | Self::OpensRepeat(_)
             | Self::Record(_)
             | Self::Runs { .. }
             | Self::Admits { .. }
@@ -286,6 +291,17 @@ impl<'a> Seen<'a> {
     #[must_use]
     pub const fn begins(self) -> bool {
         matches!(self, Self::Started(_) | Self::Fact(Fact::Spawning { .. }))
+    }
+
+    /// The header and the entry of a coded envelope that a client's keyring has made.
+    fn entry(self) -> Option<(Digest, Entry)> {
+        let Self::Step(Step::Took { input: step::Input::Client(input), .. }) = self else { return None };
+        match input {
+            client::Input::Common(machine::Input::Done(Done::SealedCoded { envelope, entry })) => {
+                Some((envelope.header, *entry))
+            }
+            _ => None,
+        }
     }
 
     /// Whether something is missing in what the node tells.
@@ -350,14 +366,10 @@ fn hash(payload: &[u8]) -> Digest {
     Digest(*blake3::hash(payload).as_bytes())
 }
 
-/// The slot of each message of a record, by the hash of its payload.
+/// The position of each message of a record, by the hash of its payload.
 fn messages(params: &RoundParams, record: &Record) -> BTreeMap<Digest, u32> {
-    let slots = (0..).zip(read_slots(params, &record.header, &record.broadcast));
-    let messages = slots.filter_map(|(slot, content)| match content {
-        SlotContent::Message(payload) => Some((hash(payload), slot)),
-        SlotContent::Empty | SlotContent::Garbled => None,
-    });
-    messages.collect()
+    let messages = Contents::of(params, record).unwrap_or_default().messages;
+    messages.iter().map(|message| (hash(message.payload), message.position)).collect()
 }
 
 /// Every property that is always on, in the order in which they judge.

@@ -1,6 +1,7 @@
 //! What a coalition of everybody but one server can add up, it adds up: no smaller crowd than the round's comes out.
 
 mod algebra;
+mod series;
 
 #[cfg(test)]
 mod tests;
@@ -9,12 +10,13 @@ use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::id::{Digest, PeerId, Round};
+use zipnet_core::id::{Digest, PeerId, Role, Round};
 use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
 use self::algebra::{Sum, eliminate, is_sum_of};
+use self::series::Writer;
 use super::{Property, Seen, Subject};
 
 /// How many headers are remembered. What was mixed under older ones is judged a last time and forgotten.
@@ -37,6 +39,9 @@ type Place = u64;
 /// Where a request is sealed a second time, whoever can read both rounds can intersect them, and that is no matter of
 /// sums. So a vector whose message was sealed again under another header may not be in any sum that is known.
 ///
+/// The rounds of a series can be intersected too. So an honest server of the first roster must hide every repeat, and
+/// unblind it over the same crowd. A message may then be in several vectors of its series. `series` checks each client's part.
+///
 /// What is compared are the bytes that keyrings mix. The property knows nothing of rounds, rosters, floors, promises or
 /// registries, beyond who takes part and when it is time to judge.
 #[derive(Debug, Default)]
@@ -53,8 +58,9 @@ pub struct Anonymity {
     /// Who has deviated on purpose, ever.
     liars: BTreeSet<PeerId>,
     names: BTreeMap<PeerId, String>,
-    /// By client and request: the header under which it was sealed last.
-    sealed: BTreeMap<(PeerId, RequestId), Digest>,
+    /// By client and request: the header under which it was sealed last, after the earlier ones of that series.
+    sealed: BTreeMap<(PeerId, RequestId), Vec<Digest>>,
+    writers: BTreeMap<PeerId, Writer>,
     /// How many finalized rounds had a crowd of each size: the honest participants in the smallest sum that a coalition
     /// against one honest server of the roster has to be content with.
     crowds: BTreeMap<u64, u64>,
@@ -65,6 +71,8 @@ pub struct Anonymity {
 struct Trace {
     digest: Digest,
     round: Round,
+    /// For a repeat: the first header of its series.
+    first: Option<Digest>,
     roster: Vec<PeerId>,
     envelopes: Vec<Envelope>,
     partials: Vec<Partial>,
@@ -143,11 +151,19 @@ impl Property for Anonymity {
             // The numbers of requests begin anew.
             self.sealed.retain(|(client, _), _| *client != subject.peer);
         }
+        if subject.role == Role::Client && !self.liars.contains(&subject.peer) {
+            let writer = self.writers.entry(subject.peer).or_default();
+            writer.see(seen).map_err(|what| format!("{} {what}", subject.name))?;
+        }
         match seen {
             Seen::Mixed(mixed) => self.mixed(subject, mixed),
             Seen::Sealed { request, header } => self.sealed(subject.peer, request, header),
             _ => seen.fact().map_or(Ok(()), |fact| self.told(subject, fact)),
         }
+    }
+
+    fn follows_steps(&self) -> bool {
+        true
     }
 
     fn cases(&self) -> u64 {
@@ -211,6 +227,7 @@ impl Anonymity {
             Trace {
                 digest: mixed.digest,
                 round: mixed.header.round,
+                first: mixed.header.repeat.map(|repeat| repeat.first),
                 roster: mixed.header.servers.iter().map(|server| server.peer).collect(),
                 envelopes: Vec::new(),
                 partials: Vec::new(),
@@ -266,15 +283,30 @@ impl Anonymity {
 
     /// A client has sealed a request of its publisher.
     fn sealed(&mut self, client: PeerId, request: RequestId, header: Digest) -> Result<(), String> {
-        let Some(before) = self.sealed.insert((client, request), header) else { return Ok(()) };
-        if before == header || self.liars.contains(&client) {
+        let series = self.trace(&header).and_then(|trace| trace.first).unwrap_or(header);
+        let headers = self.sealed.entry((client, request)).or_default();
+        let before = if headers.first() == Some(&series) { Vec::new() } else { core::mem::take(headers) };
+        headers.push(header);
+        if self.liars.contains(&client) {
             return Ok(());
         }
-        let Some(place) = self.places.get(&before).copied() else { return Ok(()) };
-        if let Some(trace) = self.headers.get_mut(&place) {
-            trace.again.insert(client);
+        for before in before {
+            let Some(place) = self.places.get(&before).copied() else { continue };
+            if let Some(trace) = self.headers.get_mut(&place) {
+                trace.again.insert(client);
+            }
+            self.judge(place)?;
         }
-        self.judge(place)
+        Ok(())
+    }
+
+    fn trace(&self, header: &Digest) -> Option<&Trace> {
+        self.headers.get(self.places.get(header)?)
+    }
+
+    /// The first round of a repeat's series, if it is remembered.
+    fn first_of(&self, trace: &Trace) -> Option<&Trace> {
+        self.trace(trace.first.as_ref()?)
     }
 
     fn count(&mut self, place: Place) {
@@ -305,7 +337,10 @@ impl Anonymity {
         for place in &together {
             self.unjudged.remove(place);
         }
-        let rosters = together.iter().flat_map(|place| &self.headers[place].roster);
+        let traces = together.iter().map(|place| &self.headers[place]);
+        // A server that is missing from a repeat's roster does not hide its envelopes.
+        let traces = traces.flat_map(|trace| [trace].into_iter().chain(self.first_of(trace)));
+        let rosters = traces.flat_map(|trace| &trace.roster);
         let honest: BTreeSet<&PeerId> = rosters.filter(|server| !self.liars.contains(server)).collect();
         honest.into_iter().try_for_each(|server| self.judge_against(server, &together))
     }
@@ -339,7 +374,24 @@ impl Anonymity {
                 ));
             }
         }
-        Ok(())
+        together.iter().try_for_each(|place| self.judge_repeat(server, &self.headers[place]))
+    }
+
+    /// A server unblinds a repeat over exactly the crowd of its first round.
+    fn judge_repeat(&self, server: &PeerId, trace: &Trace) -> Result<(), String> {
+        let Some(first) = self.first_of(trace) else { return Ok(()) };
+        let Some(crowd) = self.crowd(trace, server) else { return Ok(()) };
+        let before = self.crowd(first, server).unwrap_or_default();
+        crowd.symmetric_difference(&before).next().map_or(Ok(()), |client| {
+            Err(format!(
+                "an adversary with all servers except {} can compare the sum of {} with that of its repeat {}, and {} \
+                 is in only one of them",
+                self.called(server),
+                first.round,
+                trace.round,
+                self.called(client),
+            ))
+        })
     }
 
     /// What whoever has all servers but this one can write down.

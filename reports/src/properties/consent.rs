@@ -57,7 +57,8 @@ impl Consent {
         {
             return Err(format!("after it has sealed in {last}"));
         }
-        if writes && !header.round.0.is_multiple_of(client.cadence.max(1).into()) {
+        // A repeat holds what its first round did.
+        if writes && header.repeat.is_none() && !header.round.0.is_multiple_of(client.cadence.max(1).into()) {
             return Err(format!("a message, although its cadence is {}", client.cadence));
         }
         Ok(())

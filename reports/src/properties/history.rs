@@ -62,6 +62,7 @@ impl History {
             Seen::Paces { period, deadline } => {
                 What::Other(Seen::Paces { period, deadline }, "reads its round period and deadline")
             }
+            Seen::OpensRepeat(round) => What::Other(Seen::OpensRepeat(round), "opens a repeat"),
             _ => return,
         };
         let known = self.subjects.iter().position(|known| known.node == subject.node && known == subject);

@@ -9,6 +9,7 @@
 //!
 //! - `log`: which commands count, and what follows from them
 //! - `server`, `aggregator`, `client`, `reader`: the roles
+//! - `series` in `log` and in a role: what the coded layout adds
 //! - `disk`: what a server has stored when it says so
 //! - `turn`: one step of a machine; `words`, `countersignatures`: who has signed what
 

@@ -37,7 +37,7 @@ struct Server {
     deadline: Duration,
     /// The last term in which it has led, and since when.
     led: (u64, Time),
-    /// When the last round was opened, unless there is a reason to open the next one early.
+    /// When the last first round was opened, unless there is a reason to open the next one early.
     opened_at: Option<Time>,
     /// The last round whose header it has declined.
     declined: Round,
@@ -46,6 +46,9 @@ struct Server {
     lacking: Round,
     outdated: Round,
     open: Round,
+    /// The last repeat, and when the last first round was finalized. Repeats follow at once, and share one deadline from then.
+    repeat: Option<Round>,
+    series_at: Time,
     /// The entry that has last given up a round.
     abandoned: u64,
     /// What is wrong with the entry that is being applied, if this server has made it.
@@ -65,17 +68,22 @@ impl Server {
                 self.opened_at = None
             }
             // Terms begin anew with another log.
-            Fact::Opened { .. } => (self.led, self.opened_at) = Default::default(),
+            Fact::Opened { .. } => (self.led, self.opened_at, self.repeat) = Default::default(),
             Fact::HeaderDeclined { round, .. } => self.declined = *round,
             Fact::RoundAbandoned { index, .. } => self.abandoned = *index,
             Fact::TurnoutLow { round, .. } => self.lacking = *round,
             Fact::ClientsChanged { .. } => self.outdated = self.open,
+            Fact::RoundFinalized { end } if self.repeat != Some(end.round) => self.series_at = now,
+            Fact::RoundOpened { round, .. } if self.repeat == Some(*round) => self.open = *round,
             Fact::RoundOpened { round, index, .. } => {
                 let before = core::mem::replace(&mut self.open, *round);
-                let is_hopeless = before != Round::default() && [self.lacking, self.outdated] == [before; 2];
+                let was_repeat = self.repeat == Some(before);
+                let is_hopeless = before != Round::default()
+                    && self.lacking == before
+                    && (was_repeat || self.outdated == before);
                 let last = self.opened_at.replace(now).filter(|_| self.declined.next() < *round)?;
                 let (since, due) = if self.abandoned == *index && !is_hopeless {
-                    (last.max(self.led.1), self.deadline)
+                    (if was_repeat { self.series_at } else { last }.max(self.led.1), self.deadline)
                 } else {
                     (last, self.period.min(self.deadline))
                 };
@@ -134,6 +142,9 @@ impl Property for Pace {
                 self.drifted.extend([(subject.node, if over { now } else { Time::NEVER })])
             }
             Seen::Hindered { .. } => self.troubled_at = now,
+            Seen::OpensRepeat(round) => {
+                self.servers.entry(subject.peer).and_modify(|server| server.repeat = Some(round));
+            }
             Seen::Fact(fact) => {
                 self.cases += u64::from(self.faults.simulated && matches!(fact, Fact::RoundOpened { .. }));
                 if matches!(

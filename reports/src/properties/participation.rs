@@ -1,6 +1,6 @@
 //! A node that is well takes part in rounds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use zipnet_core::id::{LogId, PeerId, Role, Round};
@@ -17,6 +17,9 @@ const SETTLED: Duration = Duration::from_secs(60);
 /// Rounds in a row that others may finish without a node that is well.
 const MISSED_MAX: u64 = 12;
 
+/// The aggregator leaves a client out of so many first rounds after it has missed a repeat.
+const ROUNDS_LEFT_OUT: u64 = 16;
+
 /// Rounds go on without a server or a client that was away, and nobody complains if it is forgotten when it is back. Whoever has
 /// taken part in a log once does so again, unless it was told to stay out or had a reason of its own.
 ///
@@ -26,6 +29,10 @@ pub struct Participation {
     nodes: BTreeMap<PeerId, Node>,
     /// The newest rounds that somebody has finished.
     finished: BTreeMap<LogId, Round>,
+    /// By server: the last repeat that it saw opened. A repeat takes no new node, so it does not count.
+    repeating: BTreeMap<PeerId, Round>,
+    /// The clients that were there when a repeat was abandoned.
+    absentees: BTreeSet<PeerId>,
     faults: Faults,
     cases: u64,
 }
@@ -36,6 +43,7 @@ struct Node {
     runs: bool,
     /// Its part is to show records.
     reads: bool,
+    is_client: bool,
     /// When it started, or when a fault last began or ended there.
     since: Time,
     /// The log in whose rounds it takes part, and how many it has missed in a row since it is well.
@@ -55,7 +63,7 @@ impl Participation {
             let Some((_, missed)) = node.log.as_mut().filter(|(own, _)| *own == log) else { continue };
             self.cases += u64::from(is_well);
             *missed = if is_well { *missed + 1 } else { 0 };
-            if *missed > MISSED_MAX {
+            if *missed > MISSED_MAX + if self.absentees.contains(peer) { ROUNDS_LEFT_OUT } else { 0 } {
                 return Err(format!(
                     "{} is healthy, but the last {missed} rounds up to {round} were finalized without it",
                     node.name
@@ -85,9 +93,11 @@ impl Property for Participation {
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         let has_changed = self.faults.see(now, subject, seen);
         let node = self.nodes.entry(subject.peer).or_default();
+        let is_repeat = |round: &Round| self.repeating.get(&subject.peer) == Some(round);
         match seen {
             Seen::Started(start) => {
                 (node.runs, node.reads, node.since) = (true, start.reads, now);
+                node.is_client = subject.role == Role::Client && !start.reads;
                 node.name.clone_from(&subject.name);
                 if let Some((_, missed)) = &mut node.log {
                     *missed = 0;
@@ -96,10 +106,15 @@ impl Property for Participation {
             Seen::Exited { .. } | Seen::Killed => node.runs = false,
             // Who only hears of the trouble of others goes on.
             Seen::Hindered { .. } if has_changed => node.since = now,
+            Seen::OpensRepeat(round) => _ = self.repeating.insert(subject.peer, round),
             Seen::Fact(fact) => match fact {
+                Fact::RoundAbandoned { round, .. } if is_repeat(round) => {
+                    self.absentees
+                        .extend(self.nodes.iter().filter(|(_, it)| it.is_client).map(|(peer, _)| *peer));
+                }
                 Fact::PartialMade { log, .. } | Fact::Sealed { log, .. } => node.log = Some((*log, 0)),
                 Fact::RecordSeen { log, .. } if node.reads => node.log = Some((*log, 0)),
-                Fact::RoundFinalized { end } if subject.role == Role::Server => {
+                Fact::RoundFinalized { end } if subject.role == Role::Server && !is_repeat(&end.round) => {
                     return self.finished(now, end.log, end.round);
                 }
                 // These pass by themselves.

@@ -41,8 +41,10 @@ struct Client {
     outcomes: BTreeSet<RequestId>,
     /// Of which rounds it has a record that the whole roster has signed, as it says.
     confirmed: BTreeMap<Round, Digest>,
-    /// Under which header each message was sealed last, and how often it was sealed.
+    /// Under which first header each message was sealed last, and under how many.
     sealed: BTreeMap<RequestId, (Digest, u32)>,
+    /// The repeats of that header that hold it.
+    repeats: BTreeMap<RequestId, Vec<Digest>>,
 }
 
 /// The newest things of a kind, by their digests.
@@ -108,6 +110,11 @@ impl Receipts {
     fn sealed(&mut self, subject: &Subject, request: RequestId, header: Digest) -> Result<(), String> {
         let sealed = |header: &Digest| self.headers.get(header);
         let client = self.clients.entry(subject.node).or_default();
+        if sealed(&header).is_some_and(|sealed| sealed.header.repeat.is_some()) {
+            client.repeats.entry(request).or_default().push(header);
+            return Ok(());
+        }
+        client.repeats.remove(&request);
         let owed = sealed(&header).map(|now| now.header.round).and_then(|now| {
             let mut earlier = client.sealed.range(..request);
             earlier.find_map(|(request, (header, _))| {
@@ -164,6 +171,8 @@ impl Receipts {
             (Outcome::Collided | Outcome::Dropped, Some(true)) if is_its_own => {
                 Err(format!("{name} reported its message as {told}, but the record of {round} contains it"))
             }
+            // A repeat that stayed unread does not free its message.
+            (Outcome::Collided, None) if sealed.header.repeat.is_some() && undisclaimed == 0 => Ok(()),
             (Outcome::Landed | Outcome::Collided, None) => {
                 Err(format!("{name} reported that its message {told}, but {round} has no record"))
             }
@@ -193,10 +202,38 @@ impl Receipts {
                 outcome.name()
             ));
         }
+        let repeats = client.repeats.remove(&request).unwrap_or_default();
         match client.sealed.remove(&request) {
-            Some((header, _)) if !self.liars => self.judge(subject, &header, outcome, confirmed.as_ref()),
+            Some((first, _)) if !self.liars => self.judge_series(subject, first, &repeats, outcome, round),
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// A message lands in one round of its series. It is lost only if the client knows the result of every round that held it.
+    fn judge_series(
+        &self,
+        subject: &Subject,
+        first: Digest,
+        repeats: &[Digest],
+        outcome: Outcome,
+        round: Round,
+    ) -> Result<(), String> {
+        let confirmed = |round: Round| self.clients.get(&subject.node)?.confirmed.get(&round);
+        let mut repeats = repeats.iter().filter_map(|header| Some((header, self.headers.get(header)?)));
+        let landing = repeats.clone().find(|(_, it)| outcome == Outcome::Landed && it.header.round == round);
+        self.judge(subject, landing.map_or(&first, |(header, _)| header), outcome, confirmed(round))?;
+        if !matches!(outcome, Outcome::Collided) {
+            return Ok(());
+        }
+        repeats.try_for_each(|(header, Sealed { header: Header { round, .. }, broadcast, .. })| {
+            if broadcast.is_some() && confirmed(*round).is_none() {
+                let name = &subject.name;
+                return Err(format!(
+                    "{name} reported a message as lost without the confirmed record of {round}"
+                ));
+            }
+            self.judge(subject, header, outcome, confirmed(*round))
+        })
     }
 }
 

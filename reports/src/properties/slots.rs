@@ -1,8 +1,9 @@
-//! The slot of a message tells nothing about its sender.
+//! The slot or lot of a message tells nothing about its sender.
 
 use std::collections::BTreeMap;
 
 use zipnet_core::checks::{Mixed, Mixture};
+use zipnet_core::coded::Entry;
 use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
@@ -14,6 +15,15 @@ use super::{Property, Seen, Subject, hash, messages};
 /// A pattern is believed if chance would make it in fewer than one of so many runs.
 const CHANCE: f64 = 1e12;
 
+/// Lots are judged like so many slots: by the equal section of their range that they fall into.
+const SECTIONS: u32 = 256;
+
+/// The section of an entry's lot.
+#[must_use]
+pub fn section(entry: Entry) -> u32 {
+    entry.0.to_be_bytes()[0].into()
+}
+
 /// Clients draw slots evenly and independently, so each of these coincidences happens once in as many messages as there are
 /// slots: a client writes into the slot of its last message; it moves on by as much as the last time; two clients are as
 /// far apart as in the last round in which both wrote. Where one happens far too often, slots follow a rule, and whoever
@@ -24,6 +34,9 @@ const CHANCE: f64 = 1e12;
 pub struct Slots {
     /// Of headers without a record: their shape, and the hash of what each client sealed.
     sealed: BTreeMap<Digest, (RoundParams, BTreeMap<PeerId, Digest>)>,
+    /// Of those that are first rounds of a coded instance: the section that each writer drew. Records would show only the lots
+    /// of one range.
+    lots: BTreeMap<Digest, BTreeMap<PeerId, u32>>,
     /// How many slots the rounds have. Habits among another number of them say nothing.
     of: u32,
     clients: BTreeMap<PeerId, Habit>,
@@ -73,8 +86,14 @@ fn is_no_chance(hits: u32, draws: u32, of: u32) -> bool {
 impl Slots {
     fn record(&mut self, record: &Record) -> Result<(), String> {
         let Some((params, sealed)) = self.sealed.remove(&record.header) else { return Ok(()) };
-        let mut written = messages(&params, record);
-        let of = params.num_slots();
+        let (of, drawn) = if params.code().is_some() {
+            (SECTIONS, self.lots.remove(&record.header).unwrap_or_default())
+        } else {
+            let mut written = messages(&params, record);
+            let slots =
+                sealed.into_iter().filter_map(|(client, payload)| Some((client, written.remove(&payload)?)));
+            (params.num_slots(), slots.collect())
+        };
         if core::mem::replace(&mut self.of, of) != of {
             self.clients.clear();
             self.pairs.clear();
@@ -83,8 +102,7 @@ impl Slots {
         let guess = self.guesses.remove(&record.header);
         let found = |what: &str| Err(format!("slots are predictable: {what}, far more often than by chance"));
         let mut before: Option<(PeerId, u32)> = None;
-        for (client, payload) in sealed {
-            let Some(slot) = written.remove(&payload) else { continue };
+        for (client, slot) in drawn {
             self.messages += 1;
             let habit = self.clients.entry(client).or_default();
             let step = habit.slots.last.map(|last| (slot + of - last) % of);
@@ -120,10 +138,15 @@ impl Property for Slots {
     }
 
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        if let Some((header, entry)) = seen.entry()
+            && self.sealed.get(&header).is_some_and(|(_, writers)| writers.contains_key(&subject.peer))
+        {
+            self.lots.entry(header).or_default().insert(subject.peer, section(entry));
+        }
         match seen {
             Seen::Mixed(Mixed {
                 header, digest, what: Mixture::Envelope { payload: Some(payload) }, ..
-            }) if !subject.liar => {
+            }) if !subject.liar && header.repeat.is_none() => {
                 let (_, sealed) =
                     self.sealed.entry(*digest).or_insert_with(|| (header.params, BTreeMap::new()));
                 sealed.insert(subject.peer, hash(payload));
@@ -135,11 +158,16 @@ impl Property for Slots {
             _ => {
                 if let Some(Fact::RoundAbandoned { header, .. }) = seen.fact() {
                     self.sealed.remove(header);
+                    self.lots.remove(header);
                     self.guesses.remove(header);
                 }
             }
         }
         Ok(())
+    }
+
+    fn follows_steps(&self) -> bool {
+        true
     }
 
     fn cases(&self) -> u64 {

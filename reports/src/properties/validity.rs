@@ -1,16 +1,20 @@
-//! Every message of a broadcast was submitted, and none is lost without a collision.
+//! Every message of a broadcast was submitted, and none is lost without a collision or a full vector.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_core::broadcast::{Contents, Verdict};
 use zipnet_core::checks::{Mixed, Mixture};
+use zipnet_core::coded::{Code, ENTRIES_MAX, TAG_BYTES};
 use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
-use zipnet_core::slot::{SlotContent, read_slots};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject};
+
+/// A system of at most so many pieces has several solutions in far fewer than one of 10^12 rounds.
+const PIECES_SOLVED: usize = 400;
 
 /// Judged while every node is honest: a dishonest one can garble rounds, which costs availability only.
 #[derive(Debug, Default)]
@@ -37,23 +41,30 @@ impl Validity {
         for payload in sealed.values().flatten() {
             *submitted.entry(payload).or_default() += 1;
         }
-        let mut garbled: usize = 0;
-        for content in read_slots(params, &record.header, &record.broadcast) {
-            match content {
-                SlotContent::Empty => {}
-                SlotContent::Garbled => garbled += 1,
-                SlotContent::Message(payload) => match submitted.get_mut(payload) {
-                    Some(left) if *left > 0 => *left -= 1,
-                    Some(_) | None => {
-                        return Err(format!("{round} contains a message that no client submitted"));
-                    }
-                },
+        let contents =
+            Contents::of(params, record).ok_or_else(|| format!("{round} has a malformed record"))?;
+        for message in &contents.messages {
+            match submitted.get_mut(message.payload) {
+                Some(left) if *left > 0 => *left -= 1,
+                Some(_) | None => return Err(format!("{round} contains a message that no client submitted")),
             }
+        }
+        let (garbled, late) = (contents.garbled as usize, sealed.len() - participants);
+        if let Some((code, status)) = params.code().zip(contents.status) {
+            let missing = submitted.iter().flat_map(|(payload, left)| core::iter::repeat_n(*payload, *left));
+            let missing: Vec<_> = missing.collect();
+            if garbled == 0 && explains(&code, status.verdict, &missing, late) {
+                return Ok(());
+            }
+            return Err(format!(
+                "{round} has the verdict {} and {garbled} dropped messages, but {} are missing and {late} were late",
+                status.verdict.name(),
+                missing.len()
+            ));
         }
         // A payload that several clients sent can cancel itself out.
         let missing: usize = submitted.values().filter(|left| **left == 1).sum();
         let doubled: usize = submitted.values().filter(|left| **left > 1).sum();
-        let late = sealed.len() - participants;
         if garbled == 0 && missing > late {
             return Err(format!(
                 "{missing} messages of {round} are lost without a collision, {late} were late"
@@ -63,6 +74,17 @@ impl Validity {
             return Err(format!("{round} has {garbled} garbled slots, {missing} messages are missing"));
         }
         Ok(())
+    }
+}
+
+/// Whether honest clients can cause this verdict of a coded round, if these messages were sealed and not delivered.
+fn explains(code: &Code, verdict: Verdict, missing: &[&[u8]], late: usize) -> bool {
+    let pieces = missing.iter().map(|payload| (TAG_BYTES + payload.len()).div_ceil(code.row_bytes()));
+    match verdict {
+        Verdict::Delivered => missing.len() <= late,
+        Verdict::Full => pieces.sum::<usize>() > PIECES_SOLVED,
+        Verdict::Unreadable => missing.len() > ENTRIES_MAX,
+        Verdict::Garbled => false,
     }
 }
 

@@ -1,5 +1,7 @@
 //! What an aggregator folds, passes on and registers. Which servers it believes is taken at its word.
 
+mod series;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::aggregator::{Config, STAND_BY};
@@ -10,6 +12,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::registry::ClientRegistry;
 use zipnet_core::time::Time;
 
+use self::series::Absentees;
 use super::log::sound;
 use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
 use super::words::{are_most, is_farewell, is_live, is_signed, roster, signatures, signers};
@@ -29,6 +32,7 @@ pub(super) struct Aggregator {
     allowed: Option<BTreeSet<PeerId>>,
     newest: BTreeMap<LogId, Round>,
     log: Log,
+    absentees: Absentees,
     stopped: bool,
 }
 
@@ -69,6 +73,12 @@ struct Fold {
     clients: Option<ClientRegistry>,
     refused: BTreeSet<u32>,
     heard: BTreeSet<u32>,
+    /// How many envelopes it needs.
+    floor: usize,
+    /// Clients that have missed a repeat, as long as the floor does not need them.
+    left_out: BTreeSet<PeerId>,
+    /// Its deadline has passed.
+    is_late: bool,
     stage: Stage,
 }
 
@@ -92,6 +102,7 @@ impl Aggregator {
             allowed: None,
             newest,
             log,
+            absentees: Absentees::default(),
             stopped: false,
         }
     }
@@ -201,11 +212,11 @@ impl Aggregator {
                 need(!client.bundle.iter().chain(registered).any(is_stale), "accepts an outdated bundle")?;
                 if client.bundle.replace(bundle.clone()).as_ref() != Some(bundle) {
                     self.log.is_stirred = true;
-                    let folds = self
-                        .log
-                        .fold
-                        .as_ref()
-                        .is_some_and(|fold| fold.stage == Stage::Folding && fold.clients.is_some());
+                    let folds = self.log.fold.as_ref().is_some_and(|fold| {
+                        fold.stage == Stage::Folding
+                            && fold.clients.is_some()
+                            && !fold.left_out.contains(&from)
+                    });
                     let shows = turn.tells(&from, |told| matches!(told, Message::LiveFor { .. }));
                     need(
                         shows || !folds || registered != Some(bundle),
@@ -319,6 +330,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         log.undisclaimed.retain(|(round, _), _| *round >= oldest);
         log.undisclaimed.insert((header.round, digest), roster(header));
         let refused = live.signatures.iter().flat_map(|one| one.refused.iter_ones()).collect();
+        let previous = log.fold.take();
         log.fold = is_own.then(|| Fold {
             header: header.clone(),
             digest,
@@ -326,8 +338,18 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
             clients: None,
             refused,
             heard: BTreeSet::new(),
+            floor: header.min_participants.max(1) as usize,
+            left_out: BTreeSet::new(),
+            is_late: false,
             stage: Stage::Folding,
         });
+        if let Some(fold) = &mut log.fold {
+            previous.iter().for_each(|previous| self.absentees.note(previous));
+            if header.repeat.is_some() {
+                fold.clients = fold.repeat(previous);
+                fold.shows(self.clients.keys(), turn)?;
+            }
+        }
         if !is_own {
             need(log.registries.is_empty(), "keeps its registry as a standby")?;
             (log.followed, log.absent) = (Some(digest), BTreeMap::new());
@@ -383,25 +405,24 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
 
     fn judge_fold(&mut self, turn: &Turn<'_>) -> Verdict {
         let Some(fold) = &mut self.log.fold else { return Ok(()) };
-        let header = &fold.header;
+        let servers = fold.header.servers.len();
         match &mut fold.stage {
             Stage::Folding => {
                 if fold.clients.is_none()
+                    && fold.header.repeat.is_none()
                     && let Some(pinned) =
-                        self.log.registries.iter().find(|registry| registry.set() == header.clients)
+                        self.log.registries.iter().find(|registry| registry.set() == fold.header.clients)
                 {
                     fold.clients = Some(pinned.clone());
-                    let shows = |client| {
-                        turn.tells(client, |told| matches!(told, Message::LiveFor { place, .. } if *place == pinned.proof(client)))
-                    };
-                    need(
-                        self.clients.keys().all(shows),
-                        "fails to send a client its position in a live round",
-                    )?;
+                    self.absentees.leave_out(fold);
+                    fold.shows(self.clients.keys(), turn)?;
                 }
+                fold.is_late = fold.since.after(self.config.fold_deadline) <= turn.now;
+                fold.judge_left_out(|client| self.clients.contains_key(client), turn)?;
+                let excluded = fold.refused.len() + fold.left_out.len();
                 let due = match fold.heard.len() {
-                    heard if heard < header.min_participants.max(1) as usize => Time::NEVER,
-                    heard if heard + fold.refused.len() == header.clients.count as usize => turn.now,
+                    heard if heard < fold.floor => Time::NEVER,
+                    heard if heard + excluded == fold.header.clients.count as usize => turn.now,
                     _ => fold.since.after(self.config.fold_deadline),
                 };
                 let folded = turn.jobs().find_map(|job| {
@@ -416,18 +437,15 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
                 }
                 turn.at(due, folded.is_some(), "end the fold")
             }
-            Stage::Forwarding(missing)
-                if !are_most(header.servers.len() - missing.len(), header.servers.len()) =>
-            {
-                missing.iter_mut().filter(|(server, _)| self.servers.contains_key(server)).try_for_each(
-                    |(server, due)| {
-                        if turn.tells(server, |told| matches!(told, Message::Aggregate(_))) {
-                            *due = turn.now.after(self.config.resend * PAUSE_MAX);
-                        }
-                        turn.by(*due, "send the aggregate")
-                    },
-                )
-            }
+            Stage::Forwarding(missing) if !are_most(servers - missing.len(), servers) => missing
+                .iter_mut()
+                .filter(|(server, _)| self.servers.contains_key(server))
+                .try_for_each(|(server, due)| {
+                    if turn.tells(server, |told| matches!(told, Message::Aggregate(_))) {
+                        *due = turn.now.after(self.config.resend * PAUSE_MAX);
+                    }
+                    turn.by(*due, "send the aggregate")
+                }),
             Stage::Forwarding(_) | Stage::Signing | Stage::Over => need(
                 !turn.says(|sent| matches!(sent, Message::Aggregate(_))),
                 "sends an aggregate when none is due",
@@ -489,13 +507,30 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
 }
 
 impl Fold {
+    /// Its registry has become known in this step.
+    fn shows<'a>(&self, linked: impl Iterator<Item = &'a PeerId>, turn: &Turn<'_>) -> Verdict {
+        let Some(pinned) = &self.clients else { return Ok(()) };
+        let shows = |client| {
+            turn.tells(
+                client,
+                |told| matches!(told, Message::LiveFor { place, .. } if *place == pinned.proof(client)),
+            )
+        };
+        need(
+            linked.filter(|client| !self.left_out.contains(client)).all(shows),
+            "fails to send a client its position in a live round",
+        )
+    }
+
     /// The place of a client, if this envelope of it is valid.
     fn place_of(&self, client: &PeerId, envelope: &Envelope) -> Option<u32> {
         let (header, clients) = (&self.header, self.clients.as_ref()?);
         let fits = (envelope.log, envelope.round, envelope.header) == (header.log, header.round, self.digest)
             && (envelope.epoch, envelope.body.len())
                 == (clients.get(client)?.epoch, header.params.vector_bytes());
-        clients.index_of(client).filter(|place| fits && !self.refused.contains(place))
+        clients
+            .index_of(client)
+            .filter(|place| fits && !self.refused.contains(place) && !self.left_out.contains(client))
     }
 }
 

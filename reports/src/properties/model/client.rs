@@ -1,8 +1,11 @@
 //! Under which headers a client seals what, and what it tells its publisher.
 
+mod series;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use zipnet_core::broadcast;
 use zipnet_core::client::{Config, Input};
 use zipnet_core::countersign::{Exchange, Kind};
 use zipnet_core::descriptor::Pins;
@@ -16,6 +19,7 @@ use zipnet_core::slot::{SlotContent, read_slots, trimmed};
 use zipnet_core::step;
 use zipnet_core::time::Time;
 
+use self::series::Series;
 use super::countersignatures::Required;
 use super::turn::{Broken, PAUSE_MAX, Turn, Verdict, exactly, need};
 use super::words::{Shown, disclaim, fits, is_farewell, is_live, is_signed, roster, signatures, signers};
@@ -34,6 +38,8 @@ pub(super) struct Client {
     own: Own,
     /// In the order in which they were published.
     letters: Vec<Letter>,
+    /// Only in a coded instance, where they hold the envelopes instead of the letters.
+    series: Vec<Series>,
     /// What the publisher has to be told in this step.
     outcomes: Vec<(RequestId, Outcome)>,
 }
@@ -93,6 +99,25 @@ struct Letter {
     text: Vec<u8>,
     attempts: u32,
     envelope: Option<Envelope>,
+    is_in_series: bool,
+}
+
+impl Letter {
+    const fn is_waiting(&self) -> bool {
+        self.envelope.is_none() && !self.is_in_series
+    }
+}
+
+impl Told {
+    /// Whether the record with this digest may decide an outcome, as far as countersignatures go.
+    fn is_countersigned(&self, header: &Header, digest: Digest) -> Verdict {
+        need(
+            self.required
+                .as_ref()
+                .is_none_or(|it| it.confirm(Kind::Record, header, core::iter::repeat(digest))),
+            "takes an outcome from a record that part of the roster has not countersigned",
+        )
+    }
 }
 
 impl Client {
@@ -102,6 +127,7 @@ impl Client {
             told: Told::default(),
             own: Own::default(),
             letters: Vec::new(),
+            series: Vec::new(),
             outcomes: Vec::new(),
         }
     }
@@ -109,7 +135,7 @@ impl Client {
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
         self.told.stop |= matches!(turn.common, Some(machine::Input::Stop));
         let (step::Input::Client(input), false) = (turn.input, self.told.stop) else { return Ok(()) };
-        let seals = turn.jobs().find(|job| matches!(job, Job::Seal { .. }));
+        let seals = turn.jobs().find(|job| is_seal(job));
         let shown = self.hear(input, turn)?.ok_or_else(|| Broken::from("it received no new header"));
         if let Input::Publish { .. } = input {
             return need(
@@ -129,6 +155,7 @@ impl Client {
             }
         }
         self.judge_envelopes(turn)?;
+        self.settle_series(turn)?;
         self.judge_outcomes(turn)?;
         self.judge_key(turn)?;
         self.judge_requests(turn)
@@ -144,14 +171,16 @@ impl Client {
         let named = own.current.as_ref().map(|current| current.header.aggregator);
         match input {
             Input::Publish { request, payload } if turn.refusal().is_none() => {
-                let waiting = self.letters.iter().filter(|letter| letter.envelope.is_none()).count();
+                let waiting = self.letters.iter().filter(|letter| letter.is_waiting()).count();
                 // One of them may be on its way into an envelope.
                 need(waiting <= self.config.queue_max, "accepts a message although its queue is full")?;
+                let is_coded = self.config.params.code().is_some();
                 self.letters.push(Letter {
                     request: *request,
-                    text: trimmed(payload).to_vec(),
+                    text: if is_coded { payload.clone() } else { trimmed(payload).to_vec() },
                     attempts: 0,
                     envelope: None,
+                    is_in_series: false,
                 });
             }
             Input::ParticipantFloor(floor) => told.participant_floor = *floor,
@@ -232,6 +261,7 @@ impl Client {
                     (letter.attempts, letter.envelope) = (letter.attempts + 1, Some(current.clone()));
                 }
             }
+            (Done::SealedCoded { entry, .. }, _) => self.join_series(*entry),
             (Done::Withheld { .. }, _) => (own.current, own.is_needed) = (None, false),
             _ => {}
         }
@@ -274,6 +304,7 @@ impl Client {
             return Err(Broken::from("part of the roster has not countersigned"));
         }
         self.trust(&header, digest, turn.now);
+        self.may_repeat(&header)?;
         self.own.enrolled = own.is_some();
         let place = own.filter(|_| !is_refused).ok_or("its current key is not admitted to the round")?;
         need(
@@ -314,7 +345,7 @@ impl Client {
 
     /// A client may forget a verdict, and then waits for another one without a word.
     fn has_evidence(&self, header: &Header, turn: &Turn<'_>) -> bool {
-        let goes_on = turn.jobs().any(|job| matches!(job, Job::Seal { .. }))
+        let goes_on = turn.jobs().any(is_seal)
             || turn.says(
                 |sent| matches!(sent, Message::Declined { reason, .. } if *reason != Refused::UnfitServer),
             );
@@ -329,6 +360,7 @@ impl Client {
         }
         keep(&mut self.told.headers, header.round, (header.clone(), digest));
         (self.own.current, self.own.is_needed) = (None, false);
+        self.advance_series(header, digest, now);
         let patience = now.after(self.config.resend * DISCLAIMERS_WAITED);
         for envelope in self.letters.iter_mut().filter_map(|letter| letter.envelope.as_mut()) {
             let round = envelope.header.round;
@@ -346,18 +378,12 @@ impl Client {
     }
 
     fn seal(&mut self, mut envelope: Envelope, job: &Job) -> Verdict {
-        let Job::Seal { header, payload, cover, .. } = job else { return Ok(()) };
+        let (Job::Seal { header, .. } | Job::SealCoded { header, .. }) = job else { return Ok(()) };
         need(**header == envelope.header, "seals under a header other than the one it received")?;
-        let may_write = header.round.0.is_multiple_of(self.config.cadence.max(1).into())
-            && header.min_participants >= self.told.participant_floor;
-        let letter = self.letters.iter().find(|letter| may_write && letter.envelope.is_none());
-        exactly(letter.is_some(), !cover, "write in this round")?;
-        let text = letter.map(|letter| &*letter.text).unwrap_or_default();
-        need(
-            trimmed(payload.as_bytes()) == text,
-            "seals something other than the oldest message that cannot have been read yet",
-        )?;
-        envelope.message = letter.map(|letter| letter.request);
+        match header.repeat {
+            None => envelope.message = self.judge_first(header, job)?,
+            Some(_) => self.judge_repeat(job)?,
+        }
         if self.staying(header.log, &roster(header)) >= self.staying(header.log, &self.own.largest) {
             self.own.largest = roster(header);
         }
@@ -366,12 +392,31 @@ impl Client {
         Ok(())
     }
 
+    /// The message in the envelope of a round that is not a repeat.
+    fn judge_first(&self, header: &Header, job: &Job) -> Result<Option<RequestId>, Broken> {
+        let (sealed, cover) = match (job, header.params.code()) {
+            (Job::Seal { payload, cover, .. }, None) => (trimmed(payload.as_bytes()), cover),
+            (Job::SealCoded { payload, cover, lot: None, .. }, Some(_)) => {
+                (&payload.as_bytes()[..payload.text_len()], cover)
+            }
+            _ => return Err("does not draw a slot or a lot as the layout requires".into()),
+        };
+        let may_write = header.round.0.is_multiple_of(self.config.cadence.max(1).into())
+            && header.min_participants >= self.told.participant_floor;
+        let letter = self.letters.iter().find(|letter| may_write && letter.is_waiting());
+        exactly(letter.is_some(), !cover, "write in this round")?;
+        let text = letter.map(|letter| &*letter.text).unwrap_or_default();
+        need(sealed == text, "seals something other than the oldest message that cannot have been read yet")?;
+        Ok(letter.map(|letter| letter.request))
+    }
+
     fn disclaimed(&mut self, disclaimers: &[Disclaimer]) {
         let is_signed = |envelope: &Envelope| disclaim(disclaimers, &envelope.header, envelope.digest);
         if let Some(required) = &mut self.told.required {
             let sealed =
                 self.letters.iter().filter_map(|letter| letter.envelope.as_ref()).chain(&self.own.current);
             sealed
+                .chain(self.series.iter().flat_map(|series| &series.pending))
                 .filter(|envelope| is_signed(envelope))
                 .for_each(|it| required.hold(it.digest, disclaimers));
         }
@@ -379,7 +424,10 @@ impl Client {
             Some(required) => required.is_disclaimed(&envelope.header, envelope.digest),
             None => is_signed(envelope),
         };
-        self.own.is_needed &= !self.own.current.as_ref().is_some_and(is_meant);
+        let current = self.own.current.as_ref().filter(|current| is_meant(current));
+        self.own.is_needed &= current.is_none();
+        let repeat = current.and_then(|current| current.header.repeat);
+        let unread: Vec<_> = self.pending().filter(|it| is_meant(it)).map(|it| it.digest).collect();
         for letter in &mut self.letters {
             if letter.envelope.take_if(|envelope| is_meant(envelope)).is_some()
                 && letter.attempts == ATTEMPTS_MAX
@@ -387,6 +435,10 @@ impl Client {
                 self.outcomes.push((letter.request, Outcome::Dropped));
             }
         }
+        if let Some(repeat) = repeat {
+            self.leave_series(Some(repeat.first));
+        }
+        unread.into_iter().for_each(|header| self.stays_unread(header));
     }
 
     /// Why a record that is new to it does not fit what it knows, if it does not.
@@ -404,7 +456,7 @@ impl Client {
         }
         let is_known = |server| headers.values().any(|(header, _)| roster(header).contains(server));
         let servers = &record.servers;
-        need(record.broadcast.len() == self.config.params.vector_bytes(), "of the wrong length")?;
+        need(broadcast::fits(&self.config.params, &record.broadcast), "of the wrong length")?;
         need(
             servers.iter().all(is_known) && self.has_pins(servers) && servers.len() >= self.floor(record.log),
             "of servers that it has no reason to trust",
@@ -436,14 +488,21 @@ impl Client {
             self.own.is_needed &=
                 self.own.current.as_ref().is_some_and(|current| current.header.round != record.round);
         }
-        let Told { headers, records, required, .. } = &mut self.told;
+        let Told { headers, records, .. } = &mut self.told;
         keep(records, record.round, (digest, (!confirmed).then(|| Arc::clone(record))));
         let before = records
             .range(..record.round)
             .find(|(_, (known, _))| *known == record.previous)
             .map(|(round, _)| *round);
         let before = before.or_else(|| Some(headers.get(&record.round)?.0.previous.round));
-        for letter in self.letters.iter_mut().filter(|_| confirmed) {
+        if !confirmed {
+            return Ok(());
+        }
+        if let Some(before) = before {
+            self.skip_rounds(before, record.round, now);
+        }
+        self.tally(record, digest)?;
+        for letter in &mut self.letters {
             let Some(envelope) = &mut letter.envelope else { continue };
             if before
                 .is_some_and(|before| before < envelope.header.round && envelope.header.round < record.round)
@@ -453,12 +512,7 @@ impl Client {
             if (envelope.header.round, envelope.digest) != (record.round, record.header) {
                 continue;
             }
-            need(
-                required
-                    .as_ref()
-                    .is_none_or(|it| it.confirm(Kind::Record, &envelope.header, core::iter::repeat(digest))),
-                "takes an outcome from a record that part of the roster has not countersigned",
-            )?;
+            self.told.is_countersigned(&envelope.header, digest)?;
             let slot = envelope.slot.and_then(|slot| {
                 read_slots(&self.config.params, &record.header, &record.broadcast).nth(slot as usize)
             });
@@ -527,7 +581,8 @@ impl Client {
                 "takes its epoch from a bundle that is not its own",
             )?;
         } else if !has_no_key && !own.awaits_bundle {
-            let age = if own.is_needed { self.config.key_age_max } else { self.config.rekey_after };
+            let is_busy = own.is_needed || self.series.iter().any(|series| series.is_open);
+            let age = if is_busy { self.config.key_age_max } else { self.config.rekey_after };
             turn.at(own.key_drawn.after(age), makes.is_some(), "replace its round key")?;
             own.is_needed &= makes.is_none();
         }
@@ -537,7 +592,7 @@ impl Client {
 
     /// It keeps asking for a place in the registry, and for records that are late.
     fn judge_requests(&mut self, turn: &Turn<'_>) -> Verdict {
-        let Self { config, told, own, letters, .. } = self;
+        let Self { config, told, own, letters, series, .. } = self;
         let is_linked = !told.aggregators.is_empty();
         if turn.says(|sent| matches!(sent, Message::Bundle(_))) {
             own.introduced_at = turn.now;
@@ -546,9 +601,11 @@ impl Client {
             turn.by(own.introduced_at.after(config.resend * PAUSE_MAX), "ask to be registered")?;
         }
         let is_late = |envelope: &Envelope| {
-            envelope.may_end == Time::NEVER && told.headers.keys().next_back() > Some(&envelope.header.round)
+            envelope.may_end.min(envelope.must_end) == Time::NEVER
+                && told.headers.keys().next_back() > Some(&envelope.header.round)
         };
-        let waits = is_linked && letters.iter().filter_map(|letter| letter.envelope.as_ref()).any(is_late);
+        let written = letters.iter().filter_map(|letter| letter.envelope.as_ref());
+        let waits = is_linked && written.chain(series.iter().flat_map(|series| &series.pending)).any(is_late);
         own.asked_at.take_if(|_| !waits || turn.says(|sent| matches!(sent, Message::RecordsWanted { .. })));
         if waits {
             turn.by(
@@ -558,6 +615,10 @@ impl Client {
         }
         Ok(())
     }
+}
+
+const fn is_seal(job: &Job) -> bool {
+    matches!(job, Job::Seal { .. } | Job::SealCoded { .. })
 }
 
 /// Adds to what is remembered of the newest rounds.

@@ -1,5 +1,7 @@
 //! Which commands count, and what follows from them.
 
+mod series;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -12,6 +14,7 @@ use zipnet_core::registry::ClientRegistry;
 use zipnet_core::server::kind;
 use zipnet_core::signed::Signed as _;
 
+use self::series::Series;
 use super::turn::{Broken, Turn, Verdict, need};
 use super::words::{are_most, is_roster, is_signed, refused_max, roster, signers};
 use crate::format::remembered::Remembering;
@@ -39,6 +42,7 @@ pub(super) struct Log {
     pub(super) opened: Round,
     pub(super) open: Option<Open>,
     pub(super) records: VecDeque<Kept>,
+    series: Option<Series>,
 }
 
 #[derive(Clone, Debug)]
@@ -59,6 +63,14 @@ pub(super) struct Open {
     pub(super) blinding: Vec<PeerId>,
     refused: BTreeSet<u32>,
     pub(super) aggregate: Option<(Digest, Bitmap)>,
+    /// In a coded instance: the XOR of the aggregate and the partials so far.
+    sum: Vec<u8>,
+}
+
+impl Open {
+    fn add(&mut self, body: &[u8]) {
+        self.sum.iter_mut().zip(body).for_each(|(sum, byte)| *sum ^= byte);
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -140,6 +152,9 @@ impl Log {
                 && record.servers == roster(&open.header)
                 && open.aggregate == Some((record.aggregate, record.participants.clone()));
             need(is_true, "makes a record that does not follow from its round")?;
+            if let Some(code) = config.params.code() {
+                self.decode(&code, open, record)?;
+            }
             self.records.push_back(Kept {
                 record: Arc::clone(record),
                 digest: *digest,
@@ -162,6 +177,10 @@ impl Log {
                 let open = self.round(one.log, one.round, one.header)?;
                 need(open.unsigned.contains(&one.server), "it is not expected")?;
                 need(one.refused.len() == open.clients.len(), "it covers different clients")?;
+                need(
+                    open.header.repeat.is_none() || one.refused.is_empty(),
+                    "it refuses clients in a repeat",
+                )?;
                 let named = one
                     .refused
                     .iter_ones()
@@ -182,6 +201,10 @@ impl Log {
                     "a refused client is in it",
                 )?;
                 need(clients.count_ones() >= open.header.min_participants, "it has too few participants")?;
+                need(
+                    self.series().is_none_or(|series| series.participants == *clients),
+                    "its participants are not those of the first round",
+                )?;
                 vector(&one.body)?;
                 signed(one.verified_by(&open.header.aggregator, &Remembering).is_ok())
             }
@@ -272,6 +295,9 @@ impl Log {
             "it belongs to another committee",
         )?;
         need(header.round.0 == self.opened.0 + 1, "it is not the next round")?;
+        if let Some(repeat) = header.repeat {
+            return self.allows_repeat(header, repeat);
+        }
         need(header.clients == self.clients.set(), "it pins other clients")?;
         need(Some(header.aggregator) == self.aggregator, "it names another aggregator")?;
         let is_present =
@@ -327,14 +353,16 @@ impl Log {
         match (command, &mut self.open) {
             (Command::StartLog { log }, _) => self.id = Some(*log),
             (Command::OpenRound(header), open) => {
+                self.series.take_if(|_| header.repeat.is_none());
                 let next = Open {
                     header: header.clone(),
                     digest: header.digest(),
-                    clients: self.clients.clone(),
+                    clients: self.series.as_ref().map_or(&self.clients, |series| &series.clients).clone(),
                     unsigned: roster(header),
                     blinding: roster(header),
                     refused: BTreeSet::new(),
                     aggregate: None,
+                    sum: vec![0; header.params.code().map_or(0, |code| code.vector_bytes())],
                 };
                 changes.extend(open.replace(next).map(|_| Change::Abandoned));
                 self.opened = header.round;
@@ -344,9 +372,11 @@ impl Log {
                 changes.extend(is_last(&mut open.unsigned, &one.server).then_some(Change::Live));
             }
             (Command::SubmitAggregate(one), Some(open)) => {
+                open.add(&one.body);
                 open.aggregate = Some((one.digest(), one.participants.clone()))
             }
             (Command::SubmitPartial(one), Some(open)) => {
+                open.add(&one.body);
                 changes.extend(is_last(&mut open.blinding, &one.server).then_some(Change::Finalized))
             }
             (Command::SignHeader(_) | Command::SubmitAggregate(_) | Command::SubmitPartial(_), None) => {}
@@ -403,6 +433,7 @@ impl Log {
                 }
             }
         }
+        self.series.take_if(|_| changes.contains(&Change::Abandoned));
         changes
     }
 

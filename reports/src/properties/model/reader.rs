@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_core::broadcast::Contents;
 use zipnet_core::descriptor::Pins;
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::machine::Report;
 use zipnet_core::message::{Message, Record, RecordSignature};
 use zipnet_core::reader::Config;
-use zipnet_core::slot::message_tree;
 
 use super::turn::{Turn, Verdict, need};
 use super::words::{Shown, are_most, is_roster, signers};
@@ -73,8 +73,7 @@ impl Reader {
             && is_roster(&record.servers)
             && pins.iter().all(|pin| record.servers.contains(pin))
             && min_servers.is_none_or(|floor| record.servers.len() >= floor as usize)
-            && record.broadcast.len() == params.vector_bytes()
-            && record.messages == message_tree(params, &record.header, &record.broadcast)
+            && Contents::of(params, record).is_some_and(|contents| contents.tree() == record.messages)
         {
             self.credible.insert(digest);
             self.rosters.insert(record.servers.clone());

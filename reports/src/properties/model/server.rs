@@ -23,6 +23,7 @@ use crate::properties::hash;
 
 mod duties;
 mod failover;
+mod series;
 
 use self::duties::Deed;
 use self::failover::Failover;
@@ -65,7 +66,7 @@ struct Told {
     first_come: BTreeSet<PeerId>,
     /// The aggregator that was in use when its operator named another one, until a round of that one opens.
     outgoing: Option<PeerId>,
-    /// A header under which, by the aggregator's count, too few clients are left to reach the floor.
+    /// A header under which, by the aggregator's count, too few clients are left: for the floor, or for a repeat.
     hopeless: Option<Digest>,
     /// Since when it has an aggregate that the log lacks.
     aggregate: Option<Time>,
@@ -81,10 +82,11 @@ struct Own {
     past: Option<Previous>,
     followed: Option<Round>,
     adopted: Round,
-    /// When it last saw a round opened, was elected, and saw a round finalized.
+    /// When it last saw a first round opened, was elected, saw a round finalized, and saw a series begin.
     opened_at: Option<Time>,
     elected_at: Time,
     finalized_at: Time,
+    series_at: Time,
     newcomer: bool,
     /// Those that have ever kept a round waiting.
     late: BTreeSet<PeerId>,
@@ -315,7 +317,11 @@ impl Server {
                     let declined: u64 = turnout.declined.iter().map(|(_, clients)| u64::from(*clients)).sum();
                     let left =
                         u64::from(open.clients.len()).saturating_sub(declined + u64::from(turnout.absent));
-                    told.hopeless = (left < open.header.min_participants.into()).then_some(open.digest);
+                    let is_hopeless = match open.header.repeat {
+                        None => left < open.header.min_participants.into(),
+                        Some(_) => turnout.absent > 0 || !turnout.declined.is_empty(),
+                    };
+                    told.hopeless = is_hopeless.then_some(open.digest);
                 }
                 Ok(())
             }
@@ -373,7 +379,7 @@ impl Server {
         let (before, awaited) = (self.log.open.as_ref().map(|open| open.digest), self.awaited().to_vec());
         let was_folding =
             self.log.open.as_ref().is_some_and(|it| it.unsigned.is_empty() && it.aggregate.is_none());
-        let in_use = self.log.aggregator;
+        let (in_use, was_repeat) = (self.log.aggregator, self.log.series().is_some());
         let Some(changes) = self.log.enter(&self.config.committee, command, turn)? else { return Ok(()) };
         let must = changes.contains(&Change::Abandoned) && self.own.promise == Some(Promise::Signed);
         exactly(must, turn.jobs().any(|job| matches!(job, Job::Disclaim { .. })), "disclaim a round")?;
@@ -384,7 +390,12 @@ impl Server {
                     self.tells_live(turn)?;
                     self.tells_standbys(turn, |told| matches!(told, Message::Live(_)))?;
                 }
-                Change::Finalized => (self.own.promise, self.own.finalized_at) = (None, turn.now),
+                Change::Finalized => {
+                    (self.own.promise, self.own.finalized_at) = (None, turn.now);
+                    if !was_repeat && self.log.series().is_some() {
+                        self.own.series_at = turn.now;
+                    }
+                }
                 Change::Abandoned => {
                     self.own.promise = None;
                     self.own.late.extend(&awaited);
@@ -404,7 +415,10 @@ impl Server {
         }
         match command {
             Command::OpenRound(header) => {
-                (self.own.opened_at, self.own.newcomer, self.told.aggregate) = (Some(turn.now), false, None);
+                (self.own.newcomer, self.told.aggregate) = (false, None);
+                if header.repeat.is_none() {
+                    self.own.opened_at = Some(turn.now);
+                }
                 self.own.promise = self.suits(header, turn).then_some(Promise::Fit);
                 self.told.outgoing = self.told.outgoing.filter(|_| !self.is_named(&header.aggregator));
             }
@@ -438,7 +452,7 @@ impl Server {
                 .any(|told| matches!(told, Report::HeaderDeclined { reason: Refused::WrongPrevious, .. })),
         };
         let is_named = self.is_named(&header.aggregator) || self.told.outgoing == Some(header.aggregator);
-        self.told.stop.is_none()
+        (self.told.stop.is_none() || header.repeat.is_some())
             && (self.config.aggregator.is_none() || is_named)
             && self
                 .own
@@ -451,7 +465,8 @@ impl Server {
 
     fn judge_key(&mut self, turn: &Turn<'_>) -> Verdict {
         let Some((_, made)) = self.own.key else { return Ok(()) };
-        let is_idle = self.log.open.is_none() && self.standing() != Some(Standing::Leaving);
+        let is_idle =
+            self.log.open.is_none() && !self.is_in_series() && self.standing() != Some(Standing::Leaving);
         let end = made.after(if is_idle { self.config.rekey_after } else { self.config.key_age_max });
         if end <= turn.now {
             (self.own.key, self.own.promise) = (None, None);
@@ -467,7 +482,10 @@ impl Server {
             (Job::MakeBundle { fresh_key, .. }, _) => need(*fresh_key, "registers with an old round key"),
             (Job::SignHeader { refused, .. }, Some(open)) => {
                 self.own.past = Some(open.header.previous);
-                self.judge_refusals(refused, open.clients.bundles())
+                match open.header.repeat {
+                    None => self.judge_refusals(refused, open.clients.bundles()),
+                    Some(_) => need(refused.is_empty(), "excludes a client from a repeat"),
+                }
             }
             (Job::MakePartial { aggregate, clients, .. }, Some(open)) => {
                 let (digest, participants) =

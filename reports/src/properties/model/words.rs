@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_core::broadcast;
 use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::message::{
     Announcement, Disclaimer, Header, LiveHeader, Message, Record, RecordSignature, Standing,
@@ -61,8 +62,14 @@ pub(super) fn fits(record: &Record, header: &Header, digest: Digest) -> bool {
     (record.log, record.round, record.header, record.previous)
         == (header.log, header.round, digest, header.previous.record)
         && record.servers == roster(header)
-        && (record.participants.len(), record.broadcast.len())
-            == (header.clients.count, header.params.vector_bytes())
+        && record.participants.len() == header.clients.count
+        && broadcast::fits(&header.params, &record.broadcast)
+}
+
+/// Whether a repeat differs from its first header only in what is new in every round.
+pub(super) fn has_same_parties(repeat: &Header, first: &Header) -> bool {
+    let Header { round, nonce, previous, .. } = *first;
+    Header { round, nonce, previous, repeat: None, ..repeat.clone() } == *first
 }
 
 /// Those servers of a record whose signature under it is among these.

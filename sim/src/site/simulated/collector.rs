@@ -293,7 +293,9 @@ impl State {
             }
         }
         let fact = event.fact();
-        for seen in fact.iter().map(Seen::Fact).chain(beyond_facts(event)) {
+        for seen in
+            opened_repeat(event).into_iter().chain(fact.iter().map(Seen::Fact)).chain(beyond_facts(event))
+        {
             self.judge(node, now, seen);
         }
         self.told.extend(fact.map(|fact| (node, now, fact)));
@@ -324,6 +326,13 @@ impl State {
             waker.wake();
         }
     }
+}
+
+/// No fact says whether a round is a repeat.
+fn opened_repeat(event: &Event) -> Option<Seen<'_>> {
+    let (Event::Core(report) | Event::Past(report)) = event else { return None };
+    let Report::Applied(Transition::RoundOpened { header, .. }) = report else { return None };
+    header.repeat.map(|_| Seen::OpensRepeat(header.round))
 }
 
 /// The part of an event that no fact covers.

@@ -73,7 +73,7 @@ impl Server {
     pub(super) fn judge_deeds(&mut self, turn: &Turn<'_>) -> Verdict {
         let mut duties = Vec::new();
         if self.log.id.is_some() && !self.log.retired.contains(&self.config.me) {
-            self.in_rounds(&mut duties);
+            self.in_rounds(&mut duties, turn.now);
             self.as_a_member(&mut duties);
         }
         for effect in turn.effects.iter() {
@@ -82,11 +82,12 @@ impl Server {
             exactly(is_due || !decides, true, deed.words())?;
             self.own.tried.insert(deed, turn.now.after(self.config.resend * PAUSE_MAX));
             if let Effect::Propose(Command::OpenRound(header)) = effect {
-                self.judge_opening(header)?;
+                self.judge_opening(header, turn.now)?;
             }
         }
         // A server that is over its quota checks again at every retry, not as soon as the quota changes.
         if let Some(open) = &self.log.open
+            && open.header.repeat.is_none()
             && self.own.promise == Some(Promise::Fit)
             && self.unlisted(&open.clients).is_none()
         {
@@ -95,19 +96,20 @@ impl Server {
                 .insert(Deed::SignHeader(open.digest), turn.now.after(self.config.resend * PAUSE_MAX));
         }
         self.own.tried.retain(|_, again| *again > turn.now);
-        duties.into_iter().filter(|(deed, _)| self.can(*deed)).try_for_each(|(deed, from)| {
+        duties.into_iter().filter(|(deed, _)| self.can(*deed, turn.now)).try_for_each(|(deed, from)| {
             turn.by(self.own.tried.get(&deed).map_or(from, |again| from.max(*again)), deed.words())
         })
     }
 
-    fn in_rounds(&self, duties: &mut Vec<(Deed, Time)>) {
+    fn in_rounds(&self, duties: &mut Vec<(Deed, Time)>, now: Time) {
         let Self { config, log, told, own, .. } = self;
         let mut owes = |is_so: bool, deed, from| duties.extend(is_so.then_some((deed, from)));
         let mut next = own.opened_at.map_or(AT_ONCE, |last| last.after(config.round_period));
         if let Some(open) = &log.open {
             let (promised, is_folded) = (own.promise.is_some(), open.aggregate.is_some());
+            let is_repeat = open.header.repeat.is_some();
             owes(
-                promised && open.unsigned.contains(&config.me) && told.stop.is_none(),
+                promised && open.unsigned.contains(&config.me) && (told.stop.is_none() || is_repeat),
                 Deed::SignHeader(open.digest),
                 AT_ONCE,
             );
@@ -123,13 +125,15 @@ impl Server {
                     if told.leads { since } else { since.after(config.resend) },
                 );
             }
-            let is_outdated = own.newcomer && !is_folded || open.header.previous.round < log.previous().0;
+            let is_outdated =
+                own.newcomer && !is_folded && !is_repeat || open.header.previous.round < log.previous().0;
             let since = own.opened_at.unwrap_or_default().max(own.elected_at);
             let is_hopeless = told.hopeless == Some(open.digest)
                 && !is_folded
                 && told.aggregate.is_none()
-                && open.clients.version() != log.clients.version();
-            let deadline = since.after(config.round_deadline);
+                && (is_repeat || open.clients.version() != log.clients.version());
+            let deadline =
+                if is_repeat { self.series_deadline() } else { since.after(config.round_deadline) };
             next = match (is_outdated, is_hopeless) {
                 (true, _) => AT_ONCE,
                 (false, true) => next.min(deadline),
@@ -137,6 +141,7 @@ impl Server {
             };
         }
         owes(told.leads && told.stop.is_none(), Deed::Open(log.opened.next()), next);
+        owes(told.leads && self.is_repeat_due(now), Deed::Open(log.opened.next()), AT_ONCE);
         for kept in log.records.iter().filter(|kept| kept.unsigned.contains(&config.me)) {
             let has_seen_it = own.followed.is_some_and(|followed| kept.record.round > followed);
             owes(has_seen_it && self.takes_part(), Deed::SignRecord(kept.digest), AT_ONCE);
@@ -161,7 +166,8 @@ impl Server {
                 .open
                 .as_ref()
                 .is_some_and(|open| open.aggregate.is_some() && open.blinding.contains(&config.me));
-            let from = if is_awaited { since.after(config.partial_budget) } else { since };
+            let from =
+                if is_awaited || self.is_in_series() { since.after(config.partial_budget) } else { since };
             owes(self.takes_part() && !retires, Deed::Announce(Standing::Departed), from);
         }
         for (peer, member) in log.servers.iter().filter(|(peer, _)| **peer != config.me) {
@@ -182,9 +188,10 @@ impl Server {
     }
 
     /// Whether it surely has all that a deed takes.
-    fn can(&self, deed: Deed) -> bool {
+    fn can(&self, deed: Deed, now: Time) -> bool {
         let Self { config, log, told, own, .. } = self;
         match deed {
+            Deed::Open(_) if self.is_repeat_due(now) => true,
             Deed::Open(round) => {
                 let Some(unlisted) = self.unlisted(&log.clients) else { return false };
                 let clients = (log.clients.len() as usize).saturating_sub(told.unwanted.len() + unlisted);
@@ -195,13 +202,15 @@ impl Server {
                     && (round.0 > 1
                         || self.within_reach().len().min(log.voters.len()) >= config.first_round_voters)
             }
-            Deed::SignHeader(_) => !config.gates_clients || own.promise > Some(Promise::Fit),
+            Deed::SignHeader(_) => {
+                !config.gates_clients || own.promise > Some(Promise::Fit) || log.series().is_some()
+            }
             Deed::Partial(_) => own.promise != Some(Promise::Unblinding),
             _ => true,
         }
     }
 
-    fn judge_opening(&self, header: &Header) -> Verdict {
+    fn judge_opening(&self, header: &Header, now: Time) -> Verdict {
         let allowed = self.log.allows(&self.config.committee, &Command::OpenRound(header.clone()));
         allowed.map_err(|why| why.after("proposes a header, although"))?;
         let (roster, near) = (roster(header), self.within_reach());
@@ -209,6 +218,10 @@ impl Server {
             (header.previous.round, header.previous.record) == self.log.previous(),
             "proposes a header with a stale previous round or record",
         )?;
+        exactly(self.is_repeat_due(now), header.repeat.is_some(), "open a repeat")?;
+        if header.repeat.is_some() {
+            return Ok(());
+        }
         need(
             header.min_participants == self.log.participant_floor(&roster),
             "proposes a participant floor that does not match those of its servers",
@@ -233,7 +246,7 @@ impl Server {
         need(is_near, "lists a server that is unreachable and not needed")
     }
 
-    fn within_reach(&self) -> Vec<PeerId> {
+    pub(super) fn within_reach(&self) -> Vec<PeerId> {
         let present = self.log.present().map(|bundle| bundle.peer);
         present.filter(|peer| *peer == self.config.me || self.told.links.contains_key(peer)).collect()
     }
