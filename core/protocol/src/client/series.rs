@@ -101,8 +101,9 @@ impl<C: Checks> Client<C> {
         let lot = tally.entry.lot();
         let mut cover = tally.written.is_none() | !header.lots().contains(lot);
         if !self.checks.enforce(Check::RepeatContent) {
-            cover |=
-                tally.landed.is_some() || tally.written.is_some_and(|number| self.queue.is_expired(number));
+            cover |= !self.records.contains_key(&header.previous.round)
+                || tally.landed.is_some()
+                || tally.written.is_some_and(|number| self.queue.is_expired(number));
         }
         Job::SealCoded { header, epoch, payload: tally.payload.clone(), lot: Some(lot), cover }
     }
