@@ -181,7 +181,7 @@ impl Property for Pace {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sample::{Judge, header_digest, made, opened, peer};
+    use super::super::sample::{Judge, header_digest, made, opened, peer, record};
     use super::*;
 
     fn leader() -> Judge<Pace> {
@@ -217,5 +217,25 @@ mod tests {
         judge.fact("server-2", given_up.clone()).expect_err("there was time");
         judge.see("server-2", Seen::Hindered { over: true }).unwrap();
         judge.fact("server-2", given_up).expect("something was in the way");
+    }
+
+    #[test]
+    fn repeats_follow_at_once_and_share_one_deadline() {
+        for (seconds, holds) in [(15, true), (14, false)] {
+            let mut judge = leader();
+            let applied = |index| Fact::EntryApplied { index, term: 2, digest: Digest::default() };
+            judge.pass(Duration::from_secs(2));
+            judge.fact("server-1", record(1, Digest::default()).finalized()).unwrap();
+            judge.see("server-1", Seen::OpensRepeat(Round(2))).unwrap();
+            judge.fact("server-1", opened(2, 1)).unwrap();
+            judge.fact("server-1", applied(2)).expect("a repeat does not wait for the period");
+            judge.pass(Duration::from_secs(seconds));
+            let (header, reason) = (header_digest(2, 1), Abandonment::NoAggregate);
+            let given_up =
+                Fact::RoundAbandoned { round: Round(2), index: 3, header, reason, missing: Vec::new() };
+            judge.fact("server-1", given_up).unwrap();
+            judge.fact("server-1", opened(3, 1)).unwrap();
+            assert_eq!(judge.fact("server-1", applied(3)).is_ok(), holds, "{seconds}");
+        }
     }
 }

@@ -162,6 +162,8 @@ mod tests {
     use zipnet_core::id::Digest;
     use zipnet_core::key::PublicKey;
 
+    use zipnet_core::machine::Abandonment;
+
     use super::super::sample::{Judge, record, sealed, started};
     use super::*;
 
@@ -224,5 +226,22 @@ mod tests {
         never.see("client-1", started()).expect("it starts");
         never.pass(SETTLED);
         assert_eq!(noticed(&mut never), None, "it has never taken part");
+    }
+
+    #[test]
+    fn repeats_do_not_count_and_a_missed_one_excuses_a_client_for_a_while() {
+        let mut judge = judge(SETTLED);
+        for round in 1..=20 {
+            judge.see("server-1", Seen::OpensRepeat(Round(round))).expect("a repeat");
+            judge
+                .fact("server-1", record(round, Digest::default()).finalized())
+                .expect("it is not in the series");
+        }
+        let (header, reason) = (Digest::default(), Abandonment::TooFewEnvelopes);
+        let missed = Fact::RoundAbandoned { index: 1, round: Round(20), header, reason, missing: Vec::new() };
+        judge.fact("server-1", missed).expect("the series ends");
+        let noticed =
+            (21..99).position(|round| judge.fact("server-1", record(round, header).finalized()).is_err());
+        assert_eq!(noticed.map(|rounds| rounds as u64), Some(MISSED_MAX + ROUNDS_LEFT_OUT));
     }
 }

@@ -292,7 +292,12 @@ mod tests {
     use zipnet_core::params::RoundParams;
     use zipnet_core::slot::write_slot;
 
-    use super::super::sample::{Judge, RecordSample, disclaimed, header_digest, lines_lost, record, started};
+    use zipnet_core::coded::Decoded;
+
+    use super::super::sample::{
+        Judge, RecordSample, coded_record, delivered, disclaimed, first_header, header_digest, lines_lost,
+        record, repeat_header, started,
+    };
     use super::*;
 
     const PAYLOAD: [u8; 240] = [5; 240];
@@ -423,5 +428,31 @@ mod tests {
         judge.fact("client-1", broadcast(false).seen()).expect("a record");
         judge.lie("server-1", disclaimed(1)).expect("a lie");
         judge.fact("client-1", told(Outcome::Landed)).expect("there may be two records");
+    }
+
+    #[test]
+    fn the_outcome_of_a_series_depends_on_every_round_that_held_the_message() {
+        let (header, repeat) = (first_header(1), repeat_header(2, 1, 9));
+        let holds = |outcome, round, result: &dyn Fn(&mut Judge<Receipts>)| {
+            let mut judge = Judge::new(Receipts::default());
+            judge.see("client-1", started()).expect("a start");
+            judge.seal("client-1", &header, (1, Some(b"a"))).expect("a message");
+            show(&mut judge, &coded_record(&header, &Decoded::Full(Vec::new())));
+            judge.seal("client-1", &repeat, (1, Some(b"a"))).expect("its repeat");
+            result(&mut judge);
+            judge
+                .fact("client-1", Fact::Published { request: RequestId(1), outcome, round: Round(round) })
+                .is_ok()
+        };
+        let listed = |judge: &mut Judge<Receipts>| show(judge, &coded_record(&repeat, &delivered(&[b"a"])));
+        assert!(holds(Outcome::Landed, 2, &listed));
+        assert!(!holds(Outcome::Landed, 1, &listed) && !holds(Outcome::Collided, 1, &listed));
+        assert!(holds(Outcome::Unknown, 1, &|_| ()) && !holds(Outcome::Collided, 1, &|_| ()));
+        assert!(holds(Outcome::Collided, 1, &|judge| {
+            for server in ["server-1", "server-2"] {
+                let disclaimed = Fact::Disclaimed { round: repeat.round, header: repeat.digest() };
+                judge.fact(server, disclaimed).expect("a disclaimer");
+            }
+        }));
     }
 }

@@ -4,12 +4,17 @@ use core::time::Duration;
 
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Mixed, Mixture};
+use zipnet_core::coded::{Code, Decoded, Entry, LotRange};
 use zipnet_core::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round};
-use zipnet_core::key::PublicKey;
-use zipnet_core::message::{ClientSet, Header, Previous, Record, RosterServer};
+use zipnet_core::key::{PublicKey, Signature};
+use zipnet_core::machine::{self, Done, Outbox, RequestId};
+use zipnet_core::message::{ClientSet, Envelope, Header, Previous, Record, RosterServer};
 use zipnet_core::params::RoundParams;
+use zipnet_core::series::Repeat;
+use zipnet_core::step::{self, Step};
 use zipnet_core::time::Time;
 use zipnet_core::tree::Tree;
+use zipnet_core::{broadcast, client};
 use zipnet_facts::{Fact, RoundEnd};
 
 use super::{Property, Seen, Start, Subject};
@@ -82,6 +87,50 @@ impl<P: Property> Judge<P> {
         self.see(name, Seen::Mixed(&mixed))
     }
 
+    /// A client's machine takes a step.
+    pub(super) fn step(&mut self, name: &str, input: client::Input, effects: &Outbox) -> Result<(), String> {
+        let input = &step::Input::Client(input);
+        self.see(name, Seen::Step(Step::Took { now: self.now, input, effects, wakes: Time::NEVER }))
+    }
+
+    /// A client seals a coded envelope. A message is its request 1.
+    pub(super) fn seal(
+        &mut self,
+        name: &str,
+        header: &Header,
+        (lot, payload): (u64, Option<&[u8]>),
+    ) -> Result<(), String> {
+        let (digest, Header { log, round, .. }) = (header.digest(), *header);
+        let pads: Vec<_> = header.roster().map(|server| (server, pad(peer(name), server, digest))).collect();
+        let what = Mixture::Envelope { payload };
+        self.see(
+            name,
+            Seen::Mixed(&Mixed { peer: peer(name), header, digest, what, pads: &pads, body: &[] }),
+        )?;
+        let (epoch, signature) = (Epoch(1), Signature::default());
+        let envelope = Envelope { log, round, header: digest, epoch, body: Vec::new(), signature }.into();
+        let done = machine::Input::Done(Done::SealedCoded { envelope, entry: Entry::new(lot, 1) });
+        self.step(name, done.into(), &Outbox::new())?;
+        self.fact(name, Fact::Sealed { log, round, header: digest, servers: Vec::new() })?;
+        payload.map_or(Ok(()), |_| self.see(name, Seen::Sealed { request: RequestId(1), header: digest }))
+    }
+
+    /// The roster makes its partials over these clients, and the coded round is finalized.
+    pub(super) fn unblind(&mut self, header: &Header, clients: &[&str]) -> Result<(), String> {
+        let (digest, what) = (header.digest(), Mixture::Partial { aggregate: Digest::default() });
+        for name in
+            ["server-1", "server-2"].into_iter().filter(|name| header.roster().any(|it| it == peer(name)))
+        {
+            let pads: Vec<_> =
+                clients.iter().map(|it| (peer(it), pad(peer(it), peer(name), digest))).collect();
+            self.see(
+                name,
+                Seen::Mixed(&Mixed { peer: peer(name), header, digest, what, pads: &pads, body: &[] }),
+            )?;
+        }
+        self.fact("server-1", coded_record(header, &Decoded::Garbled).finalized())
+    }
+
     pub(super) fn cannot_tell(&self) -> Option<&'static str> {
         self.property.cannot_tell()
     }
@@ -128,6 +177,38 @@ fn header(round: u64, nonce: u8) -> Header {
         aggregator: peer("aggregator"),
         repeat: None,
     }
+}
+
+fn pad(client: PeerId, server: PeerId, header: Digest) -> [u8; Mixed::HEAD] {
+    blake3::hash(&[client.0, server.0, header.0].concat()).into()
+}
+
+/// The header of a first round of a coded instance.
+pub(super) fn first_header(round: u64) -> Header {
+    Header { params: RoundParams::coded(Code::DEFAULT), ..header(round, 1) }
+}
+
+/// The header of a repeat of round 1.
+pub(super) fn repeat_header(round: u64, start: u64, end: u64) -> Header {
+    let repeat = Repeat { first: first_header(1).digest(), lots: LotRange { start, end } };
+    Header { repeat: Some(repeat), ..first_header(round) }
+}
+
+/// The record of a coded round with both clients.
+pub(super) fn coded_record(header: &Header, decoded: &Decoded) -> RecordSample {
+    RecordSample(Record {
+        header: header.digest(),
+        participants: Bitmap::from_ones(2, [0, 1]).expect("in range"),
+        broadcast: broadcast::encode(decoded, header.repeat.is_some(), false),
+        ..record(header.round.0, Digest::default()).0
+    })
+}
+
+/// A coded vector that held these messages.
+pub(super) fn delivered(messages: &[&[u8]]) -> Decoded {
+    let entry = |lot, message: &[u8]| Entry::new(lot, message.len().try_into().expect("it is short"));
+    let messages: Vec<_> = (1..).zip(messages).map(|(lot, it)| (entry(lot, it), it.to_vec())).collect();
+    Decoded::Delivered { entries: messages.iter().map(|(entry, _)| *entry).collect(), messages }
 }
 
 pub(super) fn header_digest(round: u64, nonce: u8) -> Digest {

@@ -183,7 +183,7 @@ impl Property for Slots {
 mod tests {
     use zipnet_core::slot::write_slot;
 
-    use super::super::sample::{Judge, header_digest, peer, record};
+    use super::super::sample::{Judge, coded_record, delivered, first_header, header_digest, peer, record};
     use super::*;
 
     /// Two clients write into the slots that the rule says, for so many rounds; the first round in which that is found.
@@ -255,5 +255,17 @@ mod tests {
     #[test]
     fn without_messages_nothing_is_said() {
         assert!(Judge::new(Slots::default()).cannot_tell().is_some());
+    }
+
+    #[test]
+    fn lots_are_drawn_from_their_whole_range() {
+        for (shift, holds) in [(40, true), (8, false)] {
+            let mut judge = Judge::new(Slots::default());
+            let found = (1..=50).map(first_header).try_for_each(|header| {
+                judge.seal("client-1", &header, (drawn(0, header.round.0) << shift, Some(b"a")))?;
+                judge.see("server-1", coded_record(&header, &delivered(&[])).whole())
+            });
+            assert_eq!(found.is_ok(), holds, "{shift}");
+        }
     }
 }

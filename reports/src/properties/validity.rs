@@ -145,7 +145,11 @@ mod tests {
     use zipnet_core::bitmap::Bitmap;
     use zipnet_core::slot::write_slot;
 
-    use super::super::sample::{Judge, RecordSample, header_digest, record};
+    use zipnet_core::coded::Decoded;
+
+    use super::super::sample::{
+        Judge, RecordSample, coded_record, delivered, first_header, header_digest, record,
+    };
     use super::*;
 
     const PAYLOAD: [u8; 240] = [5; 240];
@@ -224,5 +228,27 @@ mod tests {
         assert_eq!(judge.cannot_tell(), Some("the inputs of no complete record are visible"));
         judge.see("server-1", sample.whole()).expect("the message is there");
         assert_eq!(judge.cannot_tell(), None);
+    }
+
+    #[test]
+    fn a_coded_round_delivers_everything_that_fits() {
+        let holds = |payload: &[u8], decoded| {
+            let (mut judge, header) = (Judge::new(Validity::default()), first_header(1));
+            judge.seal("client-1", &header, (1, Some(payload))).expect("a message");
+            judge.seal("client-2", &header, (2, None)).expect("cover");
+            judge.see("server-1", coded_record(&header, &decoded).whole()).is_ok()
+        };
+        assert!(holds(b"a\0", delivered(&[b"a\0"])));
+        assert!(holds(&[1; 15_000], Decoded::Full(Vec::new())));
+        let wrong = [
+            delivered(&[]),
+            delivered(&[b"a"]),
+            Decoded::Full(Vec::new()),
+            Decoded::Unreadable,
+            Decoded::Garbled,
+        ];
+        for decoded in wrong {
+            assert!(!holds(b"a\0", decoded.clone()), "{decoded:?}");
+        }
     }
 }

@@ -147,3 +147,107 @@ impl Writer {
         ))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::id::Epoch;
+    use zipnet_core::machine::Outbox;
+    use zipnet_core::message::Header;
+    use zipnet_core::slot::Payload;
+
+    use super::super::Anonymity;
+    use super::*;
+    use crate::properties::sample::{Judge, first_header, repeat_header};
+
+    const BOTH: [&str; 2] = ["client-1", "client-2"];
+    const MESSAGE: (u64, Option<&[u8]>) = (15, Some(b"a"));
+    const COVER: (u64, Option<&[u8]>) = (15, None);
+
+    /// The first client seals `content`, the second one cover, and these clients are unblinded.
+    fn round(
+        judge: &mut Judge<Anonymity>,
+        header: &Header,
+        content: (u64, Option<&[u8]>),
+        clients: &[&str],
+    ) -> Result<(), String> {
+        judge.seal("client-1", header, content)?;
+        judge.seal("client-2", header, COVER)?;
+        judge.unblind(header, clients)
+    }
+
+    /// After a first round with a message.
+    fn judge() -> Judge<Anonymity> {
+        let mut judge = Judge::new(Anonymity::default());
+        round(&mut judge, &first_header(1), MESSAGE, &BOTH).expect("a sum of two");
+        judge
+    }
+
+    #[track_caller]
+    fn violated(found: Result<(), String>, part: &str) {
+        let detail = found.expect_err("a violation");
+        assert!(detail.contains(part), "{part:?} is not in {detail:?}");
+    }
+
+    #[test]
+    fn any_ranges_may_be_repeated_over_the_same_clients() {
+        let mut judge = judge();
+        for (number, (start, end, content)) in
+            (2..).zip([(1, 15, COVER), (15, 16, MESSAGE), (1, 99, MESSAGE)])
+        {
+            round(&mut judge, &repeat_header(number, start, end), content, &BOTH).expect("a sum of two");
+        }
+    }
+
+    #[test]
+    fn a_repeat_has_the_crowd_and_the_servers_of_its_first_round() {
+        let mut header = repeat_header(2, 1, 99);
+        violated(round(&mut judge(), &header, MESSAGE, &BOTH[..1]), "is in only one of them");
+        header.servers.pop();
+        violated(round(&mut judge(), &header, MESSAGE, &BOTH), "not the sum over a whole anonymity set");
+    }
+
+    #[test]
+    fn a_repeat_follows_from_the_first_vector_and_the_range() {
+        for (end, content) in [(99, COVER), (15, MESSAGE), (99, (15, Some(&b"b"[..])))] {
+            violated(judge().seal("client-1", &repeat_header(2, 1, end), content), "does not follow from");
+        }
+        violated(judge().seal("client-1", &repeat_header(2, 1, 9), (16, None)), "changes its entry");
+        violated(judge().seal("client-3", &repeat_header(2, 1, 9), COVER), "does not repeat the last");
+    }
+
+    #[test]
+    fn a_message_leaves_its_series_only_if_it_stayed_unread() {
+        for (clients, holds) in [(&BOTH[..], false), (&BOTH[1..], true)] {
+            let mut judge = Judge::new(Anonymity::default());
+            round(&mut judge, &first_header(1), MESSAGE, clients).expect("one sum");
+            judge.seal("client-1", &repeat_header(2, 1, 99), MESSAGE).expect("it is never unblinded");
+            assert_eq!(judge.seal("client-1", &first_header(3), MESSAGE).is_ok(), holds);
+        }
+    }
+
+    #[test]
+    fn an_outcome_ends_the_series_for_its_client() {
+        let mut judge = judge();
+        let landed = Fact::Published { request: RequestId(1), outcome: Outcome::Landed, round: Round(1) };
+        judge.fact("client-1", landed).expect("it may have left");
+        violated(judge.seal("client-1", &repeat_header(2, 1, 9), COVER), "before it sealed the repeat");
+    }
+
+    #[test]
+    fn a_first_round_holds_no_message_back() {
+        let seals_cover = |judge: &mut Judge<Anonymity>, header: Header| {
+            let (payload, mut effects) = (Payload::blank(&header.params), Outbox::new());
+            let job =
+                Job::SealCoded { header: header.into(), epoch: Epoch(1), payload, lot: None, cover: true };
+            effects.push(Effect::Work(job));
+            judge.step("client-1", ClientInput::ParticipantFloor(1), &effects)
+        };
+        let mut judge = judge();
+        seals_cover(&mut judge, first_header(2)).expect("it has no message");
+        let publish = ClientInput::Publish { request: RequestId(2), payload: vec![1] };
+        judge.step("client-1", publish, &Outbox::new()).expect("now it has");
+        seals_cover(&mut judge, repeat_header(3, 1, 9)).expect("a repeat takes no new message");
+        seals_cover(&mut judge, Header { min_participants: 0, ..first_header(4) }).expect("it is too small");
+        violated(seals_cover(&mut judge, first_header(5)), "holds back a message");
+    }
+}
