@@ -19,6 +19,7 @@ use zipnet_reports::remembered::Remembering;
 
 use crate::util::lock;
 use crate::world::chain::{NodeIndex, Tamper};
+use crate::world::decodings;
 use crate::world::network::Tap;
 
 mod historic;
@@ -289,7 +290,7 @@ impl Checks for Defects {
     }
 
     fn decode(&self, code: &Code, header: &Digest, lots: LotRange, vector: &[u8]) -> Decoded {
-        Remembering.decode(code, header, lots, vector)
+        decodings::decode(code, header, lots, vector)
     }
 
     fn enforce(&self, check: Check) -> bool {

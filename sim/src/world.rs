@@ -26,6 +26,7 @@ use self::runtime::{Local, SimRuntime, enrol, now};
 
 pub mod chain;
 pub mod chance;
+pub(crate) mod decodings;
 pub mod disk;
 mod effect;
 pub(crate) mod heap;

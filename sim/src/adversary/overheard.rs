@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Check, Checks};
+use zipnet_core::coded::{Code, Decoded, LotRange};
 use zipnet_core::committee::{self, Committee};
 use zipnet_core::id::{Digest, LogId as Log, PeerId};
 use zipnet_core::key::Signature;
@@ -19,6 +20,7 @@ use zipnet_node::consensus::codec::{Frame, Request, decode_frame};
 use zipnet_node::consensus::types::{Entry, LogId, Payload, StoredMembership, Vote};
 
 use crate::util::lock;
+use crate::world::decodings;
 
 /// The checks of the adversary's state machine: all rules apply, but its own unsigned forgeries pass verification.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +33,10 @@ impl Checks for Unsigned {
 
     fn verify(&self, _: &PeerId, _: &[u8], _: &Signature) -> bool {
         true
+    }
+
+    fn decode(&self, code: &Code, header: &Digest, lots: LotRange, vector: &[u8]) -> Decoded {
+        decodings::decode(code, header, lots, vector)
     }
 }
 

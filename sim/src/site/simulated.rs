@@ -62,6 +62,7 @@ use crate::site::{
 use crate::util::lock;
 use crate::world::chain::{Log, NodeIndex, Recorder, View};
 use crate::world::chance::Chance;
+use crate::world::decodings;
 use crate::world::disk::{Crash, Platter, Trouble};
 use crate::world::heap;
 use crate::world::network::{NetworkConfig, Tap};
@@ -134,6 +135,22 @@ pub enum Speech {
 /// # Errors
 /// If a defect is asked for that does not exist, or the event log cannot be written.
 pub fn run(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResult, String> {
+    if !borrows_messages(scenario, options) {
+        return run_once(scenario, seed, options);
+    }
+    let writes = Options { outside: Some(Speech::All), window: None, event_log: None, ..options.clone() };
+    let (written, results) = decodings::starting_with(Vec::new(), || run_once(scenario, seed, &writes));
+    written?;
+    decodings::starting_with(results, || run_once(scenario, seed, options)).0
+}
+
+/// Whether the run's records hold messages that its clients do not write: see [`decodings`].
+fn borrows_messages(scenario: &Scenario, options: &Options) -> bool {
+    options.outside == Some(Speech::Nobody)
+        && scenario.deployments.iter().any(|deployment| deployment.params.layout == words::Layout::Coded)
+}
+
+fn run_once(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResult, String> {
     let defect = match &options.defect {
         None => None,
         Some(name) => Some(Defect::named(name).ok_or_else(|| {
@@ -171,6 +188,11 @@ pub fn run(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResul
         recorder.stop_at(event);
     }
     let collector = Collector::new(recorder.clone(), named(scenario));
+    if borrows_messages(scenario, options) {
+        // Both compare records with envelopes, and have held in the run in which clients write.
+        collector.waive(words::Property::Validity.name());
+        collector.waive(words::Property::Model.name());
+    }
     let sink = collector.clone();
     let config = NetworkConfig { model: wires::model(scenario), ..NetworkConfig::default() };
     let chance = Chance::new(seed, scenario.choices.as_deref());

@@ -11,7 +11,7 @@ use zipnet_core::key::NodeSecret;
 use zipnet_core::keyring::Keyring;
 use zipnet_core::machine::{Done, Job};
 use zipnet_core::slot::Payload;
-use zipnet_reports::properties::Seen;
+use zipnet_reports::properties::{Seen, slots};
 
 use crate::defect::{Announced, Defects, Onlooker};
 use crate::world::random::Random;
@@ -67,8 +67,11 @@ impl Impostor {
             }
             _ => return,
         };
-        if let Done::Sealed { envelope, slot } = self.keyring.perform(&job, || self.random.bytes()) {
-            self.onlooker.show(Seen::SlotGuessed { header: envelope.header, slot });
-        }
+        let (envelope, slot) = match self.keyring.perform(&job, || self.random.bytes()) {
+            Done::Sealed { envelope, slot } => (envelope, slot),
+            Done::SealedCoded { envelope, entry } => (envelope, slots::section(entry)),
+            _ => return,
+        };
+        self.onlooker.show(Seen::SlotGuessed { header: envelope.header, slot });
     }
 }
