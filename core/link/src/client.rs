@@ -55,7 +55,7 @@ pub async fn run<H: Host>(
     host.follow(Step::Client(&settings));
     let mut endpoint = startup.finish(part.pins.iter().copied().collect()).await?;
     let mut driver = ClientDriver {
-        runner: Runner::new(Client::new(settings, host.checks().clone())),
+        runner: Runner::with_params(Client::new(settings, host.checks().clone()), endpoint.own.params),
         min_participants: part.min_participants,
         local_pins: part.pins.clone(),
         is_unpinned: part.pins.is_empty() && config.descriptor.is_none(),
@@ -112,7 +112,7 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
 
     fn next_effect(&mut self, endpoint: &Endpoint<H>) -> Option<Effect> {
         loop {
-            match self.runner.next_effect(&endpoint.host, &endpoint.own.params)? {
+            match self.runner.next_effect(&endpoint.host)? {
                 Effect::Report(outcome @ Report::Published { .. }) => self.outcomes.push(outcome),
                 Effect::Report(report) => {
                     (self.output)(&report);

@@ -33,6 +33,8 @@ pub fn series_status(params: &RoundParams, record: &Record) -> Option<Status> {
 /// The most recent rounds of this process.
 #[derive(Clone, Debug, Default)]
 pub struct OwnRounds {
+    /// They say how to read records.
+    params: RoundParams,
     /// Rounds that it contributed to.
     taken: VecDeque<Round>,
     /// Rounds that it declined. Kept separately, because any self-declared aggregator can name arbitrary rounds.
@@ -50,6 +52,11 @@ pub struct OwnRounds {
 }
 
 impl OwnRounds {
+    /// No rounds yet, in an instance with these parameters.
+    pub(crate) fn new(params: RoundParams) -> Self {
+        Self { params, ..Self::default() }
+    }
+
     /// Notes that the process contributed to a round.
     pub(crate) fn takes_part(&mut self, round: Round) {
         remember(&mut self.taken, round);
@@ -62,24 +69,39 @@ impl OwnRounds {
 
     /// A record was seen. It counts only if this process had a part in its round, because peers resend old records after a
     /// restart.
-    pub fn saw(&mut self, now: Time, params: &RoundParams, record: &Record) {
+    pub fn saw_record(&mut self, now: Time, record: &Record) {
         if self.has(record.round) {
-            self.count(now, params, record);
+            self.count_record(now, record);
         }
     }
 
     /// Counts a record as progress, unless it is the last one again.
-    pub fn count(&mut self, now: Time, params: &RoundParams, record: &Record) {
-        let round = record.round;
+    pub fn count_record(&mut self, now: Time, record: &Record) {
+        let is_repeat = series_status(&self.params, record).is_some_and(|status| status.is_repeat);
+        self.progress(now, record.round, record.participants.count_ones(), is_repeat);
+    }
+
+    /// As [`OwnRounds::saw_record`], for a round that is no repeat.
+    #[deprecated = "use `saw_record`"]
+    pub fn saw(&mut self, now: Time, round: Round, participants: u32) {
+        if self.has(round) {
+            self.progress(now, round, participants, false);
+        }
+    }
+
+    /// As [`OwnRounds::count_record`], for a round that is no repeat.
+    #[deprecated = "use `count_record`"]
+    pub fn count(&mut self, now: Time, round: Round, participants: u32) {
+        self.progress(now, round, participants, false);
+    }
+
+    fn progress(&mut self, now: Time, round: Round, participants: u32, is_repeat: bool) {
         if self.last.is_some_and(|(seen, _)| seen.round == round) {
             return;
         }
         self.finalized = self.finalized.saturating_add(1);
-        let participants = record.participants.count_ones();
         self.last = Some((Finalized { round, participants, age: Duration::ZERO }, now));
-        if series_status(params, record).is_none_or(|status| !status.is_repeat)
-            && let Some(before) = self.last_first.replace(now)
-        {
+        if !is_repeat && let Some(before) = self.last_first.replace(now) {
             self.gaps = [self.gaps[1], now.since(before)];
         }
     }
@@ -146,8 +168,6 @@ mod tests {
     use super::*;
     use crate::sample::broken;
 
-    const CODED: &RoundParams = &RoundParams::coded(Code::DEFAULT);
-
     fn record(round: u64, is_repeat: bool) -> Record {
         Record {
             log: LogId::default(),
@@ -167,9 +187,9 @@ mod tests {
 
     #[test]
     fn repeats_are_progress_but_do_not_shorten_the_estimated_period() {
-        let mut rounds = OwnRounds::default();
+        let mut rounds = OwnRounds::new(RoundParams::coded(Code::DEFAULT));
         for (round, at) in (1..).zip([0, 1, 60, 61, 120, 121, 122]) {
-            rounds.count(Time(at), CODED, &record(round, at % 60 != 0));
+            rounds.count_record(Time(at), &record(round, at % 60 != 0));
         }
         assert_eq!(rounds.gaps, [Duration::from_nanos(60); 2]);
         assert_eq!(rounds.last(Time(122)).map(|last| last.age), Some(Duration::ZERO));
@@ -220,13 +240,13 @@ mod tests {
     #[test]
     fn a_record_counts_once_and_only_if_the_process_had_a_part_in_it() {
         let mut rounds = OwnRounds::default();
-        rounds.saw(Time(1), CODED, &record(7, false));
+        rounds.saw_record(Time(1), &record(7, false));
         assert_eq!((rounds.finalized, rounds.last(Time(2))), (0, None), "it is an old one");
         rounds.takes_part(Round(8));
         for at in 3..5 {
-            rounds.saw(Time(at), CODED, &record(8, false));
+            rounds.saw_record(Time(at), &record(8, false));
         }
-        rounds.count(Time(9), CODED, &record(10, false));
+        rounds.count_record(Time(9), &record(10, false));
         let last = Finalized { round: Round(10), participants: 3, age: Duration::from_nanos(1) };
         assert_eq!((rounds.finalized, rounds.last(Time(10))), (2, Some(last)));
         assert_eq!(rounds.gaps, [0, 6].map(Duration::from_nanos));

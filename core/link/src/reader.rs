@@ -44,7 +44,8 @@ pub async fn run<H: Host>(
         reader.resume_after(log, round, digest);
     }
     let mut endpoint = startup.finish(part.pins.iter().copied().collect()).await?;
-    let (runner, warnings) = (Runner::new(reader), Warnings::new(endpoint.started));
+    let (runner, warnings) =
+        (Runner::with_params(reader, endpoint.own.params), Warnings::new(endpoint.started));
     let (local_pins, pins) = (part.pins.clone(), part.pins.clone());
     let mut driver = ReaderDriver { runner, local_pins, pins, from: part.from, warnings, output };
     Ok(endpoint.run(&mut driver, controls).await)
@@ -72,11 +73,11 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
     }
 
     fn next_effect(&mut self, endpoint: &Endpoint<H>) -> Option<Effect> {
-        let effect = self.runner.next_effect(&endpoint.host, &endpoint.own.params)?;
+        let effect = self.runner.next_effect(&endpoint.host)?;
         if let Effect::Report(report) = &effect {
             // A reader takes part in no round, so every record counts as progress.
             if let Report::RecordSeen { record, .. } = report {
-                self.runner.rounds.count(endpoint.host.now(), &endpoint.own.params, record);
+                self.runner.rounds.count_record(endpoint.host.now(), record);
             }
             (self.output)(report);
         }

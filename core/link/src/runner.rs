@@ -21,9 +21,14 @@ pub struct Runner<M> {
 }
 
 impl<M: Machine> Runner<M> {
-    /// Takes a new machine.
+    /// Takes a new machine that has the default round parameters.
     pub fn new(machine: M) -> Self {
-        Self { machine, outbox: Outbox::new(), rounds: OwnRounds::default() }
+        Self::with_params(machine, RoundParams::DEFAULT)
+    }
+
+    /// Takes a new machine that has these round parameters.
+    pub fn with_params(machine: M, params: RoundParams) -> Self {
+        Self { machine, outbox: Outbox::new(), rounds: OwnRounds::new(params) }
     }
 
     /// When the machine needs a tick.
@@ -37,12 +42,12 @@ impl<M: Machine> Runner<M> {
     }
 
     /// Removes the oldest effect, and notes what it says about rounds.
-    pub fn next_effect(&mut self, host: &impl Host, params: &RoundParams) -> Option<Effect> {
+    pub fn next_effect(&mut self, host: &impl Host) -> Option<Effect> {
         let effect = self.outbox.pop()?;
         match &effect {
             Effect::Report(Report::RecordSeen { record, digest, confirmed, .. }) => {
                 self.rounds.list(RecordView::of(record, *digest, *confirmed));
-                self.rounds.saw(host.now(), params, record);
+                self.rounds.saw_record(host.now(), record);
             }
             Effect::Report(Report::AggregateForwarded { round, .. } | Report::Sealed { round, .. }) => {
                 self.rounds.takes_part(*round);
@@ -89,7 +94,7 @@ mod tests {
         let mut runner = Runner::new(Reader::new(config, Strict));
         runner.step(&Offline, Input::Linked { peer: peer(9), role: Role::Server });
         assert_eq!(broken(|| runner.check(Time(0), Time(0))), "an effect was not carried out");
-        while runner.next_effect(&Offline, &params).is_some() {}
+        while runner.next_effect(&Offline).is_some() {}
         assert_eq!(broken(|| runner.check(Time(0), Time(0))), "");
         assert_eq!(broken(|| runner.check(Time(0), runner.deadline())), "the machine missed a tick");
     }

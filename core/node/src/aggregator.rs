@@ -55,7 +55,7 @@ pub(crate) async fn run<W: Observer, C: Checks>(
     };
     host.follow(Step::Aggregator(&settings));
     let mut driver = AggregatorDriver {
-        runner: Runner::new(Aggregator::new(settings, host.checks.clone())),
+        runner: Runner::with_params(Aggregator::new(settings, host.checks.clone()), startup.own.params),
         params: startup.own.params,
         pins: part.pins.clone(),
         saved,
@@ -120,15 +120,15 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
         if let Some(record) = self.runner.machine.newest() {
             // A standby takes part in no round, so every record counts as progress.
             if self.runner.machine.stands_by_for().is_some() {
-                self.runner.rounds.count(now, &self.params, record);
+                self.runner.rounds.count_record(now, record);
             } else {
-                self.runner.rounds.saw(now, &self.params, record);
+                self.runner.rounds.saw_record(now, record);
             }
         }
     }
 
     fn next_effect(&mut self, node: &Node<W, C>) -> Option<Effect> {
-        self.runner.next_effect(&node.host, &self.params)
+        self.runner.next_effect(&node.host)
     }
 
     fn control(&mut self, node: &mut Node<W, C>, control: Control) -> Option<Control> {

@@ -8,6 +8,7 @@ use std::process::Command;
 
 use serde::Deserialize;
 use zipnet_core::params::RoundParams;
+use zipnet_link::config::parameter_settings;
 use zipnet_scenarios::node::Role;
 
 use super::reader;
@@ -51,20 +52,8 @@ impl Build {
 
 /// The variables that select these round parameters. The defaults need none, so that older binaries run with them.
 pub(super) fn settings(params: RoundParams) -> BTreeMap<String, String> {
-    let values = match params.code() {
-        None if params == RoundParams::DEFAULT => Vec::new(),
-        None => vec![
-            ("ZIPNET_NUM_SLOTS", params.num_slots().to_string()),
-            ("ZIPNET_SLOT_BYTES", params.slot_bytes().to_string()),
-            ("ZIPNET_TAG_LEN", params.tag_len().to_string()),
-        ],
-        Some(code) => vec![
-            ("ZIPNET_LAYOUT", params.layout().to_string()),
-            ("ZIPNET_ROW_BYTES", code.row_bytes().to_string()),
-            ("ZIPNET_MAX_MESSAGE_BYTES", code.max_message_bytes().to_string()),
-        ],
-    };
-    values.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    let settings = parameter_settings(&params).into_iter().filter(|_| params != RoundParams::DEFAULT);
+    settings.map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 impl Binaries {

@@ -60,7 +60,7 @@ impl Plan {
         self.unreadable = if *decoded == Decoded::Unreadable { self.unreadable + 1 } else { 0 };
         match decoded {
             Decoded::Garbled => return None,
-            Decoded::Unreadable => (self.listed, self.width) = (BTreeSet::new(), ((end - start) / 4).max(1)),
+            Decoded::Unreadable => (self.listed, self.width) = (BTreeSet::new(), (end - start).div_ceil(4)),
             Decoded::Full(entries) => {
                 if self.listed.is_empty() || self.listed.len() + entries.len() > ENTRIES_MAX {
                     (self.listed, self.listed_to) = (BTreeSet::new(), end);
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn guessed_ranges_shrink_and_grow() {
-        let quarter = (END - 1) / 4;
+        let quarter = END / 4;
         assert_eq!(
             ranges(&[Decoded::Unreadable, empty(), empty(), empty()]),
             [(1, 1 + quarter), (1 + quarter, 1 + 3 * quarter), (1 + 3 * quarter, END)]
