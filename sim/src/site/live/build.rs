@@ -8,7 +8,7 @@ use std::process::Command;
 
 use serde::Deserialize;
 use zipnet_core::params::RoundParams;
-use zipnet_link::config::parameter_settings;
+use zipnet_node::config::parameter_settings;
 use zipnet_scenarios::node::Role;
 
 use super::reader;
