@@ -100,8 +100,13 @@ impl<P: Property> Judge<P> {
         header: &Header,
         (lot, payload): (u64, Option<&[u8]>),
     ) -> Result<(), String> {
-        let (digest, Header { log, round, .. }) = (header.digest(), *header);
-        let pads: Vec<_> = header.roster().map(|server| (server, pad(peer(name), server, digest))).collect();
+        let (digest, log, round) = (header.digest(), header.log, header.round);
+        let pads: Vec<_> = header
+            .servers
+            .iter()
+            .map(|server| server.peer)
+            .map(|server| (server, pad(peer(name), server, digest)))
+            .collect();
         let what = Mixture::Envelope { payload };
         self.see(
             name,
@@ -118,8 +123,9 @@ impl<P: Property> Judge<P> {
     /// The roster makes its partials over these clients, and the coded round is finalized.
     pub(super) fn unblind(&mut self, header: &Header, clients: &[&str]) -> Result<(), String> {
         let (digest, what) = (header.digest(), Mixture::Partial { aggregate: Digest::default() });
-        for name in
-            ["server-1", "server-2"].into_iter().filter(|name| header.roster().any(|it| it == peer(name)))
+        for name in ["server-1", "server-2"]
+            .into_iter()
+            .filter(|name| header.servers.iter().map(|server| server.peer).any(|it| it == peer(name)))
         {
             let pads: Vec<_> =
                 clients.iter().map(|it| (peer(it), pad(peer(it), peer(name), digest))).collect();
