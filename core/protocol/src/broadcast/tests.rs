@@ -11,7 +11,7 @@ fn read(broadcast: &[u8]) -> Option<Contents<'_>> {
 }
 
 fn delivered(messages: &[(u64, &[u8])]) -> Vec<u8> {
-    let entry = |lot, bytes: &[u8]| Entry::new(lot, bytes.len().try_into().unwrap());
+    let entry = |lot, bytes: &[u8]| Entry::new(lot, bytes.len().try_into().expect("the test made it"));
     let messages: Vec<_> = messages.iter().map(|(lot, bytes)| (entry(*lot, bytes), bytes.to_vec())).collect();
     let entries = messages.iter().map(|(entry, _)| *entry).chain([Entry::new(99, 1)]).collect();
     encode(&Decoded::Delivered { entries, messages }, true, false)
@@ -21,7 +21,7 @@ fn delivered(messages: &[(u64, &[u8])]) -> Vec<u8> {
 fn a_coded_record_keeps_exact_bytes() {
     let broadcast = delivered(&[(1, b""), (2, b"a\0")]);
     assert_eq!(broadcast, [0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 2, 0, 2, 0, 0, 0, 0, 0, b'a', 0]);
-    let contents = read(&broadcast).unwrap();
+    let contents = read(&broadcast).expect("the test made it");
     assert_eq!(contents.tree(), Tree::of([&b""[..], b"a\0"]));
     assert_eq!(contents.garbled, 1);
     assert_eq!(
@@ -34,7 +34,7 @@ fn a_coded_record_keeps_exact_bytes() {
 fn every_verdict_is_read_back() {
     let results = [Decoded::Full(vec![Entry(7)]), Decoded::Unreadable, Decoded::Garbled];
     for (decoded, verdict) in results.iter().zip([Verdict::Full, Verdict::Unreadable, Verdict::Garbled]) {
-        let status = read(&encode(decoded, false, true)).unwrap().status;
+        let status = read(&encode(decoded, false, true)).expect("the test made it").status;
         assert_eq!(status, Some(Status { verdict, is_repeat: false, continues: true }));
     }
 }
@@ -60,9 +60,9 @@ fn parameters_of_both_layouts_are_read_back() {
     for (params, json, bytes) in
         [(PARAMS, coded, [0, 32, 128, 8]), (RoundParams::DEFAULT, slots, [64, 128, 2, 16])]
     {
-        assert_eq!(serde_json::to_string(&params).unwrap(), json);
-        assert_eq!(serde_json::from_str::<RoundParams>(json).unwrap(), params);
-        assert_eq!(postcard::to_allocvec(&params).unwrap(), bytes);
+        assert_eq!(serde_json::to_string(&params).expect("the test made it"), json);
+        assert_eq!(serde_json::from_str::<RoundParams>(json).expect("the test made it"), params);
+        assert_eq!(postcard::to_allocvec(&params).expect("the test made it"), bytes);
         assert_eq!(postcard::from_bytes(&bytes), Ok(params));
     }
     assert!(serde_json::from_str::<RoundParams>(&coded.replace("row_bytes", "slot_bytes")).is_err());
