@@ -130,7 +130,8 @@ fn mistype_the_layout(node: &mut Node) {
     node.set("ZIPNET_LAYOUT", "coded");
     node.begin();
     node.process_mut().assert_exits(77);
-    assert_eq!(node.process().wait_event("refused-by-peer").field("reason"), Some("parameters"));
+    let refusal = node.process().wait_event("refused-by-peer").message;
+    assert!(refusal.contains("reason=parameters"), "{refusal}");
     let exit = node.process().wait_event("exiting").message;
     assert!(exit.contains("ZIPNET_LAYOUT is coded here and slots on the peer"), "{exit}");
     restart(node, "ZIPNET_LAYOUT", "");

@@ -128,7 +128,7 @@ say = "Clients send what they have queued."
 do.wait = {{ for = "2m" }}
 
 [[threshold]]
-id = "messages"
+id = "enough-messages"
 say = "Messages were offered."
 metric = "delivery_messages"
 stat = "min"
