@@ -6,6 +6,7 @@ use std::hint::black_box;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use zipnet_core::broadcast::{Contents, Delivered};
 use zipnet_core::coded::{Code, Decoded, Entry, LotRange, decode, write};
 use zipnet_core::id::{Digest, GroupId, PeerId};
 use zipnet_core::key::{PublicKey, RoundSecret};
@@ -150,6 +151,23 @@ fn sealing(budget: Duration, code: Code, length: u16) -> bool {
     report(&line, (0.97..=1.03).contains(&ratio))
 }
 
+/// Whether searching a full record takes as long under cover as for the author of its first message.
+fn searching(budget: Duration) -> bool {
+    let [cover, own] = [Entry::new(lot(58), 0), Entry::new(lot(0), 240)];
+    let [blank, text] = [cover, own].map(|entry| padded(&Code::DEFAULT, entry));
+    let message = |position: u32| {
+        let entry = Some(Entry::new(lot(position.into()), 240));
+        Delivered { position, entry, payload: &text[..240] }
+    };
+    let record = Contents { messages: (0..58).map(message).collect(), ..Contents::default() };
+    let search = |entry, padded: &[u8]| black_box(&record).lists(black_box(entry), black_box(padded));
+    let (ours, ratio) =
+        compare(budget, &mut || assert!(!search(cover, &blank)), &mut || assert!(search(own, &text)));
+    let line =
+        format!("{:35}{ours:6.1} µs {ratio:7.3} x message (0.97 to 1.03)", "cover, searching a record");
+    report(&line, (0.97..=1.03).contains(&ratio))
+}
+
 #[expect(clippy::print_stdout, reason = "the results are the benchmark's output")]
 fn report(line: &str, kept: bool) -> bool {
     println!("{line}{}", if kept { "" } else { " !" });
@@ -166,6 +184,7 @@ fn main() -> ExitCode {
     for (code, length) in [(Code::DEFAULT, 1), (Code::DEFAULT, 1024), (largest(), 1), (largest(), 59_376)] {
         kept &= sealing(budget, code, length);
     }
+    kept &= searching(budget);
     if kept || !measuring {
         return ExitCode::SUCCESS;
     }

@@ -10,6 +10,7 @@
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
+use subtle::{Choice, ConstantTimeEq};
 
 use crate::coded::{Code, Decoded, ENTRIES_MAX, Entry};
 use crate::id::Digest;
@@ -146,6 +147,18 @@ impl<'a> Contents<'a> {
         }
         let status = Status { verdict, is_repeat: flags & IS_REPEAT != 0, continues: flags & CONTINUES != 0 };
         Some(Self { messages, garbled: dropped.into(), status: Some(status) })
+    }
+
+    /// Whether a coded record has the message with this entry, whose bytes start `padded`. The steps depend only on the
+    /// record, so the time does not show whether the caller wrote.
+    #[must_use]
+    pub fn lists(&self, entry: Entry, padded: &[u8]) -> bool {
+        let mut is_listed = Choice::from(0);
+        for message in &self.messages {
+            let own = padded.get(..message.payload.len()).unwrap_or_default();
+            is_listed |= message.entry.unwrap_or_default().0.ct_eq(&entry.0) & message.payload.ct_eq(own);
+        }
+        is_listed.into()
     }
 
     /// The message tree.

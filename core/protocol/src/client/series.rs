@@ -8,8 +8,6 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use core::hint::black_box;
 
-use subtle::{Choice, ConstantTimeEq};
-
 use super::{Awaited, Client};
 use crate::broadcast::Contents;
 use crate::checks::{Check, Checks};
@@ -163,20 +161,15 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// Takes note of the confirmed record of an envelope. The search takes the same steps for every client.
+    /// Takes note of the confirmed record of an envelope.
     pub(super) fn tally_record(&mut self, part: Part, index: u32, record: &Record, out: &mut Outbox) {
         if !record.participants.get(index) {
             return self.stayed_unread(part, record.round, out);
         }
         let Some(tally) = self.series.tallies.get_mut(&part.id) else { return };
         let contents = Contents::of(&self.config.params, record).unwrap_or_default();
-        let mut is_listed = Choice::from(0);
-        for message in &contents.messages {
-            let own = tally.payload.as_bytes().get(..message.payload.len()).unwrap_or_default();
-            is_listed |=
-                message.entry.unwrap_or_default().0.ct_eq(&tally.entry.0) & message.payload.ct_eq(own);
-        }
-        if bool::from(black_box(is_listed)) || !self.checks.enforce(Check::SlotRead) {
+        let is_listed = contents.lists(tally.entry, tally.payload.as_bytes());
+        if black_box(is_listed) || !self.checks.enforce(Check::SlotRead) {
             tally.landed.get_or_insert(record.round);
             if !self.checks.enforce(Check::OutcomeHeld)
                 && let Some(number) = tally.written.take()
