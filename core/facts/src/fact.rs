@@ -415,6 +415,8 @@ facts! {
         repeat: bool,
         /// Whether a repeat is to follow.
         continues: bool,
+        /// Whether the series ends here although messages may be undelivered.
+        gives_up: bool,
         /// How many messages were delivered.
         messages: u32,
         /// Their total length.

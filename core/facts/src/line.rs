@@ -171,6 +171,7 @@ impl Fact {
             Self::RoundFinalized { .. } => (Info, target::COMMITTEE),
             // Catching up is no sign of health: the line that operators wait for is about this server's own rounds.
             Self::RoundApplied { .. } => (Debug, target::COMMITTEE),
+            Self::RoundDecoded { gives_up: true, .. } => (Warn, target::COMMITTEE),
             Self::RoundDecoded { verdict, .. } => {
                 (if *verdict == Verdict::Delivered.name() { Debug } else { Info }, target::COMMITTEE)
             }
@@ -358,10 +359,17 @@ impl Fact {
             Self::RoundApplied { end: RoundEnd { round, participants, .. } } => format!(
                 "committee: round applied without this server round={round} participants={participants}"
             ),
-            Self::RoundDecoded { round, verdict, repeat, continues, messages, bytes, dropped } => format!(
-                "committee: round decoded round={round} verdict={verdict} repeat={repeat} continues={continues} \
-                 messages={messages} bytes={bytes} dropped={dropped}"
-            ),
+            Self::RoundDecoded { round, verdict, repeat, continues, gives_up, messages, bytes, dropped } => {
+                format!(
+                    "committee: round decoded round={round} verdict={verdict} repeat={repeat} continues={continues} \
+                 messages={messages} bytes={bytes} dropped={dropped}{}",
+                    if *gives_up {
+                        ": the series ends early, and its undelivered messages are lost"
+                    } else {
+                        ""
+                    }
+                )
+            }
             Self::RoundAbandoned { round, reason, missing, .. } => format!(
                 "committee: round abandoned round={round} reason={}{}",
                 reason.name(),

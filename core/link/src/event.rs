@@ -162,8 +162,8 @@ pub struct Decoding {
     pub round: Round,
     /// Its verdict, and its place in its series.
     pub status: Status,
-    /// Whether the series has now delivered all lots.
-    pub completes: bool,
+    /// Whether the series ends here although it has not delivered all lots.
+    pub gives_up: bool,
     /// The number of delivered messages.
     pub messages: u32,
     /// Their total length.
@@ -181,10 +181,11 @@ impl Decoding {
         let code = header.params.code()?;
         let Contents { messages, garbled, status } = Contents::of(&header.params, record)?;
         let status = status?;
+        let completes = status.verdict == Verdict::Delivered && header.lots().end == LotRange::ALL.end;
         Some(Self {
             round: record.round,
             status,
-            completes: status.verdict == Verdict::Delivered && header.lots().end == LotRange::ALL.end,
+            gives_up: !status.continues && !completes,
             messages: messages.len().try_into().ok()?,
             bytes: messages.iter().map(|message| message.payload.len()).sum::<usize>().try_into().ok()?,
             dropped: garbled,
@@ -227,15 +228,18 @@ impl Event {
                 assert!(has_term, "another report has no term");
                 report_fact(report, Some(*term))
             }
-            Self::Decoded(Decoding { round, status, messages, bytes, dropped, .. }) => Fact::RoundDecoded {
-                round: *round,
-                verdict: status.verdict.name().into(),
-                repeat: status.is_repeat,
-                continues: status.continues,
-                messages: *messages,
-                bytes: *bytes,
-                dropped: *dropped,
-            },
+            Self::Decoded(Decoding { round, status, gives_up, messages, bytes, dropped, .. }) => {
+                Fact::RoundDecoded {
+                    round: *round,
+                    verdict: status.verdict.name().into(),
+                    repeat: status.is_repeat,
+                    continues: status.continues,
+                    gives_up: *gives_up,
+                    messages: *messages,
+                    bytes: *bytes,
+                    dropped: *dropped,
+                }
+            }
             Self::Past(report) => Fact::ReadAgain { again: Box::new(report_fact(report, None)) },
             Self::Consensus(event) => return consensus_fact(event),
             Self::OpeningRound { index } => Fact::OpeningRound { index: *index },
@@ -755,7 +759,7 @@ mod tests {
         events.push(Event::Decoded(Decoding {
             round: Round(7),
             status: Status { verdict: Verdict::Full, is_repeat: false, continues: true },
-            completes: false,
+            gives_up: false,
             messages: 0,
             bytes: 0,
             dropped: 0,

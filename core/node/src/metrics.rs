@@ -419,7 +419,7 @@ impl Metrics {
     }
 
     fn decoded(&mut self, decoding: &Decoding) {
-        let Decoding { status, completes, messages, bytes, vector_bytes, .. } = *decoding;
+        let Decoding { status, gives_up, messages, bytes, vector_bytes, .. } = *decoding;
         let kind = if status.is_repeat { "repeat" } else { "first" };
         self.add(
             CODED_ROUNDS,
@@ -429,7 +429,6 @@ impl Metrics {
         self.increase(CODED_BYTES, bytes);
         self.set(VECTOR_BYTES, vector_bytes);
         let previous_was_cut = self.awaits_repeat && !status.is_repeat;
-        let gives_up = !status.continues && !completes;
         self.increase(SERIES_INCOMPLETE, u64::from(previous_was_cut) + u64::from(gives_up));
         self.awaits_repeat = status.continues;
     }
@@ -662,7 +661,7 @@ mod tests {
         Event::Decoded(Decoding {
             round: Round(1),
             status,
-            completes,
+            gives_up: !continues && !completes,
             messages,
             bytes,
             dropped: 0,

@@ -216,6 +216,16 @@ tests:
         eval_time: 20m
         exp_samples: [{labels: '{alertname="ZipnetRoundsAbandoned", reason="missing-partial"}', value: 1}]
 
+  - name: one coded instance keeps losing series, and another has lost one
+    interval: 15s
+    input_series:
+      - {series: 'zipnet_coded_series_incomplete_total{instance_name="acme",instance="a:9100"}', values: '0+1x80'}
+      - {series: 'zipnet_coded_series_incomplete_total{instance_name="calm",instance="b:9100"}', values: '0x60 1x20'}
+    promql_expr_test:
+      - expr: count by (instance_name) (ALERTS{alertname="ZipnetSeriesIncomplete",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{instance_name="acme"}', value: 1}]
+
   - name: rounds take almost as long as they may
     interval: 15s
     input_series:

@@ -131,6 +131,17 @@ groups:
             no-aggregate: ask the aggregator `zipnet status`. too-few-envelopes: the line `too few envelopes` counts the clients by reason.
           runbook: docs/procedures/handle-a-server-outage.md
 
+      - alert: ZipnetSeriesIncomplete
+        expr: max by (instance_name) (increase(zipnet_coded_series_incomplete_total[10m])) > 3
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance_name }}: series keep ending early, and their undelivered messages are lost"
+          action: >-
+            Lower the load, or choose a larger vector. `round abandoned` lines point to clients that miss repeats, and the
+            verdict `garbled` to a participant that spoils rounds.
+          runbook: docs/operating/layouts.md
+
       # 12 s is the last bucket below the default deadline of 15 s.
       - alert: ZipnetRoundsSlow
         expr: zipnet:round_duration_seconds:p99 > 12
