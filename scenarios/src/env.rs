@@ -198,6 +198,9 @@ fn text_fits(reader: &mut Reader<'_>, variable: &Variable, text: &str, value: &V
     let is_label = |label: &str| !label.is_empty() && label.len() <= 32;
     let (kind, expected) = match variable.holds {
         _ if name == GATED_READERS => (Kind::UnknownVariable, format!("nothing: {name} is not simulated")),
+        Holds::Layout | Holds::Size => {
+            (Kind::UnknownVariable, format!("nothing: instead of {name}, set `params` in the topology"))
+        }
         _ if is_set_by_engine(variable) => {
             (Kind::UnknownVariable, format!("nothing: {name} is set for each node by the engine"))
         }

@@ -1,6 +1,7 @@
 //! The settings that make up the round parameters.
 
 use std::collections::BTreeMap;
+use std::num::IntErrorKind;
 
 use zipnet_core::coded::{Code, CodeError, PIECES_MAX, ROW_BYTES_MAX, TAG_BYTES};
 use zipnet_core::params::{Layout, ParamsError, RoundParams, VECTOR_BYTES_MAX};
@@ -52,12 +53,14 @@ pub fn read_parameters(
     let mut errors = Vec::new();
     for variable in PARAMETER_VARIABLES.into_iter().filter(|variable| *variable != LAYOUT) {
         let Some(text) = get(variable) else { continue };
-        match (sizes.iter_mut().find(|(name, _)| *name == variable), text.parse()) {
+        match (sizes.iter_mut().find(|(name, _)| *name == variable), text.parse::<u32>()) {
             (Some((_, size)), Ok(number)) if number > 0 => *size = number,
+            // The range checks below name the limit.
+            (Some((_, size)), Err(error)) if *error.kind() == IntErrorKind::PosOverflow => *size = u32::MAX,
             (Some(_), _) => errors.push(invalid(variable, "a positive whole number".to_owned())),
             (None, _) => errors.push(invalid(
                 variable,
-                format!("no value, because the layout is {layout}; it applies only with {LAYOUT}={other}"),
+                format!("no value with the {layout} layout; remove it, or set {LAYOUT}={other}"),
             )),
         }
     }
@@ -68,9 +71,9 @@ pub fn read_parameters(
     let params = match layout {
         Layout::Slots => RoundParams::new(size(NUM_SLOTS), size(SLOT_BYTES), size(TAG_LEN))
             .map_err(|error| slots_range(error, |variable| get(variable).is_some())),
-        Layout::Coded => {
-            Code::new(size(ROW_BYTES), size(MAX_MESSAGE_BYTES)).map(RoundParams::coded).map_err(coded_range)
-        }
+        Layout::Coded => Code::new(size(ROW_BYTES), size(MAX_MESSAGE_BYTES))
+            .map(RoundParams::coded)
+            .map_err(|error| coded_range(error, get(MAX_MESSAGE_BYTES).is_some())),
     };
     params.map_err(|(variable, expected)| vec![invalid(variable, expected)])
 }
@@ -97,19 +100,23 @@ fn slots_range(error: ParamsError, is_set: impl Fn(&str) -> bool) -> (&'static s
             (TAG_LEN, format!("1 to 32, and less than {SLOT_BYTES} ({slot_bytes})"))
         }
         ParamsError::Tag { tag_len, .. } => (SLOT_BYTES, format!("more than {TAG_LEN} ({tag_len})")),
-        ParamsError::TooLarge { num_slots, slot_bytes } => (
+        ParamsError::TooLarge { .. } => (
             if is_set(NUM_SLOTS) { NUM_SLOTS } else { SLOT_BYTES },
-            format!("a vector of at most {VECTOR_BYTES_MAX} bytes, not {num_slots} slots of {slot_bytes}"),
+            format!("a product of {NUM_SLOTS} and {SLOT_BYTES} of at most {VECTOR_BYTES_MAX} bytes"),
         ),
     }
 }
 
-fn coded_range(error: CodeError) -> (&'static str, String) {
+fn coded_range(error: CodeError, is_limit_set: bool) -> (&'static str, String) {
     match error {
         CodeError::RowBytes { .. } => (ROW_BYTES, format!("1 to {ROW_BYTES_MAX}")),
         CodeError::MaxMessageBytes { row_bytes, .. } => {
             let most = PIECES_MAX * usize::try_from(row_bytes).expect("a row is short") - TAG_BYTES;
-            (MAX_MESSAGE_BYTES, format!("1 to {most} with {ROW_BYTES}={row_bytes}"))
+            if is_limit_set {
+                (MAX_MESSAGE_BYTES, format!("1 to {most} with {ROW_BYTES}={row_bytes}"))
+            } else {
+                (ROW_BYTES, format!("longer rows, or {MAX_MESSAGE_BYTES} lowered to at most {most}"))
+            }
         }
     }
 }
@@ -157,15 +164,17 @@ mod tests {
     fn an_error_names_the_variable_and_its_range() {
         for (layout, variable, value, expected) in [
             ("", LAYOUT, "code", "slots or coded"),
-            ("", ROW_BYTES, "32", "it applies only with ZIPNET_LAYOUT=coded"),
-            ("coded", NUM_SLOTS, "64", "it applies only with ZIPNET_LAYOUT=slots"),
+            ("", ROW_BYTES, "32", "remove it, or set ZIPNET_LAYOUT=coded"),
+            ("coded", NUM_SLOTS, "64", "remove it, or set ZIPNET_LAYOUT=slots"),
             ("", NUM_SLOTS, "0", "a positive whole number"),
             ("", SLOT_BYTES, "1k", "a positive whole number"),
             ("", SLOT_BYTES, "16", "more than ZIPNET_TAG_LEN (16)"),
             ("", TAG_LEN, "33", "1 to 32, and less than ZIPNET_SLOT_BYTES (256)"),
-            ("", NUM_SLOTS, "4294967295", "not 4294967295 slots of 256"),
-            ("", SLOT_BYTES, "2000000", "not 64 slots of 2000000"),
+            ("", NUM_SLOTS, "99999999999999999999", "ZIPNET_SLOT_BYTES of at most 67108864 bytes"),
+            ("", SLOT_BYTES, "2000000", "ZIPNET_SLOT_BYTES of at most 67108864 bytes"),
             ("coded", ROW_BYTES, "129", "1 to 128"),
+            ("coded", ROW_BYTES, "4294967328", "1 to 128"),
+            ("coded", ROW_BYTES, "1", "ZIPNET_MAX_MESSAGE_BYTES lowered to at most 448"),
             ("coded", MAX_MESSAGE_BYTES, "14833", "1 to 14832 with ZIPNET_ROW_BYTES=32"),
         ] {
             let error = read(&[(LAYOUT, layout), (variable, value)], RoundParams::DEFAULT).unwrap_err();

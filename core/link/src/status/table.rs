@@ -10,6 +10,10 @@ impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut row = |name: &str, value: &str| writeln!(f, "{name:<14}{value}");
         row("instance", &self.instance)?;
+        if let Some(code) = self.parameters.code() {
+            let (rows, longest) = (code.row_bytes(), code.max_message_bytes());
+            row("layout", &format!("coded, {rows}-byte rows, messages of up to {longest} bytes"))?;
+        }
         row("node", &format!("{} {}", self.role, self.peer))?;
         row("ready", if self.ready { "yes" } else { "no" })?;
         // Only servers know the leader.
