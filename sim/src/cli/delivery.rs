@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::{Args, value_parser};
 use zipnet_reports::{Exit, Verdict};
@@ -31,7 +32,7 @@ pub(super) struct Flags {
     /// How many clients. Each sends at most one message in a round.
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u64).range(4..=200))]
     clients: u64,
-    /// The least number of messages at each point.
+    /// The least number of messages at each point. With the defaults, a point takes minutes.
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = value_parser!(u64).range(1..=1_000_000))]
     messages: u64,
     /// The loads in percent, separated by commas [default: 25, 50, 80, 100 and 200, capped at what the clients can offer].
@@ -60,7 +61,16 @@ pub(super) fn run(flags: &Flags) -> Result<Exit, Exit> {
     flags.scenarios.as_deref().map(output::prepare_folder).transpose()?;
     let jobs = flags.jobs.map_or_else(doctor::cores, usize::from);
     let (mut exit, mut all) = (Exit::Held, Vec::new());
-    for result in process::in_parallel(&points, jobs, || true, |point| flags.measure(*point)) {
+    let done = AtomicUsize::new(0);
+    let measure = |point: &Point| {
+        let measured = flags.measure(*point)?;
+        if flags.format == Format::Human {
+            let done = done.fetch_add(1, Ordering::Relaxed) + 1;
+            warn(&format!("measured {} ({done} of {})", point.name(), points.len()));
+        }
+        Ok(measured)
+    };
+    for result in process::in_parallel(&points, jobs, || true, measure) {
         match result {
             Ok(measured) => {
                 if measured.delivery.counted() < flags.messages {
@@ -129,9 +139,6 @@ impl Flags {
                 let rounds = point::with_margin(measured.rounds * self.messages / counted.max(1));
                 measured = self.simulate(point, rounds.min(point::ROUNDS_MAX))?;
             }
-        }
-        if self.format == Format::Human {
-            warn(&format!("measured {}", point.name()));
         }
         Ok(measured)
     }

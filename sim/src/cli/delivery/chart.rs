@@ -48,14 +48,15 @@ fn title(all: &[Measured]) -> String {
     format!("Delivery of {MESSAGE_BYTES}-byte messages from {clients} simulated clients")
 }
 
-/// The end of the load axis: a multiple of ten, which five ticks divide evenly.
+/// The end of the load axis. Its five ticks are multiples of five.
 fn load_end(all: &[Measured]) -> f64 {
-    (all.iter().map(Measured::load_per_round).fold(1.0, f64::max) / 10.0).ceil() * 10.0
+    (all.iter().map(Measured::load_per_round).fold(1.0, f64::max) / 25.0).ceil() * 25.0
 }
 
 pub(super) fn table(all: &[Measured]) -> String {
     let mut text = format!("{}\n\n", title(all));
-    text += " load round period    sent  landed   lost unknown dropped queued landed% repeats\n";
+    text += "--- load in % ----\n";
+    text += "asked round period    sent  landed   lost unknown dropped queued landed% repeats\n";
     for curve in curves(all) {
         text += &format!("{}\n", curve.name);
         for measured in curve.points {
@@ -139,6 +140,8 @@ pub(super) fn svg(all: &[Measured]) -> String {
             ));
         }
         parts.push(format!(r#"<path d="M{left} 418h28" {stroke}/>"#));
+        parts
+            .push(format!(r#"<circle cx="{}" cy="418" r="3.5" fill="{fill}" stroke="{color}"/>"#, left + 14));
         parts.push(format!(r#"<text x="{left}" y="422" dx="34">{name}</text>"#));
     }
     format!("{}\n</svg>\n", parts.join("\n"))
