@@ -7,7 +7,6 @@ use zeroize::{Zeroize, Zeroizing};
 
 use crate::bitmap::Bitmap;
 use crate::id::{Digest, LogId, Round};
-use crate::params::RoundParams;
 
 /// Defines the table of contexts.
 macro_rules! contexts {
@@ -194,13 +193,6 @@ impl Fields {
     pub fn signature(&mut self, value: &[u8; 64]) -> &mut Self {
         self.0.update(value);
         self
-    }
-
-    /// Number of slots, bytes of a slot and bytes of a tag, four bytes each. For the coded layout: zero, bytes of a row and
-    /// bytes of the longest message.
-    pub fn params(&mut self, value: &RoundParams) -> &mut Self {
-        let [first, second, third] = value.numbers();
-        self.u32(first).u32(second).u32(third)
     }
 
     /// Log, round and header digest: what most signatures begin with.

@@ -3,6 +3,7 @@
 use core::fmt;
 
 use crate::coded::{Code, ROWS, TAG_BYTES};
+use crate::digest::Fields;
 
 mod encoding;
 
@@ -170,6 +171,15 @@ impl fmt::Debug for RoundParams {
             Some(code) => fields.field("code", code),
         }
         .finish()
+    }
+}
+
+impl Fields {
+    /// Number of slots, bytes of a slot and bytes of a tag, four bytes each. For the coded layout: zero, bytes of a row and
+    /// bytes of the longest message.
+    pub fn params(&mut self, value: &RoundParams) -> &mut Self {
+        let [first, second, third] = value.numbers();
+        self.u32(first).u32(second).u32(third)
     }
 }
 
