@@ -304,7 +304,9 @@ fn a_patch_upgrade_installs_the_binaries_of_the_upgrade_folder() {
 fn only_other_round_parameters_are_passed_as_settings() {
     let client = r#"say settings "settings=$ZIPNET_LAYOUT/$ZIPNET_NUM_SLOTS/$ZIPNET_ROW_BYTES.""#;
     let told = "[[step]]\nid = \"told\"\nsay = \"It prints them.\"\ndo.wait = { for = \"1s\" }\n";
-    for (params, expected) in [("", "//"), ("num_slots = 32", "/32/"), ("layout = \"coded\"", "coded//32")] {
+    for (params, expected) in
+        [("", "//"), ("num_slots = 32", "slots/32/"), ("layout = \"coded\"", "coded//32")]
+    {
         let cast = Cast { client, ..Cast::default() };
         let stage = Stage::new("shape", cast, &format!("params = {{ {params} }}\n{STARTS}{told}"));
         stage.passes();

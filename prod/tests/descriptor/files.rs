@@ -166,7 +166,7 @@ fn create_takes_the_round_parameters_from_flags_and_variables() {
         (&slots["format"], &slots["parameters"]["num_slots"]),
         (&json!("zipnet descriptor 1"), &json!(8))
     );
-    operator.run("create ./1 --row-bytes 64").assert_code(78).assert_stderr("only with ZIPNET_LAYOUT=coded");
+    operator.run("create ./1 --row-bytes 64").assert_code(78).assert_stderr("or set ZIPNET_LAYOUT=coded");
 
     let (statement, coded) = (operator.path("1"), operator.path("coded"));
     let environment = variables([("ZIPNET_LAYOUT", "coded"), ("ZIPNET_ROW_BYTES", "8")]);
