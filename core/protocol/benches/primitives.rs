@@ -5,8 +5,8 @@
 //! is tried, once.
 
 #[cfg(target_arch = "x86_64")]
-#[path = "primitives/vaes.rs"]
-mod vaes;
+#[path = "primitives/by_hand.rs"]
+mod by_hand;
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -77,10 +77,15 @@ fn bare_xor(acc: &mut [u8], body: &[u8]) {
 type XorPad = Box<dyn FnMut(&[u8; 32], &mut [u8])>;
 
 /// Keyed blake3, and a loop of the processor's own instructions, written by hand. It is the same however everything around
-/// it was compiled, so that a bad profile shows. `None` on a processor without them.
+/// it was compiled, so that a bad profile shows. Returns the target too; `None` on a processor without them.
 #[cfg(target_arch = "x86_64")]
-fn by_hand() -> Option<XorPad> {
-    let kernel = vaes::Kernel::detect()?;
+fn by_hand() -> Option<(&'static str, XorPad)> {
+    let kernel = by_hand::Kernel::detect()?;
+    let target = if kernel.is_vaes() {
+        "<= 1.9 x keyed blake3 + VAES by hand"
+    } else {
+        "<= 1.9 x keyed blake3 + AES-NI by hand"
+    };
     let pad = move |key: &[u8; 32], acc: &mut [u8]| {
         let hash = blake3::keyed_hash(key, &HEADER.0);
         kernel.xor_key_stream(hash.as_bytes().first_chunk().expect("32 bytes have a first half"), acc);
@@ -89,20 +94,17 @@ fn by_hand() -> Option<XorPad> {
     bare_pad(&[7; 32], &mut same);
     pad(&[7; 32], &mut acc);
     assert_eq!(same, acc, "the loop makes the pads of the protocol");
-    Some(Box::new(pad))
+    Some((target, Box::new(pad)))
 }
 
 #[cfg(not(target_arch = "x86_64"))]
-const fn by_hand() -> Option<XorPad> {
+const fn by_hand() -> Option<(&'static str, XorPad)> {
     None
 }
 
 /// The reference for a partial, and its target.
 fn pads() -> (&'static str, Box<dyn FnMut()>) {
-    let (target, mut pad) = match by_hand() {
-        Some(pad) => ("<= 1.9 x keyed blake3 + VAES by hand", pad),
-        None => ("<= 1.25 x keyed blake3 + Ctr64BE", Box::new(bare_pad) as XorPad),
-    };
+    let (target, mut pad) = by_hand().unwrap_or(("<= 1.25 x keyed blake3 + Ctr64BE", Box::new(bare_pad)));
     let keys: Vec<[u8; 32]> =
         (0..CLIENTS).map(|number| *blake3::hash(&number.to_le_bytes()).as_bytes()).collect();
     let mut acc = vec![0; PARAMS.vector_bytes()];

@@ -1,9 +1,10 @@
-//! AES-128 in counter mode on the widest instructions of x86-64, to compare with. It ships nowhere.
+//! AES-128 in counter mode as a plain loop of 512-bit VAES or of AES-NI, for comparison. It is never shipped.
 #![expect(unsafe_code, reason = "instructions of the processor, in a benchmark only")]
 
 use core::arch::x86_64::{
-    __m128i, __m512i, _mm_aeskeygenassist_si128, _mm_loadu_si128, _mm_set_epi8, _mm_shuffle_epi32,
-    _mm_slli_si128, _mm_xor_si128, _mm512_add_epi64, _mm512_aesenc_epi128, _mm512_aesenclast_epi128,
+    __m128i, __m512i, _mm_add_epi64, _mm_aesenc_si128, _mm_aesenclast_si128, _mm_aeskeygenassist_si128,
+    _mm_loadu_si128, _mm_set_epi8, _mm_set_epi64x, _mm_shuffle_epi8, _mm_shuffle_epi32, _mm_slli_si128,
+    _mm_storeu_si128, _mm_xor_si128, _mm512_add_epi64, _mm512_aesenc_epi128, _mm512_aesenclast_epi128,
     _mm512_broadcast_i32x4, _mm512_loadu_si512, _mm512_set_epi64, _mm512_shuffle_epi8, _mm512_storeu_si512,
     _mm512_xor_si512,
 };
@@ -17,23 +18,62 @@ const TURN: usize = 16 * WIDE * LANES;
 
 /// Proof that the processor has the instructions.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Kernel(());
+pub(crate) struct Kernel {
+    vaes: bool,
+}
 
 impl Kernel {
     pub(crate) fn detect() -> Option<Self> {
-        let has = is_x86_feature_detected!("aes")
-            && is_x86_feature_detected!("vaes")
+        let vaes = is_x86_feature_detected!("vaes")
             && is_x86_feature_detected!("avx512f")
             && is_x86_feature_detected!("avx512bw");
-        has.then_some(Self(()))
+        (is_x86_feature_detected!("aes") && is_x86_feature_detected!("ssse3")).then_some(Self { vaes })
+    }
+
+    /// Whether it uses 512-bit VAES instead of AES-NI.
+    pub(crate) fn is_vaes(self) -> bool {
+        self.vaes
     }
 
     /// XORs the key stream from a zero block into whole turns of bytes.
     pub(crate) fn xor_key_stream(self, key: &[u8; 16], acc: &mut [u8]) {
         let (turns, rest) = acc.as_chunks_mut();
         assert!(rest.is_empty(), "vectors are whole turns");
-        // SAFETY: there is no kernel where the processor lacks one of the features.
-        unsafe { xor_turns(key, turns) }
+        if self.vaes {
+            // SAFETY: `detect` found AES-NI, VAES and both parts of AVX-512.
+            unsafe { xor_turns(key, turns) }
+        } else {
+            // SAFETY: `detect` found AES-NI and SSSE3.
+            unsafe { xor_aes_ni(key, turns.as_flattened_mut().as_chunks_mut().0) }
+        }
+    }
+}
+
+/// The loop of [`xor_turns`] with one block per register.
+#[target_feature(enable = "aes,ssse3")]
+fn xor_aes_ni(key: &[u8; 16], turns: &mut [[u8; 16 * LANES]]) {
+    let keys = schedule(key);
+    let swap = _mm_set_epi8(8, 9, 10, 11, 12, 13, 14, 15, 7, 6, 5, 4, 3, 2, 1, 0);
+    let (mut counter, step) = (_mm_set_epi64x(0, 0), _mm_set_epi64x(1, 0));
+    for turn in turns {
+        let mut blocks = [counter; LANES];
+        for block in &mut blocks {
+            *block = _mm_xor_si128(_mm_shuffle_epi8(counter, swap), keys[0]);
+            counter = _mm_add_epi64(counter, step);
+        }
+        for key in &keys[1..10] {
+            for block in &mut blocks {
+                *block = _mm_aesenc_si128(*block, *key);
+            }
+        }
+        for (block, bytes) in blocks.iter().zip(turn.as_chunks_mut::<16>().0) {
+            let stream = _mm_aesenclast_si128(*block, keys[10]);
+            // SAFETY: `bytes` has the 16 bytes that are read and written, and neither access needs alignment.
+            unsafe {
+                let sum = _mm_xor_si128(_mm_loadu_si128(bytes.as_ptr().cast()), stream);
+                _mm_storeu_si128(bytes.as_mut_ptr().cast(), sum);
+            }
+        }
     }
 }
 
