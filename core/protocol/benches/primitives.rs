@@ -82,9 +82,9 @@ type XorPad = Box<dyn FnMut(&[u8; 32], &mut [u8])>;
 fn by_hand() -> Option<(&'static str, XorPad)> {
     let kernel = by_hand::Kernel::detect()?;
     let target = if kernel.is_vaes() {
-        "<= 1.9 x keyed blake3 + VAES by hand"
+        "<= 1.05 x keyed blake3 + VAES by hand"
     } else {
-        "<= 1.9 x keyed blake3 + AES-NI by hand"
+        "<= 1.05 x keyed blake3 + AES-NI by hand"
     };
     let pad = move |key: &[u8; 32], acc: &mut [u8]| {
         let hash = blake3::keyed_hash(key, &HEADER.0);
@@ -327,7 +327,7 @@ fn wide_counter() -> Pair {
     }
 }
 
-/// What was decided against: a counter that is made anew for each pad.
+/// The fallback for processors without a kernel.
 fn counter() -> Pair {
     let (key, pair) = ([5; 32], pair_keys(1));
     let (mut acc, mut other) = (bytes(1), bytes(1));

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::coded::{self, Code, Entry};
 use crate::id::Digest;
-use crate::pad::{Pads, PairKey};
+use crate::pad::{PairKey, xor_pad};
 use crate::params::RoundParams;
 use crate::slot::SlotLayout;
 
@@ -58,9 +58,8 @@ fn blind<'a>(
     mut seen: impl FnMut(&[u8]),
 ) -> Vec<u8> {
     seen(&body);
-    let mut pads = Pads::new();
     for pair in pairs {
-        pads.xor(pair, header, &mut body);
+        xor_pad(pair, header, &mut body);
         seen(&body);
     }
     body

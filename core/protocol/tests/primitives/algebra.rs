@@ -213,6 +213,39 @@ fn the_key_stream_is_that_of_a_counter_of_128_bits() {
     }
 }
 
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[test]
+fn a_pad_leaves_no_key_on_the_stack() {
+    use std::hint::black_box;
+    use std::os::unix::fs::FileExt;
+
+    const AREA: usize = 32 << 10;
+
+    /// Calls `work` far enough down that reading the stack does not overwrite its frames. Returns their upper end.
+    #[inline(never)]
+    fn deep(work: &dyn Fn()) -> usize {
+        let padding = [0_u8; AREA];
+        let end = black_box(&padding).as_ptr().addr();
+        zeroize::zeroize_stack::<AREA>();
+        work();
+        black_box(end)
+    }
+
+    let (pair, header) = (&Keys::new(1, 1).clients[0][0], Digest([3; 32]));
+    let key = pad_key(pair, &header);
+    let leaks = |work: &dyn Fn()| {
+        let end = deep(work);
+        let mut stack = vec![0; AREA];
+        let memory = std::fs::File::open("/proc/self/mem").expect("a process can read its own memory");
+        memory.read_exact_at(&mut stack, (end - AREA) as u64).expect("the stack is mapped");
+        let is_pair_key = |bytes| blake3::keyed_hash(bytes, &header.0).as_bytes()[..16] == *key;
+        stack.array_windows::<32>().any(|bytes| bytes[..16] == *key || is_pair_key(bytes))
+    };
+    assert!(leaks(&|| _ = black_box(&mut [*key; 8])), "the search misses a copy of the pad key");
+    assert!(leaks(&|| std::mem::forget(black_box([pair.clone(), pair.clone()]))), "it misses the pair key");
+    assert!(!leaks(&|| xor_pad(pair, &header, &mut [0; 64])));
+}
+
 #[test]
 fn cover_and_message_can_not_be_told_apart_by_length() {
     let keys = Keys::new(1, 3);
