@@ -51,7 +51,7 @@ macro_rules! identifier {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+                write_hex(&self.0, f)
             }
         }
 
@@ -231,6 +231,11 @@ impl UniqueId {
         hasher.update(&self.0).update(label.as_bytes());
         Self(*hasher.finalize().as_bytes())
     }
+}
+
+/// Writes 64 hexadecimal digits with one call, which is much faster than formatting each byte.
+pub(crate) fn write_hex(bytes: &[u8; 32], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    f.write_str(&blake3::Hash::from_bytes(*bytes).to_hex())
 }
 
 /// Decodes exactly 64 hexadecimal digits of either case.

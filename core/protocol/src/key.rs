@@ -11,7 +11,7 @@ use x25519_dalek::StaticSecret;
 use zeroize::{Zeroize, Zeroizing};
 
 use crate::digest::{Context, Fields};
-use crate::id::{Digest, GroupId, PeerId, Role, UniqueId, decode_hex};
+use crate::id::{Digest, GroupId, PeerId, Role, UniqueId, decode_hex, write_hex};
 use crate::instance::Instance;
 
 /// A text secret with fewer characters than this can be guessed: operators are warned.
@@ -58,7 +58,7 @@ const fn small(low: u8, rest: u8) -> [u8; 32] {
 
 impl fmt::Display for PublicKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write_hex(&self.0, f)
     }
 }
 
