@@ -1,6 +1,7 @@
 //! Identifiers: fixed 32-byte values and the counters of the protocol, each with a type of its own.
 
 use alloc::string::String;
+use core::cmp::Ordering;
 use core::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -9,8 +10,22 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 macro_rules! identifier {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
-        #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
         pub struct $name(pub [u8; 32]);
+
+        impl Ord for $name {
+            #[inline]
+            fn cmp(&self, other: &Self) -> Ordering {
+                compare(&self.0, &other.0)
+            }
+        }
+
+        impl PartialOrd for $name {
+            #[inline]
+            fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+                Some(self.cmp(other))
+            }
+        }
 
         impl Serialize for $name {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -233,6 +248,13 @@ impl UniqueId {
     }
 }
 
+/// The lexicographic order of the bytes, without a call of `memcmp`. Most maps have identifiers as keys.
+#[inline]
+fn compare(left: &[u8; 32], right: &[u8; 32]) -> Ordering {
+    let word = |bytes: &[u8; 8]| u64::from_be_bytes(*bytes);
+    left.as_chunks().0.iter().map(word).cmp(right.as_chunks().0.iter().map(word))
+}
+
 /// Writes 64 hexadecimal digits with one call, which is much faster than formatting each byte.
 pub(crate) fn write_hex(bytes: &[u8; 32], f: &mut fmt::Formatter<'_>) -> fmt::Result {
     f.write_str(&blake3::Hash::from_bytes(*bytes).to_hex())
@@ -253,4 +275,20 @@ pub(crate) fn decode_hex(text: &str) -> Option<[u8; 32]> {
 
 fn hex_digit(digit: u8) -> Option<u8> {
     u8::try_from(char::from(digit).to_digit(16)?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn identifiers_are_ordered_like_their_bytes() {
+        let with = |(place, byte): (usize, u8)| core::array::from_fn(|at| if at == place { byte } else { 1 });
+        let all = (0..32).flat_map(|place| [(place, 0), (place, 1), (place, 0xff)]).map(with);
+        for left in all.clone() {
+            for right in all.clone() {
+                assert_eq!(PeerId(left).cmp(&PeerId(right)), left.cmp(&right));
+            }
+        }
+    }
 }
