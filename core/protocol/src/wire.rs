@@ -71,8 +71,7 @@ impl ShownHeader {
     pub fn to(&self, place: Option<&Proof>) -> Arc<[u8]> {
         let mut bytes = Vec::with_capacity(self.0.len().saturating_add(1024));
         bytes.extend_from_slice(&self.0);
-        let bytes = postcard::to_extend(&place, bytes);
-        bytes.expect("a vector takes all bytes, and all types know their length").into()
+        append(&place, bytes).into()
     }
 }
 
@@ -252,7 +251,40 @@ impl core::error::Error for DecodeError {}
 fn to_bytes<T: Serialize>(value: &T, body: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(body.saturating_add(1024));
     bytes.push(WIRE_VERSION);
-    postcard::to_extend(value, bytes).expect("a vector takes all bytes, and all types know their length")
+    append(value, bytes)
+}
+
+/// Appends postcard's encoding of the value. Unlike `postcard::to_extend`, it copies a byte string in one piece.
+///
+/// # Panics
+/// If the value has a sequence of unknown length, or its `Serialize` fails.
+#[must_use]
+pub fn append<T: Serialize>(value: &T, bytes: Vec<u8>) -> Vec<u8> {
+    postcard::serialize_with_flavor(value, Appending(bytes))
+        .expect("a vector takes all bytes, and all types know their length")
+}
+
+/// The bytes so far.
+struct Appending(Vec<u8>);
+
+impl Flavor for Appending {
+    type Output = Vec<u8>;
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<Vec<u8>> {
+        Ok(self.0)
+    }
 }
 
 fn from_bytes<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8], kinds: u8) -> Result<T, DecodeError> {
@@ -299,10 +331,13 @@ struct Expected<'a>(&'a [u8]);
 impl<'a> Flavor for Expected<'a> {
     type Output = &'a [u8];
 
+    #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.try_extend(&[byte])
+        self.0 = self.0.strip_prefix(&[byte]).ok_or(postcard::Error::SerializeBufferFull)?;
+        Ok(())
     }
 
+    #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
         let (next, rest) =
             self.0.split_at_checked(bytes.len()).ok_or(postcard::Error::SerializeBufferFull)?;

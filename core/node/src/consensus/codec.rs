@@ -12,7 +12,7 @@ use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zipnet_core::id::RaftId;
 use zipnet_core::params::VECTOR_BYTES_MAX;
-use zipnet_core::wire::{SERVERS_MAX, is_canonical};
+use zipnet_core::wire::{SERVERS_MAX, append, is_canonical};
 pub use zipnet_link::consensus::{FORMAT, MEMBERS_MAX, Malformed};
 
 use super::types::{
@@ -220,7 +220,10 @@ pub fn decode_node(bytes: &[u8]) -> Result<RaftId, Malformed> {
 }
 
 fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![FORMAT]).expect("mirror structs have lengths, and memory grows or aborts")
+    // Enough for a heartbeat or a reply, which most frames are.
+    let mut bytes = Vec::with_capacity(256);
+    bytes.push(FORMAT);
+    append(value, bytes)
 }
 
 fn decode<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8]) -> Result<T, Malformed> {
