@@ -148,7 +148,7 @@ impl<H: Host> Endpoint<H> {
                 self.rejected("peer-entry", reason, from);
                 continue;
             }
-            match self.book.receive_from(now, entry.clone(), source) {
+            match self.book.receive_with(self.host.checks(), now, entry.clone(), source) {
                 Ok(()) if self.book.hands_on(&entry.peer) => fresh.push(entry),
                 Ok(()) => learned = true,
                 // Duplicates are normal in gossip.

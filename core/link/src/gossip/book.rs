@@ -12,9 +12,10 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use zipnet_core::checks::{Checks, Strict};
 use zipnet_core::digest::{Context, Fields};
 use zipnet_core::id::{Digest, PeerId, Role, UniqueId};
-use zipnet_core::key::{Identity, Signature, verify};
+use zipnet_core::key::{Identity, Signature};
 use zipnet_core::time::Time;
 
 use crate::transport::{ADDRESS_LEN_MAX, Address};
@@ -273,6 +274,18 @@ impl PeerBook {
     /// # Errors
     /// Why the entry was refused. The book is unchanged, except that a known entry may become vouched for.
     pub fn receive_from(&mut self, now: Time, entry: PeerEntry, source: Source) -> Result<(), EntryRefused> {
+        self.receive_with(&Strict, now, entry, source)
+    }
+
+    /// As [`PeerBook::receive_from`], with the node's way of verifying signatures.
+    pub(crate) fn receive_with(
+        &mut self,
+        checks: &impl Checks,
+        now: Time,
+        entry: PeerEntry,
+        source: Source,
+    ) -> Result<(), EntryRefused> {
+        let is_signed = || checks.verify(&entry.peer, &entry.digest().0, &entry.signature);
         if entry.instance != self.instance {
             return Err(EntryRefused::WrongInstance);
         }
@@ -286,7 +299,7 @@ impl PeerBook {
             if entry.sequence <= self.own_sequence {
                 return Err(EntryRefused::Own);
             }
-            let signed = verify(&entry.peer, &entry.digest(), &entry.signature);
+            let signed = is_signed();
             if signed {
                 self.own_sequence = self.own_sequence.max(entry.sequence);
             }
@@ -304,7 +317,7 @@ impl PeerBook {
         let from = known.map_or(source.from, |kept| kept.from);
         let victim =
             if known.is_none() { self.victim(self.rank(&entry.peer, vouched), source.from)? } else { None };
-        if !verify(&entry.peer, &entry.digest(), &entry.signature) {
+        if !is_signed() {
             return Err(EntryRefused::BadSignature);
         }
         if let Some(victim) = victim {
