@@ -26,8 +26,8 @@ use crate::world::random::{self, Branch};
 /// Events per checkpoint.
 pub const BLOCK: u64 = 1_024;
 
-/// Bytes that are hashed at once.
-const BUFFER: usize = 128 << 10;
+/// Bytes that are hashed at once. blake3 is fastest on a power of two at a multiple of it.
+const BUFFER: usize = 64 << 10;
 
 /// A simulated machine: its place in the order in which the machines of a run were made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -352,9 +352,10 @@ enum Stop {
 
 #[derive(Debug)]
 struct Inner {
-    /// Has taken in the previous chain and the records of the unfinished block, except for what is buffered.
+    /// Has taken in the previous chain and the records of the unfinished block, except for what is buffered: a multiple of
+    /// [`BUFFER`] bytes.
     hasher: blake3::Hasher,
-    /// Records that wait to be hashed: one long piece is hashed several times as fast as many short ones.
+    /// Bytes that wait to be hashed: one long piece is hashed several times as fast as many short ones.
     buffer: Vec<u8>,
     /// Records in the unfinished block; less than [`BLOCK`].
     in_block: u64,
@@ -378,8 +379,8 @@ struct Inner {
 impl Inner {
     fn new(log: Log) -> Self {
         Self {
-            hasher: begin(&[0; 32]),
-            buffer: Vec::with_capacity(2 * BUFFER),
+            hasher: blake3::Hasher::new(),
+            buffer: vec![0; 32],
             in_block: 0,
             events: 0,
             time: Time::default(),
@@ -412,16 +413,12 @@ impl Inner {
         assert!(at >= self.time, "time ran backwards: {at:?} after {:?}", self.time);
         let len: usize = body.iter().map(|part| part.len()).sum();
         let len = u64::try_from(len).expect("lengths fit 64 bits");
-        self.buffer.extend(at.0.to_le_bytes());
-        self.buffer.extend(node.0.to_le_bytes());
-        self.buffer.push(kind as u8);
-        self.buffer.extend(len.to_le_bytes());
+        self.hash(&at.0.to_le_bytes());
+        self.hash(&node.0.to_le_bytes());
+        self.hash(&[kind as u8]);
+        self.hash(&len.to_le_bytes());
         for part in body {
-            self.buffer.extend_from_slice(part);
-        }
-        if self.buffer.len() >= BUFFER {
-            self.hasher.update(&self.buffer);
-            self.buffer.clear();
+            self.hash(part);
         }
 
         let keep = match &self.log {
@@ -448,11 +445,22 @@ impl Inner {
         self.in_block += 1;
         if self.in_block == BLOCK {
             let checkpoint = self.last();
-            self.hasher = begin(&checkpoint.chain);
+            self.hasher.reset();
             self.buffer.clear();
+            self.hash(&checkpoint.chain);
             self.in_block = 0;
             self.checkpoints.push(checkpoint);
         }
+    }
+
+    fn hash(&mut self, mut bytes: &[u8]) {
+        while let Some((fits, rest)) = bytes.split_at_checked(BUFFER - self.buffer.len()) {
+            self.buffer.extend_from_slice(fits);
+            self.hasher.update(&self.buffer);
+            self.buffer.clear();
+            bytes = rest;
+        }
+        self.buffer.extend_from_slice(bytes);
     }
 
     /// The chain up to this moment as a checkpoint.
@@ -485,12 +493,6 @@ impl Inner {
             }
         }
     }
-}
-
-fn begin(previous: &[u8; 32]) -> blake3::Hasher {
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(previous);
-    hasher
 }
 
 /// `<number> <t_ns> <node> <kind> <detail> #<first 8 hexadecimal digits of the hash of the body>`
