@@ -344,7 +344,7 @@ impl Disk for SimDisk {
             state.room(true)?;
             state.counts.writes += 1;
             state.counts.bytes += u64::try_from(text.len()).expect("lengths fit 64 bits");
-            state.record(Kind::DiskWrite, name, b"replace", &[text.as_bytes()], || {
+            state.record(Kind::DiskWrite, name, b"replace", [&[], text.as_bytes()], || {
                 format!("{name} replace {}", text.len())
             });
             if let Some(history) = &mut state.history {
@@ -373,9 +373,10 @@ impl SimBackend {
     fn act<T>(&self, act: impl FnOnce(&mut State, &mut File) -> io::Result<T>) -> io::Result<T> {
         self.disk.act(|state| {
             // Taken out for the time of the operation, so that file and disk can be borrowed at once.
-            let mut file = state.files.remove(&self.name).ok_or(io::ErrorKind::NotFound)?;
-            let result = act(state, &mut file);
-            state.files.insert(self.name.clone(), file);
+            let mut files = core::mem::take(&mut state.files);
+            let file = files.get_mut(&self.name).ok_or_else(|| io::ErrorKind::NotFound.into());
+            let result = file.and_then(|file| act(state, file));
+            state.files = files;
             result
         })
     }
@@ -394,7 +395,7 @@ impl redb::StorageBackend for SimBackend {
         self.act(|state, file| {
             state.room(len > file.len())?;
             state.counts.writes += 1;
-            state.record(Kind::DiskWrite, &self.name, b"length", &[&len.to_le_bytes()], || {
+            state.record(Kind::DiskWrite, &self.name, b"length", [&len.to_le_bytes(), &[]], || {
                 format!("{} length {len}", self.name)
             });
             state.power()?;
@@ -409,7 +410,7 @@ impl redb::StorageBackend for SimBackend {
             state.room(offset.saturating_add(len) > file.len())?;
             state.counts.writes += 1;
             state.counts.bytes += len;
-            state.record(Kind::DiskWrite, &self.name, b"write", &[&offset.to_le_bytes(), data], || {
+            state.record(Kind::DiskWrite, &self.name, b"write", [&offset.to_le_bytes(), data], || {
                 format!("{} write {offset}+{}", self.name, data.len())
             });
             if let Some(history) = &mut state.history {
@@ -480,7 +481,7 @@ impl State {
         self.counts.syncs += 1;
         let failed = self.power();
         let word: &[u8] = if failed.is_ok() { b"sync" } else { b"sync failed" };
-        self.record(Kind::DiskSync, name, word, &[], || {
+        self.record(Kind::DiskSync, name, word, [&[], &[]], || {
             format!("{name} {}", if failed.is_ok() { "sync" } else { "sync failed" })
         });
         failed?;
@@ -528,10 +529,16 @@ impl State {
         self.note(Kind::DiskCrash, crash.name());
     }
 
-    fn record(&self, kind: Kind, name: &str, word: &[u8], body: &[&[u8]], detail: impl FnOnce() -> String) {
+    fn record(
+        &self,
+        kind: Kind,
+        name: &str,
+        word: &[u8],
+        [place, data]: [&[u8]; 2],
+        detail: impl FnOnce() -> String,
+    ) {
         // Name and word are separated by a byte that no name holds.
-        let mut parts: Vec<&[u8]> = vec![name.as_bytes(), b"\0", word, b"\0"];
-        parts.extend(body);
+        let parts = [name.as_bytes(), b"\0", word, b"\0", place, data];
         self.recorder.record(crate::world::runtime::now(), self.node, kind, &parts, detail);
     }
 

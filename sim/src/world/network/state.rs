@@ -955,15 +955,24 @@ impl State {
         channel: Channel,
         message: &Bytes,
     ) {
-        let mut about = [id.to_le_bytes(), u64::from(other.0).to_le_bytes()].concat();
+        let about = [id.to_le_bytes(), u64::from(other.0).to_le_bytes()];
         let tag = [stream(channel).map_or(4, |index| u8::try_from(index).expect("four streams"))];
         let is_read =
             kind == Kind::Sent && channel == Channel::Protocol && self.recorder.view() == View::Outside;
         let fields = if is_read { fields(message) } else { String::new() };
-        about.extend(fields.as_bytes());
-        self.recorder.record(now(), node, kind, &[&about, &tag, message], || {
-            format!("c{id} {other} {channel:?} {} {} bytes{fields}", name(channel, message), message.len())
-        });
+        self.recorder.record(
+            now(),
+            node,
+            kind,
+            &[about.as_flattened(), fields.as_bytes(), &tag, message],
+            || {
+                format!(
+                    "c{id} {other} {channel:?} {} {} bytes{fields}",
+                    name(channel, message),
+                    message.len()
+                )
+            },
+        );
     }
 }
 
