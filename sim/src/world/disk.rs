@@ -282,7 +282,7 @@ impl Disk for SimDisk {
     /// synced and renamed, leaves.
     fn open(&self, name: &str) -> io::Result<SimBackend> {
         let exists = self.exists(name)?;
-        let image = if exists { None } else { Some(file::empty_database()?) };
+        let image = (!exists).then(file::empty_database);
         self.act(|state| {
             if let Some(image) = image {
                 state.room(true)?;

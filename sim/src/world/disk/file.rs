@@ -6,7 +6,7 @@
 use core::fmt;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 
 use zipnet_scenarios::words::Damage;
 
@@ -58,6 +58,10 @@ impl File {
         file.write(0, content);
         file.sync();
         file
+    }
+
+    fn copy_of(image: &Image) -> Self {
+        Self { durable: image.clone(), len: image.len, visible: image.len, ..Self::default() }
     }
 
     /// The whole of it as text.
@@ -179,8 +183,7 @@ impl File {
 
     /// The database in a copy of what is durable.
     pub(super) fn remains(&self) -> Option<redb::Database> {
-        let len = self.durable.len;
-        let copy = Self { durable: self.durable.clone(), len, visible: len, ..Self::default() };
+        let copy = Self::copy_of(&self.durable);
         redb::Builder::new().create_with_backend(Scratch(Arc::new(Mutex::new(copy)))).ok()
     }
 
@@ -326,15 +329,19 @@ impl Image {
     }
 }
 
-/// A file that holds a database without tables.
-pub(super) fn empty_database() -> io::Result<File> {
-    let scratch = Scratch::default();
-    let database = redb::Builder::new().create_with_backend(scratch.clone()).map_err(io::Error::other)?;
-    drop(database);
-    let mut file = core::mem::take(&mut *lock(&scratch.0));
-    file.sync();
-    file.opened = false;
-    Ok(file)
+/// A file that holds a database without tables. All such files share their pages until they change them.
+pub(super) fn empty_database() -> File {
+    static EMPTY: LazyLock<Image> = LazyLock::new(|| {
+        let scratch = Scratch::default();
+        drop(
+            redb::Builder::new().create_with_backend(scratch.clone()).expect("a scratch file does not fail"),
+        );
+        scratch.act(|file| {
+            file.sync();
+            file.durable.clone()
+        })
+    });
+    File::copy_of(&EMPTY)
 }
 
 /// A file that no node sees.
