@@ -13,6 +13,7 @@ use crate::folder::{Folder, HEALTHY};
 use crate::support::{Said, has, has_all, is_full_search, root, shipped_text};
 
 mod action;
+mod kubernetes;
 mod tutorials;
 mod viewing;
 
