@@ -18,6 +18,7 @@ use crate::world::chance::{Chance, Occasion, Stream};
 use crate::world::random::Random;
 
 mod file;
+mod pages;
 
 use file::File;
 

@@ -11,15 +11,13 @@ use std::sync::{Arc, LazyLock, Mutex};
 use zipnet_scenarios::words::Damage;
 
 use super::Crash;
+use super::pages::{PAGE, Page, shared};
 use crate::util::lock;
 use crate::world::random::Random;
 
-const PAGE: usize = 4_096;
 const PAGE_U64: u64 = 4_096;
 /// What a drive writes at once or not at all.
 const SECTOR: usize = 512;
-
-type Page = Arc<[u8; PAGE]>;
 
 /// A simulated file; see the module documentation.
 #[derive(Default)]
@@ -107,7 +105,7 @@ impl File {
         for (index, within, range) in pages(offset, data.len()) {
             let from = &data[range];
             if let Ok(whole) = <&[u8; PAGE]>::try_from(from) {
-                let page = Arc::new(*whole);
+                let page = shared(whole);
                 self.overlay.insert(index, Arc::clone(&page));
                 pieces.push(Piece::Page(index, page));
             } else {
