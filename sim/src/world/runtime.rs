@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use madsim::runtime::Runtime;
+use madsim::time::TimeHandle;
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot};
 use zipnet_core::time::Time;
@@ -36,6 +37,7 @@ impl SimRuntime {
     #[must_use]
     pub fn for_seed(seed: u64) -> Self {
         LOCALS.take();
+        TIME.take();
         let scheduler = Random::new(seed).fork("scheduler").bits();
         Self { runtime: Runtime::with_seed_and_config(scheduler, madsim::Config::default()) }
     }
@@ -65,6 +67,8 @@ pub struct Local {
 thread_local! {
     /// By madsim's id of the node. A simulation is one thread.
     static LOCALS: RefCell<BTreeMap<madsim::task::NodeId, Local>> = const { RefCell::new(BTreeMap::new()) };
+    /// The clock of the running simulation. Asking madsim for it takes four atomic operations.
+    static TIME: RefCell<Option<TimeHandle>> = const { RefCell::new(None) };
 }
 
 /// Registers the context of a madsim node. It persists across restarts.
@@ -94,7 +98,8 @@ fn processor() -> Option<Processor> {
 /// Outside a simulation.
 #[must_use]
 pub fn now() -> Time {
-    Time(nanos(madsim::time::TimeHandle::current().elapsed()))
+    let elapsed = TIME.with_borrow(|time| time.as_ref().map(TimeHandle::elapsed));
+    Time(nanos(elapsed.unwrap_or_else(|| TimeHandle::current().elapsed())))
 }
 
 /// Whether a simulation is under way in this thread.
@@ -159,7 +164,12 @@ impl AsyncRuntime for SimRuntime {
     }
 
     fn block_on<F: Future<Output = T>, T>(&mut self, future: F) -> T {
-        self.runtime.block_on(future)
+        let output = self.runtime.block_on(async {
+            TIME.set(Some(TimeHandle::current()));
+            future.await
+        });
+        TIME.take();
+        output
     }
 
     /// Runs the function inline, after the time that the disk takes. If the power failed meanwhile, the caller is
@@ -204,7 +214,7 @@ impl Sleep {
     fn by(clock: Option<Processor>, duration: Duration) -> Self {
         // A sleep longer than any run never completes, which avoids an overflow.
         let duration = duration.min(Duration::from_secs(1 << 32));
-        let time = madsim::time::TimeHandle::current();
+        let time = TimeHandle::current();
         let inner = time.sleep(clock.as_ref().map_or(duration, |clock| clock.soonest(duration)));
         let end = clock.as_ref().map(|clock| clock.clock(Time(nanos(time.elapsed()))).after(duration));
         Self { inner, alarm: clock.zip(end), registered: None, done: false }
