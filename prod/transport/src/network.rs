@@ -4,7 +4,7 @@
 //! datagrams. Until the node trusts an inbound peer, message size and rate are limited to what a client needs.
 //!
 //! - [`framing`]: messages on a stream
-//! - `connection`: one connection
+//! - `connection`: one connection; `inbound` and `outbound`: its two halves
 //! - `tls`: TLS with raw public keys
 //! - `unanswered`: warnings about bootstrap peers
 
@@ -30,6 +30,8 @@ use zipnet_link::transport::{Address, Connection, IDLE_TIMEOUT, Link, LinkError}
 
 mod connection;
 pub mod framing;
+mod inbound;
+mod outbound;
 mod tls;
 mod unanswered;
 
@@ -98,11 +100,6 @@ impl Limits {
     fn window(self, trusted: bool) -> VarInt {
         let window = if trusted { 4 << 20 } else { self.untrusted_message().saturating_mul(4) };
         VarInt::try_from(u64::try_from(window).unwrap_or(u64::MAX)).unwrap_or(VarInt::MAX)
-    }
-
-    /// The maximum size of one read from a stream.
-    const fn chunk(self) -> usize {
-        self.vector_bytes.saturating_add(4 << 10)
     }
 }
 

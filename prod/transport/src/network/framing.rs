@@ -10,11 +10,16 @@
 //! └─────────┴────────┴───────────┴────────┴──────────
 //! ```
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use zipnet_link::transport::{Channel, Violation};
 
 /// The size of the length prefix.
 const HEADER: usize = 4;
+/// The buffer of an incomplete message grows by this factor, so that the first packet of a default envelope makes room for
+/// all of it.
+const FAST_GROWTH: usize = 16;
+/// Beyond this size, the buffer only doubles.
+const FAST_GROWTH_MAX: usize = 64 << 10;
 
 /// The stream tag of a channel, or `None` for datagrams, which use no stream.
 #[must_use]
@@ -64,12 +69,12 @@ impl From<Malformed> for Violation {
     }
 }
 
-/// Splits a stream into messages. It buffers only received bytes, and never allocates for a declared length.
+/// Splits a stream into messages. Its memory is bounded by the bytes received, whatever length they declare.
 #[derive(Debug, Default)]
 pub struct Deframer {
     channel: Option<Channel>,
     /// The incomplete message, including its length prefix.
-    partial: BytesMut,
+    partial: Vec<u8>,
 }
 
 impl Deframer {
@@ -109,12 +114,12 @@ impl Deframer {
                 out.push(chunk.split_to(len));
                 continue;
             }
-            let wanted = match declared_len(&self.partial, limit)? {
-                Some(len) => HEADER + len,
-                None => HEADER,
-            };
-            let taken = chunk.split_to(chunk.len().min(wanted - self.partial.len()));
-            self.partial.extend_from_slice(&taken);
+            let known = if self.partial.is_empty() { &chunk[..] } else { &self.partial };
+            let wanted = HEADER + declared_len(known, limit)?.unwrap_or(0);
+            let taken = chunk.len().min(wanted - self.partial.len());
+            self.reserve(self.partial.len() + taken, wanted);
+            self.partial.extend_from_slice(&chunk[..taken]);
+            chunk.advance(taken);
             if self.partial.len() < wanted {
                 return Ok(());
             }
@@ -122,12 +127,22 @@ impl Deframer {
             if let Some(len) = declared_len(&self.partial, limit)?
                 && self.partial.len() == HEADER + len
             {
-                self.partial.advance(HEADER);
-                out.push(core::mem::take(&mut self.partial).freeze());
+                let mut message = Bytes::from(core::mem::take(&mut self.partial));
+                message.advance(HEADER);
+                out.push(message);
             }
             if chunk.is_empty() {
                 return Ok(());
             }
+        }
+    }
+
+    /// Makes room for the `received` bytes of a message of `total` bytes.
+    fn reserve(&mut self, received: usize, total: usize) {
+        if received > self.partial.capacity() {
+            let fast = received.saturating_mul(FAST_GROWTH).min(FAST_GROWTH_MAX);
+            let capacity = fast.max(received.saturating_mul(2)).min(total);
+            self.partial.reserve_exact(capacity - self.partial.len());
         }
     }
 
@@ -188,6 +203,18 @@ mod tests {
         }
         let bytes = [vec![4], vec![0xff; 4]].concat();
         assert_eq!(read(&bytes, 9, 80 << 20), Err(Malformed::TooLong(u32::MAX)));
+    }
+
+    #[test]
+    fn the_buffer_grows_with_the_received_bytes_and_an_envelope_needs_one_allocation() {
+        let capacity = |declared: usize, received: usize| {
+            let mut deframer = Deframer::default();
+            let start = [&[4][..], &header(declared).unwrap(), &vec![7; received - HEADER]].concat();
+            deframer.push(start.into(), |_| usize::MAX, &mut Vec::new()).unwrap();
+            deframer.partial.capacity()
+        };
+        assert_eq!(capacity(16_520, 1_100), HEADER + 16_520);
+        assert_eq!([4, 10_000, 100_000].map(|received| capacity(80 << 20, received)), [64, 65_536, 200_000]);
     }
 
     #[test]
