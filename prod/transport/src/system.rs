@@ -1,6 +1,7 @@
 //! The operating system's clocks, randomness and processors.
 
 use core::num::NonZero;
+use std::sync::LazyLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use zipnet_core::time::Time;
@@ -17,10 +18,12 @@ pub fn wall_clock() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
-/// How many threads can run in parallel.
+/// How many threads can run in parallel. Determined once, because Linux reads several cgroup files for it.
 #[must_use]
 pub fn threads() -> usize {
-    std::thread::available_parallelism().map_or(1, NonZero::get)
+    static THREADS: LazyLock<usize> =
+        LazyLock::new(|| std::thread::available_parallelism().map_or(1, NonZero::get));
+    *THREADS
 }
 
 /// Fresh secret randomness of the operating system.
