@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use tokio::net::TcpListener;
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 use zipnet_core::id::Role;
 use zipnet_core::key::Identity;
@@ -65,7 +65,12 @@ pub fn main(role: Role) -> process::ExitCode {
 /// Does what the command line asks for, and returns the exit code. Everything that ships trusts [`platform::trust`].
 pub fn act(role: Role, matches: &ArgMatches, trust: &Trust) -> u8 {
     let signals = Signals::default();
-    let started = Runtime::new().and_then(|runtime| {
+    let mut builder = Builder::new_multi_thread();
+    if role == Role::Client {
+        // A client has one connection. More workers would only wake each other.
+        builder.worker_threads(1);
+    }
+    let started = builder.enable_all().build().and_then(|runtime| {
         if matches.subcommand().is_none() {
             runtime.block_on(async { signals.catch() })?;
         }
@@ -349,7 +354,13 @@ async fn serve(
     let publishing =
         stdin.map(|stdin| tokio::spawn(publish_lines(stdin, handle.clone(), journal.clone(), params, end)));
 
-    let exit = run_node(world, config, controls).await;
+    // On a worker, the event loop exchanges messages with its connections without waking another thread. A server's steps
+    // can be long, so it keeps this thread.
+    let exit = if config.role() == Role::Server {
+        run_node(world, config, controls).await
+    } else {
+        tokio::spawn(run_node(world, config, controls)).await.expect("a panic ends the process")
+    };
     let spent = departed.get().map_or(Duration::ZERO, Instant::elapsed);
     link.shut_down(EXIT_BUDGET.saturating_sub(spent).clamp(EXIT_RESERVE, FAREWELL)).await;
     admin::close(folder.path());
