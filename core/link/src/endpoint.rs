@@ -38,7 +38,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::{AbortHandle, Either, join_all, select};
 use openraft_rt::AsyncRuntime;
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::id::PeerId;
 use zipnet_core::key::Identity;
 use zipnet_core::keyring::{Begun, Keyring, Worked};
 use zipnet_core::machine::{Done, Effect, Input, Job};
@@ -374,7 +374,7 @@ impl<H: Host> Endpoint<H> {
             driver.announced(self, now);
             self.refusals.retain(|_, (_, at)| now.since(*at) < REFUSAL_SHOWN);
             let frame: Bytes = Frame::PeersWanted { have: self.book.digest() }.encode().into();
-            for (peer, _) in self.links.linked().filter(|(_, hello)| hello.role != Role::Client) {
+            for (peer, _) in self.links.listeners() {
                 self.links.send_to(peer, Channel::Control, frame.clone());
                 self.request_statements(peer);
             }

@@ -77,6 +77,10 @@ impl OwnRounds {
 
     /// Counts a record as progress, unless it is the last one again.
     pub fn count_record(&mut self, now: Time, record: &Record) {
+        // An aggregator calls this after every envelope, and reading the record takes time for each client.
+        if self.last.is_some_and(|(seen, _)| seen.round == record.round) {
+            return;
+        }
         let is_repeat = series_status(&self.params, record).is_some_and(|status| status.is_repeat);
         self.progress(now, record.round, record.participants.count_ones(), is_repeat);
     }

@@ -171,6 +171,8 @@ pub struct Gone {
 pub struct Links<N> {
     entries: BTreeMap<ConnectionId, Entry<N>>,
     links: BTreeMap<PeerId, ConnectionId>,
+    /// The links with servers and aggregators, so that periodic work does not visit every client.
+    listeners: BTreeMap<PeerId, ConnectionId>,
     /// Counts inbound connections only.
     pub(super) limits: ConnectionLimits,
     last: u64,
@@ -178,7 +180,7 @@ pub struct Links<N> {
 
 impl<N: Connection> Links<N> {
     pub(super) fn new(limits: ConnectionLimits) -> Self {
-        Self { entries: BTreeMap::new(), links: BTreeMap::new(), limits, last: 0 }
+        Self { entries: BTreeMap::new(), links: BTreeMap::new(), listeners: BTreeMap::new(), limits, last: 0 }
     }
 
     /// Asserts the invariants that hold between loop events.
@@ -235,12 +237,24 @@ impl<N: Connection> Links<N> {
 
     /// Whether any connection with this peer exists, linked or not.
     pub fn is_connected(&self, peer: &PeerId) -> bool {
-        self.entries.values().any(|entry| entry.peer == *peer)
+        self.is_linked(peer) || self.entries.values().any(|entry| entry.peer == *peer)
     }
 
     /// Every linked peer with its hello, in PeerId order.
     pub fn linked(&self) -> impl Iterator<Item = (&PeerId, &Hello)> {
         self.links.iter().filter_map(|(peer, id)| Some((peer, self.entries.get(id)?.hello()?)))
+    }
+
+    /// Like [`Links::linked`], without clients.
+    pub(super) fn listeners(&self) -> impl Iterator<Item = (&PeerId, &Hello)> {
+        self.listeners.iter().filter_map(|(peer, id)| Some((peer, self.entries.get(id)?.hello()?)))
+    }
+
+    fn with_role(&self, role: Role) -> impl Iterator<Item = (&PeerId, &ConnectionId)> {
+        let candidates = if role == Role::Client { &self.links } else { &self.listeners };
+        candidates.iter().filter(move |(_, id)| {
+            self.entries.get(id).and_then(Entry::hello).is_some_and(|hello| hello.role == role)
+        })
     }
 
     /// The hello of a linked peer.
@@ -250,16 +264,12 @@ impl<N: Connection> Links<N> {
 
     /// The linked peers of a role, in PeerId order.
     pub fn peers(&self, role: Role) -> impl Iterator<Item = PeerId> {
-        self.linked().filter(move |(_, hello)| hello.role == role).map(|(peer, _)| *peer)
+        self.with_role(role).map(|(peer, _)| *peer)
     }
 
     /// The links with peers of a role.
     pub fn of_role(&self, role: Role) -> Vec<ConnectionId> {
-        let is = |id: &&ConnectionId| {
-            let hello = self.entries.get(id).and_then(Entry::hello);
-            hello.is_some_and(|hello| hello.role == role)
-        };
-        self.links.values().filter(is).copied().collect()
+        self.with_role(role).map(|(_, id)| *id).collect()
     }
 
     /// Every link, in PeerId order.
@@ -288,6 +298,11 @@ impl<N: Connection> Links<N> {
         let Progress::Linked(admitted) = &entry.progress else { return None };
         let hello = admitted.hello();
         let (peer, role) = (entry.peer, hello.role);
+        if role == Role::Client {
+            self.listeners.remove(&peer);
+        } else {
+            self.listeners.insert(peer, id);
+        }
         (self.links.insert(peer, id) != Some(id)).then_some((peer, role))
     }
 
@@ -303,6 +318,7 @@ impl<N: Connection> Links<N> {
             return None;
         }
         self.links.remove(&entry.peer);
+        self.listeners.remove(&entry.peer);
         let hello = entry.hello()?;
         Some(Gone { peer: entry.peer, role: hello.role, farewell: entry.farewell, quote: entry.quote })
     }

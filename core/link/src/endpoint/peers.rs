@@ -96,7 +96,7 @@ impl<H: Host> Endpoint<H> {
             self.spread(None, &fresh);
         }
         let Some(listener) = &self.listener else { return };
-        let new = self.links.linked().filter(|(peer, _)| !listener.contacts.contains(peer));
+        let new = self.links.listeners().filter(|(peer, _)| !listener.contacts.contains(peer));
         for (peer, role) in Vec::from_iter(new.map(|(peer, hello)| (*peer, hello.role))) {
             self.start_gossip(driver, peer, role);
         }
