@@ -4,7 +4,7 @@
 //! or by a pure rule of [`crate::admit`]. Whatever depends on the role is asked of a [`Driver`].
 //!
 //! - `start`: construction; `inbox`: the queues; `check`: invariants
-//! - `handshake`, `links`: from a connection to a link; `frames`: what arrives
+//! - `handshake`, `links`: from a connection to a link; `frames`: what arrives; `records`: compact records
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
 //! - `readers`: what a peer may do that is exempt from attestation as a reader
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
@@ -22,6 +22,7 @@ mod last_seen;
 mod links;
 mod peers;
 mod readers;
+mod records;
 mod start;
 mod statement_store;
 mod statements;
@@ -55,6 +56,7 @@ use self::inbox::{Inbox, LoopEvent};
 use self::last_seen::Remembered;
 use self::links::HELLO_TIMEOUT;
 pub use self::links::{Entry, Gone, Linked, Links};
+use self::records::LastRecord;
 pub use self::start::{RESEND, Startup};
 use self::statement_store::Statements;
 pub use self::written::Written;
@@ -308,11 +310,10 @@ impl<H: Host> Endpoint<H> {
     /// Carries out the machine's pending effects, and those that follow from them.
     pub fn run_effects(&mut self, driver: &mut dyn Driver<H>) {
         let mut done = VecDeque::new();
+        let mut last_record = LastRecord::default();
         loop {
             match driver.next_effect(self) {
-                Some(Effect::Send { to, bytes }) => {
-                    self.links.send_to(&to, Channel::Protocol, Bytes::from_owner(bytes))
-                }
+                Some(Effect::Send { to, bytes }) => self.send_message(&to, bytes, &mut last_record),
                 Some(Effect::Exchange { to, exchange }) => {
                     self.links.send_on_v2(&to, &Frame::Exchange((*exchange).clone()))
                 }

@@ -14,6 +14,7 @@
 //! | ping | | | | read | read | read |
 //! | pong | | | | | read | read |
 //! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
+//! | compact-records-wanted | | | | | | read |
 //! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
 //!
 //! A welcome is said once, so it is read while this end has not decided: whether what the other one has shown of its platform
@@ -135,6 +136,8 @@ pub enum Frame {
     StatementsKnown(BTreeMap<PeerId, u64>),
     /// An operator's statement. Only on `zipnet/2`.
     Statement(Box<Statement>),
+    /// The sender accepts [compact records](zipnet_core::compact) on this link. Only on `zipnet/2`.
+    CompactRecordsWanted,
 }
 
 /// The nonce of a ping that asks for [`Frame::Vitals`].
@@ -271,6 +274,7 @@ const COUNTERSIGNATURES: u8 = 15;
 const COUNTERSIGNATURES_WANTED: u8 = 16;
 const STATEMENTS_KNOWN: u8 = 17;
 const STATEMENT: u8 = 18;
+const COMPACT_RECORDS_WANTED: u8 = 19;
 
 impl Frame {
     /// The bytes of this frame.
@@ -296,6 +300,7 @@ impl Frame {
             Self::StatementsKnown(sequences) => body(STATEMENTS_KNOWN, sequences),
             Self::Statement(statement) => body(STATEMENT, statement),
             Self::Welcome => body(WELCOME, &()),
+            Self::CompactRecordsWanted => body(COMPACT_RECORDS_WANTED, &()),
             Self::Members { log, index, voters } => body(MEMBERS, &(log, index, voters)),
             Self::Reach { servers } => body(REACH, servers),
             Self::QuotesWanted { peers } => body(QUOTES_WANTED, peers),
@@ -364,6 +369,7 @@ impl Frame {
             }
             STATEMENTS_KNOWN if link > LinkVersion::V1 => Self::StatementsKnown(fields(rest, link)?),
             STATEMENT if link > LinkVersion::V1 => Self::Statement(Box::new(fields(rest, link)?)),
+            COMPACT_RECORDS_WANTED if link > LinkVersion::V1 => Self::CompactRecordsWanted,
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -376,6 +382,7 @@ impl Frame {
             Self::Hello(_) => "hello",
             Self::HelloRefused { .. } => "hello-refused",
             Self::Welcome => "welcome",
+            Self::CompactRecordsWanted => "compact-records-wanted",
             Self::Ping { .. } => "ping",
             Self::Pong { .. } => "pong",
             Self::Goodbye { .. } => "goodbye",
@@ -413,6 +420,7 @@ impl Frame {
             | Self::Quote { .. }
             | Self::Checkpoint { .. }
             | Self::Vitals(_)
+            | Self::CompactRecordsWanted
             | Self::Exchange(_)
             | Self::StatementsKnown(_)
             | Self::Statement(_) => matches!(stage, Stage::Linked),
@@ -440,6 +448,7 @@ impl Frame {
             Self::Exchange(Exchange::Wanted(_))
             | Self::HelloRefused { .. }
             | Self::Welcome
+            | Self::CompactRecordsWanted
             | Self::Ping { .. }
             | Self::Pong { .. }
             | Self::Checkpoint { .. }
@@ -584,6 +593,15 @@ mod tests {
         }
         largest.declares.addresses.insert(PeerId([64; 32]), String::new());
         assert_eq!(Frame::decode_on(LinkVersion::V2, &body(STATEMENT, &largest)), Err(FrameError::Limit));
+    }
+
+    #[test]
+    fn compact_records_exist_only_on_version_2() {
+        let frame = Frame::CompactRecordsWanted;
+        assert_eq!(frame.encode(), [1, 19]);
+        assert!(frame.is_read(Stage::Linked) && !frame.is_read(Stage::Used));
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &[1, 19]), Ok(Some(frame)));
+        assert_eq!(Frame::decode_on(LinkVersion::V1, &[1, 19]), Err(FrameError::Kind(19)));
     }
 
     #[test]

@@ -106,6 +106,12 @@ pub trait Connection: Clone + Send + Sync + 'static {
         LinkVersion::V1
     }
 
+    /// Whether this end may ask for [compact records](zipnet_core::compact). A transport that inspects messages in transit,
+    /// like the simulator's, keeps the default.
+    fn allows_compression(&self) -> bool {
+        false
+    }
+
     /// The peer's source network, if the transport limits connections by origin.
     fn origin(&self) -> Option<Origin> {
         None

@@ -37,6 +37,7 @@ pub mod checks;
 pub mod client;
 pub mod coded;
 pub mod committee;
+pub mod compact;
 pub mod countersign;
 pub mod descriptor;
 pub mod digest;

@@ -3,6 +3,7 @@
 mod algebra;
 mod bitmaps;
 pub(crate) mod coded;
+pub(crate) mod compact;
 mod identifiers;
 mod inclusions;
 mod keyrings;

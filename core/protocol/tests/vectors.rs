@@ -32,6 +32,7 @@ use zipnet_core::tree::Tree;
 use zipnet_core::wire::{WIRE_VERSION, encode};
 
 mod coded;
+mod compact;
 mod machine;
 mod messages;
 

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use zipnet_core::checks::Strict;
+use zipnet_core::compact;
 use zipnet_core::id::{Counter, Digest, Epoch, PeerId, Round};
 use zipnet_core::key::Signature;
 use zipnet_core::message::{ClientRefusal, Command, Message};
+use zipnet_core::params::RoundParams;
 use zipnet_core::refused::Refused;
 use zipnet_core::signed::{Attributed, Signed};
 use zipnet_core::wire;
@@ -16,6 +18,9 @@ use crate::network::{self, peer};
 
 /// A message has one encoding, and verifying it never panics, whatever stands in it.
 pub(crate) fn message(bytes: &[u8]) -> Verdict {
+    if compact::is_compact(bytes) {
+        return compact_record(bytes);
+    }
     let message = bounded(bytes, || wire::decode(bytes));
     if let Some(envelope) = wire::decode_envelope(bytes) {
         assert_eq!(
@@ -28,6 +33,14 @@ pub(crate) fn message(bytes: &[u8]) -> Verdict {
     assert_eq!(&wire::encode(&message)[..], bytes, "{message:?} has two encodings");
     verify_message(&message);
     Verdict::Taken
+}
+
+/// A record has one compact form, here with the slots of the published vector.
+fn compact_record(bytes: &[u8]) -> Verdict {
+    let params = RoundParams::new(10, 2, 1).expect("the tag is shorter than a slot");
+    let Ok(record) = bounded(bytes, || compact::expand(&params, bytes)) else { return Verdict::Refused };
+    assert_eq!(compact::compress(&params, &record).as_deref(), Some(bytes), "a record has two compact forms");
+    message(&record)
 }
 
 /// As [`message`], for commands.
@@ -123,13 +136,20 @@ pub(crate) fn message_seeds() -> Vec<(String, Vec<u8>)> {
         kinds.entry(wire::kind(&message)).or_insert_with(|| wire::encode(&message).to_vec());
     }
     let seeds = kinds.into_iter().map(|(kind, bytes)| (format!("kind-{kind:02}"), bytes));
+    let vectors = published("wire.json", "message").into_iter().enumerate();
+    let vectors = vectors.map(|(place, bytes)| (format!("vector-{place}"), bytes));
+    let compact = published("compact.json", "compact").into_iter().map(|bytes| ("compact".to_owned(), bytes));
+    seeds.chain(vectors).chain(compact).chain([cut(&wire::encode(&Message::RegistryWanted))]).collect()
+}
+
+/// The values of one field in a file of test vectors.
+fn published(file: &str, field: &str) -> Vec<Vec<u8>> {
     // Read at run time, because a package cannot embed files of another one.
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../core/protocol/tests/vectors/wire.json");
+    let path = format!("{}/../../core/protocol/tests/vectors/{file}", env!("CARGO_MANIFEST_DIR"));
     let vectors = std::fs::read_to_string(path).expect("seeds are made in the repository");
-    let vectors =
-        vectors.lines().filter_map(|line| line.trim().strip_prefix("\"message\": \"")?.strip_suffix("\","));
-    let vectors = vectors.enumerate().map(|(place, digits)| (format!("vector-{place}"), from_hex(digits)));
-    seeds.chain(vectors).chain([cut(&wire::encode(&Message::RegistryWanted))]).collect()
+    let prefix = format!("\"{field}\": \"");
+    let values = vectors.lines().filter_map(|line| line.trim().strip_prefix(&prefix)?.split('"').next());
+    values.map(from_hex).collect()
 }
 
 /// One of every kind that came into the log.

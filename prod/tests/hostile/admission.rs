@@ -7,8 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
+use zipnet_core::compact;
 use zipnet_core::id::{Role, Round};
 use zipnet_core::message::Message;
+use zipnet_core::params::RoundParams;
 use zipnet_core::wire;
 use zipnet_node::consensus::codec::{self, Request};
 use zipnet_node::frame::{FRAME_BYTES_MAX, Frame, Refusal};
@@ -369,6 +371,43 @@ fn nothing_is_read_before_acceptance_and_the_book_keeps_the_committee() {
     wait_counted(server, "peers-wanted", "too-often", 400);
     drop(peers);
     instance.wait_rounds(2);
+}
+
+/// Earlier releases do not ask, and could not read them.
+#[test]
+fn only_a_peer_that_asks_gets_compact_records() {
+    let instance = Instance::start(2, |_| {});
+    instance.wait_rounds(1);
+    let runtime = Runtime::new().unwrap();
+    let _entered = runtime.enter();
+    runtime.block_on(async {
+        let mut received = Vec::new();
+        for (name, asks) in [("earlier", false), ("current", true)] {
+            let reader = Attacker::new(name, Role::Client, None);
+            let connection = reader.enter(&address(&instance.aggregator)).await;
+            if asks {
+                say(&connection, &Frame::CompactRecordsWanted);
+            }
+            // The pong shows that the frames before the ping were read.
+            say(&connection, &Frame::Ping { nonce: 1 });
+            let pong = Frame::Pong { nonce: 1 }.encode();
+            while hear(&connection).await.unwrap().1 != pong {}
+            let wanted = wire::encode(&Message::RecordsWanted { from: Round(1) });
+            connection.send(Channel::Protocol, Bytes::from_owner(wanted)).unwrap();
+            let record = loop {
+                let (channel, message) = hear(&connection).await.unwrap();
+                // A record that was pushed before the request may still be on its way.
+                let is_awaited = compact::is_compact(&message) || (!asks && compact::is_record(&message));
+                if channel == Channel::Protocol && is_awaited {
+                    break message;
+                }
+            };
+            received.push(record);
+        }
+        assert!(compact::is_record(&received[0]) && received[1].len() < received[0].len() / 2);
+        let expanded = compact::expand(&RoundParams::DEFAULT, &received[1]).unwrap();
+        assert!(matches!(wire::decode(&expanded), Ok(Message::Record { .. })));
+    });
 }
 
 /// Each channel is a stream of its own, and none waits for another.

@@ -85,7 +85,9 @@ impl<H: Host> Endpoint<H> {
                 self.refuse_as_client(driver, id, peer);
             }
             Channel::Protocol if self.reader_awaits_statements() => {}
-            Channel::Protocol => self.feed(driver, Input::Received { from: peer, bytes: message }),
+            Channel::Protocol => {
+                self.feed(driver, Input::Received { from: peer, bytes: self.expand_record(id, message) })
+            }
             Channel::Datagram if role == Role::Client => self.rejected("gossip", "wrong-role", peer),
             // Not counted as a rejection: an aggregator that is not approved yet may be honest.
             Channel::Datagram if !driver.vouches(self, &peer, role) => {}
@@ -142,6 +144,11 @@ impl<H: Host> Endpoint<H> {
             Frame::Goodbye { reason } => {
                 if let Some(entry) = self.links.get_mut(id) {
                     entry.farewell = Some(reason);
+                }
+            }
+            Frame::CompactRecordsWanted => {
+                if let Some(entry) = self.links.get_mut(id) {
+                    entry.wants_compact_records = true;
                 }
             }
             Frame::PeersWanted { have } => {

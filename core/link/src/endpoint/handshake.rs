@@ -294,6 +294,7 @@ impl<H: Host> Endpoint<H> {
             self.links.send(id, &Frame::PeersWanted { have: self.book.digest() });
         }
         self.request_statements(&peer);
+        self.request_compact_records(id);
         driver.linked(self, id, peer, role);
         self.feed(driver, Input::Linked { peer, role });
         for id in driver.spare_links(self, role) {

@@ -37,6 +37,8 @@ pub struct Entry<N> {
     pub quote: Option<Arc<[u8]>>,
     /// The peer's round parameters, if its hello was refused for them.
     pub(super) other_params: Option<RoundParams>,
+    /// Whether the peer has sent [`Frame::CompactRecordsWanted`].
+    pub(super) wants_compact_records: bool,
     progress: Progress,
     /// Whether the peer's welcome has arrived.
     welcomed: bool,
@@ -209,6 +211,7 @@ impl<N: Connection> Links<N> {
                 farewell: None,
                 quote: None,
                 other_params: None,
+                wants_compact_records: false,
                 progress: Progress::Fresh,
                 welcomed: false,
             },

@@ -1042,6 +1042,16 @@ def check_parts(made, published, entries):
         refuses("a record with another " + name, lambda: audit(**dict(given, **{name: value})))
 
 
+def check_compact(v):
+    message, size = unhex(v["record"]), v["slot_bytes"]
+    broadcast = decode(MESSAGE, message)[1]["record"]["broadcast"]
+    slots = [broadcast[at:at + size] for at in range(0, len(broadcast), size)]
+    occupied = sum(1 << at for at, slot in enumerate(slots) if any(slot))
+    packed = occupied.to_bytes((v["num_slots"] + 7) // 8, "little") + b"".join(filter(any, slots))
+    before, after = message[2:].split(number(32)[1](len(broadcast)) + broadcast)
+    same("a compact record", bytes([1, 139]) + before + packed + after, unhex(v["compact"]))
+
+
 def check_signatures():
     """The building block against values that are not ours."""
     key = unhex("fc51cd8e6218a1a38da47ed00230f0580816ed13ba3303ac5deb911548908025")
@@ -1070,6 +1080,7 @@ def main():
 
     check_signatures()
     check_messages(load("messages.json"))
+    check_compact(load("compact.json"))
     check_proofs(load("proofs.json"))
     check_machine(load("machine.json"))
     if len(sys.argv) > 2:

@@ -86,6 +86,10 @@ impl Connection for QuicConnection {
         self.0.version
     }
 
+    fn allows_compression(&self) -> bool {
+        true
+    }
+
     fn origin(&self) -> Option<Origin> {
         Some(Origin::of(self.0.quic.remote_address().ip()))
     }
