@@ -52,6 +52,7 @@ mod absences;
 mod absentees;
 mod allow_list;
 mod countersignatures;
+mod fold_timer;
 mod folding;
 mod live_round;
 mod participants;
@@ -79,7 +80,8 @@ pub struct Config {
     pub bootstrap: Vec<PeerId>,
     /// What the process before kept of whom it believed.
     pub believed: Believed,
-    /// How long after the receipt of a live header envelopes are waited for, if enough came earlier.
+    /// How long after the receipt of a live header envelopes are waited for, if enough came earlier. Extended while
+    /// they still arrive.
     pub fold_deadline: Duration,
     /// After how long something without a visible effect is sent again.
     pub resend: Duration,

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::fold_timer::FoldTimer;
 use super::participants::Participants;
 use super::{TURNOUT_PACE, Waiting};
 use crate::bitmap::{Bitmap, index};
@@ -36,8 +37,8 @@ pub(super) struct LiveRound {
     left_out: BTreeSet<PeerId>,
     /// When the header arrived.
     since: Time,
-    /// From then on, the fold ends as soon as it reaches the participant floor.
-    closes_at: Time,
+    /// When the fold ends, if it has reached the participant floor.
+    timer: FoldTimer,
     /// The registry as the header pins it, once known.
     clients: Option<ClientRegistry>,
     participants: Participants,
@@ -45,7 +46,7 @@ pub(super) struct LiveRound {
     told: Option<Turnout>,
     /// The turnout of the previous round if that was never folded, then that of this one before it was enough.
     lacked: Option<Turnout>,
-    /// When the turnout is sent next.
+    /// When the turnout is sent next. Never, once the participant floor is reached.
     tell_at: Time,
     stage: Stage,
 }
@@ -70,6 +71,10 @@ impl LiveRound {
         fold_deadline: Duration,
     ) -> Self {
         let (shown, header) = (ShownHeader::new(&live), live.header);
+        let mut timer = FoldTimer::new(now, fold_deadline);
+        if let Some(previous) = previous {
+            timer.follow(&previous.timer, header.previous.round >= previous.header.round);
+        }
         Self {
             shown,
             digest,
@@ -78,7 +83,7 @@ impl LiveRound {
             floor: header.min_participants,
             left_out: BTreeSet::new(),
             since: now,
-            closes_at: now.after(fold_deadline),
+            timer,
             clients: None,
             participants: Participants::new(header.clients.count),
             told: None,
@@ -158,7 +163,7 @@ impl LiveRound {
 
     /// Admits and returns the clients that were left out, if the fold deadline has passed below the floor.
     pub(super) fn recall(&mut self, now: Time, checks: &impl Checks) -> Vec<PeerId> {
-        let is_needed = !self.left_out.is_empty() && self.closes_at <= now && !self.has_enough(checks);
+        let is_needed = !self.left_out.is_empty() && self.timer.ends_at() <= now && !self.has_enough(checks);
         if is_needed { core::mem::take(&mut self.left_out).into_iter().collect() } else { Vec::new() }
     }
 
@@ -227,6 +232,7 @@ impl LiveRound {
     /// See [`Aggregator::turnout`](super::Aggregator::turnout).
     pub(super) fn turnout(&self, is_linked: impl Fn(&PeerId) -> bool) -> Option<Turnout> {
         match &self.stage {
+            Stage::Folding(_) if self.told.is_some() && self.tell_at == Time::NEVER => self.told.clone(),
             Stage::Folding(_) if self.told.is_some() => self.count_turnout(is_linked),
             Stage::Folding(_) | Stage::Signing | Stage::Forwarding { .. } => self.lacked.clone(),
             Stage::Over => None,
@@ -279,11 +285,16 @@ impl LiveRound {
         self.participants.count() >= index(floor.max(1))
     }
 
-    /// Ends the fold once all eligible clients are in, or the deadline has passed and enough are in.
+    /// Ends the fold once all eligible clients are in, or its time is up and enough are in.
     pub(super) fn finish(&mut self, now: Time, checks: &impl Checks, out: &mut Outbox) {
         let count = self.participants.count();
-        if self.has_enough(checks)
-            && (count.saturating_add(self.left_out.len()) == self.eligible || self.closes_at <= now)
+        let expected = self.eligible.saturating_sub(self.left_out.len());
+        if !self.is_folding() || !self.has_enough(checks) {
+            return;
+        }
+        self.tell_at = Time::NEVER;
+        self.timer.update(now, count, expected);
+        if (count == expected || self.timer.ends_at() <= now)
             && let Stage::Folding(fold) = &mut self.stage
         {
             let participants = self.participants.bitmap().clone();
@@ -371,7 +382,7 @@ impl LiveRound {
         let missing = || (!self.has_enough(checks)).then_some("more envelopes");
         match &self.stage {
             Stage::Folding(_) => deadline
-                .or_from(now, self.closes_at, "the fold deadline", missing)
+                .or_from(now, self.timer.ends_at(), "the fold deadline", missing)
                 .or(self.tell_at, "the turnout of the round"),
             Stage::Forwarding { retry, .. } => deadline.or(retry.due, "the aggregate in the log"),
             Stage::Signing | Stage::Over => deadline,

@@ -16,6 +16,7 @@ use super::cast::{Cast, LOG, Machine, Plan, Play, RESEND, Without, receivers, se
 use crate::primitives::sample::changed;
 
 mod allow_list;
+mod overload;
 
 fn refusals(effects: &[Effect]) -> Vec<(&'static str, Refused)> {
     let refusal = |effect: &Effect| match effect {

@@ -108,6 +108,10 @@ impl Plan {
 impl Cast {
     /// Four servers, three clients and an aggregator; 4 slots of 48 bytes.
     pub(crate) fn new() -> Self {
+        Self::with_clients(3)
+    }
+
+    pub(crate) fn with_clients(clients: usize) -> Self {
         let instance = UniqueId::from_text("the instance of the tests");
         let floors = Floors { participants: 2, servers: None };
         let member = |name: &str, role, group, floors| {
@@ -129,7 +133,8 @@ impl Cast {
         let group = Some(GroupId([0x30; 32]));
         let servers =
             (0..4).map(|i| member(&format!("server {i}"), Role::Server, group, Some(floors))).collect();
-        let clients = (0..3).map(|i| member(&format!("client {i}"), Role::Client, None, None)).collect();
+        let clients =
+            (0..clients).map(|i| member(&format!("client {i}"), Role::Client, None, None)).collect();
         let mut aggregator = member("aggregator", Role::Aggregator, None, None);
         aggregator.name = "aggregator".into();
         Self {

@@ -1,5 +1,6 @@
 //! What an aggregator folds, passes on and registers. Which servers it believes is taken at its word.
 
+mod extension;
 mod series;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::registry::ClientRegistry;
 use zipnet_core::time::Time;
 
+use self::extension::Extension;
 use self::series::Absentees;
 use super::log::sound;
 use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
@@ -79,6 +81,7 @@ struct Fold {
     left_out: BTreeSet<PeerId>,
     /// Its deadline has passed.
     is_late: bool,
+    extension: Extension,
     stage: Stage,
 }
 
@@ -331,6 +334,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         log.undisclaimed.insert((header.round, digest), roster(header));
         let refused = live.signatures.iter().flat_map(|one| one.refused.iter_ones()).collect();
         let previous = log.fold.take();
+        let fate = previous.as_ref().map(|it| (&it.extension, header.previous.round >= it.header.round));
         log.fold = is_own.then(|| Fold {
             header: header.clone(),
             digest,
@@ -341,6 +345,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
             floor: header.min_participants.max(1) as usize,
             left_out: BTreeSet::new(),
             is_late: false,
+            extension: Extension::new(turn.now, self.config.fold_deadline, fate),
             stage: Stage::Folding,
         });
         if let Some(fold) = &mut log.fold {
@@ -422,8 +427,11 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
                 let excluded = fold.refused.len() + fold.left_out.len();
                 let due = match fold.heard.len() {
                     heard if heard < fold.floor => Time::NEVER,
-                    heard if heard + excluded == fold.header.clients.count as usize => turn.now,
-                    _ => fold.since.after(self.config.fold_deadline),
+                    heard => fold.extension.due(
+                        turn.now,
+                        heard,
+                        (fold.header.clients.count as usize).saturating_sub(excluded),
+                    ),
                 };
                 let folded = turn.jobs().find_map(|job| {
                     if let Job::SignAggregate { participants, .. } = job { Some(participants) } else { None }

@@ -1,0 +1,78 @@
+//! When a fold ends although envelopes are missing.
+//!
+//! That is the fold deadline, unless envelopes still arrive: an overloaded aggregator should make rounds slower, not
+//! smaller. Only a batch of envelopes postpones the end, so a single client can add at most one grace period to a round.
+
+use core::time::Duration;
+
+use crate::time::Time;
+
+/// The longest extension, in fold deadlines. With the defaults, that leaves 7 s of the round deadline to the servers.
+const EXTENSION_MAX: u32 = 3;
+/// After a finalized round, a reduced limit grows by the fold deadline divided by this.
+const RECOVERY: u32 = 32;
+/// A batch is the eligible clients divided by this,
+const BATCHES: usize = 100;
+/// but at least this many.
+const BATCH_MIN: usize = 4;
+
+/// The end of one round's fold.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FoldTimer {
+    fold_deadline: Duration,
+    deadline: Time,
+    /// The longest extension of this round.
+    limit: Duration,
+    ends_at: Time,
+    /// The envelopes at the last progress. Zero below the participant floor.
+    counted: usize,
+    /// How long the fold has run past its deadline with enough envelopes.
+    extension: Duration,
+}
+
+impl FoldTimer {
+    pub(super) fn new(now: Time, fold_deadline: Duration) -> Self {
+        let (deadline, limit) = (now.after(fold_deadline), fold_deadline.saturating_mul(EXTENSION_MAX));
+        Self { fold_deadline, deadline, limit, ends_at: deadline, counted: 0, extension: Duration::ZERO }
+    }
+
+    /// Adapts the limit to the fate of the previous round, because only the servers know their round deadline. An extension
+    /// that may have cost a round is halved.
+    pub(super) fn follow(&mut self, previous: &Self, is_finalized: bool) {
+        self.limit = self.limit.min(if is_finalized {
+            previous.limit.saturating_add(part(self.fold_deadline, RECOVERY))
+        } else if previous.extension.is_zero() {
+            previous.limit
+        } else {
+            part(previous.extension, 2)
+        });
+    }
+
+    pub(super) const fn ends_at(&self) -> Time {
+        self.ends_at
+    }
+
+    /// Postpones the end after progress. Called after every input, once the participant floor is reached.
+    pub(super) fn update(&mut self, now: Time, folded: usize, eligible: usize) {
+        let batch = (eligible / BATCHES).max(BATCH_MIN);
+        let has_batch = self.counted > 0 && folded.saturating_sub(self.counted) >= batch;
+        // A timer that fires this late shows that the process was busy or paused, and envelopes may wait in its queues.
+        let was_stalled = self.ends_at.after(part(self.fold_deadline, 8)) <= now;
+        let expects_batch = eligible.saturating_sub(folded) >= batch && (self.counted == 0 || was_stalled);
+        let is_extended = self.ends_at > self.deadline;
+        if has_batch || expects_batch {
+            let grace_ends = now.after(part(self.fold_deadline, 2));
+            self.ends_at = grace_ends.min(self.deadline.after(self.limit)).max(self.ends_at);
+        }
+        if has_batch || self.counted == 0 {
+            self.counted = folded;
+        }
+        if is_extended {
+            self.extension = now.min(self.ends_at).since(self.deadline);
+        }
+    }
+}
+
+fn part(duration: Duration, divisor: u32) -> Duration {
+    duration.checked_div(divisor).unwrap_or_default()
+}
