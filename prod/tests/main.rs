@@ -4,6 +4,7 @@ mod allow_list;
 mod archive;
 mod attestation;
 mod audit;
+mod bench;
 mod cluster;
 mod coded;
 mod collateral;

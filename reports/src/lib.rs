@@ -25,4 +25,4 @@ pub use format::{
 };
 pub use render::junit::{Case, Outcome, Suite, junit};
 pub use render::report::Report;
-pub use render::{cluster, report, timeline};
+pub use render::{chart, cluster, report, timeline};

@@ -137,11 +137,6 @@ impl Network {
         self.scratch.join(name)
     }
 
-    /// What newcomers write behind `--bootstrap`.
-    pub(super) fn bootstrap(&self) -> Option<&str> {
-        self.bootstrap.as_deref()
-    }
-
     /// The secret of a node, which need not have started yet.
     pub(super) fn secret(&mut self, name: &str) -> &str {
         self.secrets.entry(name.to_owned()).or_insert_with(|| fresh_secret().trim().to_owned())

@@ -5,7 +5,7 @@
 //!
 //! - [`framing`]: messages on a stream
 //! - `connection`: one connection
-//! - `tls`: TLS with raw public keys
+//! - [`tls`]: TLS with raw public keys
 //! - `unanswered`: warnings about bootstrap peers
 
 use core::fmt;
@@ -30,7 +30,7 @@ use zipnet_link::transport::{Address, Connection, IDLE_TIMEOUT, Link, LinkError}
 
 mod connection;
 pub mod framing;
-mod tls;
+pub mod tls;
 mod unanswered;
 
 pub use connection::QuicConnection;

@@ -20,7 +20,7 @@ use zipnet_core::key::Identity;
 use zipnet_link::transport::LinkVersion;
 
 /// A placeholder for the server name that TLS requires. Peers are identified by their keys.
-pub(super) const SERVER_NAME: &str = "zipnet";
+pub const SERVER_NAME: &str = "zipnet";
 
 /// The DER prefix of an ed25519 `SubjectPublicKeyInfo` (RFC 8410). The 32-byte key follows it.
 const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
@@ -30,7 +30,8 @@ const PKCS8_PREFIX: [u8; 16] =
     [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 
 /// The TLS configuration for inbound connections.
-pub(super) fn server(identity: &Identity) -> quinn::crypto::rustls::QuicServerConfig {
+#[must_use]
+pub fn server(identity: &Identity) -> quinn::crypto::rustls::QuicServerConfig {
     quinn::crypto::rustls::QuicServerConfig::try_from(server_config(identity)).expect(SUPPORTED)
 }
 
@@ -47,7 +48,8 @@ fn server_config(identity: &Identity) -> rustls::ServerConfig {
 }
 
 /// The TLS configuration for outbound connections.
-pub(super) fn client(identity: &Identity) -> quinn::crypto::rustls::QuicClientConfig {
+#[must_use]
+pub fn client(identity: &Identity) -> quinn::crypto::rustls::QuicClientConfig {
     let mut config = rustls::ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect(SUPPORTED)

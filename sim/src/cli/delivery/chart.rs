@@ -1,5 +1,6 @@
 //! Delivery against load as a table, a terminal plot and an SVG.
 
+use zipnet_reports::chart::{self, Axis, Chart, Point};
 use zipnet_scenarios::words::Layout;
 
 use super::point::{MESSAGE_BYTES, Measured};
@@ -104,42 +105,18 @@ pub(super) fn plot(all: &[Measured]) -> String {
 }
 
 pub(super) fn svg(all: &[Measured]) -> String {
-    let end = load_end(all);
-    let (x, y) = (|load: f64| 70.0 + 540.0 * load / end, |percent: f64| 350.0 - 3.0 * percent);
-    let mut parts = vec![
-        r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 640 440" font-family="sans-serif" font-size="13">"#
-            .to_owned(),
-        format!(r#"<title>{}</title><rect width="640" height="440" fill="white"/>"#, title(all)),
-        format!(r#"<text x="340" y="26" text-anchor="middle" font-size="15">{}</text>"#, title(all)),
-        r#"<text x="340" y="392" text-anchor="middle">offered payload per first round, in % of the vector</text>"#
-            .to_owned(),
-        r#"<text transform="translate(22 200) rotate(-90)" text-anchor="middle">messages landed, in %</text>"#
-            .to_owned(),
-    ];
-    for tick in (0..=5_u8).map(f64::from) {
-        let (load, percent) = (end * tick / 5.0, 20.0 * tick);
-        let (x, y) = (x(load), y(percent));
-        parts.push(format!(r#"<path d="M{x:.1} 50V350M70 {y:.1}H610" stroke="gainsboro"/>"#));
-        parts.push(format!(r#"<text x="{x:.1}" y="370" text-anchor="middle">{load:.0}</text>"#));
-        parts.push(format!(r#"<text x="62" y="{y:.1}" dy="4" text-anchor="end">{percent:.0}</text>"#));
-    }
-    for (left, curve) in [40, 150, 340, 450].into_iter().zip(curves(all)) {
-        let Curve { name, color, churn, points, .. } = curve;
-        let (dashes, fill) = if churn { ("6 4", "white") } else { ("none", color) };
-        let stroke = format!(r#"fill="none" stroke="{color}" stroke-width="2" stroke-dasharray="{dashes}""#);
-        let place = |measured: &Measured| (x(measured.load_per_round()), y(measured.percent()));
-        let line: Vec<_> = points.iter().map(place).map(|(x, y)| format!("{x:.1},{y:.1}")).collect();
-        parts.push(format!(r#"<polyline points="{}" {stroke}/>"#, line.join(" ")));
-        for measured in points {
-            let (x, y) = place(measured);
-            let value =
-                format!("{name}: {:.2}% at {:.1}% load", measured.percent(), measured.load_per_round());
-            parts.push(format!(
-                r#"<circle cx="{x:.1}" cy="{y:.1}" r="3.5" fill="{fill}" stroke="{color}"><title>{value}</title></circle>"#
-            ));
-        }
-        parts.push(format!(r#"<path d="M{left} 418h28" {stroke}/>"#));
-        parts.push(format!(r#"<text x="{left}" y="422" dx="34">{name}</text>"#));
-    }
-    format!("{}\n</svg>\n", parts.join("\n"))
+    let curves = curves(all).map(|Curve { name, color, churn, points, .. }| {
+        let points = points.iter().map(|measured| {
+            let (x, y) = (measured.load_per_round(), measured.percent());
+            Point { x, y, tooltip: format!("{name}: {y:.2}% at {x:.1}% load") }
+        });
+        chart::Curve { name, color, dashed: churn, points: points.collect() }
+    });
+    let delivery = Chart {
+        title: title(all),
+        x: Axis { label: "offered payload per first round, in % of the vector", end: load_end(all) },
+        y: Axis { label: "messages landed, in %", end: 100.0 },
+        curves: curves.collect(),
+    };
+    chart::svg(&title(all), &[delivery])
 }

@@ -1,0 +1,190 @@
+//! The result of `zipnet bench load`, as JSON and as text.
+
+use core::fmt;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::Shape;
+use super::ledger::Ledger;
+use super::reference::Reference;
+use super::rounds::Rounds;
+
+/// The names of processes.
+pub(super) const AGGREGATOR: &str = "aggregator-1";
+pub(super) const GENERATOR: &str = "generator";
+pub(super) const BARE_QUINN: &str = "bare-quinn";
+const CLIENT: &str = "client-1";
+
+/// The totals of the measured rounds.
+pub(super) struct Window {
+    pub(super) shape: Shape,
+    pub(super) writers: usize,
+    /// The number of rounds.
+    pub(super) opened: usize,
+    pub(super) elapsed: Duration,
+    pub(super) rounds: Rounds,
+    /// Includes the messages of the warm-up.
+    pub(super) ledger: Ledger,
+    /// By process name.
+    pub(super) cpu: BTreeMap<String, Duration>,
+    /// How much the aggregator has grown since it had no clients.
+    pub(super) aggregator_kib: f64,
+}
+
+/// The figures per client and round. `docs/reference/commands.md` describes the fields.
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct Cost {
+    servers: usize,
+    clients: usize,
+    writers: usize,
+    vector_bytes: usize,
+    period_ms: u128,
+    interval_ms: f64,
+    rounds: usize,
+    rounds_finalized: u64,
+    rounds_full: usize,
+    rounds_abandoned: u64,
+    participants_min: u64,
+    participants_mean: f64,
+    round_ms_p50: f64,
+    round_ms_p99: f64,
+    round_ms_max: f64,
+    messages: BTreeMap<String, usize>,
+    pub(super) cpu_us_per_client_round: BTreeMap<String, f64>,
+    pub(super) client_cpu_us_per_round: f64,
+    ratio_to_bare_quinn: f64,
+    aggregator_kib_per_client: f64,
+    bare_quinn_kib_per_client: f64,
+    pub(super) failures: Vec<String>,
+}
+
+impl Cost {
+    pub(super) fn new(window: &Window, reference: &Reference) -> Self {
+        let Window { shape, opened, rounds, .. } = window;
+        let clients = shape.clients as f64;
+        let us_per_round = |time: Duration| time.as_secs_f64() * 1e6 / *opened as f64;
+        let shared = window.cpu.iter().map(|(name, time)| (name.as_str(), *time));
+        let shared = shared.filter(|(name, _)| *name != CLIENT).chain([(BARE_QUINN, reference.cpu)]);
+        let cpu: BTreeMap<_, _> =
+            shared.map(|(name, time)| (name.to_owned(), us_per_round(time) / clients)).collect();
+        let full = rounds.participants.iter().filter(|count| **count == shape.clients as u64).count();
+        let (messages, mut failures) = window.ledger.settle();
+        if full < *opened {
+            failures.push(format!("only {full} of {opened} rounds were finalized with all clients"));
+        }
+        Self {
+            servers: shape.servers,
+            clients: shape.clients,
+            writers: window.writers,
+            vector_bytes: shape.params.vector_bytes(),
+            period_ms: shape.period.as_millis(),
+            interval_ms: us_per_round(window.elapsed) / 1e3,
+            rounds: *opened,
+            rounds_finalized: rounds.finalized(),
+            rounds_full: full,
+            rounds_abandoned: rounds.abandoned,
+            participants_min: rounds.participants_min(),
+            participants_mean: rounds.participants.iter().sum::<u64>() as f64
+                / rounds.finalized().max(1) as f64,
+            round_ms_p50: rounds.duration_ms(0.5),
+            round_ms_p99: rounds.duration_ms(0.99),
+            round_ms_max: rounds.duration_ms(1.0),
+            messages: messages.into_iter().map(|(outcome, count)| (outcome.to_owned(), count)).collect(),
+            client_cpu_us_per_round: us_per_round(window.cpu[CLIENT]),
+            ratio_to_bare_quinn: cpu[AGGREGATOR] / cpu[BARE_QUINN],
+            cpu_us_per_client_round: cpu,
+            aggregator_kib_per_client: window.aggregator_kib / clients,
+            bare_quinn_kib_per_client: reference.kib / clients,
+            failures,
+        }
+    }
+}
+
+impl fmt::Display for Cost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { clients, servers, vector_bytes, writers, .. } = self;
+        writeln!(
+            f,
+            "{clients} clients, {servers} servers, {vector_bytes}-byte vectors, {writers} writers per round"
+        )?;
+        let Self {
+            rounds_finalized, rounds_full, rounds_abandoned, participants_min, participants_mean, ..
+        } = self;
+        writeln!(
+            f,
+            "rounds        {rounds_finalized} finalized, {rounds_full} full, {rounds_abandoned} abandoned"
+        )?;
+        writeln!(f, "participants  min {participants_min}, mean {participants_mean:.1}")?;
+        writeln!(f, "interval      {:.0} ms, with a period of {} ms", self.interval_ms, self.period_ms)?;
+        let Self { round_ms_p50, round_ms_p99, round_ms_max, .. } = self;
+        writeln!(
+            f,
+            "duration      p50 {round_ms_p50:.1} ms, p99 {round_ms_p99:.1} ms, max {round_ms_max:.1} ms"
+        )?;
+        let outcomes =
+            Vec::from_iter(self.messages.iter().map(|(outcome, count)| format!("{count} {outcome}")));
+        let outcomes = if outcomes.is_empty() { "none".to_owned() } else { outcomes.join(", ") };
+        let options =
+            textwrap::Options::new(80).initial_indent("messages      ").subsequent_indent("              ");
+        writeln!(f, "{}", textwrap::fill(&outcomes, options))?;
+        writeln!(f, "CPU time per client and round")?;
+        for (name, micros) in &self.cpu_us_per_client_round {
+            write!(f, "  {name:<13} {micros:8.1} µs")?;
+            if name == AGGREGATOR {
+                write!(f, ", {:.2} × bare quinn", self.ratio_to_bare_quinn)?;
+            }
+            writeln!(f)?;
+        }
+        writeln!(f, "CPU time per round\n  {:<13} {:8.1} µs", "zipnet-client", self.client_cpu_us_per_round)?;
+        writeln!(f, "memory per client\n  {AGGREGATOR:<13} {:8.1} KiB", self.aggregator_kib_per_client)?;
+        writeln!(f, "  {BARE_QUINN:<13} {:8.1} KiB", self.bare_quinn_kib_per_client)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::params::RoundParams;
+
+    use super::*;
+
+    #[test]
+    fn totals_are_divided_by_clients_and_rounds_and_a_partial_round_fails() {
+        let ms = Duration::from_millis;
+        let mut rounds = Rounds::default();
+        rounds.participants = vec![10_000, 9_000];
+        let cpu = [(AGGREGATOR, 6_000), ("server-1", 100), (GENERATOR, 8_000), (CLIENT, 2)];
+        let window = Window {
+            shape: Shape { servers: 1, clients: 10_000, period: ms(500), params: RoundParams::DEFAULT },
+            writers: 0,
+            opened: 2,
+            elapsed: ms(8_000),
+            rounds,
+            ledger: Ledger::default(),
+            cpu: cpu.map(|(name, time)| (name.to_owned(), ms(time))).into(),
+            aggregator_kib: 640_000.0,
+        };
+        let cost = Cost::new(&window, &Reference { cpu: ms(3_000), kib: 320_000.0 });
+        assert_eq!(cost.failures, ["only 1 of 2 rounds were finalized with all clients"]);
+        let text = "\
+10000 clients, 1 servers, 16384-byte vectors, 0 writers per round
+rounds        2 finalized, 1 full, 0 abandoned
+participants  min 9000, mean 9500.0
+interval      4000 ms, with a period of 500 ms
+duration      p50 0.0 ms, p99 0.0 ms, max 0.0 ms
+messages      none
+CPU time per client and round
+  aggregator-1     300.0 µs, 2.00 × bare quinn
+  bare-quinn       150.0 µs
+  generator        400.0 µs
+  server-1           5.0 µs
+CPU time per round
+  zipnet-client   1000.0 µs
+memory per client
+  aggregator-1      64.0 KiB
+  bare-quinn        32.0 KiB
+";
+        assert_eq!(cost.to_string(), text);
+    }
+}

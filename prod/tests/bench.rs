@@ -1,0 +1,82 @@
+//! `zipnet bench` with a few clients. No assertion depends on speed.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use serde_json::Value;
+
+use crate::support::{Ended, zipnet};
+
+fn bench(arguments: &str) -> Ended {
+    zipnet(&Vec::from_iter(["bench"].into_iter().chain(arguments.split(' '))))
+}
+
+fn is_positive(value: &Value) -> bool {
+    value.as_f64().is_some_and(|number| number > 0.0)
+}
+
+#[test]
+fn load_reports_full_rounds_landed_messages_and_the_cost_of_each_process() {
+    let ended = bench(
+        "load --clients 60 --servers 2 --period 200ms --warm-up 0 --rounds 3 --writers 1 --format json",
+    );
+    ended.assert_code(0);
+    let cost = ended.json();
+    assert_eq!((&cost["rounds_full"], &cost["participants_min"]), (&3.into(), &60.into()), "{cost}");
+    assert!(is_positive(&cost["messages"]["landed"]), "{cost}");
+    let cpu = cost["cpu_us_per_client_round"].as_object().unwrap();
+    assert_eq!(
+        Vec::from_iter(cpu.keys()),
+        ["aggregator-1", "bare-quinn", "generator", "server-1", "server-2"]
+    );
+    assert!(cpu.values().all(is_positive), "{cost}");
+    for field in
+        ["client_cpu_us_per_round", "ratio_to_bare_quinn", "aggregator_kib_per_client", "round_ms_max"]
+    {
+        assert!(is_positive(&cost[field]), "{field}: {cost}");
+    }
+}
+
+#[test]
+fn a_sweep_measures_each_shape_once_and_draws_three_charts() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().join("cost.svg");
+    let ended = bench(&format!(
+        "sweep --clients 4 --servers 1 --client-counts 4 --server-counts 1 --slot-counts 64,8 --period 200ms \
+         --warm-up 0 --rounds 1 --out {}",
+        out.display()
+    ));
+    ended.assert_code(0);
+    let headings = ended.stdout.lines().filter_map(|line| line.strip_prefix("4 clients, 1 servers, "));
+    assert_eq!(
+        Vec::from_iter(headings),
+        ["16384-byte vectors, 3 writers per round", "2048-byte vectors, 3 writers per round"]
+    );
+    let svg = std::fs::read_to_string(out).unwrap();
+    // Four curves, with one, one and two points.
+    assert_eq!((svg.matches("Cost by ").count(), svg.matches("<circle").count()), (3, 16), "{svg}");
+}
+
+#[test]
+fn live_keeps_its_fields() {
+    // The exit code is ignored, because a process may still grow in so short a run.
+    let summary = bench("live --servers 1 --clients 3 --for 1s --publish 1000 --format json").json();
+    assert_eq!(
+        Vec::from_iter(summary.as_object().unwrap().keys().map(String::as_str)).join(" "),
+        "clients failures measured_s messages participants_min period_ms processes round_ms_max round_ms_p50 \
+         round_ms_p99 rounds_abandoned rounds_finalized servers"
+    );
+    assert!(summary["messages"]["pending"].is_null(), "{summary}");
+}
+
+#[test]
+fn invalid_options_are_refused() {
+    for (arguments, code, text) in [
+        ("load --clients 1", 78, "--clients"),
+        ("load --writers 101%", 78, "a share from 0% to 100%"),
+        ("load --slot-bytes 20", 1, "the benchmark sends 32 bytes"),
+        ("sweep --layout coded --out unused.svg", 1, "requires --layout slots"),
+    ] {
+        let ended = bench(arguments);
+        ended.assert_code(code);
+        ended.assert_stderr(text);
+    }
+}
