@@ -5,7 +5,7 @@
 //!
 //! - [`framing`]: messages on a stream
 //! - `connection`: one connection; `inbound` and `outbound`: its two halves
-//! - `tls`: TLS with raw public keys
+//! - [`tls`]: TLS with raw public keys
 //! - `unanswered`: warnings about bootstrap peers
 
 use core::fmt;
@@ -32,7 +32,7 @@ mod connection;
 pub mod framing;
 mod inbound;
 mod outbound;
-mod tls;
+pub mod tls;
 mod unanswered;
 
 pub use connection::QuicConnection;
