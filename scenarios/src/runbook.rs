@@ -44,6 +44,7 @@ pub(crate) const RUNBOOKS: &[(&str, u32)] = &[
     ("procedures/refuse-a-client", 3),
     ("procedures/replace-the-aggregator", 3),
     ("procedures/add-a-standby-aggregator", 3),
+    ("procedures/add-a-relay", 3),
     ("procedures/retire-a-dead-server", 3),
     ("procedures/replace-a-lost-disk", 3),
     ("procedures/recover-from-losing-most-disks", 3),

@@ -95,6 +95,8 @@ pub struct Deployment {
     pub down: Vec<NodeRef>,
     /// Which of the clients only read: they are in no registry and send no envelopes.
     pub readers: Vec<NodeRef>,
+    /// Which of the aggregators are relays of the others.
+    pub relays: Vec<NodeRef>,
     /// What people run in TDX guests, if they do.
     pub gated: Option<Gated>,
     /// How many voters a log's first round waits for.
@@ -161,6 +163,12 @@ impl Deployment {
     #[must_use]
     pub fn reads(&self, role: Role, number: u32) -> bool {
         names(&self.readers, role, number)
+    }
+
+    /// Whether the aggregator with this number is a relay.
+    #[must_use]
+    pub fn is_relay(&self, role: Role, number: u32) -> bool {
+        names(&self.relays, role, number)
     }
 
     /// The image that the node with this number boots at first, if it runs in a TDX guest.

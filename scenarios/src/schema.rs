@@ -210,6 +210,7 @@ fn deployment(more: &[(&str, Json, bool)]) -> Json {
         ("clients", integer(1, 10_000), true),
         ("down", nodes(), false),
         ("readers", nodes(), false),
+        ("relays", nodes(), false),
         ("image", Shape::Image.schema(), false),
         ("guests", nodes(), false),
         ("measured", json!({ "type": "array", "items": { "enum": names }, "minItems": 1 }), false),

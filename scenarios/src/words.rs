@@ -475,6 +475,8 @@ words! {
         CoverOnly = "cover-only",
         /// A client requires countersignatures, and does not get them.
         NotCountersigned = "not-countersigned",
+        /// A relay has no aggregator to work for.
+        RelayUnused = "relay-unused",
     }
 }
 
@@ -764,6 +766,8 @@ words! {
         OutcomeHeld = "outcome-held",
         /// A first round takes the oldest queued message, whatever its lot and length.
         NoSelection = "no-selection",
+        /// An aggregator takes a client's envelopes of a series from one path only.
+        OnePath = "one-path",
     }
 }
 
@@ -814,6 +818,8 @@ words! {
         AggregatesForwarded = "zipnet_aggregates_forwarded_total",
         /// Envelopes in those rounds.
         EnvelopesFolded = "zipnet_envelopes_folded_total",
+        /// By relay: envelopes that the aggregator has received in sums.
+        RelayedEnvelopes = "zipnet_relayed_envelopes_total",
         /// Envelopes that a client has made.
         EnvelopesSealed = "zipnet_envelopes_sealed_total",
         /// No metric of a node: how many honest participants each finalized round hides. For thresholds of simulations.

@@ -239,6 +239,9 @@ fn write_deployment(page: &mut Page, deployment: &Deployment) {
     if !deployment.down.is_empty() {
         page.key("down", Nodes(deployment.down.clone()).write());
     }
+    if !deployment.relays.is_empty() {
+        page.key("relays", Nodes(deployment.relays.clone()).write());
+    }
     if !deployment.readers.is_empty() {
         page.key("readers", Nodes(deployment.readers.clone()).write());
     }

@@ -534,6 +534,27 @@ facts! {
         round: Round,
         participants: u32,
     },
+    /// This aggregator has signed a delegation for a relay.
+    RelayDelegated = "relay-delegated" {
+        /// The relay.
+        relay: PeerId,
+        /// The first round covered.
+        first: Round,
+        /// The last round covered.
+        last: Round,
+    },
+    /// This relay has sent its aggregator the sum of the envelopes that it has so far.
+    SumForwarded = "sum-forwarded" {
+        round: Round,
+        participants: u32,
+    },
+    /// This aggregator has folded a relay's sum, in place of that relay's earlier sums of the round.
+    SumFolded = "sum-folded" {
+        /// The relay.
+        relay: PeerId,
+        round: Round,
+        participants: u32,
+    },
     /// Too few envelopes have come for a live round.
     TurnoutLow = "turnout-low" {
         round: Round,

@@ -192,6 +192,8 @@ impl Fact {
             Self::PartialMade { .. } => (Debug, target::SERVER_ROLE),
             Self::Disclaimed { .. } => (Debug, target::SERVER_ROLE),
             Self::AggregateForwarded { .. } => (Info, target::AGGREGATOR_ROLE),
+            Self::RelayDelegated { .. } | Self::SumForwarded { .. } => (Info, target::AGGREGATOR_ROLE),
+            Self::SumFolded { .. } => (Debug, target::AGGREGATOR_ROLE),
             Self::TurnoutLow { .. } => (Warn, target::COMMON),
             Self::ClientSeen { .. } => (Info, target::AGGREGATOR_ROLE),
             Self::ServersBelieved { .. } => (Info, target::AGGREGATOR_ROLE),
@@ -415,6 +417,18 @@ impl Fact {
             Self::Disclaimed { round, .. } => format!("disclaimed round={round}"),
             Self::AggregateForwarded { round, participants } => {
                 format!("aggregator: forwarded aggregate round={round} participants={participants}")
+            }
+            Self::RelayDelegated { relay, first, last } => {
+                format!("aggregator: delegated relay={} first={first} last={last}", relay.short())
+            }
+            Self::SumForwarded { round, participants } => {
+                format!("relay: forwarded sum round={round} participants={participants}")
+            }
+            Self::SumFolded { relay, round, participants } => {
+                format!(
+                    "aggregator: folded sum relay={} round={round} participants={participants}",
+                    relay.short()
+                )
             }
             Self::TurnoutLow { round, envelopes, floor, absent, declined, .. } => {
                 let mut text = format!(

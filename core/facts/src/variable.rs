@@ -195,6 +195,11 @@ variables! {
         "The aggregator that this server approves and signs rounds for, then its standbys";
     SERVERS = "ZIPNET_SERVERS", &[Role::Aggregator, Role::Client], Holds::Peers, Unset::Nothing,
         "On a client: servers that must be in every roster (pins). On the aggregator: servers that it trusts";
+    RELAYS = "ZIPNET_RELAYS", &[Role::Aggregator, Role::Client], Holds::Peers, Unset::Nothing,
+        "On the aggregator: relays that may collect envelopes for it. On a client: relays to use, with \
+         their addresses";
+    RELAY_OF = "ZIPNET_RELAY_OF", AGGREGATOR_ONLY, Holds::Peers, Unset::Nothing,
+        "Run as a relay of this aggregator and its standbys, given with their addresses";
     ALLOWED_SERVERS = "ZIPNET_ALLOWED_SERVERS", SERVER, Holds::Peers,
         Unset::Words("any server with the committee secret"),
         "Peer ids of the servers that may join this committee";

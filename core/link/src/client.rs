@@ -1,5 +1,7 @@
 //! The driver of a client, which takes part in every round with a message or with cover traffic.
 
+mod relays;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_channel::oneshot;
@@ -12,6 +14,7 @@ use zipnet_core::pad::End;
 use zipnet_core::step::Step;
 use zipnet_core::time::Time;
 
+use self::relays::{Route, SILENCE, by_preference};
 use crate::admit::ConnectionId;
 use crate::admit::evidence::process;
 use crate::config::{ClientPart, Config};
@@ -63,7 +66,14 @@ pub async fn run<H: Host>(
         outcomes: Vec::new(),
         warnings: Warnings::new(endpoint.started),
         output,
+        route: None,
     };
+    if !part.relays.is_empty() {
+        endpoint.uplinks = by_preference(&part.relays, &endpoint.own.peer);
+        driver.route = Some(Route::Searching(endpoint.started));
+        driver.runner.step(host, client::Input::Relays(part.relays.iter().map(|relay| relay.peer).collect()));
+        endpoint.run_effects(&mut driver);
+    }
     if part.min_participants > 1 {
         driver.runner.step(host, client::Input::ParticipantFloor(part.min_participants));
         endpoint.run_effects(&mut driver);
@@ -91,6 +101,8 @@ struct ClientDriver<H: Host> {
     outcomes: Vec<Report>,
     warnings: Warnings,
     output: Output,
+    /// `None` without `ZIPNET_RELAYS`.
+    route: Option<Route>,
 }
 
 impl<H: Host> ClientDriver<H> {
@@ -98,6 +110,12 @@ impl<H: Host> ClientDriver<H> {
         self.runner.machine.accepts(&payload)?;
         self.runner.step(host, client::Input::Publish { request, payload });
         Ok(())
+    }
+
+    /// The relay in use.
+    fn relay(&self, endpoint: &Endpoint<H>) -> Option<PeerId> {
+        let Route::Relay(rank) = self.route? else { return None };
+        endpoint.uplinks.get(rank).map(|relay| relay.peer)
     }
 }
 
@@ -179,11 +197,48 @@ impl<H: Host> Handshake<H> for ClientDriver<H> {
             && self.runner.machine.wanted_aggregator().is_none();
         if found { endpoint.links.of_role(Role::Server) } else { Vec::new() }
     }
+
+    /// A client that has a usable relay needs no other link, except to relays that it prefers. It keeps its links during a
+    /// series, whose repeats take the path of the first round.
+    fn unused_links(&mut self, endpoint: &Endpoint<H>, now: Time) -> Vec<ConnectionId> {
+        let (Some(route), client) = (&mut self.route, &self.runner.machine) else { return Vec::new() };
+        let is_silent =
+            now.since(client.header_at().max(endpoint.started)) > self.runner.rounds.patience(SILENCE);
+        let best = endpoint.uplinks.iter().position(|relay| !is_silent && client.can_use_relay(&relay.peer));
+        route.update(now, best);
+        let Some(kept) =
+            best.and_then(|rank| endpoint.uplinks.get(..=rank)).filter(|_| !client.is_in_series())
+        else {
+            return Vec::new();
+        };
+        let links = endpoint.links.linked_entries();
+        links
+            .filter(|link| kept.iter().all(|relay| relay.peer != link.entry.peer))
+            .map(|link| link.id)
+            .collect()
+    }
 }
 
 impl<H: Host> Peers<H> for ClientDriver<H> {
     fn dial_targets(&self, endpoint: &Endpoint<H>) -> DialTargets {
-        dial_targets(endpoint, self, !finds_aggregator(endpoint, self.runner.machine.wanted_aggregator()))
+        let is_found = finds_aggregator(endpoint, self.runner.machine.wanted_aggregator());
+        match self.route {
+            None => dial_targets(endpoint, self, !is_found),
+            Some(route) if route.falls_back(endpoint.host.now()) => {
+                // A relay has the role of an aggregator, but may not know where one is.
+                let is_relay = |peer| endpoint.uplinks.iter().any(|relay| relay.peer == peer);
+                dial_targets(
+                    endpoint,
+                    self,
+                    !is_found || endpoint.links.peers(Role::Aggregator).all(is_relay),
+                )
+            }
+            Some(_) => DialTargets { servers: false, expired: false, aggregators: false },
+        }
+    }
+
+    fn uplinks_to_dial(&self, now: Time) -> usize {
+        self.route.map_or(0, |route| route.relays_to_dial(now))
     }
 }
 
@@ -237,10 +292,12 @@ impl<H: Host> Status<H> for ClientDriver<H> {
         view.unpinned = self.is_unpinned;
     }
 
-    fn describe(&self, _: &Endpoint<H>, now: Time, view: &mut View) {
+    fn describe(&self, endpoint: &Endpoint<H>, now: Time, view: &mut View) {
         let client = &self.runner.machine;
         view.enrolled = client.is_enrolled();
         view.aggregator = client.named_aggregator().or(view.aggregator);
+        view.relay = self.relay(endpoint);
+        view.has_relays = self.route.is_some();
         view.barred = client.is_barred();
         view.roster = client.last_roster().to_vec();
         view.min_participants = client.round_floor().unwrap_or(view.min_participants);

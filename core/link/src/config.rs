@@ -7,6 +7,7 @@
 //! - `reader`: parses variables and collects errors
 //! - `attesting`: the attestation settings
 //! - `parameters`: the round parameters
+//! - `relays`: the settings of relays
 //! - `derivation`: how text secrets become keys
 //! - `value`: parsers for durations, peers and addresses
 //! - `plain`: which texts are unambiguous and safe to echo
@@ -24,6 +25,7 @@ mod parameters;
 mod peer_list;
 mod plain;
 mod reader;
+mod relays;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -39,7 +41,8 @@ use zipnet_core::message::Floors;
 use zipnet_core::params::RoundParams;
 use zipnet_facts::variable::{
     ADVERTISE, ANNOUNCE_INTERVAL, AUDIT_LOG, BOOTSTRAP, CADENCE, FOLD_DEADLINE, FORMAT, INSTANCE, LISTEN,
-    MESSAGE, METRICS, REQUIRE_COUNTERSIGNATURES, RUST_LOG, SERVERS, STATE_DIR, STRANGERS_MAX, UNIVERSE,
+    MESSAGE, METRICS, RELAYS, REQUIRE_COUNTERSIGNATURES, RUST_LOG, SERVERS, STATE_DIR, STRANGERS_MAX,
+    UNIVERSE,
 };
 
 pub use self::attesting::{GateFiles, Wanted};
@@ -188,6 +191,10 @@ pub struct AggregatorPart {
     pub fold_deadline: Duration,
     /// `ZIPNET_SERVERS`: trusted servers.
     pub pins: BTreeSet<PeerId>,
+    /// `ZIPNET_RELAYS`: the relays that it delegates to.
+    pub relays: BTreeSet<PeerId>,
+    /// `ZIPNET_RELAY_OF`. If there are any, this node is their relay, and the other fields are unused.
+    pub relay_of: Vec<PeerAddress>,
 }
 
 /// The settings of a client.
@@ -205,6 +212,8 @@ pub struct ClientPart {
     pub message: Option<String>,
     /// `ZIPNET_CADENCE`: a message in every round whose turn it is, cover in the others.
     pub cadence: u32,
+    /// `ZIPNET_RELAYS`: the relays that it uses instead of the aggregator.
+    pub relays: Vec<PeerAddress>,
 }
 
 /// The settings of a reader: a client that follows the broadcasts, but does not register or send envelopes.
@@ -319,10 +328,12 @@ impl Config {
             Role::Aggregator => {
                 let fold_deadline = reader.duration(FOLD_DEADLINE);
                 let pins: BTreeSet<_> = reader.peers(SERVERS).into_iter().map(|pin| pin.peer).collect();
-                if pins.is_empty() && bootstrap.is_empty() {
+                let relays = reader.peers(RELAYS).into_iter().map(|relay| relay.peer).collect();
+                let relay_of = reader.relay_of();
+                if pins.is_empty() && bootstrap.is_empty() && relay_of.is_empty() {
                     reader.warnings.push(Warning::NobodyToBelieve);
                 }
-                Some(Part::Aggregator(AggregatorPart { fold_deadline, pins }))
+                Some(Part::Aggregator(AggregatorPart { fold_deadline, pins, relays, relay_of }))
             }
             Role::Client => Some(Part::Client(reader.client(params.as_ref()))),
         };
@@ -376,7 +387,7 @@ impl Config {
             }
         }
         let set = |name: &&str| env.get(*name).is_some_and(|value| !value.is_empty());
-        let unused = [MESSAGE, CADENCE, REQUIRE_COUNTERSIGNATURES].into_iter().filter(set);
+        let unused = [MESSAGE, CADENCE, REQUIRE_COUNTERSIGNATURES, RELAYS].into_iter().filter(set);
         warnings.extend(unused.map(|variable| Warning::UnusedByReader { variable }));
         Ok((config.into_reader(None), warnings))
     }

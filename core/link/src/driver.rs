@@ -109,6 +109,11 @@ pub trait Handshake<H: Host> {
         Vec::new()
     }
 
+    /// The links that have become unnecessary for another reason. Called twice a second.
+    fn unused_links(&mut self, _: &Endpoint<H>, _: Time) -> Vec<ConnectionId> {
+        Vec::new()
+    }
+
     /// The links whose handshake has to be repeated. Called twice a second.
     fn stale_links(&self, _: &Endpoint<H>) -> Vec<ConnectionId> {
         Vec::new()
@@ -138,6 +143,11 @@ pub struct DialTargets {
 pub trait Peers<H: Host> {
     /// Which addresses to dial now.
     fn dial_targets(&self, endpoint: &Endpoint<H>) -> DialTargets;
+
+    /// How many of the first [`Endpoint::uplinks`] to dial now.
+    fn uplinks_to_dial(&self, _: Time) -> usize {
+        usize::MAX
+    }
 
     /// Dialling a peer has failed this many times in a row.
     fn dial_failed(&mut self, _: PeerId, _failures: u32) {}

@@ -65,7 +65,7 @@ use crate::config::{Config, PeerAddress};
 use crate::control::{Control, Controls, Exit, NoTransfer};
 use crate::driver::Driver;
 use crate::event::Event;
-use crate::frame::{Frame, Refusal, Stage};
+use crate::frame::{Farewell, Frame, Refusal, Stage};
 use crate::gossip::book::PeerBook;
 use crate::gossip::{self, FailureDetector};
 use crate::host::{Conn, Files, Host, lock, with_files};
@@ -119,6 +119,8 @@ pub struct Endpoint<H: Host> {
     pub random: Random,
     /// The peers to dial first. A server that has given up its log adds the owner of the other log.
     pub bootstrap: Vec<PeerAddress>,
+    /// A client's relays, or a relay's aggregators. They are dialled at these addresses.
+    pub uplinks: Vec<PeerAddress>,
     /// The peers that the operator named besides the bootstrap peers.
     pins: Vec<PeerId>,
 
@@ -359,6 +361,9 @@ impl<H: Host> Endpoint<H> {
         }
         for id in driver.stale_links(self) {
             self.closed(driver, id, None);
+        }
+        for id in driver.unused_links(self, now) {
+            self.closed(driver, id, Some(Farewell::Spare));
         }
         self.review_evidence(driver, now);
         self.review_readers(driver);

@@ -323,6 +323,15 @@ fn report_fact(report: &Report, term: Option<u64>) -> Fact {
         Report::AggregateForwarded { round, participants } => {
             Fact::AggregateForwarded { round: *round, participants: *participants }
         }
+        Report::RelayDelegated { relay, first, last } => {
+            Fact::RelayDelegated { relay: *relay, first: *first, last: *last }
+        }
+        Report::SumForwarded { round, participants, added: _ } => {
+            Fact::SumForwarded { round: *round, participants: *participants }
+        }
+        Report::SumFolded { relay, round, participants, added: _ } => {
+            Fact::SumFolded { relay: *relay, round: *round, participants: *participants }
+        }
         Report::TurnoutLow { floor, turnout } => Fact::TurnoutLow {
             round: turnout.round,
             header: turnout.header,
@@ -617,6 +626,9 @@ mod tests {
             },
             Report::Disclaimed { round, header: header_digest },
             Report::AggregateForwarded { round, participants: 3 },
+            Report::RelayDelegated { relay: peer(4), first: round, last: Round(70) },
+            Report::SumForwarded { round, participants: 3, added: 1 },
+            Report::SumFolded { relay: peer(4), round, participants: 3, added: 1 },
             Report::TurnoutLow {
                 floor: 2,
                 turnout: Turnout {

@@ -15,6 +15,7 @@
 //! | pong | | | | | read | read |
 //! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
 //! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
+//! | relay-wanted, relay-offered | | | | | | read |
 //!
 //! A welcome is said once, so it is read while this end has not decided: whether what the other one has shown of its platform
 //! will do, or which of two connections to use. In the second case the other end may use the connection already, and ask over
@@ -128,7 +129,7 @@ pub enum Frame {
     /// Answers a [`Frame::Ping`] with the nonce [`VITALS_WANTED`], before the pong. Never sent unasked: release 8f9bb1c does
     /// not know this kind.
     Vitals(Vitals),
-    /// Countersignatures, or a request for them. Only on `zipnet/2`.
+    /// Countersignatures, a request for them, or the announcement of a relay or its client. Only on `zipnet/2`.
     Exchange(Exchange),
     /// The sequence number of each operator's statement that the sender has, at most [`OPERATORS_MAX`]. The receiver answers
     /// with newer ones. Only on `zipnet/2`.
@@ -271,6 +272,8 @@ const COUNTERSIGNATURES: u8 = 15;
 const COUNTERSIGNATURES_WANTED: u8 = 16;
 const STATEMENTS_KNOWN: u8 = 17;
 const STATEMENT: u8 = 18;
+const RELAY_WANTED: u8 = 32;
+const RELAY_OFFERED: u8 = 33;
 
 impl Frame {
     /// The bytes of this frame.
@@ -292,6 +295,8 @@ impl Frame {
             Self::Exchange(exchange) => match exchange {
                 Exchange::Signatures(set) => body(COUNTERSIGNATURES, set),
                 Exchange::Wanted(topic) => body(COUNTERSIGNATURES_WANTED, topic),
+                Exchange::RelayWanted => body(RELAY_WANTED, &()),
+                Exchange::RelayOffered { gates_clients } => body(RELAY_OFFERED, gates_clients),
             },
             Self::StatementsKnown(sequences) => body(STATEMENTS_KNOWN, sequences),
             Self::Statement(statement) => body(STATEMENT, statement),
@@ -364,6 +369,12 @@ impl Frame {
             }
             STATEMENTS_KNOWN if link > LinkVersion::V1 => Self::StatementsKnown(fields(rest, link)?),
             STATEMENT if link > LinkVersion::V1 => Self::Statement(Box::new(fields(rest, link)?)),
+            RELAY_WANTED if link > LinkVersion::V1 => {
+                fields(rest, link).map(|()| Self::Exchange(Exchange::RelayWanted))?
+            }
+            RELAY_OFFERED if link > LinkVersion::V1 => {
+                Self::Exchange(Exchange::RelayOffered { gates_clients: fields(rest, link)? })
+            }
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -387,8 +398,7 @@ impl Frame {
             Self::Quote { .. } => "quote",
             Self::Checkpoint { .. } => "checkpoint",
             Self::Vitals(_) => "vitals",
-            Self::Exchange(Exchange::Signatures(_)) => "countersignatures",
-            Self::Exchange(Exchange::Wanted(_)) => "countersignatures-wanted",
+            Self::Exchange(exchange) => exchange.name(),
             Self::StatementsKnown(_) => "statements-known",
             Self::Statement(_) => "statement",
         }
@@ -437,7 +447,7 @@ impl Frame {
             Self::Exchange(Exchange::Signatures(set)) => set.signatures.len() <= SERVERS_MAX,
             Self::StatementsKnown(sequences) => sequences.len() <= OPERATORS_MAX,
             Self::Statement(statement) => statement.within_limits(),
-            Self::Exchange(Exchange::Wanted(_))
+            Self::Exchange(_)
             | Self::HelloRefused { .. }
             | Self::Welcome
             | Self::Ping { .. }
@@ -548,13 +558,15 @@ mod tests {
     }
 
     #[test]
-    fn countersignatures_exist_only_on_version_2() {
+    fn countersignatures_and_relays_exist_only_on_version_2() {
         let topic = Topic { log: LogId([6; 32]), round: Round(300), kind: Kind::Record };
         let set = |servers| Countersignatures { topic, signatures: vec![(A, Signature([7; 64])); servers] };
         let named = [&[6; 32][..], &[0xac, 2, 2]].concat();
         for (exchange, bytes) in [
             (Exchange::Signatures(set(1)), [&[1, 15][..], &named, &[1], &A.0, &[7; 64]].concat()),
             (Exchange::Wanted(topic), [&[1, 16][..], &named].concat()),
+            (Exchange::RelayWanted, vec![1, 32]),
+            (Exchange::RelayOffered { gates_clients: true }, vec![1, 33, 1]),
         ] {
             let frame = Frame::Exchange(exchange);
             assert_eq!(frame.encode(), bytes);

@@ -1,6 +1,7 @@
 //! Steps a role's state machine in a way that the [`Host`] can follow.
 
 use zipnet_core::aggregator::Aggregator;
+use zipnet_core::aggregator::relay::Relay;
 use zipnet_core::checks::Checks;
 use zipnet_core::client::{self, Client};
 use zipnet_core::machine::{Input, Outbox};
@@ -69,6 +70,19 @@ impl<C: Checks> Machine for Aggregator<C> {
     fn apply(&mut self, host: &impl Host, now: Time, input: Input, out: &mut Outbox) {
         self.handle(now, input, out);
         host.follow(Step::Serves(self.log(), self.registry()));
+    }
+
+    fn due(&self) -> Time {
+        self.deadline().at
+    }
+}
+
+impl<C: Checks> Machine for Relay<C> {
+    type Input = Input;
+    const WRAP: fn(Input) -> step::Input = step::Input::Common;
+
+    fn apply(&mut self, _: &impl Host, now: Time, input: Input, out: &mut Outbox) {
+        self.handle(now, input, out);
     }
 
     fn due(&self) -> Time {

@@ -125,6 +125,12 @@ impl OwnRounds {
         self.records.iter().rfind(|record| record.round == round).map(|record| record.participants)
     }
 
+    /// The round of the last record counted.
+    #[must_use]
+    pub fn last_round(&self) -> Option<Round> {
+        self.last.map(|(seen, _)| seen.round)
+    }
+
     /// The last record counted.
     pub(crate) fn last(&self, now: Time) -> Option<Finalized> {
         self.last.map(|(seen, at)| Finalized { age: now.since(at), ..seen })

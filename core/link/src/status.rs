@@ -29,7 +29,7 @@ pub use self::cause::{Cause, causes};
 pub use self::nodes::{NodeStatus, Nodes};
 pub(crate) use self::notes::unsafe_settings;
 use self::notes::{awaited, notes};
-pub use self::view::{Awaits, Declined, Finalized, OpenRound, RecordView, View};
+pub use self::view::{Awaits, Declined, Finalized, OpenRound, RecordView, Relaying, View};
 use crate::members::ServerState;
 
 /// A cause or a note.
@@ -209,7 +209,11 @@ impl Status {
             instance: view.instance.clone(),
             parameters: view.params,
             peer: view.me.to_string(),
-            role: Name::Borrowed(if view.reads { "reader" } else { view.role.name() }),
+            role: Name::Borrowed(match view.relaying {
+                Some(_) => "relay",
+                None if view.reads => "reader",
+                None => view.role.name(),
+            }),
             ready: causes.is_empty(),
             causes,
             notes: notes(view),

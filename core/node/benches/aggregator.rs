@@ -127,6 +127,8 @@ async fn play(clients: usize, rounds: u64) -> Took {
         part: Part::Aggregator(AggregatorPart {
             fold_deadline: Duration::from_secs(60),
             pins: BTreeSet::from([server.peer()]),
+            relays: BTreeSet::new(),
+            relay_of: Vec::new(),
         }),
         instance,
     };

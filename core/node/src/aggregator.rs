@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use zipnet_core::aggregator::{self, Aggregator, Believed};
-use zipnet_core::attestation::Evidence;
 use zipnet_core::checks::Checks;
 use zipnet_core::committee::Transition;
 use zipnet_core::id::{Epoch, PeerId, Role};
@@ -28,6 +27,7 @@ use crate::event::{Event, Observer};
 use crate::frame::{Frame, Refusal};
 use crate::gossip::Gossip;
 use crate::host::{Node, NodeHost};
+use crate::quotes::Forwarding;
 use crate::status::{Awaits, OpenRound, RecordView, View};
 use crate::survey::{self, Survey};
 use crate::{quotes, witness};
@@ -62,7 +62,12 @@ pub(crate) async fn run<W: Observer, C: Checks>(
         writes: startup.mailbox(),
         unlinked_quotes: BTreeMap::new(),
         survey: Survey::default(),
+        relays: part.relays.clone(),
+        relayed_quotes: Forwarding::default(),
     };
+    if !part.relays.is_empty() {
+        driver.runner.machine.use_relays(part.relays.clone(), config.attestation.asks().clients);
+    }
     if let Some(clients) = &config.allowed_clients {
         driver.allow_clients(host, Arc::clone(clients));
     }
@@ -81,12 +86,39 @@ struct AggregatorDriver<W: Observer, C: Checks> {
     /// The roles and quotes of registered clients and trusted servers that are offline. A node that restarts asks for them.
     unlinked_quotes: BTreeMap<PeerId, (Role, Arc<[u8]>)>,
     survey: Survey,
+    /// `ZIPNET_RELAYS`.
+    relays: BTreeSet<PeerId>,
+    /// Servers' requests for the quotes of clients behind relays.
+    relayed_quotes: Forwarding,
 }
 
 impl<W: Observer, C: Checks> AggregatorDriver<W, C> {
     fn allow_clients(&mut self, host: &NodeHost<W, C>, clients: Arc<BTreeSet<PeerId>>) {
         host.follow(Step::Allows(&clients));
         self.runner.machine.allow_clients(clients);
+    }
+
+    /// The servers of the newest accepted headers.
+    fn servers(&self) -> BTreeSet<PeerId> {
+        self.runner.machine.believed().servers.into_iter().collect()
+    }
+
+    /// Answers with the quotes that are here, and requests those of relayed clients from their relays.
+    fn quotes_wanted(
+        &mut self,
+        node: &mut Node<W, C>,
+        id: ConnectionId,
+        asker: PeerId,
+        owners: BTreeSet<PeerId>,
+    ) {
+        let aggregator = &self.runner.machine;
+        if quotes::may_ask(node, id, aggregator.is_relay(&asker)) {
+            let is_server =
+                node.links.get(id).and_then(Entry::role) == Some(Role::Server) && aggregator.believes(&asker);
+            let relay = |owner: &PeerId| aggregator.relay_of(owner).filter(|_| is_server);
+            let owners = self.relayed_quotes.request(node, asker, owners, relay);
+            quotes::send(node, id, &owners, |owner| self.quote(node, owner, is_server));
+        }
     }
 
     /// A quote identifies a machine. So only trusted servers get those of clients, and untrusted servers' are not relayed.
@@ -134,7 +166,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
     fn control(&mut self, node: &mut Node<W, C>, control: Control) -> Option<Control> {
         match control {
             Control::ShowCheckpoint(checkpoint, signature) => {
-                witness::send(node, &self.members(), &checkpoint, signature)
+                witness::send(node, &self.servers(), &checkpoint, signature)
             }
             Control::Nodes(reply) => drop(reply.send(self.survey.nodes(node, &node.view(self), None))),
             Control::AllowClients(clients) => {
@@ -158,11 +190,14 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
         }
         self.survey.note(peer, &frame);
         match frame {
-            Frame::QuotesWanted { peers } => quotes::answer(node, id, &peers, |node, role, owner| {
-                self.quote(node, owner, role == Role::Server && self.runner.machine.believes(&peer))
-            }),
+            Frame::QuotesWanted { peers } => self.quotes_wanted(node, id, peer, peers),
             Frame::Quote { peer: owner, quote } if owner == peer && !quote.is_empty() => {
                 node.links.get_mut(id)?.quote = Some(quote.into());
+            }
+            Frame::Quote { peer: owner, quote } if self.relayed_quotes.answer(node, peer, owner, &quote) => {
+                // A server may ask again after the client has left its relay.
+                self.unlinked_quotes
+                    .extend((!quote.is_empty()).then(|| (owner, (Role::Client, quote.into()))));
             }
             other => return Some(other),
         }
@@ -186,8 +221,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
         }
     }
 
-    fn housekeep(&mut self, node: &mut Node<W, C>, _: Time) {
-        let (registry, servers) = (self.runner.machine.registry(), self.members());
+    fn housekeep(&mut self, node: &mut Node<W, C>, now: Time) {
+        self.relayed_quotes.expire(now);
+        let (registry, servers) = (self.runner.machine.registry(), self.servers());
         let is_client = |peer: &PeerId| registry.is_some_and(|registry| registry.get(peer).is_some());
         self.unlinked_quotes
             .retain(|peer, _| (is_client(peer) || servers.contains(peer)) && !node.links.is_linked(peer));
@@ -201,19 +237,17 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
 impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C> {
     /// Less is required of other roles, so a stolen server key could otherwise take the server's link.
     fn bars(&self, peer: &PeerId, role: Role) -> Option<Refusal> {
-        (role != Role::Server && (self.pins.contains(peer) || self.members().contains(peer)))
+        (role != Role::Server && (self.pins.contains(peer) || self.servers().contains(peer)))
             .then_some(Refusal::Role)
     }
 
-    /// Other nodes may ask for the quote even if this one does not verify it.
     fn examined(
         &self,
         entry: &mut Entry<Conn<NodeHost<W, C>>>,
         evidence: Option<&[u8]>,
         question: Option<&Question>,
     ) {
-        let shared = question.map(|question| Arc::clone(question.quote()));
-        entry.quote = shared.or_else(|| Some(Evidence::decode(evidence?)?.quote.into()));
+        entry.quote = quotes::of_hello(evidence, question);
     }
 
     fn unlinked(&mut self, _: &Node<W, C>, gone: &Gone) {
@@ -231,7 +265,7 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for AggregatorDriver<W, C> {
     }
 
     fn members(&self) -> BTreeSet<PeerId> {
-        self.runner.machine.believed().servers.into_iter().collect()
+        &self.servers() | &self.relays
     }
 
     fn is_registered(&self, peer: &PeerId) -> bool {
@@ -249,6 +283,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
     fn describe(&self, node: &Node<W, C>, now: Time, view: &mut View) {
         let aggregator = &self.runner.machine;
         view.aggregator = aggregator.registry().map(|_| node.own.peer).or(aggregator.stands_by_for());
+        view.relays = aggregator.relays();
         view.disapproved = aggregator.disapproved().collect();
         view.clients = aggregator.registry().map_or(0, |registry| registry.len());
         view.log = aggregator.log();

@@ -1,6 +1,6 @@
 //! A zipnet node of any role, generic over the world it runs in.
 //!
-//! This crate adds the drivers of servers and aggregators to [`zipnet_link`], with what they need: consensus, durable state
+//! This crate adds the drivers of servers, aggregators and relays to [`zipnet_link`], with what they need: consensus, durable state
 //! and gossip. It has no runtime, socket, file or clock of its own; a [`World`](world::World) supplies them. The link
 //! layer's modules are re-exported.
 //!
@@ -32,6 +32,7 @@ pub mod migration;
 pub mod node;
 pub mod plan;
 mod quotes;
+mod relay;
 #[cfg(test)]
 mod sample;
 mod server;

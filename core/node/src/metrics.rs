@@ -51,6 +51,7 @@ const EVIDENCE_ENDING: &str = "zipnet_evidence_ending";
 const AGGREGATES: &str = "zipnet_aggregates_forwarded_total";
 const ENVELOPES_FOLDED: &str = "zipnet_envelopes_folded_total";
 const ENVELOPES_SEALED: &str = "zipnet_envelopes_sealed_total";
+const RELAYED: &str = "zipnet_relayed_envelopes_total";
 const CODED_BYTES: &str = "zipnet_coded_message_bytes_total";
 const CODED_MESSAGES: &str = "zipnet_coded_messages_total";
 const CODED_ROUNDS: &str = "zipnet_coded_rounds_total";
@@ -91,6 +92,7 @@ const TABLE: &[(&str, Kind, &str)] = &[
     ),
     (PARTIALS, Kind::Counter, "Partials from this server that are in the log."),
     (REJECTED, Kind::Counter, "Messages, commands and links refused."),
+    (RELAYED, Kind::Counter, "Envelopes that this aggregator has received in sums, by relay."),
     (ROSTER, Kind::Gauge, "Servers in the roster of the last opened round."),
     (
         ROSTER_LIVE,
@@ -357,6 +359,11 @@ impl Metrics {
                 self.add(AGGREGATES, Labels::new());
                 self.increase(ENVELOPES_FOLDED, (*participants).into());
             }
+            Report::SumForwarded { added, .. } => self.increase(ENVELOPES_FOLDED, (*added).into()),
+            Report::SumFolded { relay, added, .. } => {
+                let value = self.values.entry((RELAYED, vec![("relay", relay.short())])).or_default();
+                *value = value.saturating_add((*added).into());
+            }
             Report::Sealed { .. } => self.add(ENVELOPES_SEALED, Labels::new()),
             Report::Refused { kind, reason, .. } => self.reject(kind, reason.name()),
             Report::HeaderDeclined { reason, .. } => self.reject("header", reason.name()),
@@ -366,6 +373,7 @@ impl Metrics {
             Report::HeaderSigned { .. }
             | Report::PartialMade { .. }
             | Report::Disclaimed { .. }
+            | Report::RelayDelegated { .. }
             | Report::ClientSeen { .. }
             | Report::Enrolled { .. }
             | Report::ServersBelieved { .. }

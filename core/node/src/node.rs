@@ -10,7 +10,7 @@ use crate::config::{Config, Part};
 use crate::event::{Event, Observer};
 use crate::host::NodeHost;
 pub use crate::server::identity::other_peer;
-use crate::{aggregator, consensus, server};
+use crate::{aggregator, consensus, relay, server};
 
 /// Every database that a node makes on its [`Disk`](crate::world::Disk).
 pub const DATABASES: [&str; 4] =
@@ -29,6 +29,9 @@ pub async fn run<W: Observer, C: Checks>(
     let (host, controls) = (&NodeHost { world, checks }, &mut controls);
     let (Ok(exit) | Err(exit)) = match &config.part {
         Part::Server(part) => server::run(host, config.clone(), part, controls).await,
+        Part::Aggregator(part) if !part.relay_of.is_empty() => {
+            relay::run(host, &config, part, controls).await
+        }
         Part::Aggregator(part) => aggregator::run(host, &config, part, controls).await,
         Part::Client(part) => client::run(host, &config, part, controls, Box::new(|_| {})).await,
         Part::Reader(part) => reader::run(host, &config, part, controls, Box::new(|_| {})).await,

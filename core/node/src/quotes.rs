@@ -1,15 +1,20 @@
 //! Answers requests for other nodes' quotes.
 
+mod forwarding;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use zipnet_core::attestation::Evidence;
 use zipnet_core::id::{PeerId, Role};
 use zipnet_link::endpoint::{Endpoint, Entry};
 use zipnet_link::host::Host;
 use zipnet_link::rate_limit::{Rate, RequestKind};
 
+pub(crate) use self::forwarding::Forwarding;
 use crate::admit::ConnectionId;
+use crate::admit::evidence::Question;
 use crate::frame::Frame;
 
 /// The limit for a server's requests. After a restart, a server asks for the quotes of all clients.
@@ -24,18 +29,48 @@ pub(crate) fn answer<H: Host>(
     peers: &BTreeSet<PeerId>,
     find: impl Fn(&Endpoint<H>, Role, &PeerId) -> Option<Arc<[u8]>>,
 ) {
+    if let Some(role) = endpoint.links.get(id).and_then(Entry::role)
+        && may_ask(endpoint, id, false)
+    {
+        send(endpoint, id, peers, |peer| find(endpoint, role, peer));
+    }
+}
+
+/// Checks the asker's role and rate. `is_uplink`: the link is between a relay and its aggregator.
+pub(crate) fn may_ask<H: Host>(endpoint: &mut Endpoint<H>, id: ConnectionId, is_uplink: bool) -> bool {
     let sender = |entry: &Entry<_>| Some((entry.peer, entry.role()?));
-    let Some((asker, role)) = endpoint.links.get(id).and_then(sender) else { return };
+    let Some((asker, role)) = endpoint.links.get(id).and_then(sender) else { return false };
     let rate = match role {
         Role::Server => SERVERS_ASK,
+        Role::Aggregator if is_uplink => SERVERS_ASK,
         Role::Client => OTHERS_ASK,
-        Role::Aggregator => return endpoint.rejected("quotes-wanted", "wrong-role", asker),
+        Role::Aggregator => {
+            endpoint.rejected("quotes-wanted", "wrong-role", asker);
+            return false;
+        }
     };
-    if !endpoint.rate_limiter.take(endpoint.host.now(), asker, RequestKind::QuotesWanted, rate) {
-        return endpoint.rejected("quotes-wanted", "too-often", asker);
+    let is_allowed = endpoint.rate_limiter.take(endpoint.host.now(), asker, RequestKind::QuotesWanted, rate);
+    if !is_allowed {
+        endpoint.rejected("quotes-wanted", "too-often", asker);
     }
+    is_allowed
+}
+
+/// Sends the quote of each of `peers`, or an empty one.
+pub(crate) fn send<H: Host>(
+    endpoint: &Endpoint<H>,
+    id: ConnectionId,
+    peers: &BTreeSet<PeerId>,
+    find: impl Fn(&PeerId) -> Option<Arc<[u8]>>,
+) {
     for peer in peers {
-        let quote = find(endpoint, role, peer).map(|quote| quote.to_vec()).unwrap_or_default();
+        let quote = find(peer).map(|quote| quote.to_vec()).unwrap_or_default();
         endpoint.links.send(id, &Frame::Quote { peer: *peer, quote });
     }
+}
+
+/// The quote in a peer's hello. Other nodes may ask for it even if this one does not verify it.
+pub(crate) fn of_hello(evidence: Option<&[u8]>, question: Option<&Question>) -> Option<Arc<[u8]>> {
+    let shared = question.map(|question| Arc::clone(question.quote()));
+    shared.or_else(|| Some(Evidence::decode(evidence?)?.quote.into()))
 }

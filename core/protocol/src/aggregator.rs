@@ -23,7 +23,8 @@ use self::absences::Absences;
 use self::absentees::Absentees;
 pub use self::absentees::ROUNDS_LEFT_OUT;
 use self::allow_list::AllowList;
-use self::countersignatures::Relay;
+use self::countersignatures::Forwarder;
+use self::delegating::{Relays, listeners};
 use self::live_round::LiveRound;
 use self::record_store::RecordStore;
 use self::replicas::Replicas;
@@ -52,12 +53,15 @@ mod absences;
 mod absentees;
 mod allow_list;
 mod countersignatures;
+mod delegating;
 mod folding;
 mod live_round;
 mod participants;
+mod paths;
 mod record_store;
 mod records;
 mod registration;
+pub mod relay;
 mod replicas;
 mod standby;
 
@@ -170,7 +174,8 @@ pub struct Aggregator<C> {
     /// The newest live round of logs that this aggregator worked for before: there is no way back behind it.
     rounds: VecDeque<(LogId, Round)>,
     records: RecordStore,
-    relay: Option<Box<Relay>>,
+    countersignatures: Option<Box<Forwarder>>,
+    relays: Option<Box<Relays>>,
     standby: Standby,
     farewells: BTreeMap<PeerId, Verified<Announcement>>,
     stopped: bool,
@@ -207,7 +212,7 @@ impl Server {
     }
 }
 
-/// A linked client.
+/// A client that is linked with this aggregator or with one of its relays.
 #[derive(Clone, Debug, Default)]
 struct Client {
     /// The newest one.
@@ -220,6 +225,17 @@ struct Client {
     shown: Option<Time>,
     /// When it was last sent records because it had asked.
     served: Option<Time>,
+    /// The relay that has last reported it.
+    relay: Option<PeerId>,
+    /// It has no link with this aggregator.
+    is_relayed: bool,
+}
+
+impl Client {
+    /// Its relay, unless it has a link of its own.
+    fn via(&self) -> Option<PeerId> {
+        self.relay.filter(|_| self.is_relayed)
+    }
 }
 
 /// The outstanding change of the registry.
@@ -275,7 +291,8 @@ impl<C: Checks> Aggregator<C> {
             headers: VecDeque::new(),
             rounds: VecDeque::new(),
             records: RecordStore::default(),
-            relay: None,
+            countersignatures: None,
+            relays: None,
             standby: Standby::default(),
             farewells: BTreeMap::new(),
             stopped: false,
@@ -362,6 +379,9 @@ impl<C: Checks> Aggregator<C> {
         if let Some(current) = &self.current {
             deadline = current.deadline(deadline, now, &self.checks);
         }
+        if let Some(relays) = &self.relays {
+            deadline = relays.deadline(deadline, now);
+        }
         deadline.or(self.records.request_due(), "a record")
     }
 
@@ -433,6 +453,7 @@ impl<C: Checks> Aggregator<C> {
     }
 
     fn linked(&mut self, peer: PeerId, role: Role, out: &mut Outbox) {
+        self.drop_relay(&peer);
         match role {
             Role::Server => {
                 if self.belief.meet(peer) {
@@ -450,6 +471,7 @@ impl<C: Checks> Aggregator<C> {
                 // What went over the link before may be lost.
                 client.shown = None;
                 client.served = None;
+                client.is_relayed = false;
                 self.absent.remove(&peer);
                 if !self.farewells.is_empty() {
                     out.send(peer, &self.retired());
@@ -465,9 +487,17 @@ impl<C: Checks> Aggregator<C> {
         if self.servers.remove(peer).is_some() {
             self.choose_log();
         }
-        if let Some(relay) = &mut self.relay {
-            relay.unsubscribe(peer);
+        if let Some(forwarder) = &mut self.countersignatures {
+            forwarder.unsubscribe(peer);
         }
+        self.drop_relay(peer);
+        match self.clients.get_mut(peer) {
+            Some(client) if client.relay.is_some() => client.is_relayed = true,
+            Some(_) | None => self.remove_client(peer),
+        }
+    }
+
+    fn remove_client(&mut self, peer: &PeerId) {
         let client = self.clients.remove(peer);
         if let Some(client) = &client {
             self.later.remove(&(client.not_before, *peer));
@@ -479,6 +509,9 @@ impl<C: Checks> Aggregator<C> {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "every other kind of message is refused")]
     fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) -> Handled {
+        if self.is_relay(&from) {
+            return self.relay_sent(from, bytes, out);
+        }
         if self.clients.contains_key(&from)
             && let Some(envelope) = wire::decode_envelope(bytes)
         {
@@ -549,6 +582,7 @@ impl<C: Checks> Aggregator<C> {
                     outstanding.retry.due = self.now;
                 }
             }
+            Done::Delegated(delegation) => self.delegated(delegation, out),
             Done::AggregateSigned(aggregate) => {
                 let now = self.now;
                 if let Some(current) = self.round_under(aggregate.header) {
@@ -714,7 +748,7 @@ impl<C: Checks> Aggregator<C> {
             fresh = true;
         }
         if fresh {
-            out.send_all(self.clients.keys(), &self.retired());
+            out.send_all(listeners(&self.clients, self.relays.as_deref()), &self.retired());
         }
         Ok(())
     }
@@ -736,6 +770,7 @@ impl<C: Checks> Aggregator<C> {
         self.plan_batch(out);
         self.pin(out);
         self.advance_round(out);
+        self.assign_relays(out);
         if let Some((from, attempts)) = self.records.next_request(self.now, self.config.resend)
             && let Some(server) = self.server(attempts)
         {

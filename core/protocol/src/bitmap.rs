@@ -108,6 +108,14 @@ impl Bitmap {
         }
     }
 
+    /// Whether both have the same length, and every set place of this one is set in the other.
+    #[must_use]
+    pub fn is_subset(&self, other: &Self) -> bool {
+        self.len == other.len
+            && self.bytes.len() <= other.bytes.len()
+            && self.bytes.iter().zip(&other.bytes).all(|(this, that)| this & !that == 0)
+    }
+
     /// Whether both have the same length and no set place in common. Bitmaps of different lengths are about different
     /// lists: for them the answer is no.
     #[must_use]

@@ -137,6 +137,10 @@ pub enum Check {
     OutcomeHeld,
     /// A first round takes the oldest queued message, whatever its lot and length.
     NoSelection,
+    /// A client sends a relay an envelope only under a delegation that covers the header.
+    Delegated,
+    /// An aggregator takes a client's envelopes of a series from one path only.
+    OnePath,
 }
 
 /// A vector that a keyring has made, and what it made it of: for whoever judges from outside what a run gives away.

@@ -4,7 +4,7 @@
 //! What a client insists on is its *header policy*: every rostered server has signed the header, the roster is not smaller
 //! than it may be and holds every pinned server, all of it has shown what it runs if the client asks for that, the client's
 //! own keys stand in the client set, and the round is above every round that it has sealed in this log. It sends its
-//! envelope to the aggregator that the header names, to no other, and seals only while it is linked with that one: whoever
+//! envelope to the aggregator that the header names or to a relay of that one, and seals only while linked with it: whoever
 //! else calls himself an aggregator gets nothing. A message is sealed under one header only. It is sealed again, under a
 //! later header, without asking only if the word of the whole roster shows that nobody can have read it: a record without
 //! the client in it, or the disclaimers of an abandoned header.
@@ -21,6 +21,7 @@ use zeroize::Zeroize;
 use self::attestation::Attestations;
 use self::baseline::Baseline;
 use self::countersignatures::Requirement;
+use self::relays::Relays;
 use self::send_queue::{Phase, SendQueue};
 pub use self::series::SERIES_PATIENCE;
 use self::series::{Part, Participation};
@@ -39,12 +40,14 @@ use crate::signed::SignedRecord;
 use crate::slot::Payload;
 use crate::time::Time;
 use crate::wire;
+use crate::wire::relay::RelayMessage;
 
 mod attestation;
 mod baseline;
 mod countersignatures;
 mod header_policy;
 mod records;
+mod relays;
 mod requests;
 mod send_queue;
 mod series;
@@ -108,6 +111,8 @@ pub enum Input {
     /// Headers, disclaimers and records count only with the [countersignatures](crate::countersign) of their whole roster
     /// (`ZIPNET_REQUIRE_COUNTERSIGNATURES`). Implies [`Config::gates_servers`]. Given before the first link.
     RequireCountersignatures,
+    /// The relays that this client may use (`ZIPNET_RELAYS`). Given before the first link.
+    Relays(BTreeSet<PeerId>),
     /// What came of the evidence of a server that was [to be judged](Client::to_be_judged).
     ServerJudged {
         /// Whose, and which round key it vouches for.
@@ -131,6 +136,7 @@ impl fmt::Debug for Input {
             Self::Expire { request } => write!(f, "Expire({request:?})"),
             Self::ParticipantFloor(floor) => write!(f, "ParticipantFloor({floor})"),
             Self::RequireCountersignatures => f.write_str("RequireCountersignatures"),
+            Self::Relays(relays) => write!(f, "Relays({relays:?})"),
             Self::ServerJudged { server, admitted } => {
                 write!(f, "ServerJudged({:?}, {admitted})", server.peer)
             }
@@ -185,6 +191,7 @@ pub struct Client<C> {
     /// When an aggregator that a header of another log names may be shown the bundle next.
     elsewhere_due: Time,
     standbys: Standbys,
+    relays: Relays,
     /// The present bundle stood in the client set of a header.
     enrolled: bool,
     /// The aggregator has said that servers refuse this client.
@@ -255,6 +262,8 @@ struct Current {
     header: Arc<Header>,
     digest: Digest,
     place: u32,
+    /// Where the envelope goes: to the header's aggregator, or to a relay.
+    recipient: PeerId,
     envelope: Option<Arc<[u8]>>,
     /// A record or a later header exists, or nobody will ever open the round: the envelope is not sent any more.
     over: bool,
@@ -301,6 +310,7 @@ impl<C: Checks> Client<C> {
             named: None,
             elsewhere_due: Time::default(),
             standbys: Standbys::default(),
+            relays: Relays::default(),
             enrolled: false,
             barred: false,
             bundle_due: Time::default(),
@@ -356,6 +366,7 @@ impl<C: Checks> Client<C> {
             Input::Common(machine::Input::Unlinked { peer }) => {
                 self.aggregators.remove(&peer);
                 self.standbys.introduced.remove(&peer);
+                self.relays.delegations.remove(&peer);
             }
             Input::Common(machine::Input::Done(done)) => self.done(done, out),
             Input::Publish { request, mut payload } => {
@@ -370,6 +381,7 @@ impl<C: Checks> Client<C> {
                 return self.check();
             }
             Input::ParticipantFloor(floor) => self.participant_floor = floor,
+            Input::Relays(relays) => self.relays.listed = relays,
             Input::RequireCountersignatures => self.require_countersignatures(),
             Input::ServerJudged { server, admitted } => {
                 self.attestations.verified(server, admitted);
@@ -535,6 +547,7 @@ impl<C: Checks> Client<C> {
             Role::Server | Role::Client => return,
         }
         self.aggregators.insert(peer);
+        self.ask_relay(peer, out);
         if let Some(requirement) = &mut self.requirement {
             requirement.linked(self.now);
         }
@@ -559,6 +572,11 @@ impl<C: Checks> Client<C> {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "every other kind of message is refused")]
     fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) -> Handled {
+        if self.relays.listed.contains(&from)
+            && let Some(message) = RelayMessage::decode(bytes)
+        {
+            return self.relay_sent(from, message);
+        }
         let message = wire::decode(bytes).map_err(|_| ("message", Refused::Malformed))?;
         let known = self.aggregators.contains(&from);
         match message {
@@ -672,11 +690,13 @@ impl<C: Checks> Client<C> {
         self.held.take().map_or(Ok(()), |(from, live, place)| self.live(from, live, place, out))
     }
 
-    /// Whom this client introduces itself to: the named aggregator; all, as long as none is named or that one is out of
+    /// Whom this client introduces itself to: the named aggregator and its relays; all, as long as none is named or that one is out of
     /// reach, since another may have taken its place.
     fn addressees(&self) -> BTreeSet<PeerId> {
         match self.named.filter(|named| self.aggregators.contains(named)) {
-            Some(named) => [named].into(),
+            Some(named) => {
+                self.aggregators.intersection(&self.relays.listed).copied().chain([named]).collect()
+            }
             None => self.aggregators.clone(),
         }
     }

@@ -82,13 +82,33 @@ impl Countersignatures {
     }
 }
 
-/// What nodes exchange about countersignatures. It travels as a frame, and only over `zipnet/2`.
+/// What nodes exchange about countersignatures and relays. It travels as a frame, and only over `zipnet/2`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exchange {
     /// Server to aggregator: its own. Aggregator to client: those of the roster.
     Signatures(Countersignatures),
     /// Client to aggregator, aggregator to server. It also subscribes a client to all later ones on this link.
     Wanted(Topic),
+    /// Client to relay: it wants to use the relay, and understands [its messages](crate::wire::relay).
+    RelayWanted,
+    /// Relay to aggregator: it offers to relay, and understands those messages.
+    RelayOffered {
+        /// Whether it links only with clients that pass attestation.
+        gates_clients: bool,
+    },
+}
+
+impl Exchange {
+    /// The stable name of its frame, as metrics spell it.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Signatures(_) => "countersignatures",
+            Self::Wanted(_) => "countersignatures-wanted",
+            Self::RelayWanted => "relay-wanted",
+            Self::RelayOffered { .. } => "relay-offered",
+        }
+    }
 }
 
 /// What a server asks its keyring to countersign. The keyring withholds anything that it has not produced itself.

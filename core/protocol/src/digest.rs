@@ -123,6 +123,10 @@ contexts! {
     CodedTag = "zipnet v1 coded tag",
     /// Header and entry to the rows of a message's pieces.
     CodedRows = "zipnet v1 coded rows",
+    /// [`crate::delegation::Delegation`], signed.
+    Delegation = "zipnet v1 relay delegation",
+    /// A client's order of preference among its relays, which is `zipnet_link`'s.
+    RelayOrder = "zipnet v1 relay order",
 }
 
 /// What is left out of bitmaps.

@@ -12,6 +12,7 @@ use crate::attestation::BootKey;
 use crate::bitmap::Bitmap;
 use crate::checks::{Check, Checks, Mixed, Mixture, Strict};
 use crate::countersign::{Countersignatures, Kind, Request, Topic};
+use crate::delegation::Delegation;
 use crate::fold::xor_into;
 use crate::id::{Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use crate::key::{Identity, NodeSecret, PublicKey, RoundSecret, Signature};
@@ -346,6 +347,11 @@ impl<C: Checks> Keyring<C> {
                 let mut batch = ClientBatch { log, counter, register, expire, signature };
                 batch.signature = self.identity.sign(&batch.signed_digest());
                 Done::BatchSigned(Box::new(batch))
+            }
+            Job::Delegate { log, relay, first, last } => {
+                let mut delegation = Delegation { log, aggregator: server, relay, first, last, signature };
+                delegation.signature = self.identity.sign(&delegation.signed_digest());
+                Done::Delegated(delegation)
             }
             Job::Seal { ref header, epoch, ref payload, cover } => self.seal(header, epoch, payload, cover),
             Job::SealCoded { ref header, epoch, ref payload, lot, cover } => {

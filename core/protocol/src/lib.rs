@@ -9,6 +9,7 @@
 //! [`attestation`]'s, and its boot key can [`countersign`] what it signs.
 //! A [`coded`] instance repeats a full round in a [`series`]. In either layout, a record's [`broadcast`] has its messages.
 //! Outsiders check the [`inclusion`] of a message in a [`tree`] against a [`checkpoint`]. An [`archive`] keeps old records.
+//! An aggregator signs a [`delegation`] for each of its [relays](aggregator::relay).
 //! The operators in a [`descriptor`] sign which servers are pinned.
 //! A simulation follows each [`step`] of a machine. [`legacy`] reads the state of an earlier release.
 #![no_std]
@@ -38,6 +39,7 @@ pub mod client;
 pub mod coded;
 pub mod committee;
 pub mod countersign;
+pub mod delegation;
 pub mod descriptor;
 pub mod digest;
 pub mod evidence;

@@ -24,6 +24,7 @@ use crate::checkpoint::Note;
 use crate::coded::Entry;
 use crate::committee::Transition;
 use crate::countersign::{self, Countersignatures, Exchange};
+use crate::delegation::Delegation;
 use crate::evidence::Contradiction;
 use crate::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round};
 use crate::message::{
@@ -37,6 +38,7 @@ use crate::slot::Payload;
 use crate::time::Time;
 use crate::tree::Tree;
 use crate::wire;
+use crate::wire::relay::RelayMessage;
 
 /// What happens to a machine of any role. Servers and clients have further inputs of their own. What is not an input cannot
 /// influence a machine: a log of (time, input) is a whole run.
@@ -160,6 +162,12 @@ impl Outbox {
     /// Sends a message to several peers, and encodes it once.
     pub(crate) fn send_all<'a>(&mut self, peers: impl IntoIterator<Item = &'a PeerId>, message: &Message) {
         let bytes = wire::encode(message);
+        self.0.extend(peers.into_iter().map(|to| Effect::Send { to: *to, bytes: Arc::clone(&bytes) }));
+    }
+
+    /// Sends a relay message to peers that have announced support for it, and encodes it once.
+    pub(crate) fn relay<'a>(&mut self, peers: impl IntoIterator<Item = &'a PeerId>, message: &RelayMessage) {
+        let bytes = message.encode();
         self.0.extend(peers.into_iter().map(|to| Effect::Send { to: *to, bytes: Arc::clone(&bytes) }));
     }
 
@@ -376,6 +384,17 @@ pub enum Job {
         /// Clients that go.
         expire: Vec<(PeerId, Epoch)>,
     },
+    /// Aggregator: signs a [`Delegation`].
+    Delegate {
+        /// The log.
+        log: LogId,
+        /// The relay.
+        relay: PeerId,
+        /// The first round covered.
+        first: Round,
+        /// The last round covered.
+        last: Round,
+    },
     /// Client: makes the envelope of a round.
     Seal {
         /// The header.
@@ -434,6 +453,8 @@ pub enum Done {
     AggregateSigned(Box<Aggregate>),
     /// Of [`Job::SignBatch`].
     BatchSigned(Box<ClientBatch>),
+    /// Of [`Job::Delegate`].
+    Delegated(Delegation),
     /// Of [`Job::Seal`].
     Sealed {
         /// The envelope.
@@ -588,6 +609,35 @@ pub enum Report {
         round: Round,
         /// How many envelopes are in.
         participants: u32,
+    },
+    /// This aggregator has signed a delegation.
+    RelayDelegated {
+        /// The relay.
+        relay: PeerId,
+        /// The first round covered.
+        first: Round,
+        /// The last round covered.
+        last: Round,
+    },
+    /// This relay has sent its aggregator a sum.
+    SumForwarded {
+        /// The round.
+        round: Round,
+        /// How many envelopes are in.
+        participants: u32,
+        /// How many of them were not in its previous sum of the round.
+        added: u32,
+    },
+    /// This aggregator has folded a relay's sum.
+    SumFolded {
+        /// The relay.
+        relay: PeerId,
+        /// The round.
+        round: Round,
+        /// How many envelopes are in.
+        participants: u32,
+        /// How many of them were not in its previous sum of the round.
+        added: u32,
     },
     /// Too few envelopes have come for a live round: this aggregator has counted them, or a server has been told so.
     TurnoutLow {

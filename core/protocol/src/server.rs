@@ -769,6 +769,7 @@ impl<C: Checks> Server<C> {
             Done::Withheld { round: _, header } => self.promises.withheld(header),
             Done::AggregateSigned(_)
             | Done::BatchSigned(_)
+            | Done::Delegated(_)
             | Done::Sealed { .. }
             | Done::SealedCoded { .. } => {
                 unreachable!("a server does not ask for the work of other roles")

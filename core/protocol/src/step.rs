@@ -18,6 +18,8 @@ pub enum Step<'a> {
     Server(&'a server::Config),
     /// An aggregator begins.
     Aggregator(&'a aggregator::Config),
+    /// A relay begins.
+    Relay(&'a aggregator::relay::Config),
     /// A client begins.
     Client(&'a client::Config),
     /// A reader begins.
@@ -56,6 +58,6 @@ pub enum Input {
     Server(server::Input),
     /// Of a client.
     Client(client::Input),
-    /// Of an aggregator or a reader.
+    /// Of an aggregator, a relay or a reader.
     Common(machine::Input),
 }

@@ -14,6 +14,8 @@
 //! The kind is the number of the enum's variant in postcard's own encoding, which is one byte below 128; the functions
 //! `kind` and `command_kind` pin the numbers, so that a variant moved in the source breaks a test and not the network.
 
+pub mod relay;
+
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;

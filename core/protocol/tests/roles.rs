@@ -7,3 +7,4 @@ pub(crate) mod cast;
 mod client;
 mod noise;
 mod reader;
+mod relays;

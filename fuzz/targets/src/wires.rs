@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
+use zipnet_core::delegation::Delegation;
 use zipnet_core::id::{Counter, Digest, Epoch, PeerId, Round};
 use zipnet_core::key::Signature;
 use zipnet_core::message::{ClientRefusal, Command, Message};
 use zipnet_core::refused::Refused;
 use zipnet_core::signed::{Attributed, Signed};
 use zipnet_core::wire;
+use zipnet_core::wire::relay::{Assignment, RegistryChange, RelayMessage, Sum};
 
 use crate::Verdict;
 use crate::memory::bounded;
@@ -16,6 +19,9 @@ use crate::network::{self, peer};
 
 /// A message has one encoding, and verifying it never panics, whatever stands in it.
 pub(crate) fn message(bytes: &[u8]) -> Verdict {
+    if let Some(message) = bounded(bytes, || RelayMessage::decode(bytes)) {
+        return message.map_or(Verdict::Refused, |message| relay_message(&message, bytes));
+    }
     let message = bounded(bytes, || wire::decode(bytes));
     if let Some(envelope) = wire::decode_envelope(bytes) {
         assert_eq!(
@@ -27,6 +33,21 @@ pub(crate) fn message(bytes: &[u8]) -> Verdict {
     let Ok(message) = message else { return Verdict::Refused };
     assert_eq!(&wire::encode(&message)[..], bytes, "{message:?} has two encodings");
     verify_message(&message);
+    Verdict::Taken
+}
+
+fn relay_message(message: &RelayMessage, bytes: &[u8]) -> Verdict {
+    assert_eq!(&message.encode()[..], bytes, "{message:?} has two encodings");
+    assert!(wire::decode(bytes).is_err(), "{message:?} is another message as well");
+    let _is_valid = match message {
+        RelayMessage::Clients { joined, .. } => joined.iter().all(is_signed),
+        RelayMessage::Assignment(assignment) => {
+            let Assignment { live, delegation, .. } = &**assignment;
+            live.verify(&Strict).is_ok() & delegation.covers(&live.header) & is_signed(delegation)
+        }
+        RelayMessage::Delegation(delegation) => is_signed(delegation),
+        RelayMessage::Accepted | RelayMessage::ClientRefused { .. } | RelayMessage::Sum(_) => false,
+    };
     Verdict::Taken
 }
 
@@ -122,6 +143,7 @@ pub(crate) fn message_seeds() -> Vec<(String, Vec<u8>)> {
     ] {
         kinds.entry(wire::kind(&message)).or_insert_with(|| wire::encode(&message).to_vec());
     }
+    kinds.extend(relay_messages().map(|message| message.encode()).map(|bytes| (bytes[1], bytes.to_vec())));
     let seeds = kinds.into_iter().map(|(kind, bytes)| (format!("kind-{kind:02}"), bytes));
     // Read at run time, because a package cannot embed files of another one.
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../core/protocol/tests/vectors/wire.json");
@@ -130,6 +152,42 @@ pub(crate) fn message_seeds() -> Vec<(String, Vec<u8>)> {
         vectors.lines().filter_map(|line| line.trim().strip_prefix("\"message\": \"")?.strip_suffix("\","));
     let vectors = vectors.enumerate().map(|(place, digits)| (format!("vector-{place}"), from_hex(digits)));
     seeds.chain(vectors).chain([cut(&wire::encode(&Message::RegistryWanted))]).collect()
+}
+
+/// One of every kind, around a header that the honest network sent.
+fn relay_messages() -> [RelayMessage; 6] {
+    let shown = network::history().sent.iter().find_map(|(_, _, bytes)| match wire::decode(bytes) {
+        Ok(Message::LiveFor { live, place: Some(place) }) => Some((*live, place)),
+        _ => None,
+    });
+    let (live, place) = shown.expect("there were rounds");
+    let (header, bundle) = (&live.header, place.bundle);
+    let clients = Bitmap::from_ones(header.clients.count, [place.index]).expect("the place is in the set");
+    let (log, aggregator, first, last) = (header.log, header.aggregator, header.round, header.round);
+    let delegation =
+        Delegation { log, aggregator, relay: peer(0), first, last, signature: Signature::default() };
+    let (body, declined) = (vec![7; header.params.vector_bytes()], vec![(0, Refused::PinMissing)]);
+    let sum = Sum { header: header.digest(), participants: clients.clone(), body, declined };
+    let registry =
+        RegistryChange { is_full: false, register: vec![bundle.clone()], expire: vec![(peer(0), Epoch(1))] };
+    [
+        RelayMessage::Accepted,
+        RelayMessage::Clients { joined: vec![bundle.clone()], left: vec![peer(0)] },
+        RelayMessage::ClientRefused {
+            client: bundle.peer,
+            reason: Refused::StaleEpoch,
+            last: Some(Box::new(bundle)),
+        },
+        RelayMessage::Assignment(Box::new(Assignment {
+            live,
+            delegation,
+            clients,
+            remaining_ms: 2_000,
+            registry,
+        })),
+        RelayMessage::Sum(sum),
+        RelayMessage::Delegation(delegation),
+    ]
 }
 
 /// One of every kind that came into the log.

@@ -173,6 +173,16 @@ impl Config {
         self
     }
 
+    /// A relay through which a publisher reaches the aggregator, like an entry of `ZIPNET_RELAYS`. Call it for each; a relay
+    /// without an address is ignored. While none is usable, the publisher dials the aggregator. A reader ignores it.
+    #[must_use]
+    pub fn relay(mut self, relay: PeerAddress) -> Self {
+        if let (Part::Client(part), Some(_)) = (&mut self.node.part, &relay.address) {
+            part.relays.push(relay);
+        }
+        self
+    }
+
     /// A server that must be in every roster. Call it for each. Without any, anonymity rests on the network's word about
     /// who the servers are, and a reader believes the first roster that it sees.
     #[must_use]

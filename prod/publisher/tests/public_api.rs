@@ -207,6 +207,7 @@ const _: fn(&BTreeMap<String, String>) -> Result<Config, Mistakes> = Config::fro
 const _: fn(Config, &str) -> Config = Config::universe;
 const _: fn(Config, NodeSecret) -> Config = Config::secret;
 const _: fn(Config, PeerAddress) -> Config = Config::bootstrap;
+const _: fn(Config, PeerAddress) -> Config = Config::relay;
 const _: fn(Config, PeerId) -> Config = Config::server;
 const _: fn(Config, NonZeroU32) -> Config = Config::min_servers;
 const _: fn(Config, NonZeroU32) -> Config = Config::cadence;

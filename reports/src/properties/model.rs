@@ -8,7 +8,7 @@
 //! digests and signatures of the core, and none of its decisions.
 //!
 //! - `log`: which commands count, and what follows from them
-//! - `server`, `aggregator`, `client`, `reader`: the roles
+//! - `server`, `aggregator`, `relay`, `client`, `reader`: the roles
 //! - `series` in `log` and in a role: what the coded layout adds
 //! - `disk`: what a server has stored when it says so
 //! - `turn`: one step of a machine; `words`, `countersignatures`: who has signed what
@@ -19,6 +19,7 @@ mod countersignatures;
 mod disk;
 mod log;
 mod reader;
+mod relay;
 mod server;
 mod turn;
 mod words;
@@ -36,6 +37,7 @@ use self::client::Client;
 use self::disk::Disk;
 pub use self::disk::Stored;
 use self::reader::Reader;
+use self::relay::Relay;
 use self::server::{Server, Snapshots};
 use self::turn::{Turn, Verdict};
 use super::{Property, Seen, Subject};
@@ -59,6 +61,7 @@ pub struct Model {
 enum Machine {
     Server(Box<Server>),
     Aggregator(Box<Aggregator>),
+    Relay(Box<Relay>),
     Client(Box<Client>),
     Reader(Box<Reader>),
     /// It applies the log wrongly on purpose, or has taken a state that no model knows.
@@ -71,6 +74,7 @@ impl Model {
         match (step, &mut *machine) {
             (Step::Server(config), _) => *machine = Machine::Server(Server::new(config).into()),
             (Step::Aggregator(config), _) => *machine = Machine::Aggregator(Aggregator::new(config).into()),
+            (Step::Relay(config), _) => *machine = Machine::Relay(Relay::new(config).into()),
             (Step::Client(config), _) => *machine = Machine::Client(Client::new(config).into()),
             (Step::Reader(config), _) => *machine = Machine::Reader(Reader::new(config).into()),
             (Step::Took { now, input, effects, wakes }, machine) => {
@@ -78,6 +82,7 @@ impl Model {
                 match machine {
                     Machine::Server(server) => server.judge(turn)?,
                     Machine::Aggregator(aggregator) => aggregator.judge(turn)?,
+                    Machine::Relay(relay) => relay.judge(turn)?,
                     Machine::Client(client) => client.judge(turn)?,
                     Machine::Reader(reader) => reader.judge(turn)?,
                     Machine::Unknown => {}

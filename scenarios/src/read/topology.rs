@@ -73,6 +73,13 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
         let span = body.value_span("readers");
         body.reader.error(Kind::UnknownNode, span, "clients", format!("`{other}`"));
     }
+    let relays = body.take::<Option<Nodes>>("relays", None);
+    if let Some(Some(relays)) = &relays
+        && let Some(other) = relays.0.iter().find(|node| node.role != Role::Aggregator)
+    {
+        let span = body.value_span("relays");
+        body.reader.error(Kind::UnknownNode, span, "aggregators", format!("`{other}`"));
+    }
     let gated = gated(body, &name);
     let first = body.take::<Int<1, 64>>("first_voters", Some("3"));
     if let (Some(first), Some(servers)) = (first, servers)
@@ -100,6 +107,7 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
     let deployment = Deployment {
         down: down?.map(|nodes| nodes.0).unwrap_or_default(),
         readers: readers?.map(|nodes| nodes.0).unwrap_or_default(),
+        relays: relays?.map(|nodes| nodes.0).unwrap_or_default(),
         gated: gated?,
         name,
         servers: servers?,
@@ -112,6 +120,10 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
         aggregator_env: aggregator_env?,
         client_env: client_env?,
     };
+    if (1..=deployment.aggregators).all(|number| deployment.is_relay(Role::Aggregator, number)) {
+        let span = body.value_span("relays");
+        body.reader.error(Kind::ImpossibleTopology, span, "an aggregator that is not a relay", "only relays");
+    }
     floors(body, &deployment);
     Some(deployment)
 }

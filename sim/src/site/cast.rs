@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::id::{PeerId, UniqueId};
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_facts::Variable;
-use zipnet_facts::variable::Holds;
+use zipnet_facts::variable::{BOOTSTRAP, Holds, RELAY_OF, RELAYS};
 use zipnet_reports::properties::Subject;
 use zipnet_scenarios::Scenario;
 use zipnet_scenarios::env::SECRET_PREFIX;
@@ -111,10 +111,30 @@ impl Cast {
         }
         let mut cast =
             Self { members, deployments: scenario.deployments.clone(), secrets, images, hardening: None };
+        cast.connect_relays();
         if scenario.hardened {
             cast.harden();
         }
         cast
+    }
+
+    /// Makes each relay one of all aggregators, and lists it on those and on the clients, unless the scenario sets that.
+    fn connect_relays(&mut self) {
+        for node in 0..self.len() {
+            let all = self.of_role(self.get(node).home, Role::Aggregator);
+            let (relays, aggregators): (Vec<_>, Vec<_>) = all.partition(|other| self.is_relay(*other));
+            if relays.is_empty() || self.get(node).role == Role::Server {
+                continue;
+            }
+            let (variable, peers) =
+                if self.is_relay(node) { (RELAY_OF, aggregators) } else { (RELAYS, relays) };
+            let names = Vec::from_iter(peers.into_iter().map(|peer| self.name(peer))).join(",");
+            let (takes_none, env) = (self.is_relay(node) || self.reads(node), &mut self.get_mut(node).env);
+            env.entry(variable).or_insert(names);
+            if takes_none {
+                env.remove(RELAYS);
+            }
+        }
     }
 
     /// How many nodes there are.
@@ -198,6 +218,12 @@ impl Cast {
     pub(crate) fn reads(&self, node: NodeId) -> bool {
         let member = self.get(node);
         self.deployment(node).reads(member.role, member.number)
+    }
+
+    /// Whether a node is an aggregator that runs as a relay.
+    pub(crate) fn is_relay(&self, node: NodeId) -> bool {
+        let member = self.get(node);
+        self.deployment(node).is_relay(member.role, member.number)
     }
 
     /// The image that a node boots at first, if it runs in a TDX guest.
@@ -304,7 +330,9 @@ impl Cast {
                 Some(Holds::Secret) => {
                     text.strip_prefix(SECRET_PREFIX).map_or_else(String::new, |label| self.secret(label))
                 }
-                Some(Holds::Peers) if *name == "ZIPNET_BOOTSTRAP" => self.printed(&self.named(text), address),
+                Some(Holds::Peers) if [BOOTSTRAP, RELAYS, RELAY_OF].contains(name) => {
+                    self.printed(&self.named(text), address)
+                }
                 Some(Holds::Peer | Holds::Peers) => {
                     let peers = self.named(text).into_iter().map(|node| self.peer(node).to_string());
                     peers.collect::<Vec<_>>().join(",")

@@ -390,7 +390,7 @@ impl<'a> Machines<'a> {
         for home in 0..self.readers.len() {
             let serving = [Role::Server, Role::Aggregator].into_iter();
             let mut nodes: Vec<_> = serving.flat_map(|role| self.cast.of_role(home, role)).collect();
-            nodes.retain(|node| self.get(*node).process.is_some());
+            nodes.retain(|node| self.get(*node).process.is_some() && !self.cast.is_relay(*node));
             let peers = self.cast.printed(&nodes, &|node| self.relay.advertises(node).to_string());
             let Some(reader) = self.readers.get_mut(home) else { continue };
             let lines = reader.look(now, &peers).map_err(|reason| broken("run a reader", &reason))?;

@@ -12,7 +12,7 @@ use zipnet_core::params::RoundParams;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_SERVERS, BOOTSTRAP, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION,
     COMMITTEE_SECRET_FILE, DESCRIPTOR, FIRST_VOTERS, Holds, MESSAGE, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG,
-    ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION, SERVERS, Unset, Variable,
+    RELAYS, ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION, SERVERS, Unset, Variable,
 };
 
 use super::mistake::{ConfigError, TIME_USUAL, Warning, nearest};
@@ -206,6 +206,7 @@ impl<'a> Reader<'a> {
             requires_countersignatures: self.requires_countersignatures(),
             message,
             cadence: self.number(CADENCE).unwrap_or_default(),
+            relays: self.uplinks(RELAYS),
         }
     }
 

@@ -65,6 +65,24 @@ fn aggregators_keep_their_order_and_are_listed_once() {
 }
 
 #[test]
+fn relays_and_their_aggregators_need_addresses_and_form_one_level() {
+    let read = |role, settings: &[(&str, &str)]| {
+        let all = env(&[&[(INSTANCE, "acme.mainnet"), (SECRET, HEX)], settings].concat());
+        Config::from_env(role, &all, Build::CURRENT).map_err(|errors| sentences(&errors).concat())
+    };
+    let located = format!("{HEX}@10.0.0.7:4000");
+    let (config, warnings) = read(Role::Aggregator, &[(RELAY_OF, &located)]).expect("a relay");
+    assert!(matches!(config.part, Part::Aggregator(part) if part.relay_of.len() == 1) && warnings.is_empty());
+    let (config, _) = read(Role::Aggregator, &[(RELAYS, HEX)]).expect("it never dials them");
+    assert!(matches!(config.part, Part::Aggregator(part) if part.relays.len() == 1));
+    for (role, variable) in [(Role::Aggregator, RELAY_OF), (Role::Client, RELAYS)] {
+        assert!(read(role, &[(variable, HEX)]).expect_err("no address").contains("with its address"));
+    }
+    let nested = read(Role::Aggregator, &[(RELAY_OF, &located), (RELAYS, HEX)]);
+    assert!(nested.expect_err("two levels").contains("a relay cannot have relays"));
+}
+
+#[test]
 fn defaults_are_those_of_the_contract() {
     let (config, warnings) = server(&[]).expect("complete");
     assert_eq!(config.role(), Role::Server);

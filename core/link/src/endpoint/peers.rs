@@ -50,11 +50,12 @@ const _: () =
 const _: () = assert!(UNTRUSTED_BURST < ENTRIES_BURST, "trusted peers have the larger budget");
 
 impl<H: Host> Endpoint<H> {
-    /// The peers that the operator named: bootstrap peers, pins, a descriptor's servers and a server's aggregator.
+    /// The peers that the operator named: bootstrap peers, uplinks, pins, a descriptor's servers and a server's aggregator.
     fn named(&self) -> impl Iterator<Item = PeerId> + '_ {
         self.config
             .bootstrap
             .iter()
+            .chain(&self.uplinks)
             .map(|peer| peer.peer)
             .chain(self.pins.iter().copied())
             .chain(self.stated_servers())
@@ -218,7 +219,11 @@ impl<H: Host> Endpoint<H> {
     /// All known addresses, from any source. A peer may have several.
     pub fn places(&self) -> impl Iterator<Item = (PeerId, &Address)> {
         let listed = self.book.iter().filter_map(|entry| Some((entry.peer, entry.address.as_ref()?)));
-        self.initial_addresses().chain(listed)
+        self.initial_addresses().chain(listed).chain(self.uplink_addresses())
+    }
+
+    fn uplink_addresses(&self) -> impl Iterator<Item = (PeerId, &Address)> {
+        self.uplinks.iter().filter_map(|uplink| Some((uplink.peer, uplink.address.as_ref()?)))
     }
 
     /// Dials every peer that this node needs and is not connected to.
@@ -228,6 +233,8 @@ impl<H: Host> Endpoint<H> {
         }
         let mut wanted: BTreeSet<(PeerId, Address)> = BTreeSet::new();
         let targets = driver.dial_targets(self);
+        let uplinks = self.uplink_addresses().take(driver.uplinks_to_dial(now));
+        wanted.extend(uplinks.map(|(peer, address)| (peer, address.clone())));
         if targets.servers {
             wanted.extend(self.initial_addresses().map(|(peer, address)| (peer, address.clone())));
         }

@@ -50,6 +50,8 @@ pub struct Startup<H: Host> {
     /// The addresses that the last process saved.
     known: BTreeMap<PeerId, Address>,
     listener: Option<Listener>,
+    /// Where others dial this node.
+    address: Option<Address>,
     inbox: Inbox<Conn<H>>,
 }
 
@@ -101,6 +103,7 @@ impl<H: Host> Startup<H> {
             random,
             known,
             listener: None,
+            address: None,
             inbox,
         }
     }
@@ -116,8 +119,18 @@ impl<H: Host> Startup<H> {
     #[must_use]
     pub fn listening<G: FailureDetector + 'static>(self, gossip: fn(PeerId, u64, Random) -> G) -> Self {
         let gossip = Box::new(gossip(self.own.peer, self.host.wall_clock(), self.random.fork("gossip")));
-        let address = self.config.advertise.clone().unwrap_or_else(|| self.host.link().address());
-        Self { listener: Some(Listener { address, gossip, contacts: BTreeSet::new() }), ..self }
+        let listener = Listener { address: self.advertised(), gossip, contacts: BTreeSet::new() };
+        Self { listener: Some(listener), ..self.unannounced() }
+    }
+
+    /// Makes this a node that others dial only if their settings have its address: it logs the address, and tells no peer.
+    #[must_use]
+    pub fn unannounced(self) -> Self {
+        Self { address: Some(self.advertised()), ..self }
+    }
+
+    fn advertised(&self) -> Address {
+        self.config.advertise.clone().unwrap_or_else(|| self.host.link().address())
     }
 
     /// Takes the first attestation quote and starts to accept connections. `pins` are the peers that the operator named
@@ -127,10 +140,20 @@ impl<H: Host> Startup<H> {
     /// If attestation is misconfigured, or its manifest or collateral is older than the last process's, or the stored
     /// operator statements are unreadable.
     pub async fn finish(self, pins: Vec<PeerId>) -> Result<Endpoint<H>, Exit> {
-        let Self { own, host, config, bootstrap, identity, mut keyring, mut random, known, listener, inbox } =
-            self;
+        let Self {
+            own,
+            host,
+            config,
+            bootstrap,
+            identity,
+            mut keyring,
+            mut random,
+            known,
+            listener,
+            address,
+            inbox,
+        } = self;
         let (me, role) = (own.peer, own.role);
-        let address = listener.as_ref().map(|listener| listener.address.clone());
         let (network, instance) = (config.universe_name.clone(), config.instance.name().to_owned());
         host.observe(Event::Up { network, instance, peer: me, address, role });
         host.observe(Event::Booting { role });
@@ -154,6 +177,7 @@ impl<H: Host> Startup<H> {
             keyring: Arc::new(Mutex::new(keyring)),
             random,
             bootstrap,
+            uplinks: Vec::new(),
             pins,
             admission: Admission::new(),
             attesting,

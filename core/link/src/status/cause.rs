@@ -157,11 +157,13 @@ pub enum Cause {
     CoverOnly { floor: u32, round_floor: u32 },
     /// A client requires countersignatures, and a header lacks those of the `missing` servers.
     NotCountersigned { round: Round, missing: Vec<PeerId> },
+    /// A relay has no aggregator to work for. These are linked, but have not accepted it.
+    RelayUnused(Vec<PeerId>),
 }
 
 impl Cause {
     /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 42] = [
+    pub const NAMES: [&'static str; 43] = [
         "not-in-committee",
         "no-quorum",
         "election",
@@ -204,6 +206,7 @@ impl Cause {
         "aggregator-not-named",
         "cover-only",
         "not-countersigned",
+        "relay-unused",
     ];
 
     /// The stable name used in metrics, scripts and scenarios.
@@ -252,6 +255,7 @@ impl Cause {
             Self::AggregatorNotNamed { .. } => "aggregator-not-named",
             Self::CoverOnly { .. } => "cover-only",
             Self::NotCountersigned { .. } => "not-countersigned",
+            Self::RelayUnused(_) => "relay-unused",
         }
     }
 
@@ -265,6 +269,7 @@ impl Cause {
             Self::AggregatorNotNamed { in_log, named } => vec![*in_log, *named],
             Self::BundlesMissing(missing)
             | Self::MajorityLost(missing)
+            | Self::RelayUnused(missing)
             | Self::NotCountersigned { missing, .. }
             | Self::AggregateNotApplied { missing, .. }
             | Self::Declines { missing, .. } => missing.clone(),
@@ -489,6 +494,10 @@ fn lacking(view: &View, turnout: &Turnout) -> Cause {
 }
 
 fn of_aggregator(view: &View) -> Vec<Cause> {
+    if let Some(relaying) = &view.relaying {
+        let unused = view.aggregator.is_none().then(|| Cause::RelayUnused(relaying.unaccepted_by.clone()));
+        return Vec::from_iter(unused.or(view.is_stalled().then_some(Cause::NoBroadcast)));
+    }
     // Each of these causes makes the following ones irrelevant.
     let cause = if view.linked.is_empty() {
         Cause::NoServer
@@ -513,13 +522,13 @@ fn of_aggregator(view: &View) -> Vec<Cause> {
 fn of_client(view: &View) -> Vec<Cause> {
     let mut causes = Vec::new();
     if view.unbonded >= CONNECT_TIMEOUT {
-        let answers = view.aggregator.is_some_and(|aggregator| view.linked.contains(&aggregator));
+        let answers = view.aggregator.is_some_and(|aggregator| view.reaches(&aggregator));
         causes.push(Cause::ConnectTimeout { instance: view.instance.clone(), answers });
     }
     let uncountersigned = view.uncountersigned.clone();
     match (view.aggregator, &view.declined) {
         (None, _) => causes.push(Cause::NoAggregatorKnown),
-        (Some(aggregator), _) if !view.linked.contains(&aggregator) => {
+        (Some(aggregator), _) if !view.reaches(&aggregator) => {
             causes.push(Cause::AggregatorUnreachable(aggregator));
         }
         (Some(_), _) if view.barred => causes.push(Cause::Barred),
@@ -852,6 +861,15 @@ impl fmt::Display for Cause {
                  that sends them. If they do, a host may be forging its guest's signatures",
                 names(missing)
             ),
+            Self::RelayUnused(unaccepted_by) => match unaccepted_by.first() {
+                None => f.write_str("the aggregator in use is not linked with this relay: check ZIPNET_RELAY_OF"),
+                Some(aggregator) => write!(
+                    f,
+                    "the aggregator {} has not accepted this relay: add the relay to its ZIPNET_RELAYS; if it sets \
+                     ZIPNET_GATED_CLIENTS, set that here too",
+                    aggregator.short()
+                ),
+            },
             Self::NobodyLinked => f.write_str(
                 "no server and no aggregator is linked: check ZIPNET_BOOTSTRAP and ZIPNET_INSTANCE",
             ),
@@ -928,6 +946,7 @@ mod tests {
             Cause::AggregatorNotNamed { in_log: peer(8), named: peer(9) },
             Cause::CoverOnly { floor: 5, round_floor: 2 },
             Cause::NotCountersigned { round, missing: vec![peer(2)] },
+            Cause::RelayUnused(vec![peer(9)]),
         ]
     }
 

@@ -87,6 +87,25 @@ pub(super) fn notes(view: &View) -> Vec<Matter> {
         let text = format!("standby aggregator {} is not linked, so it cannot take over", standby.short());
         note("standby-not-linked", &[*standby], text);
     }
+    for (relay, clients) in &view.relays {
+        let name = relay.short();
+        match clients {
+            Some(clients) => note("relay", &[*relay], format!("relay {name} serves {clients} clients")),
+            None => note(
+                "relay-not-linked",
+                &[*relay],
+                format!("relay {name} is not linked, or was not accepted"),
+            ),
+        }
+    }
+    if let Some(relaying) = &view.relaying {
+        note("relay", &[view.me], format!("this relay serves {} clients", relaying.clients));
+    }
+    if let Some(relay) = view.relay {
+        note("relay", &[relay], format!("this client uses relay {}", relay.short()));
+    } else if view.has_relays {
+        note("no-relay", &[], "no relay is usable, so this client dials the aggregator".to_owned());
+    }
     if view.unpinned {
         note("no-pins", &[], Warning::NoPins.to_string());
     }

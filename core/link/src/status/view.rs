@@ -58,6 +58,14 @@ pub struct View {
     pub listed: Vec<PeerId>,
     /// Those that may take over from the log's aggregator. None while the operator has approved one outside the list.
     pub standbys: Vec<PeerId>,
+    /// An aggregator's relays, each with its number of clients if it is linked and accepted.
+    pub relays: Vec<(PeerId, Option<usize>)>,
+    /// Set on a relay.
+    pub relaying: Option<Relaying>,
+    /// Whether a client has `ZIPNET_RELAYS`.
+    pub has_relays: bool,
+    /// The relay that a client uses.
+    pub relay: Option<PeerId>,
     /// The aggregator that a server's operator has named: by `zipnet approve`, or else by `ZIPNET_AGGREGATOR`.
     pub appointed: Option<PeerId>,
     /// A server signs no header of the log's aggregator.
@@ -144,6 +152,15 @@ pub struct View {
     pub unlisted_by: BTreeSet<PeerId>,
     /// Other warnings.
     pub warnings: Vec<String>,
+}
+
+/// The state of a relay.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Relaying {
+    /// How many clients it serves.
+    pub clients: usize,
+    /// The linked aggregators that have not accepted it.
+    pub unaccepted_by: Vec<PeerId>,
 }
 
 /// The open round.
@@ -255,6 +272,10 @@ impl View {
             configured: None,
             listed: Vec::new(),
             standbys: Vec::new(),
+            relays: Vec::new(),
+            relaying: None,
+            has_relays: false,
+            relay: None,
             appointed: None,
             declines_aggregator: false,
             new_log: false,
@@ -313,6 +334,11 @@ impl View {
         *peer == self.me || self.linked.contains(peer)
     }
 
+    /// Whether a client reaches this aggregator, directly or through a relay.
+    pub(super) fn reaches(&self, aggregator: &PeerId) -> bool {
+        self.linked.contains(aggregator) || self.relay.is_some()
+    }
+
     /// The servers that are not retired, some of them twice: of the log, or on other nodes of the last roster.
     pub fn known_servers(&self) -> impl Iterator<Item = PeerId> {
         let listed = self.servers.iter().filter(|(_, state)| **state != ServerState::Retired);
@@ -360,7 +386,8 @@ impl View {
     /// The aggregator in use, if this node is a standby.
     #[must_use]
     pub fn stands_by_for(&self) -> Option<PeerId> {
-        self.aggregator.filter(|in_use| self.role == Role::Aggregator && *in_use != self.me)
+        self.aggregator
+            .filter(|in_use| self.role == Role::Aggregator && self.relaying.is_none() && *in_use != self.me)
     }
 
     /// Whether no round was finalized for longer than a round may take.

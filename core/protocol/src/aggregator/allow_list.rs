@@ -6,10 +6,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::Aggregator;
+use super::delegating::refuse_bundle;
 use crate::checks::Checks;
 use crate::id::{Epoch, PeerId};
 use crate::machine::Outbox;
-use crate::message::Message;
 use crate::refused::Refused;
 use crate::registry::ClientRegistry;
 
@@ -48,7 +48,7 @@ impl<C: Checks> Aggregator<C> {
     /// Tells a linked client if it is unlisted. Clients of every release understand the reason `barred`.
     pub(super) fn notify_if_unlisted(&self, client: PeerId, out: &mut Outbox) {
         if !self.allow_list.allows(&client) && self.clients.contains_key(&client) {
-            out.send(client, &Message::BundleRefused { reason: Refused::Barred, last: None });
+            refuse_bundle(client, self.relay_of(&client), Refused::Barred, None, out);
         }
     }
 }

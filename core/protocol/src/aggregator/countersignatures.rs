@@ -1,4 +1,4 @@
-//! Keeps the servers' countersignatures, and relays them to the clients that ask.
+//! Keeps the servers' countersignatures, and forwards them to the clients that ask.
 //!
 //! They are not verified here, because they may arrive before their header or after a restart that lost it. Each server can
 //! only fill its own list, so a bad signature has the same effect as a withheld one.
@@ -21,7 +21,7 @@ const KEPT: usize = 2 * HEADERS_KEPT;
 
 /// Created when a server first sends a countersignature, or a client first asks for one.
 #[derive(Debug, Default)]
-pub(super) struct Relay {
+pub(super) struct Forwarder {
     /// By server, oldest first.
     kept: BTreeMap<PeerId, VecDeque<(Topic, Signature)>>,
     /// The linked clients that have asked.
@@ -37,7 +37,7 @@ struct Progress {
     ask_at: Time,
 }
 
-impl Relay {
+impl Forwarder {
     pub(super) fn unsubscribe(&mut self, client: &PeerId) {
         self.subscribers.remove(client);
     }
@@ -60,10 +60,11 @@ impl<C: Checks> Aggregator<C> {
                 self.keep_countersignature(from, set).map_err(|reason| ("countersignatures", reason))?;
                 self.forward_countersignatures(set.topic, out);
             }
-            Exchange::Wanted(topic) if self.clients.contains_key(&from) => {
+            Exchange::Wanted(topic) if self.clients.contains_key(&from) || self.is_relay(&from) => {
                 self.countersignatures_wanted(from, *topic, out);
             }
-            Exchange::Wanted(_) => return Err(("countersignatures-wanted", Refused::WrongRole)),
+            Exchange::RelayOffered { gates_clients } => self.relay_offered(from, *gates_clients, out)?,
+            Exchange::Wanted(_) | Exchange::RelayWanted => return Err((exchange.name(), Refused::WrongRole)),
         }
         Ok(())
     }
@@ -76,15 +77,15 @@ impl<C: Checks> Aggregator<C> {
             return Err(Refused::NotInRoster);
         }
         let signature = *set.of(&from).ok_or(Refused::Malformed)?;
-        let relay = self.relay.get_or_insert_default();
-        if !relay.kept.contains_key(&from) {
+        let forwarder = self.countersignatures.get_or_insert_default();
+        if !forwarder.kept.contains_key(&from) {
             let is_listed = |server: &PeerId| self.headers.iter().any(|known| known.roster.contains(server));
-            relay.kept.retain(|server, _| self.servers.contains_key(server) || is_listed(server));
-            if relay.kept.len() >= SERVERS_MAX {
+            forwarder.kept.retain(|server, _| self.servers.contains_key(server) || is_listed(server));
+            if forwarder.kept.len() >= SERVERS_MAX {
                 return Err(Refused::TooMany);
             }
         }
-        let kept = relay.kept.entry(from).or_default();
+        let kept = forwarder.kept.entry(from).or_default();
         kept.retain(|(topic, _)| *topic != set.topic);
         if kept.len() == KEPT {
             kept.pop_front();
@@ -95,23 +96,23 @@ impl<C: Checks> Aggregator<C> {
 
     /// Sends a topic's countersignatures to all subscribers, once, when those of the whole roster are in.
     pub(super) fn forward_countersignatures(&mut self, topic: Topic, out: &mut Outbox) {
-        let Some((relay, roster)) = self.relay_for(topic) else { return };
-        let set = relay.collect(topic, &roster);
-        let progress = relay.progress.entry(topic).or_default();
+        let Some((forwarder, roster)) = self.forwarder_for(topic) else { return };
+        let set = forwarder.collect(topic, &roster);
+        let progress = forwarder.progress.entry(topic).or_default();
         if set.signatures.len() == roster.len() && !progress.is_forwarded {
             progress.is_forwarded = true;
-            out.exchange(&relay.subscribers, Exchange::Signatures(set));
+            out.exchange(&forwarder.subscribers, Exchange::Signatures(set));
         }
     }
 
     /// Answers with what is here, and asks the other servers of the roster, at most once per resend interval.
     fn countersignatures_wanted(&mut self, client: PeerId, topic: Topic, out: &mut Outbox) {
-        let relay = self.relay.get_or_insert_default();
-        relay.subscribers.insert(client);
-        let set = relay.collect(topic, relay.kept.keys());
+        let forwarder = self.countersignatures.get_or_insert_default();
+        forwarder.subscribers.insert(client);
+        let set = forwarder.collect(topic, forwarder.kept.keys());
         let (now, resend) = (self.now, self.config.resend);
-        if let Some((relay, mut missing)) = self.relay_for(topic) {
-            let progress = relay.progress.entry(topic).or_default();
+        if let Some((forwarder, mut missing)) = self.forwarder_for(topic) {
+            let progress = forwarder.progress.entry(topic).or_default();
             if progress.ask_at <= now {
                 progress.ask_at = now.after(resend);
                 missing.retain(|server| set.of(server).is_none() && self.servers.contains_key(server));
@@ -121,18 +122,18 @@ impl<C: Checks> Aggregator<C> {
         out.exchange([&client], Exchange::Signatures(set));
     }
 
-    /// The relay and a topic's roster, if there are both. Forgets the progress of rounds that are no longer known.
-    fn relay_for(&mut self, topic: Topic) -> Option<(&mut Relay, Vec<PeerId>)> {
-        let relay = self.relay.as_deref_mut()?;
+    /// The forwarder and a topic's roster, if there are both. Forgets the progress of rounds that are no longer known.
+    fn forwarder_for(&mut self, topic: Topic) -> Option<(&mut Forwarder, Vec<PeerId>)> {
+        let forwarder = self.countersignatures.as_deref_mut()?;
         let roster = |topic: &Topic| {
             let live = self.headers.iter().rev().find(|known| known.round == topic.round);
             let roster = live.map(|known| &known.roster[..]).or_else(|| self.records.roster_of(topic.round));
             roster.filter(|_| self.log == Some(topic.log))
         };
         let servers = roster(&topic)?.to_vec();
-        if !relay.progress.contains_key(&topic) {
-            relay.progress.retain(|topic, _| roster(topic).is_some());
+        if !forwarder.progress.contains_key(&topic) {
+            forwarder.progress.retain(|topic, _| roster(topic).is_some());
         }
-        Some((relay, servers))
+        Some((forwarder, servers))
     }
 }

@@ -71,15 +71,19 @@ impl<C: Checks> Aggregator<C> {
         if !is_own {
             return Ok(());
         }
+        self.relays.iter_mut().for_each(|relays| relays.open(&live));
         let previous = self.current.take();
         self.absentees.add(previous.iter().flat_map(LiveRound::absentees));
         let mut current =
             LiveRound::new(live, digest, union, previous.as_ref(), self.now, self.config.fold_deadline);
-        if current.header().repeat.is_some() {
+        let is_repeat = current.header().repeat.is_some();
+        if is_repeat {
             current.continue_series(previous, &self.checks);
-            self.clients.keys().for_each(|peer| current.show(*peer, out));
         }
         self.current = Some(current);
+        if is_repeat {
+            self.show_to_all(out);
+        }
         self.pin(out);
         if self.current.as_ref().is_some_and(|current| !current.is_pinned()) {
             self.wanted.get_or_insert(Retry::at(self.now));
@@ -93,7 +97,7 @@ impl<C: Checks> Aggregator<C> {
             && let Some(registry) = self.replicas.pinned(current.header().clients)
         {
             current.pin(registry.clone(), &self.absentees.next_round());
-            self.clients.keys().for_each(|peer| current.show(*peer, out));
+            self.show_to_all(out);
         }
     }
 
@@ -103,6 +107,9 @@ impl<C: Checks> Aggregator<C> {
     }
 
     pub(super) fn envelope(&mut self, from: PeerId, envelope: &Envelope<&[u8]>) -> Handled {
+        if !self.takes_path(&from, self.config.me) {
+            return Err(("envelope", Refused::NotAggregator));
+        }
         let current = self.current.as_mut().ok_or(Refused::NoRound);
         current
             .and_then(|current| current.add(from, envelope, &self.checks))
@@ -130,13 +137,14 @@ impl<C: Checks> Aggregator<C> {
 
     /// Ends the fold if it is complete, and sends the servers its turnout or aggregate if that is due.
     pub(super) fn advance_round(&mut self, out: &mut Outbox) {
-        let Some(current) = &mut self.current else { return };
         let (now, resend) = (self.now, self.config.resend);
-        for client in
-            current.recall(now, &self.checks).iter().filter(|client| self.clients.contains_key(client))
+        for client in self.current.as_mut().map_or_else(Vec::new, |current| current.recall(now, &self.checks))
         {
-            current.show(*client, out);
+            if self.clients.contains_key(&client) {
+                self.show(client, out);
+            }
         }
+        let Some(current) = &mut self.current else { return };
         current.finish(now, &self.checks, out);
         current.forward(now, resend, self.servers.keys().filter(|server| self.belief.believes(server)), out);
         if let Some(turnout) =

@@ -1,5 +1,7 @@
 //! The fold of one live round: its envelopes, its turnout, and its aggregate on the way into the log.
 
+mod sums;
+
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;

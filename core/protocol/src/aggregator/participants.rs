@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::bitmap::Bitmap;
+use crate::bitmap::{Bitmap, index};
 use crate::checks::Checks;
 use crate::id::{Digest, PeerId};
 use crate::key::Signature;
@@ -14,10 +14,12 @@ use crate::signed::Signed;
 /// Clients by their place in the header's client set.
 #[derive(Clone, Debug)]
 pub(super) struct Participants {
-    /// The keys of `folded`.
+    /// The keys of `folded`, and the clients in relays' sums.
     bitmap: Bitmap,
     /// The signature of each folded envelope. Its digest is computed only on a resend, which is rare.
     folded: BTreeMap<u32, (Signature, Resend)>,
+    /// How many clients are in relays' sums.
+    summed: usize,
     /// The reasons that clients gave for not taking part.
     declined: BTreeMap<u32, Refused>,
 }
@@ -33,7 +35,7 @@ enum Resend {
 
 impl Participants {
     pub(super) fn new(clients: u32) -> Self {
-        Self { bitmap: Bitmap::new(clients), folded: BTreeMap::new(), declined: BTreeMap::new() }
+        Self { bitmap: Bitmap::new(clients), folded: BTreeMap::new(), summed: 0, declined: BTreeMap::new() }
     }
 
     pub(super) fn bitmap(&self) -> &Bitmap {
@@ -42,12 +44,21 @@ impl Participants {
 
     /// Constant time, unlike counting the bitmap.
     pub(super) fn count(&self) -> usize {
-        self.folded.len()
+        self.folded.len().saturating_add(self.summed)
     }
 
     pub(super) fn insert(&mut self, place: u32, signature: Signature) {
         self.bitmap.set(place);
         self.folded.insert(place, (signature, Resend::Unseen));
+    }
+
+    /// Adds the participants of a relay's sum, whose bitmap has the same length. Returns how many are new.
+    pub(super) fn insert_summed(&mut self, participants: &Bitmap) -> u32 {
+        let before = self.bitmap.count_ones();
+        self.bitmap.union_with(participants);
+        let added = self.bitmap.count_ones().saturating_sub(before);
+        self.summed = self.summed.saturating_add(index(added));
+        added
     }
 
     /// Whether an envelope equals the folded one. An honest client signs one envelope per round, so an equal, valid signature
@@ -78,11 +89,19 @@ impl Participants {
         }
     }
 
+    /// The clients that have declined and sent no envelope since, with their reasons.
+    pub(super) fn decliners(&self) -> impl Iterator<Item = (u32, Refused)> {
+        self.declined
+            .iter()
+            .map(|(place, reason)| (*place, *reason))
+            .filter(|(place, _)| !self.bitmap.get(*place))
+    }
+
     /// How many clients have declined and sent no envelope since, by reason.
     pub(super) fn declines(&self) -> Vec<(Refused, u32)> {
         let mut counts: BTreeMap<Refused, u32> = BTreeMap::new();
-        for (_, reason) in self.declined.iter().filter(|(place, _)| !self.bitmap.get(**place)) {
-            let count = counts.entry(*reason).or_default();
+        for (_, reason) in self.decliners() {
+            let count = counts.entry(reason).or_default();
             *count = count.saturating_add(1);
         }
         counts.into_iter().collect()

@@ -2,7 +2,7 @@
 
 use alloc::sync::Arc;
 
-use super::{Aggregator, DISCLAIMED_PER_ANSWER, Known};
+use super::{Aggregator, DISCLAIMED_PER_ANSWER, Known, listeners};
 use crate::checks::{Check, Checks};
 use crate::id::{PeerId, Round};
 use crate::machine::{Handled, Outbox};
@@ -98,7 +98,7 @@ impl<C: Checks> Aggregator<C> {
             let verified = disclaimer.verified(&self.checks).map_err(|reason| ("disclaimed", reason))?;
             known.disclaimers.insert(disclaimer.server, verified.cloned());
             if let Some(message) = known.disclaimed() {
-                out.send_all(self.clients.keys(), &message);
+                out.send_all(listeners(&self.clients, self.relays.as_deref()), &message);
             }
         }
         Ok(())

@@ -3,6 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use super::delegating::refuse_bundle;
 use super::{Aggregator, BATCH_PATIENCE, Batch, CLIENT_PENALTY};
 use crate::checks::Checks;
 use crate::id::{Counter, Epoch, LogId, PeerId, RegistryVersion, Role};
@@ -22,15 +23,15 @@ impl<C: Checks> Aggregator<C> {
         let refused = |reason| Err(("bundle", reason));
         let registered = self.replicas.newest().and_then(|registry| registry.get(&from));
         let client = self.clients.get_mut(&from).expect("the caller has looked");
-        let mut known = client.bundle.as_deref();
+        let (mut known, relay) = (client.bundle.as_deref(), client.via());
         if known == Some(&bundle) {
             // It may have come before the registry was known.
-            require_newest(&bundle, registered, from, out)?;
+            require_newest(&bundle, registered, from, relay, out)?;
             // It repeats itself because it has not seen its place in a header.
             let lately = client.shown.is_some_and(|at| self.now < at.after(self.config.resend));
             if registered == known && !lately {
                 client.shown = Some(self.now);
-                self.current.iter().for_each(|current| current.show(from, out));
+                self.show(from, out);
             }
             return Ok(());
         }
@@ -46,7 +47,7 @@ impl<C: Checks> Aggregator<C> {
         if known.is_none_or(|known| registered.is_some_and(|registered| registered.epoch > known.epoch)) {
             known = registered;
         }
-        require_newest(&bundle, known, from, out)?;
+        require_newest(&bundle, known, from, relay, out)?;
         let verified = bundle.verified(&self.checks).map_err(|reason| ("bundle", reason))?;
         let registered = registered == Some(&bundle);
         client.bundle = Some(verified.cloned());
@@ -56,7 +57,7 @@ impl<C: Checks> Aggregator<C> {
         client.not_before = Time::default();
         if registered {
             client.shown = Some(self.now);
-            self.current.iter().for_each(|current| current.show(from, out));
+            self.show(from, out);
         } else {
             out.report(Report::ClientSeen { client: from });
             self.enqueue(from);
@@ -276,7 +277,7 @@ impl<C: Checks> Aggregator<C> {
         for peer in self.end_batch() {
             self.enqueue(peer);
         }
-        out.send(*client, &Message::BundleRefused { reason: Refused::Barred, last: None });
+        refuse_bundle(*client, self.relay_of(client), Refused::Barred, None, out);
     }
 
     /// Has the next change of the registry signed, if there is something to change.
@@ -337,10 +338,16 @@ impl<C: Checks> Aggregator<C> {
 }
 
 /// Refuses a bundle that does not supersede the `known` one, and sends that to the client.
-fn require_newest(bundle: &Bundle, known: Option<&Bundle>, client: PeerId, out: &mut Outbox) -> Handled {
+fn require_newest(
+    bundle: &Bundle,
+    known: Option<&Bundle>,
+    client: PeerId,
+    relay: Option<PeerId>,
+    out: &mut Outbox,
+) -> Handled {
     let Some(last) = known.filter(|last| bundle.epoch <= last.epoch && *last != bundle) else {
         return Ok(());
     };
-    out.send(client, &Message::BundleRefused { reason: Refused::StaleEpoch, last: Some(last.clone()) });
+    refuse_bundle(client, relay, Refused::StaleEpoch, Some(last.clone()), out);
     Err(("bundle", Refused::StaleEpoch))
 }

@@ -5,7 +5,7 @@
 
 use alloc::collections::BTreeSet;
 
-use super::{Absences, Aggregator, Replicas};
+use super::{Absences, Aggregator, Replicas, listeners};
 use crate::checks::Checks;
 use crate::id::PeerId;
 use crate::machine::Outbox;
@@ -65,6 +65,7 @@ impl<C: Checks> Aggregator<C> {
     /// Sends new records to the clients. A standby only answers requests, or it would double their traffic.
     pub(super) fn forward_records(&mut self, out: &mut Outbox) {
         let is_standby = self.is_standby();
-        self.records.forward(self.clients.keys().take_while(|_| !is_standby), out);
+        self.records
+            .forward(listeners(&self.clients, self.relays.as_deref()).take_while(|_| !is_standby), out);
     }
 }

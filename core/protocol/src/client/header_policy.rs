@@ -35,7 +35,7 @@ impl<C: Checks> Client<C> {
             && self.checks.enforce(Check::SealOnce)
         {
             // The aggregator may have lost the envelope: it gets the same bytes. Whoever showed the header gets nothing.
-            let to = current.header.aggregator;
+            let to = self.recipient(&current.header, from);
             if let (Some(envelope), false) = (&current.envelope, current.over || to != from) {
                 out.push(Effect::Send { to, bytes: Arc::clone(envelope) });
             }
@@ -117,8 +117,9 @@ impl<C: Checks> Client<C> {
         if refused.get(place) {
             return Err(Refused::RefusedClient);
         }
-        self.validate_seal(header)?;
-        self.seal(live.header, digest, place, out);
+        let recipient = self.recipient(header, from);
+        self.validate_seal(header, &recipient)?;
+        self.seal(live.header, digest, place, recipient, out);
         Ok(())
     }
 
@@ -164,7 +165,7 @@ impl<C: Checks> Client<C> {
     }
 
     /// Checks that the round is above all sealed ones, and that its envelope can be tracked and sent.
-    fn validate_seal(&self, header: &Header) -> Result<(), Refused> {
+    fn validate_seal(&self, header: &Header, recipient: &PeerId) -> Result<(), Refused> {
         let sealed = self.sealed.get(&header.log).copied().unwrap_or_default();
         if header.round <= sealed && self.checks.enforce(Check::SealOnce) {
             return Err(Refused::AlreadyPromised);
@@ -172,7 +173,7 @@ impl<C: Checks> Client<C> {
         if !self.sealed.contains_key(&header.log) && self.sealed.len() >= LOGS_MAX {
             return Err(Refused::TooMany);
         }
-        if !self.aggregators.contains(&header.aggregator) {
+        if !self.aggregators.contains(recipient) {
             // The envelope has no recipient. Once the aggregator is linked, it shows the header again if there is time.
             return Err(Refused::NotAggregator);
         }
@@ -180,7 +181,7 @@ impl<C: Checks> Client<C> {
     }
 
     /// Records the round as sealed, and requests an envelope with the next message or with cover traffic.
-    fn seal(&mut self, header: Header, digest: Digest, place: u32, out: &mut Outbox) {
+    fn seal(&mut self, header: Header, digest: Digest, place: u32, recipient: PeerId, out: &mut Outbox) {
         let round = header.round;
         let sealed = self.sealed.entry(header.log).or_default();
         *sealed = round.max(*sealed);
@@ -200,7 +201,7 @@ impl<C: Checks> Client<C> {
             Some(_) => self.repeat_job(Arc::clone(&header), epoch),
         };
         out.push(Effect::Work(job));
-        self.current = Some(Current { header, digest, place, envelope: None, over: false });
+        self.current = Some(Current { header, digest, place, recipient, envelope: None, over: false });
     }
 
     /// The envelope of a round that is no repeat.

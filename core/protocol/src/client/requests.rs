@@ -146,7 +146,7 @@ impl<C: Checks> Client<C> {
         {
             return;
         }
-        let (header, index) = (Arc::clone(&current.header), current.place);
+        let (header, index, to) = (Arc::clone(&current.header), current.place, current.recipient);
         let sealed = self.queue.finish_sealing();
         let (written, part, request) = match entry {
             None => (sealed.map(|(number, _)| number), None, sealed.map(|(_, request)| request)),
@@ -174,7 +174,6 @@ impl<C: Checks> Client<C> {
         let awaited = Awaited { roster, index, slot, written, part, disclaimed_until: None };
         self.awaited.insert(place, awaited);
         let bytes = wire::encode(&Message::Envelope(envelope));
-        let to = header.aggregator;
         if is_sent && self.aggregators.contains(&to) {
             out.push(Effect::Send { to, bytes: Arc::clone(&bytes) });
         }

@@ -78,7 +78,9 @@ impl<C: Checks> Server<C> {
                 self.resend_countersignatures(|own| own.topic == *topic, out);
             }
             Exchange::Wanted(_) => out.refuse("countersignatures-wanted", Refused::NotAggregator, from),
-            Exchange::Signatures(_) => out.refuse("countersignatures", Refused::WrongRole, from),
+            Exchange::Signatures(_) | Exchange::RelayWanted | Exchange::RelayOffered { .. } => {
+                out.refuse(exchange.name(), Refused::WrongRole, from)
+            }
         }
     }
 }

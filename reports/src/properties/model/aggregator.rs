@@ -1,5 +1,6 @@
 //! What an aggregator folds, passes on and registers. Which servers it believes is taken at its word.
 
+mod relays;
 mod series;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::registry::ClientRegistry;
 use zipnet_core::time::Time;
 
+use self::relays::Relays;
 use self::series::Absentees;
 use super::log::sound;
 use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
@@ -29,6 +31,7 @@ pub(super) struct Aggregator {
     /// Those that have told it to stand by.
     standby_of: BTreeSet<PeerId>,
     clients: BTreeMap<PeerId, Client>,
+    relays: Relays,
     allowed: Option<BTreeSet<PeerId>>,
     newest: BTreeMap<LogId, Round>,
     log: Log,
@@ -73,6 +76,10 @@ struct Fold {
     clients: Option<ClientRegistry>,
     refused: BTreeSet<u32>,
     heard: BTreeSet<u32>,
+    /// The relay or aggregator through which each client takes part in this series, as far as that has shown.
+    paths: BTreeMap<u32, PeerId>,
+    /// The clients that each relay was told to fold in this round.
+    assigned: BTreeMap<PeerId, BTreeSet<u32>>,
     /// How many envelopes it needs.
     floor: usize,
     /// Clients that have missed a repeat, as long as the floor does not need them.
@@ -99,6 +106,7 @@ impl Aggregator {
             servers,
             standby_of,
             clients,
+            relays: Relays::default(),
             allowed: None,
             newest,
             log,
@@ -154,7 +162,9 @@ impl Aggregator {
             }
             _ => {}
         }
+        self.follow_relays(turn)?;
         self.judge_fold(turn)?;
+        self.judge_assignments(turn)?;
         self.judge_registry(turn)
     }
 
@@ -175,7 +185,11 @@ impl Aggregator {
     }
 
     fn tells_all(&self, turn: &Turn<'_>, what: &str, is_it: impl Fn(&Message) -> bool) -> Verdict {
-        exactly(true, self.clients.keys().all(|client| turn.tells(client, &is_it)), what)
+        exactly(
+            true,
+            self.clients.keys().chain(&self.relays.linked).all(|client| turn.tells(client, &is_it)),
+            what,
+        )
     }
 
     /// A standby sends records only on request.
@@ -190,7 +204,11 @@ impl Aggregator {
         match message {
             Message::Envelope(envelope) => {
                 if let Some(fold) = self.log.fold.as_mut().filter(|fold| fold.stage == Stage::Folding) {
-                    fold.heard.extend(fold.place_of(&from, envelope));
+                    // A relay may have been given the client before it was told so.
+                    let is_relayed = self.relays.is_used && turn.refusal() == Some(Refused::NotAggregator);
+                    let place = fold.place_of(&from, envelope).filter(|_| !is_relayed);
+                    place.iter().try_for_each(|place| fold.takes(*place, self.config.me))?;
+                    fold.heard.extend(place);
                 }
             }
             Message::Bundle(bundle) => {
@@ -219,7 +237,7 @@ impl Aggregator {
                     });
                     let shows = turn.tells(&from, |told| matches!(told, Message::LiveFor { .. }));
                     need(
-                        shows || !folds || registered != Some(bundle),
+                        shows || !folds || registered != Some(bundle) || self.relays.has_served(&from),
                         "fails to send the live round to a client that reconnected",
                     )?;
                 }
@@ -338,16 +356,21 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
             clients: None,
             refused,
             heard: BTreeSet::new(),
+            paths: BTreeMap::new(),
+            assigned: BTreeMap::new(),
             floor: header.min_participants.max(1) as usize,
             left_out: BTreeSet::new(),
             is_late: false,
             stage: Stage::Folding,
         });
         if let Some(fold) = &mut log.fold {
+            if header.repeat.is_none() {
+                self.relays.begin_series();
+            }
             previous.iter().for_each(|previous| self.absentees.note(previous));
             if header.repeat.is_some() {
                 fold.clients = fold.repeat(previous);
-                fold.shows(self.clients.keys(), turn)?;
+                fold.shows(self.clients.keys().filter(|client| !self.relays.has_served(client)), turn)?;
             }
         }
         if !is_own {
@@ -418,7 +441,9 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
                     fold.shows(self.clients.keys(), turn)?;
                 }
                 fold.is_late = fold.since.after(self.config.fold_deadline) <= turn.now;
-                fold.judge_left_out(|client| self.clients.contains_key(client), turn)?;
+                let is_direct =
+                    |client: &PeerId| self.clients.contains_key(client) && !self.relays.has_served(client);
+                fold.judge_left_out(is_direct, turn)?;
                 let excluded = fold.refused.len() + fold.left_out.len();
                 let due = match fold.heard.len() {
                     heard if heard < fold.floor => Time::NEVER,
@@ -454,16 +479,18 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
     }
 
     fn judge_registry(&mut self, turn: &Turn<'_>) -> Verdict {
-        let Self { config, clients, servers, allowed, log, .. } = self;
+        let Self { config, clients, relays, servers, allowed, log, .. } = self;
         let is_listed = |client: &PeerId| allowed.as_ref().is_none_or(|allowed| allowed.contains(client));
         let Some(registry) = log.registries.last() else { return Ok(()) };
         if core::mem::take(&mut log.is_stirred) {
-            let absent = registry.iter().filter(|(peer, _)| !clients.contains_key(peer));
+            let absent =
+                registry.iter().filter(|(peer, _)| !clients.contains_key(peer) && !relays.serve(peer));
             log.absent =
                 absent.map(|(peer, _)| (*peer, log.absent.get(peer).copied().unwrap_or(turn.now))).collect();
             let mut bundles = clients
                 .values()
                 .filter_map(|client| client.bundle.as_ref())
+                .chain(relays.bundles())
                 .filter(|new| is_listed(&new.peer));
             log.has_unlisted = !registry.iter().all(|(client, _)| is_listed(client));
             log.lacks_client =
@@ -489,7 +516,10 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
             Message::BundleRefused { .. } => is_listed(to),
             _ => false,
         });
-        if works || matches!(turn.received, Some((_, Message::Registry { .. }))) {
+        if works
+            || relays::bars_listed(turn, is_listed)
+            || matches!(turn.received, Some((_, Message::Registry { .. })))
+        {
             log.busy_at = turn.now;
         }
         if !servers.values().any(|speaks| *speaks) {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use zipnet_core::broadcast;
 use zipnet_core::client::{Config, Input};
 use zipnet_core::countersign::{Exchange, Kind};
+use zipnet_core::delegation::Delegation;
 use zipnet_core::descriptor::Pins;
 use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::machine::{self, Done, Job, Outcome, Report, RequestId};
@@ -18,11 +19,14 @@ use zipnet_core::signed::Signed;
 use zipnet_core::slot::{SlotContent, read_slots, trimmed};
 use zipnet_core::step;
 use zipnet_core::time::Time;
+use zipnet_core::wire::relay::RelayMessage;
 
 use self::series::Series;
 use super::countersignatures::Required;
 use super::turn::{Broken, PAUSE_MAX, Turn, Verdict, exactly, need};
-use super::words::{Shown, disclaim, fits, is_farewell, is_live, is_signed, roster, signatures, signers};
+use super::words::{
+    Shown, delegates, disclaim, fits, is_farewell, is_live, is_signed, roster, signatures, signers,
+};
 
 const ATTEMPTS_MAX: u32 = 3;
 const ROUNDS_WAITED: u64 = 16;
@@ -49,6 +53,10 @@ struct Told {
     participant_floor: u32,
     suspended: bool,
     aggregators: BTreeSet<PeerId>,
+    /// The last one of each linked relay.
+    delegations: BTreeMap<PeerId, Delegation>,
+    /// Who showed the header that is held or considered.
+    shown_by: PeerId,
     farewells: BTreeSet<(LogId, PeerId)>,
     verdicts: BTreeMap<End, bool>,
     signatures: Shown,
@@ -75,6 +83,8 @@ struct Own {
     /// Whether its round may still need it, and whether it has to be sent in this step.
     is_needed: bool,
     is_asked_for: bool,
+    /// Where it goes then.
+    recipient: PeerId,
     introduced_at: Time,
     asked_at: Option<Time>,
 }
@@ -109,6 +119,12 @@ impl Letter {
 }
 
 impl Told {
+    /// Who gets the envelope if this peer shows the header.
+    fn recipient(&self, header: &Header, from: PeerId) -> PeerId {
+        let is_delegated = self.delegations.get(&from).is_some_and(|it| delegates(it, &from, header));
+        if is_delegated { from } else { header.aggregator }
+    }
+
     /// Whether the record with this digest may decide an outcome, as far as countersignatures go.
     fn is_countersigned(&self, header: &Header, digest: Digest) -> Verdict {
         need(
@@ -200,15 +216,23 @@ impl Client {
             }
             Input::Common(machine::Input::Linked { peer, role: Role::Aggregator }) => {
                 told.aggregators.insert(*peer);
-                own.is_asked_for = named == Some(*peer);
+                (own.is_asked_for, own.recipient) = (named == Some(*peer), *peer);
                 let introduces = turn.tells(peer, |sent| matches!(sent, Message::Bundle(_)));
                 let may_wait =
                     own.awaits_bundle || turn.jobs().next().is_some() || told.aggregators.len() > 1;
                 need(introduces || may_wait, "fails to send its bundle on a new link")?;
             }
-            Input::Common(machine::Input::Unlinked { peer }) => _ = told.aggregators.remove(peer),
+            Input::Common(machine::Input::Unlinked { peer }) => {
+                told.aggregators.remove(peer);
+                told.delegations.remove(peer);
+            }
             Input::Common(machine::Input::Done(done)) => self.finish(done, turn.now),
             _ => {}
+        }
+        if let (Some((from, RelayMessage::Delegation(delegation))), None) =
+            (turn.relay_received(), turn.refusal())
+        {
+            self.told.delegations.insert(from, delegation);
         }
         let Some((from, message)) =
             turn.received.as_ref().filter(|(from, _)| self.told.aggregators.contains(from))
@@ -219,9 +243,13 @@ impl Client {
             Message::LiveFor { live, .. }
                 if self.own.current.as_ref().is_some_and(|current| current.header == live.header) =>
             {
-                self.own.is_asked_for = named == Some(*from);
+                self.own.recipient = self.told.recipient(&live.header, *from);
+                self.own.is_asked_for = self.own.recipient == *from;
             }
-            Message::LiveFor { live, place } => return Ok(Some(((**live).clone(), place.clone()))),
+            Message::LiveFor { live, place } => {
+                self.told.shown_by = *from;
+                return Ok(Some(((**live).clone(), place.clone())));
+            }
             Message::Retired { announcements } => {
                 let farewells = &mut self.told.farewells;
                 let are_true = announcements.iter().all(|said| {
@@ -311,7 +339,11 @@ impl Client {
             self.own.sealed.get(&header.log).map_or(0, |last| last.0) < header.round.0,
             "it has sealed in that round or a later one",
         )?;
-        need(self.told.aggregators.contains(&header.aggregator), "the aggregator is not linked")?;
+        self.own.recipient = self.told.recipient(&header, self.told.shown_by);
+        need(
+            self.told.aggregators.contains(&self.own.recipient),
+            "no aggregator or delegated relay is linked",
+        )?;
         Ok(Envelope {
             header,
             digest,
@@ -531,12 +563,8 @@ impl Client {
 
     fn judge_envelopes(&mut self, turn: &Turn<'_>) -> Verdict {
         let is_due = core::mem::take(&mut self.own.is_asked_for) && self.own.is_needed;
-        let due = self
-            .own
-            .current
-            .iter()
-            .filter(|_| is_due)
-            .map(|current| (current.header.aggregator, current.digest));
+        let due =
+            self.own.current.iter().filter(|_| is_due).map(|current| (self.own.recipient, current.digest));
         let sent = turn.sent.iter().filter_map(|(to, sent)| {
             if let Message::Envelope(one) = &**sent { Some((*to, one.header)) } else { None }
         });

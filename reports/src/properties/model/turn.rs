@@ -11,6 +11,7 @@ use zipnet_core::message::Message;
 use zipnet_core::refused::Refused;
 use zipnet_core::step::Input;
 use zipnet_core::time::Time;
+use zipnet_core::wire::relay::RelayMessage;
 use zipnet_core::{client, server, wire};
 
 pub(super) type Verdict = Result<(), Broken>;
@@ -121,6 +122,20 @@ impl<'a> Turn<'a> {
     #[track_caller]
     pub(super) fn at(&self, due: Time, is_done: bool, what: &str) -> Verdict {
         if is_done { exactly(due <= self.now, true, what) } else { self.by(due, what) }
+    }
+
+    /// The relay message that was received, with its sender.
+    pub(super) fn relay_received(&self) -> Option<(PeerId, RelayMessage)> {
+        let machine::Input::Received { from, bytes } = self.common? else { return None };
+        Some((*from, RelayMessage::decode(bytes)?.ok()?))
+    }
+
+    /// The relay messages that were sent, with their receivers.
+    pub(super) fn relay_sent(&self) -> impl Iterator<Item = (PeerId, RelayMessage)> {
+        self.effects.iter().filter_map(|effect| match effect {
+            Effect::Send { to, bytes } => Some((*to, RelayMessage::decode(bytes)?.ok()?)),
+            _ => None,
+        })
     }
 
     pub(super) fn jobs(&self) -> impl Iterator<Item = &'a Job> {

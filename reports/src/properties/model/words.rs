@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::broadcast;
+use zipnet_core::delegation::Delegation;
 use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::message::{
     Announcement, Disclaimer, Header, LiveHeader, Message, Record, RecordSignature, Standing,
@@ -47,6 +48,15 @@ pub(super) fn is_live(LiveHeader { header, signatures }: &LiveHeader, digest: Di
 
 pub(super) fn is_farewell(said: &Announcement) -> bool {
     said.standing == Standing::Leaving && is_signed(said)
+}
+
+/// Whether the header's aggregator has signed that this relay may collect its envelopes.
+pub(super) fn delegates(delegation: &Delegation, relay: &PeerId, header: &Header) -> bool {
+    let Delegation { log, aggregator, first, last, .. } = *delegation;
+    (log, aggregator, delegation.relay) == (header.log, header.aggregator, *relay)
+        && (first..=last).contains(&header.round)
+        && last.0 - first.0 < 64
+        && is_signed(delegation)
 }
 
 /// Whether the whole roster of a header disclaims it.

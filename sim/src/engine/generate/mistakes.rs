@@ -1,6 +1,6 @@
 //! Starts with one wrong setting that is then corrected, for every variable that a scenario can set.
 
-use zipnet_facts::variable::{GATED_READERS, Holds};
+use zipnet_facts::variable::{GATED_READERS, Holds, RELAY_OF, RELAYS};
 use zipnet_facts::{VARIABLES, Variable};
 use zipnet_scenarios::node::Role;
 
@@ -14,6 +14,8 @@ fn wrong_values(variable: &Variable) -> &'static [&'static str] {
         Holds::Secret => &["secret:typo", "secret:typo-2"],
         Holds::Peer => &["client-1"],
         Holds::Peers if variable.name == zipnet_facts::variable::AGGREGATOR => &["client-1"],
+        // Generated topologies have no relays.
+        Holds::Peers if [RELAYS, RELAY_OF].contains(&variable.name) => &[],
         Holds::Peers => &["client-1", "server-1"],
         Holds::Time => &["300ms", "300s"],
         Holds::Count { .. } => &["1", "30"],

@@ -135,6 +135,7 @@ pub(super) fn without(scenario: &Scenario, part: &Part) -> Option<Scenario> {
             };
             main.down.retain(is_there);
             main.readers.retain(is_there);
+            main.relays.retain(is_there);
         }
     }
     let is_scenario = || zipnet_scenarios::read("shrunk", &smaller.to_toml()).is_ok();

@@ -44,7 +44,7 @@ impl Cast {
             let deployment = self.deployment(node);
             let is_cold = !self.of_role(member.home, member.role).any(|other| self.starts(other));
             let founds = if is_cold { member.number <= deployment.first_voters } else { self.starts(node) };
-            if founds && member.role != Role::Client {
+            if founds && member.role != Role::Client && !self.is_relay(node) {
                 hardening.founders.insert(node, member.peer);
             }
             if !self.reads(node) {
@@ -53,7 +53,8 @@ impl Cast {
             }
         }
         for node in 0..self.len() {
-            let aggregators = self.of_role(self.get(node).home, Role::Aggregator);
+            let aggregators =
+                self.of_role(self.get(node).home, Role::Aggregator).filter(|it| !self.is_relay(*it));
             let aggregators = Vec::from_iter(aggregators.map(|it| self.name(it))).join(",");
             let member = self.get_mut(node);
             match member.role {

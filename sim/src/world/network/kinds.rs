@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use zipnet_core::message::Message;
 use zipnet_core::wire;
+use zipnet_core::wire::relay::RelayMessage;
 use zipnet_node::consensus::codec;
 use zipnet_node::frame::Frame;
 use zipnet_node::world::{Channel, LinkVersion};
@@ -64,7 +65,10 @@ pub(super) fn name(channel: Channel, message: &[u8]) -> &'static str {
             Frame::decode_on(LinkVersion::V2, message).ok().flatten().map(|frame| frame.name())
         }
         Channel::Consensus | Channel::Bulk => codec::decode_frame(message).ok().map(|frame| frame.name()),
-        Channel::Protocol => wire::decode(message).ok().map(|message| wire::name(&message)),
+        Channel::Protocol => match RelayMessage::decode(message) {
+            Some(message) => message.ok().map(|message| message.name()),
+            None => wire::decode(message).ok().map(|message| wire::name(&message)),
+        },
         Channel::Datagram => Some(GOSSIP),
     };
     name.unwrap_or(UNREADABLE)

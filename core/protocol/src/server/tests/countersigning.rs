@@ -19,7 +19,7 @@ fn countersigned(effects: &[Effect]) -> Vec<Countersignatures> {
     let own = |effect: &Effect| match effect {
         Effect::Exchange { exchange, .. } => match &**exchange {
             Exchange::Signatures(own) => Some(own.clone()),
-            Exchange::Wanted(_) => None,
+            _ => None,
         },
         _ => None,
     };

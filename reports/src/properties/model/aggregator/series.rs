@@ -56,7 +56,7 @@ impl Fold {
                 && !previous.heard.is_empty()
         })?;
         self.refused.extend((0..self.header.clients.count).filter(|place| !previous.heard.contains(place)));
-        self.floor = previous.heard.len();
+        (self.floor, self.paths) = (previous.heard.len(), previous.paths);
         previous.clients
     }
 

@@ -1,0 +1,204 @@
+//! The driver of a relay. On the wire it has the role of an aggregator, but it is in no address book: only clients that list
+//! it dial it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use zipnet_core::aggregator::relay::{self, Relay};
+use zipnet_core::checks::Checks;
+use zipnet_core::id::{PeerId, Role};
+use zipnet_core::machine::{Effect, Input};
+use zipnet_core::step::Step;
+use zipnet_core::time::Time;
+use zipnet_link::control::{Control, Controls, Exit};
+use zipnet_link::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
+use zipnet_link::endpoint::{Entry, RESEND, Startup};
+use zipnet_link::host::{Conn, Host};
+use zipnet_link::runner::Runner;
+
+use crate::admit::ConnectionId;
+use crate::admit::evidence::Question;
+use crate::config::{AggregatorPart, Config};
+use crate::event::Observer;
+use crate::frame::{Frame, Refusal};
+use crate::host::{Node, NodeHost};
+use crate::quotes::{self, Forwarding};
+use crate::status::{RecordView, Relaying, View};
+
+pub(crate) async fn run<W: Observer, C: Checks>(
+    host: &NodeHost<W, C>,
+    config: &Config,
+    part: &AggregatorPart,
+    controls: &mut Controls,
+) -> Result<Exit, Exit> {
+    let startup = Startup::new(host, config, Vec::new()).await;
+    let aggregators: BTreeSet<_> = part.relay_of.iter().map(|aggregator| aggregator.peer).collect();
+    let settings = relay::Config {
+        me: startup.own.peer,
+        instance: startup.own.instance,
+        params: startup.own.params,
+        aggregators: aggregators.clone(),
+        gates_clients: config.attestation.asks().clients,
+        resend: RESEND,
+    };
+    host.follow(Step::Relay(&settings));
+    let mut driver = RelayDriver {
+        runner: Runner::with_params(Relay::new(settings, host.checks.clone()), startup.own.params),
+        aggregators,
+        serves: true,
+        quotes: Forwarding::default(),
+    };
+    if let Some(clients) = &config.allowed_clients {
+        driver.runner.machine.allow_clients(Arc::clone(clients));
+    }
+    let mut node = startup.unannounced().finish(Vec::new()).await?;
+    node.uplinks.clone_from(&part.relay_of);
+    // The time without an aggregator counts from here.
+    driver.step(host, Input::Tick);
+    Ok(node.run(&mut driver, controls).await)
+}
+
+struct RelayDriver<C> {
+    runner: Runner<Relay<C>>,
+    /// `ZIPNET_RELAY_OF`.
+    aggregators: BTreeSet<PeerId>,
+    /// [`Relay::serves`], as of the last input or housekeeping.
+    serves: bool,
+    /// Clients' requests for the quotes of servers.
+    quotes: Forwarding,
+}
+
+impl<C: Checks> RelayDriver<C> {
+    /// An aggregator gets the quotes of clients. A client gets those of the roster, through the aggregator.
+    fn quotes_wanted<W: Observer>(
+        &mut self,
+        node: &mut Node<W, C>,
+        id: ConnectionId,
+        asker: PeerId,
+        owners: BTreeSet<PeerId>,
+    ) {
+        let is_aggregator = self.aggregators.contains(&asker);
+        if !quotes::may_ask(node, id, is_aggregator) {
+            return;
+        }
+        let relay = &self.runner.machine;
+        let is_rostered =
+            |owner: &PeerId| relay.header().is_some_and(|it| it.servers.iter().any(|it| it.peer == *owner));
+        let source = |owner: &PeerId| relay.aggregator().filter(|_| !is_aggregator && is_rostered(owner));
+        let owners = self.quotes.request(node, asker, owners, source);
+        quotes::send(node, id, &owners, |owner| {
+            node.links.link(owner).filter(|_| is_aggregator)?.quote.clone()
+        });
+    }
+}
+
+impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<C> {
+    fn deadline(&self) -> Time {
+        self.runner.deadline()
+    }
+
+    fn step(&mut self, host: &NodeHost<W, C>, input: Input) {
+        self.runner.step(host, input);
+        self.serves = self.runner.machine.serves(host.now());
+        // A relay may have no client in a round, so every record counts as progress.
+        if let Some((record, ..)) = self.runner.machine.records().next_back()
+            && self.runner.rounds.last_round() != Some(record.round)
+        {
+            self.runner.rounds.count_record(host.now(), record);
+        }
+    }
+
+    fn next_effect(&mut self, node: &Node<W, C>) -> Option<Effect> {
+        self.runner.next_effect(&node.host)
+    }
+
+    fn control(&mut self, node: &mut Node<W, C>, control: Control) -> Option<Control> {
+        let Control::AllowClients(clients) = control else { return Some(control) };
+        self.runner.machine.allow_clients(clients);
+        self.step(&node.host, Input::Tick);
+        None
+    }
+
+    fn frame(
+        &mut self,
+        node: &mut Node<W, C>,
+        id: ConnectionId,
+        peer: PeerId,
+        frame: Frame,
+    ) -> Option<Frame> {
+        match frame {
+            Frame::QuotesWanted { peers } => self.quotes_wanted(node, id, peer, peers),
+            Frame::Quote { peer: owner, quote } if owner == peer && !quote.is_empty() => {
+                node.links.get_mut(id)?.quote = Some(quote.into());
+            }
+            Frame::Quote { peer: owner, quote } => _ = self.quotes.answer(node, peer, owner, &quote),
+            other => return Some(other),
+        }
+        None
+    }
+
+    fn housekeep(&mut self, _: &mut Node<W, C>, now: Time) {
+        self.serves = self.runner.machine.serves(now);
+        self.quotes.expire(now);
+    }
+
+    fn check(&self, node: &Node<W, C>, ticked: Time) {
+        self.runner.check(node.host.now(), ticked);
+    }
+}
+
+impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for RelayDriver<C> {
+    fn bars(&self, peer: &PeerId, role: Role) -> Option<Refusal> {
+        let expected = if self.aggregators.contains(peer) { Role::Aggregator } else { Role::Client };
+        if role != expected {
+            return Some(Refusal::Role);
+        }
+        // Clients of every release retry after this refusal, with a pause.
+        (role == Role::Client && !self.serves).then_some(Refusal::Full)
+    }
+
+    fn examined(
+        &self,
+        entry: &mut Entry<Conn<NodeHost<W, C>>>,
+        evidence: Option<&[u8]>,
+        question: Option<&Question>,
+    ) {
+        entry.quote = quotes::of_hello(evidence, question);
+    }
+
+    fn stale_links(&self, node: &Node<W, C>) -> Vec<ConnectionId> {
+        if self.serves { Vec::new() } else { node.links.of_role(Role::Client) }
+    }
+}
+
+impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for RelayDriver<C> {
+    fn dial_targets(&self, _: &Node<W, C>) -> DialTargets {
+        DialTargets { servers: false, expired: false, aggregators: false }
+    }
+
+    fn is_registered(&self, peer: &PeerId) -> bool {
+        self.runner.machine.registry().is_some_and(|registry| registry.get(peer).is_some())
+    }
+}
+
+impl<W: Observer, C: Checks> Counterparts<NodeHost<W, C>> for RelayDriver<C> {}
+
+impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for RelayDriver<C> {
+    fn progress(&self, now: Time, view: &mut View) {
+        self.runner.progress(now, view);
+    }
+
+    fn describe(&self, _: &Node<W, C>, _: Time, view: &mut View) {
+        let relay = &self.runner.machine;
+        view.relaying =
+            Some(Relaying { clients: relay.clients(), unaccepted_by: relay.unaccepted_by().collect() });
+        view.aggregator = relay.aggregator();
+        view.clients = relay.registry().map_or(0, |registry| registry.len());
+        view.log = relay.log();
+        let records =
+            relay.records().map(|(record, digest, confirmed)| RecordView::of(record, digest, confirmed));
+        view.records = records.collect();
+        // These would be listed as servers.
+        view.linked.clear();
+    }
+}

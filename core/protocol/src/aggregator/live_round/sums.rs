@@ -1,0 +1,84 @@
+//! What relays add to a fold: a relay folds a subset of the clients, and its aggregator folds the resulting sums.
+
+use core::time::Duration;
+
+use super::{LiveRound, Stage};
+use crate::bitmap::{Bitmap, index};
+use crate::refused::Refused;
+use crate::registry::ClientRegistry;
+use crate::time::Time;
+use crate::wire::relay::Sum;
+
+impl LiveRound {
+    /// The registry that the header pins, while envelopes are accepted.
+    pub(in crate::aggregator) fn open_registry(&self) -> Option<&ClientRegistry> {
+        self.clients.as_ref().filter(|_| self.is_folding() && !self.is_orphan())
+    }
+
+    /// The time left until the fold deadline.
+    pub(in crate::aggregator) fn remaining(&self, now: Time) -> Duration {
+        self.closes_at.since(now)
+    }
+
+    /// Whether the client at this place may take part.
+    pub(in crate::aggregator) fn admits(&self, place: u32) -> bool {
+        let client = self.clients.as_ref().and_then(|clients| clients.at(place));
+        client.is_some_and(|(client, _)| !self.refused.get(place) && !self.left_out.contains(client))
+    }
+
+    /// On a relay: admits only these clients, and those that are already folded.
+    pub(in crate::aggregator) fn restrict_to(&mut self, clients: &Bitmap) {
+        let (folded, count) = (self.participants.bitmap(), self.header.clients.count);
+        self.refused = Bitmap::new(count);
+        for place in (0..count).filter(|place| !clients.get(*place) && !folded.get(*place)) {
+            self.refused.set(place);
+        }
+        self.eligible = index(count.saturating_sub(self.refused.count_ones()));
+    }
+
+    /// On a relay: whether every admitted client is folded.
+    pub(in crate::aggregator) fn is_complete(&self) -> bool {
+        self.participants.count() == self.eligible
+    }
+
+    /// On a relay: everything that is folded so far, unless the round is over.
+    pub(in crate::aggregator) fn sum(&self) -> Option<Sum> {
+        let Stage::Folding(fold) = &self.stage else { return None };
+        Some(Sum {
+            header: self.digest,
+            participants: self.participants.bitmap().clone(),
+            body: fold.as_bytes().to_vec(),
+            declined: self.participants.decliners().collect(),
+        })
+    }
+
+    /// On the aggregator: folds a relay's sum in place of its `previous` one. Returns the number of new participants.
+    pub(in crate::aggregator) fn add_sum(
+        &mut self,
+        sum: &Sum,
+        previous: Option<&Sum>,
+    ) -> Result<u32, Refused> {
+        if sum.participants.len() != self.header.clients.count {
+            return Err(Refused::WrongLength);
+        }
+        if !sum.participants.iter_ones().all(|place| self.admits(place)) {
+            return Err(Refused::RefusedClient);
+        }
+        if previous.is_some_and(|previous| !previous.participants.is_subset(&sum.participants)) {
+            return Err(Refused::Duplicate);
+        }
+        let Stage::Folding(fold) = &mut self.stage else { return Err(Refused::AggregateIn) };
+        // XOR removes the previous sum. Its length was checked when it was added.
+        for body in [Some(sum), previous].into_iter().flatten().map(|sum| &sum.body) {
+            fold.add(body).map_err(|_| Refused::WrongLength)?;
+        }
+        Ok(self.participants.insert_summed(&sum.participants))
+    }
+
+    /// On the aggregator: notes why the client at this place takes no part.
+    pub(in crate::aggregator) fn decline_at(&mut self, place: u32, reason: Refused) {
+        if self.admits(place) {
+            self.participants.decline(place, reason);
+        }
+    }
+}
