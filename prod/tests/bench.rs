@@ -36,6 +36,20 @@ fn load_reports_full_rounds_landed_messages_and_the_cost_of_each_process() {
 }
 
 #[test]
+fn load_with_relays_has_full_rounds_and_the_cost_of_each_relay() {
+    let ended = bench(
+        "load --clients 12 --servers 1 --relays 2 --period 200ms --warm-up 0 --rounds 3 --writers 1 --format json",
+    );
+    ended.assert_code(0);
+    let cost = ended.json();
+    assert_eq!(cost["rounds_full"], 3, "{cost}");
+    assert!(
+        ["relay-1", "relay-2"].iter().all(|it| is_positive(&cost["cpu_us_per_client_round"][it])),
+        "{cost}"
+    );
+}
+
+#[test]
 fn a_sweep_measures_each_shape_once_and_draws_three_charts() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().join("cost.svg");
@@ -51,8 +65,8 @@ fn a_sweep_measures_each_shape_once_and_draws_three_charts() {
         ["16384-byte vectors, 3 writers per round", "2048-byte vectors, 3 writers per round"]
     );
     let svg = std::fs::read_to_string(out).unwrap();
-    // Four curves, with one, one and two points.
-    assert_eq!((svg.matches("Cost by ").count(), svg.matches("<circle").count()), (3, 16), "{svg}");
+    // Four curves, with one, one and two points, and a marker in each legend.
+    assert_eq!((svg.matches("Cost by ").count(), svg.matches("</circle>").count()), (3, 16 + 12), "{svg}");
 }
 
 #[test]

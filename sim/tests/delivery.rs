@@ -28,7 +28,7 @@ fn delivery_draws_both_layouts() {
     let said = folder.exits(&format!("{SMALL} --out plot.svg --scenarios points"), 0).out;
     has_all(&said, &["slots with churn", "coded with churn", "100.00", "100% |"]);
     assert!(said.lines().all(|line| line.len() <= 80), "{said}");
-    assert_eq!(folder.read("plot.svg").matches("</title></circle>").count(), 4);
+    assert_eq!(folder.read("plot.svg").matches("% load</title>").count(), 4);
     folder.exits("check points/coded-churn-5.toml", 0);
 }
 

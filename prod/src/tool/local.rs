@@ -125,9 +125,7 @@ async fn start(
     params: RoundParams,
 ) -> Result<PathBuf, String> {
     let names = |role: &'static str, count| (1..=count).map(move |number| (role, format!("{role}-{number}")));
-    let identity =
-        |secret: &str| descriptor::identity(secret).expect("a fresh secret has 64 hexadecimal digits");
-    let key = identity(&fresh_secret());
+    let key = descriptor::identity(&fresh_secret()).expect("a fresh secret has 64 hexadecimal digits");
     let write = |path: &Path, declaration: &Declaration| {
         let floor = if clients > 1 { 2 } else { 1 };
         let text =
@@ -139,7 +137,7 @@ async fn start(
     let mut declaration = Declaration {
         instance: network.instance().to_owned(),
         sequence: 1,
-        servers: names("server", servers).map(|(_, name)| identity(network.secret(&name)).peer()).collect(),
+        servers: names("server", servers).map(|(_, name)| network.peer(&name)).collect(),
         ..Declaration::default()
     };
     let setting = write(&network.folder("descriptor-without-addresses.json"), &declaration)?;

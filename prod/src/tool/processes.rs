@@ -12,9 +12,10 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::sync::mpsc;
+use zipnet_core::id::PeerId;
 use zipnet_facts::{Account, Fact};
 
-use super::fresh_secret;
+use super::{descriptor, fresh_secret};
 use crate::{admin, flags};
 
 /// How long a node may take to say where it is reached.
@@ -138,8 +139,13 @@ impl Network {
     }
 
     /// The secret of a node, which need not have started yet.
-    pub(super) fn secret(&mut self, name: &str) -> &str {
+    fn secret(&mut self, name: &str) -> &str {
         self.secrets.entry(name.to_owned()).or_insert_with(|| fresh_secret().trim().to_owned())
+    }
+
+    /// The peer id of a node, which need not have started yet.
+    pub(super) fn peer(&mut self, name: &str) -> PeerId {
+        descriptor::identity(self.secret(name)).expect("a fresh secret has 64 hexadecimal digits").peer()
     }
 
     /// Starts a node called after its role and number, and waits until it says where it is reached. One that was started

@@ -105,6 +105,7 @@ impl Chart {
             @for (point, (x, y)) in curve.points.iter().zip(&positions) {
                 circle cx=(x) cy=(y) r="3.5" fill=(fill) stroke=(curve.color) { title { (point.tooltip) } }
             }
+            circle cx=(left + 14) cy="418" r="3.5" fill=(fill) stroke=(curve.color) {}
             text x=(left) y="422" dx="34" { (curve.name) }
         }
     }

@@ -6,10 +6,12 @@ use clap::ArgMatches;
 use serde_json::Value;
 use tokio::time::timeout;
 use zipnet_core::params::RoundParams;
+use zipnet_facts::variable::{RELAY_OF, RELAYS};
 use zipnet_link::config::parameter_settings;
 use zipnet_link::tuning::ROUND_DEADLINE;
 
 use super::Shape;
+use super::cost::AGGREGATOR;
 use super::generator::Generator;
 use super::rounds::{Rounds, Step};
 use crate::flags;
@@ -66,6 +68,28 @@ impl Instance {
         for number in 1..=count {
             self.nodes.push(self.network.start(role, &format!("{role}-{number}")).await?);
         }
+        Ok(())
+    }
+
+    /// Starts the aggregator and its relays, and lists the relays for all clients that start later.
+    pub(super) async fn start_aggregator(&mut self, relays: usize) -> Result<(), String> {
+        if relays == 0 {
+            return self.start("aggregator", 1).await;
+        }
+        let names = Vec::from_iter((1..=relays).map(|number| format!("relay-{number}")));
+        let ids = Vec::from_iter(names.iter().map(|name| self.network.peer(name).to_string()));
+        self.network.aggregator.push((RELAYS, ids.join(",")));
+        let aggregator = self.network.start("aggregator", AGGREGATOR).await?;
+        self.network.aggregator.pop();
+        self.network.aggregator.push((RELAY_OF, aggregator.peer.clone()));
+        self.nodes.push(aggregator);
+        let mut addresses = Vec::new();
+        for name in &names {
+            let relay = self.network.start("aggregator", name).await?;
+            addresses.push(relay.peer.clone());
+            self.nodes.push(relay);
+        }
+        self.network.clients.push((RELAYS, addresses.join(",")));
         Ok(())
     }
 

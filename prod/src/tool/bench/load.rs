@@ -25,10 +25,11 @@ pub(super) fn command() -> Command {
 }
 
 /// The options that describe one measurement.
-pub(super) fn arguments() -> [Arg; 7] {
+pub(super) fn arguments() -> [Arg; 8] {
     [
         count_option("servers", 1, "3", "Number of servers"),
         count_option("clients", 2, "1000", "Number of clients, including one zipnet-client process"),
+        count_option("relays", 0, "0", "Number of relays between the clients and the aggregator"),
         time_option("period", "1s", "Interval between rounds; a longer round delays the next"),
         time_option("fold-deadline", "30s", "How long the aggregator waits for missing envelopes"),
         count_option("warm-up", 0, "3", "Number of rounds before the measurement"),
@@ -75,7 +76,13 @@ pub(super) async fn run(matches: &ArgMatches, shape: Shape, mut interrupt: Inter
         flags::say("warning: a debug build distorts the ratio to bare quinn; use --profile dist");
     }
     let writers = matches.get_one::<Writers>("writers").expect("it has a default").among(shape.clients);
-    let plan = Plan { shape, writers, warm_up: count(matches, "warm-up"), rounds: count(matches, "rounds") };
+    let plan = Plan {
+        shape,
+        relays: count(matches, "relays"),
+        writers,
+        warm_up: count(matches, "warm-up"),
+        rounds: count(matches, "rounds"),
+    };
     let mut instance = Instance::new(matches, "bench.load", shape, time(matches, "fold-deadline"))?;
     let patience = instance.patience;
     let measured = unless_interrupted(interrupt.as_mut(), measure_instance(&plan, &mut instance)).await;
@@ -88,6 +95,7 @@ pub(super) async fn run(matches: &ArgMatches, shape: Shape, mut interrupt: Inter
 
 struct Plan {
     shape: Shape,
+    relays: usize,
     writers: usize,
     warm_up: usize,
     rounds: usize,
@@ -96,7 +104,7 @@ struct Plan {
 async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window, String> {
     let Shape { servers, clients, params, .. } = plan.shape;
     instance.start("server", servers).await?;
-    instance.start("aggregator", 1).await?;
+    instance.start_aggregator(plan.relays).await?;
     instance.start("client", 1).await?;
     let aggregator = processes(instance)[AGGREGATOR];
     let idle_kib = resident_kib(aggregator)?;
