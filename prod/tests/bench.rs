@@ -1,5 +1,4 @@
 //! `zipnet bench` with a few clients. No assertion depends on speed.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use serde_json::Value;
 
