@@ -54,7 +54,8 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     if status.role != Role::Client.name() {
         return Err(format!("the node in {} is not a client: its role is {}", folder.display(), status.role));
     }
-    for matter in status.causes.iter().chain(&status.notes) {
+    // That note only names the relay in use.
+    for matter in status.causes.iter().chain(&status.notes).filter(|matter| matter.name != "relay") {
         flags::say(&format!("warning: {matter}"));
     }
     if status.finalized_count < SETTLED_ROUNDS {

@@ -41,7 +41,7 @@ pub(super) async fn show(
             "status" => target.text("/status?table").await.map(|text| flags::fitted(&Term::stdout(), &text)),
             "nodes" if json => target.text("/nodes").await,
             "nodes" => target.page::<Nodes>("/nodes").await.and_then(|table| match table.nodes.len() {
-                0 => Err("a client has no information about other nodes: query a server".to_owned()),
+                0 => Err("a client or relay has no information about other nodes: query a server".to_owned()),
                 _ => Ok(table.to_string()),
             }),
             "members" => members(&target, json).await,
