@@ -1049,7 +1049,7 @@ def check_compact(v):
     occupied = sum(1 << at for at, slot in enumerate(slots) if any(slot))
     packed = occupied.to_bytes((v["num_slots"] + 7) // 8, "little") + b"".join(filter(any, slots))
     before, after = message[2:].split(number(32)[1](len(broadcast)) + broadcast)
-    same("a compact record", bytes([1, 139]) + before + packed + after, unhex(v["compact"]))
+    same("a compact record", bytes([1, 139]) + before + packed + after, v["compact"])
 
 
 def check_signatures():
