@@ -56,6 +56,12 @@ pub fn pair_key(shared: &[u8; 32], client: &End, server: &End, group: &GroupId) 
 /// The AES-128 key of one round: the first 16 bytes of the header digest's keyed blake3 hash.
 #[must_use]
 pub fn pad_key(pair: &PairKey, header: &Digest) -> Zeroizing<[u8; 16]> {
+    let mut key = Zeroizing::new([0; 16]);
+    write_pad_key(pair, header, &mut key);
+    key
+}
+
+fn write_pad_key(pair: &PairKey, header: &Digest, key: &mut [u8; 16]) {
     // Not inlined, so that the stack wipe reaches BLAKE3's copies of both keys. Wiping a `Hasher` would miss some of
     // them, and takes longer than the hash.
     #[inline(never)]
@@ -63,13 +69,14 @@ pub fn pad_key(pair: &PairKey, header: &Digest) -> Zeroizing<[u8; 16]> {
         let hash = Zeroizing::new(blake3::keyed_hash(&pair.0, &header.0));
         key.copy_from_slice(&hash.as_bytes()[..16]);
     }
-    let mut key = Zeroizing::new([0; 16]);
-    derive(pair, header, &mut key);
+    derive(pair, header, key);
     zeroize_stack::<4096>();
-    key
 }
 
 /// XORs the pad of one pair and round into `acc`.
 pub fn xor_pad(pair: &PairKey, header: &Digest, acc: &mut [u8]) {
-    zipnet_pad::xor_key_stream(&pad_key(pair, header), acc);
+    // The key is derived in place, because moving it would leave a copy that is not wiped.
+    let mut key = Zeroizing::new([0; 16]);
+    write_pad_key(pair, header, &mut key);
+    zipnet_pad::xor_key_stream(&key, acc);
 }
