@@ -832,6 +832,10 @@ mod tests {
         for (round, participants) in [(Round(1), 3), (Round(2), 4)] {
             metrics.observe(Time(0), &Event::Core(Report::AggregateForwarded { round, participants }));
         }
+        for (participants, added) in [(2, 2), (3, 1)] {
+            let sum = Report::SumFolded { relay: peer(2), round: Round(2), participants, added };
+            metrics.observe(Time(0), &Event::Core(sum));
+        }
         assert_eq!(metrics.render(Time(0)), include_str!("metrics/aggregator.txt"));
     }
 

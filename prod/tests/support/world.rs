@@ -13,6 +13,7 @@ use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_core::time::Time;
 use zipnet_node::config::{Build, Config};
 use zipnet_node::event::{Event, Observer};
+use zipnet_node::frame::Frame;
 use zipnet_node::node::{self, Exit, Handle};
 use zipnet_node::slots::Origin;
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, World};
@@ -133,7 +134,14 @@ impl Connection for SeenConnection {
     }
 
     async fn receive(&self) -> Result<(Channel, Bytes), LinkError> {
-        self.real.receive().await
+        // The watch reads full records, so requests for compact ones are dropped.
+        let compact = (Channel::Control, Bytes::from(Frame::CompactRecordsWanted.encode()));
+        loop {
+            let received = self.real.receive().await?;
+            if received != compact {
+                return Ok(received);
+            }
+        }
     }
 
     fn close(&self, code: u32) {
