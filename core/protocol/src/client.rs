@@ -4,8 +4,8 @@
 //! What a client insists on is its *header policy*: every rostered server has signed the header, the roster is not smaller
 //! than it may be and holds every pinned server, all of it has shown what it runs if the client asks for that, the client's
 //! own keys stand in the client set, and the round is above every round that it has sealed in this log. It sends its
-//! envelope to the aggregator that the header names or to a relay of that one, and seals only while linked with it: whoever
-//! else calls himself an aggregator gets nothing. A message is sealed under one header only. It is sealed again, under a
+//! envelope to the aggregator that the header names or to a relay of that one, and seals only while linked with it. No
+//! other peer gets the envelope. A message is sealed under one header only. It is sealed again, under a
 //! later header, without asking only if the word of the whole roster shows that nobody can have read it: a record without
 //! the client in it, or the disclaimers of an abandoned header.
 
