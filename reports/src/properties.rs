@@ -293,6 +293,11 @@ impl<'a> Seen<'a> {
         matches!(self, Self::Started(_) | Self::Fact(Fact::Spawning { .. }))
     }
 
+    /// Whether a property is shown this. Most observations are steps, which few properties need.
+    fn is_for(self, property: &dyn Property) -> bool {
+        !matches!(self, Self::Step(_) | Self::Acknowledges { .. }) || property.follows_steps()
+    }
+
     /// The header and the entry of a coded envelope that a client's keyring has made.
     fn entry(self) -> Option<(Digest, Entry)> {
         let Self::Step(Step::Took { input: step::Input::Client(input), .. }) = self else { return None };
@@ -475,9 +480,7 @@ impl Watch {
     /// # Errors
     /// The first violation.
     pub fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), Violation> {
-        // Steps are most of what there is to see.
-        let is_step = matches!(seen, Seen::Step(_) | Seen::Acknowledges { .. });
-        for property in self.properties.iter_mut().filter(|property| !is_step || property.follows_steps()) {
+        for property in self.properties.iter_mut().filter(|property| seen.is_for(property.as_ref())) {
             if let Err(detail) = property.see(now, subject, seen) {
                 let rule = property.rule().unwrap_or_else(|| seen.kind().to_owned());
                 return Err(Violation { property: property.name(), detail, rule });

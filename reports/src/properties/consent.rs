@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::machine::{Effect, Job};
 use zipnet_core::step::Step;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
@@ -28,6 +29,8 @@ pub struct Consent {
 struct Client {
     has_floor: bool,
     pins: BTreeSet<PeerId>,
+    /// The pins that applied when each unfinished envelope was requested. A statement may arrive in between.
+    requested: BTreeMap<(LogId, Round), BTreeSet<PeerId>>,
     cadence: u32,
     /// The last roster that it has sealed for.
     roster: BTreeSet<PeerId>,
@@ -42,7 +45,8 @@ impl Consent {
         if let Some(server) = roster.difference(&self.liars).find(|server| !has_signed(server)) {
             return Err(format!("under a header that {} has not signed", server.short()));
         }
-        if let Some(pin) = client.pins.difference(&roster).next() {
+        let requested = client.requested.remove(&(header.log, header.round));
+        if let Some(pin) = requested.as_ref().unwrap_or(&client.pins).difference(&roster).next() {
             return Err(format!("for a roster without its pinned server {}", pin.short()));
         }
         let staying = client.roster.difference(&self.farewells).count();
@@ -89,6 +93,14 @@ impl Property for Consent {
                 let client = self.clients.entry(subject.node).or_default();
                 (client.pins, client.has_floor) = (pins.servers.iter().copied().collect(), true);
             }
+            (Seen::Step(Step::Took { effects, .. }), _) if !subject.liar => {
+                for effect in effects.iter() {
+                    if let Effect::Work(Job::Seal { header, .. } | Job::SealCoded { header, .. }) = effect {
+                        let client = self.clients.entry(subject.node).or_default();
+                        client.requested.insert((header.log, header.round), client.pins.clone());
+                    }
+                }
+            }
             (Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { payload }, .. }), _) if !subject.liar => {
                 self.cases += 1;
                 let judged = self.sealed(subject.node, mixed, payload.is_some());
@@ -104,6 +116,10 @@ impl Property for Consent {
         Ok(())
     }
 
+    fn follows_steps(&self) -> bool {
+        true
+    }
+
     fn cases(&self) -> u64 {
         self.cases
     }
@@ -115,7 +131,13 @@ impl Property for Consent {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sample::{Judge, header_digest, peer, subject};
+    use zipnet_core::client;
+    use zipnet_core::descriptor::Pins;
+    use zipnet_core::id::Epoch;
+    use zipnet_core::machine::{Input, Outbox};
+    use zipnet_core::slot::Payload;
+
+    use super::super::sample::{Judge, header, header_digest, peer, subject};
     use super::*;
 
     /// These servers have signed the headers of the first rounds.
@@ -145,6 +167,24 @@ mod tests {
             judge.see("client-1", Seen::Insists { pins: &[peer(pin)].into(), cadence: 2 }).unwrap();
             assert_eq!(judge.envelope("client-1", round, Some(b"a")).is_ok(), holds, "{pin} {round}");
         }
+    }
+
+    #[test]
+    fn the_pins_of_a_statement_apply_to_envelopes_that_are_requested_after_it() {
+        let mut judge = signed_by(&["server-1", "server-2"]);
+        let (header, mut effects) = (header(1, 1), Outbox::new());
+        let payload = Payload::new(b"a", &header.params).unwrap();
+        effects.push(Effect::Work(Job::Seal {
+            header: header.into(),
+            epoch: Epoch(1),
+            payload,
+            cover: true,
+        }));
+        judge.step("client-1", client::Input::Common(Input::Tick), &effects).unwrap();
+        let pins = Pins { servers: vec![peer("server-3")], ..Pins::default() };
+        judge.see("client-1", Seen::Step(Step::Pinned(&pins))).unwrap();
+        judge.envelope("client-1", 1, None).expect("requested before the statement");
+        assert!(judge.envelope("client-1", 2, None).unwrap_err().contains("without its pinned server"));
     }
 
     #[test]

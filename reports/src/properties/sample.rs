@@ -39,7 +39,7 @@ impl<P: Property> Judge<P> {
     }
 
     pub(super) fn see(&mut self, name: &str, seen: Seen<'_>) -> Result<(), String> {
-        self.property.see(self.now, &subject(name), seen)
+        if seen.is_for(&self.property) { self.property.see(self.now, &subject(name), seen) } else { Ok(()) }
     }
 
     #[expect(clippy::needless_pass_by_value, reason = "tests make facts where they tell them")]
@@ -169,7 +169,7 @@ fn roster_server(name: &str) -> RosterServer {
 }
 
 /// A header of a round; `nonce` makes it unique.
-fn header(round: u64, nonce: u8) -> Header {
+pub(super) fn header(round: u64, nonce: u8) -> Header {
     Header {
         log: LOG,
         round: Round(round),
