@@ -328,8 +328,7 @@ impl Config {
             Role::Aggregator => {
                 let fold_deadline = reader.duration(FOLD_DEADLINE);
                 let pins: BTreeSet<_> = reader.peers(SERVERS).into_iter().map(|pin| pin.peer).collect();
-                let relays = reader.peers(RELAYS).into_iter().map(|relay| relay.peer).collect();
-                let relay_of = reader.relay_of();
+                let (relays, relay_of) = reader.relay_settings(me);
                 if pins.is_empty() && bootstrap.is_empty() && relay_of.is_empty() {
                     reader.warnings.push(Warning::NobodyToBelieve);
                 }

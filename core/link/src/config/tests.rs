@@ -80,6 +80,12 @@ fn relays_and_their_aggregators_need_addresses_and_form_one_level() {
     }
     let nested = read(Role::Aggregator, &[(RELAY_OF, &located), (RELAYS, HEX)]);
     assert!(nested.expect_err("two levels").contains("a relay cannot have relays"));
+    let itself =
+        format!("{}@10.0.0.7:4000", Identity::from_secret(&config.secret.expect("it is set")).peer());
+    for variable in [RELAY_OF, RELAYS] {
+        let error = read(Role::Aggregator, &[(variable, &itself)]).expect_err("its own peer id");
+        assert!(error.contains("a relay needs its own secret"), "{error}");
+    }
 }
 
 #[test]
