@@ -23,6 +23,7 @@ mod migration;
 mod mistakes;
 mod process;
 mod publishing;
+mod relays;
 mod secrets;
 mod stored_formats;
 mod support;

@@ -24,6 +24,7 @@ use crate::frame::{Frame, Refusal};
 use crate::host::{Node, NodeHost};
 use crate::quotes::{self, Forwarding};
 use crate::status::{RecordView, Relaying, View};
+use crate::survey;
 
 pub(crate) async fn run<W: Observer, C: Checks>(
     host: &NodeHost<W, C>,
@@ -126,6 +127,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<C> {
         peer: PeerId,
         frame: Frame,
     ) -> Option<Frame> {
+        if survey::is_asked(node, self, id, &frame) {
+            node.links.send(id, &Frame::Vitals(survey::vitals(node, None)));
+        }
         match frame {
             Frame::QuotesWanted { peers } => self.quotes_wanted(node, id, peer, peers),
             Frame::Quote { peer: owner, quote } if owner == peer && !quote.is_empty() => {

@@ -1,4 +1,4 @@
-//! The table of all nodes: asks linked servers and the aggregator for their build, uptime and log index.
+//! The table of all nodes: asks linked servers, the aggregator and its relays for their build, uptime and log index.
 //!
 //! Nothing is sent unless an operator asks. The request is a ping with a reserved nonce, because earlier releases close a
 //! link on a frame that they do not know: they answer with a pong alone, and newer ones send their vitals before it.
@@ -73,6 +73,7 @@ impl Survey {
         let mut all: Vec<_> = servers.iter().map(|server| (*server, Role::Server)).collect();
         let aggregator = if view.role == Role::Aggregator { Some(view.me) } else { view.aggregator };
         all.extend(aggregator.map(|aggregator| (aggregator, Role::Aggregator)));
+        all.extend(view.relays.iter().map(|(relay, _)| (*relay, Role::Aggregator)));
         if self.asked_at.is_none_or(|at| now.since(at) >= CACHED_FOR) {
             let answers = [(view.me, vitals(node, applied))].into();
             *self = Self { asked_at: Some(now), pending: BTreeSet::new(), answers };

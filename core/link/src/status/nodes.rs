@@ -1,4 +1,4 @@
-//! One row for each server and the aggregator, as a node sees them and as they describe themselves.
+//! One row for each server, the aggregator and its relays, as a node sees them and as they describe themselves.
 
 use core::fmt;
 
@@ -14,7 +14,7 @@ use crate::transport::Address;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Nodes {
-    /// The servers in the order of their peer ids, then the aggregator.
+    /// The servers in the order of their peer ids, then the aggregator. An aggregator adds its relays.
     pub nodes: Vec<NodeStatus>,
     /// Whether every linked node that was asked has answered.
     pub complete: bool,
@@ -26,7 +26,7 @@ pub struct Nodes {
 pub struct NodeStatus {
     /// Its peer id.
     pub peer: String,
-    /// `server` or `aggregator`.
+    /// `server`, `aggregator` or `relay`.
     pub role: Name,
     /// Whether it leads.
     pub leader: bool,
@@ -59,11 +59,12 @@ impl NodeStatus {
         newest: Option<u64>,
     ) -> Self {
         let log_index = vitals.and_then(|vitals| vitals.applied);
+        let relay = view.relays.iter().find(|(relay, _)| *relay == peer);
         Self {
             peer: peer.to_string(),
-            role: Name::Borrowed(role.name()),
+            role: Name::Borrowed(if relay.is_some() { "relay" } else { role.name() }),
             leader: view.leader == Some(peer),
-            linked: view.answers(&peer),
+            linked: view.answers(&peer) || relay.is_some_and(|(_, clients)| clients.is_some()),
             address: address.map(|address| address.0),
             build: vitals.map(|vitals| vitals.build.clone()).filter(|build| !build.is_empty()),
             log_index,
