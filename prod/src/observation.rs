@@ -204,7 +204,7 @@ async fn records(State(observed): State<Observed>) -> Response {
         .iter()
         .map(|record| {
             let servers: Vec<_> = record.servers.iter().map(ToString::to_string).collect();
-            serde_json::json!({
+            let mut fields = serde_json::json!({
                 "log": record.log.to_string(),
                 "round": record.round.0,
                 "digest": record.digest.to_string(),
@@ -212,7 +212,13 @@ async fn records(State(observed): State<Observed>) -> Response {
                 "participants": record.participants,
                 "servers": servers,
                 "confirmed": record.confirmed,
-            })
+            });
+            if let Some(status) = record.status {
+                fields["verdict"] = status.verdict.name().into();
+                fields["repeat"] = status.is_repeat.into();
+                fields["continues"] = status.continues.into();
+            }
+            fields
         })
         .collect();
     json(&records)

@@ -75,6 +75,11 @@ fn large_binary_messages_land_with_and_without_repeats_and_pass_an_audit() {
     let client = &run.instance.clients[0];
     client.tool(&["publish", &"x".repeat(LARGE + 1)]).assert_code(1).assert_stderr("at most 10240 bytes");
     let server = &run.instance.servers[0];
+    for node in [server, &run.instance.aggregator, client] {
+        node.tool(&["rounds"]).assert_code(0).assert_stdout("  verdict\n").assert_stdout("  delivered");
+        let listed = node.data("/records").as_array().unwrap().last().unwrap().clone();
+        assert_eq!(status(&listed), status(&run.record(&listed["round"])));
+    }
     let newest = format!("r{}", server.round());
     server.tool(&["parts", &newest]).assert_code(0).assert_stdout("zipnet parts 1");
 

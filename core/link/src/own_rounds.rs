@@ -34,7 +34,7 @@ pub fn series_status(params: &RoundParams, record: &Record) -> Option<Status> {
 #[derive(Clone, Debug, Default)]
 pub struct OwnRounds {
     /// They say how to read records.
-    params: RoundParams,
+    pub(crate) params: RoundParams,
     /// Rounds that it contributed to.
     taken: VecDeque<Round>,
     /// Rounds that it declined. Kept separately, because any self-declared aggregator can name arbitrary rounds.

@@ -46,7 +46,7 @@ impl<M: Machine> Runner<M> {
         let effect = self.outbox.pop()?;
         match &effect {
             Effect::Report(Report::RecordSeen { record, digest, confirmed, .. }) => {
-                self.rounds.list(RecordView::of(record, *digest, *confirmed));
+                self.rounds.list(RecordView::with_params(&self.rounds.params, record, *digest, *confirmed));
                 self.rounds.saw_record(host.now(), record);
             }
             Effect::Report(Report::AggregateForwarded { round, .. } | Report::Sealed { round, .. }) => {

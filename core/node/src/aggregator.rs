@@ -307,7 +307,9 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
             });
         }
         let records = aggregator.records();
-        let records = records.map(|(record, digest, confirmed)| RecordView::of(record, digest, confirmed));
+        let records = records.map(|(record, digest, confirmed)| {
+            RecordView::with_params(&view.params, record, digest, confirmed)
+        });
         view.records = records.collect();
         // Another aggregator is of no use to this one.
         view.linked = node.links.peers(Role::Server).collect();

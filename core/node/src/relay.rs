@@ -199,8 +199,9 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for RelayDriver<C> {
         view.aggregator = relay.aggregator();
         view.clients = relay.registry().map_or(0, |registry| registry.len());
         view.log = relay.log();
-        let records =
-            relay.records().map(|(record, digest, confirmed)| RecordView::of(record, digest, confirmed));
+        let records = relay.records().map(|(record, digest, confirmed)| {
+            RecordView::with_params(&view.params, record, digest, confirmed)
+        });
         view.records = records.collect();
         // These would be listed as servers.
         view.linked.clear();

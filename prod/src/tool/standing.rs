@@ -116,6 +116,10 @@ struct Round {
     participants: u32,
     servers: Vec<String>,
     confirmed: bool,
+    /// Only with the coded layout.
+    verdict: Option<String>,
+    #[serde(default)]
+    repeat: bool,
 }
 
 async fn rounds(target: &Target, json: bool) -> Result<String, String> {
@@ -123,17 +127,23 @@ async fn rounds(target: &Target, json: bool) -> Result<String, String> {
         return target.page::<Value>("/records").await.map(|page| format!("{page}\n"));
     }
     let rounds: Vec<Round> = target.page("/records").await?;
+    let last =
+        if rounds.iter().any(|round| round.verdict.is_some()) { "record      verdict" } else { "record" };
     let mut text =
-        format!("{:<10}{:<14}{:<9}{:<11}record\n", "round", "participants", "servers", "confirmed");
+        format!("{:<10}{:<14}{:<9}{:<11}{last}\n", "round", "participants", "servers", "confirmed");
     for round in rounds {
+        let repeat = if round.repeat { " (repeat)" } else { "" };
+        let last = match round.verdict {
+            Some(verdict) => format!("{:.10}  {verdict}{repeat}", round.digest),
+            None => round.digest,
+        };
         writeln!(
             text,
-            "{:<10}{:<14}{:<9}{:<11}{}",
+            "{:<10}{:<14}{:<9}{:<11}{last}",
             format!("r{}", round.round),
             round.participants,
             round.servers.len(),
             if round.confirmed { "yes" } else { "not yet" },
-            round.digest
         )
         .expect(INFALLIBLE);
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::{ArgMatches, Command};
 use serde_json::{Value, json};
 use zipnet::{
-    Broadcast, Config, Decoding, Doubt, ExitCode, Message, Position, Reader, Refused, Round, Verdict,
+    Broadcast, Config, Decoding, Digest, Doubt, ExitCode, Message, Position, Reader, Refused, Round, Verdict,
 };
 use zipnet_facts::variable::DESCRIPTOR;
 
@@ -134,6 +134,7 @@ async fn follow(
     count: Option<u64>,
     tally: &mut Tally,
 ) -> Result<(), String> {
+    let mut series = OpenSeries::default();
     while count.is_none_or(|count| tally.rounds < count) {
         let item = reader.next_with_decoding().await.ok_or("the reader stopped unexpectedly")?;
         let decoding = item.as_ref().ok().and_then(|(_, decoding)| *decoding);
@@ -141,6 +142,11 @@ async fn follow(
         tally.take(&item);
         match item {
             Ok(broadcast) => {
+                if let Some(last) = decoding.and_then(|decoding| series.ended_early(&broadcast, decoding)) {
+                    flags::say(&format!(
+                        "note: the series ended early after {last}; its remaining messages are lost"
+                    ));
+                }
                 if let Some(folder) = folders.receipts.filter(|_| broadcast.confirmed) {
                     receipt::write(folder, &broadcast)?;
                 }
@@ -175,6 +181,22 @@ async fn follow(
         }
     }
     Ok(())
+}
+
+/// The last confirmed coded record, if it has announced a repeat.
+#[derive(Default)]
+struct OpenSeries(Option<(Round, Digest)>);
+
+impl OpenSeries {
+    /// Takes the next record. Returns the round of its predecessor if that announced a repeat, and this is a first round.
+    fn ended_early(&mut self, broadcast: &Broadcast, decoding: Decoding) -> Option<Round> {
+        if !broadcast.confirmed {
+            return None;
+        }
+        let open = decoding.continues.then_some((broadcast.round, broadcast.digest));
+        let (round, digest) = std::mem::replace(&mut self.0, open)?;
+        (digest == broadcast.previous && !decoding.is_repeat).then_some(round)
+    }
 }
 
 /// The file of `--resume`.
@@ -346,7 +368,7 @@ fn gap(doubt: &Doubt) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
-    use zipnet::{Checkpoint, Digest, LogId, Note, Origin, PeerId, Refused, Tree};
+    use zipnet::{Checkpoint, LogId, Note, Origin, PeerId, Refused, Tree};
     use zipnet_facts::variable::ATTESTATION;
 
     use super::reading::{config, round};
@@ -371,6 +393,27 @@ mod tests {
             messages: said.iter().enumerate().map(message).collect(),
             garbled: 1,
             note: Note { checkpoint, signatures: Vec::new() },
+        }
+    }
+
+    #[test]
+    fn a_series_ended_early_only_if_its_next_confirmed_record_is_a_first_round() {
+        let (full, verdict) = (broadcast(7, &[]), Verdict::Full);
+        let full = Broadcast { confirmed: true, ..full };
+        for (continues, previous, confirmed, is_repeat, expected) in [
+            (true, full.digest, true, false, Some(Round(7))),
+            (false, full.digest, true, false, None),
+            (true, Digest([9; 32]), true, false, None),
+            (true, full.digest, false, false, None),
+            (true, full.digest, true, true, None),
+        ] {
+            let mut series = OpenSeries::default();
+            assert_eq!(series.ended_early(&full, Decoding { verdict, is_repeat: false, continues }), None);
+            let next = Broadcast { previous, confirmed, ..broadcast(9, &[]) };
+            assert_eq!(
+                series.ended_early(&next, Decoding { verdict, is_repeat, continues: false }),
+                expected
+            );
         }
     }
 

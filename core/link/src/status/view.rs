@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::attestation::{Clearance, Rejection};
+use zipnet_core::broadcast;
 use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Role, Round};
 use zipnet_core::message::{Record, Turnout};
 use zipnet_core::params::RoundParams;
@@ -228,10 +229,18 @@ pub struct RecordView {
     pub servers: Vec<PeerId>,
     /// Whether every server of the roster has signed it.
     pub confirmed: bool,
+    /// The verdict of a coded round, and its place in its series.
+    pub status: Option<broadcast::Status>,
 }
 
 impl RecordView {
-    /// What is shown of a record.
+    /// What is shown of a record of either layout.
+    #[must_use]
+    pub fn with_params(params: &RoundParams, record: &Record, digest: Digest, confirmed: bool) -> Self {
+        Self { status: series_status(params, record), ..Self::of(record, digest, confirmed) }
+    }
+
+    /// What is shown of a record of the slot layout.
     #[must_use]
     pub fn of(record: &Record, digest: Digest, confirmed: bool) -> Self {
         Self {
@@ -242,6 +251,7 @@ impl RecordView {
             participants: record.participants.count_ones(),
             servers: record.servers.clone(),
             confirmed,
+            status: None,
         }
     }
 }

@@ -90,7 +90,8 @@ fn describe_registry<W: Observer, C: Checks>(node: &Node<W, C>, server: &Server<
     view.group = node.config.group();
     view.log = committee.log();
     let records = committee.records().iter();
-    let records = records.map(|kept| RecordView::of(&kept.record, kept.digest, kept.confirmed()));
+    let records = records
+        .map(|kept| RecordView::with_params(&view.params, &kept.record, kept.digest, kept.confirmed()));
     view.records = records.collect();
     view.servers = server_states(committee);
     // Until this process has registered, the registry's entry for this server is that of an earlier process.
