@@ -45,13 +45,22 @@ fn thirty_two_writers_land_in_one_round() {
     });
 
     let descriptor = format!("{keep}/descriptor.json");
-    let read =
-        zipnet(&["tail", "--descriptor", &descriptor, "--from", &round, "--count", "1", "--format", "json"]);
+    let receipts = format!("{keep}/receipts");
+    let tail = ["tail", "--descriptor", &descriptor, "--from", &round, "--count", "1", "--format", "json"];
+    let read = zipnet(&[&tail[..], &["--receipts", &receipts]].concat());
     let record = read.assert_code(0).json();
     let authors =
         slots(&record).map(|slot| slot["text"].as_str().unwrap().rsplit(' ').next().unwrap().to_owned());
     assert_eq!(BTreeSet::from_iter(authors), (1..=32).map(|number| format!("client-{number}")).collect());
     assert_eq!(status(&record), json!(["delivered", false, false]));
+
+    let receipt = fs::read_dir(&receipts).unwrap().next().unwrap().unwrap().path();
+    let verify = ["receipt", "verify", receipt.to_str().unwrap(), "--descriptor", &descriptor];
+    zipnet(&verify).assert_code(0).assert_stdout("client-");
+    zipnet(&[&verify[..], &["--servers", &"11".repeat(32)]].concat())
+        .assert_code(1)
+        .assert_stderr("has not signed");
+    assert_eq!(zipnet(&["receipt", "keys", "--descriptor", &descriptor]).stdout.lines().count(), 3);
 }
 
 #[test]

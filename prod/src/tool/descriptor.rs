@@ -10,12 +10,13 @@ mod publish;
 mod show;
 mod sign;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches, Command};
 use zipnet_core::descriptor::Statement;
+use zipnet_core::id::PeerId;
 use zipnet_node::descriptor::{Descriptor, Unreadable, parse_statement};
 use zipnet_reports::input;
 
@@ -55,6 +56,12 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         Some(("publish", matches)) => publish::run(matches).await,
         _ => unreachable!("clap requires one of the commands"),
     }
+}
+
+/// The servers that a descriptor pins.
+pub(super) fn pinned_servers(path: &Path) -> Result<Vec<PeerId>, String> {
+    let descriptor = read(path, Descriptor::parse)?;
+    show::unusable(&descriptor).map_or_else(|| Ok(descriptor.operators.pins(&BTreeSet::new()).servers), Err)
 }
 
 fn file_argument(name: &'static str, value_name: &'static str) -> Arg {

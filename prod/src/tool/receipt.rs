@@ -7,12 +7,14 @@ use zipnet::{Broadcast, InclusionProof, PeerId};
 use zipnet_core::checkpoint::verifier_key;
 use zipnet_reports::input;
 
-use super::{Outcome, message};
+use super::{Outcome, descriptor, message};
 use crate::flags;
 
 /// The command line.
 pub(super) fn command() -> Command {
-    let servers = flags::peers("servers").required(true);
+    let servers = flags::peers("servers").required_unless_present("descriptor");
+    let descriptor = flags::option("descriptor", "FILE")
+        .help("Use the servers that this instance descriptor pins, besides any in --servers");
     Command::new("receipt")
         .about("Check receipts, which prove that a message was broadcast")
         .subcommand_required(true)
@@ -22,19 +24,26 @@ pub(super) fn command() -> Command {
                 .after_help("Exit codes: 0 the receipts are valid, 1 a receipt is not, 2 invalid arguments, \
                      78 invalid value.")
                 .arg(Arg::new("file").required(true).action(ArgAction::Append).value_name("FILE").help("Files written by zipnet tail --receipts"))
-                .arg(servers.clone().help("Servers that must all have signed, separated by commas")),
+                .arg(servers.clone().help("Servers that must all have signed, separated by commas"))
+                .arg(descriptor.clone()),
         )
         .subcommand(
             Command::new("keys")
                 .about("Print the servers' public keys in the format that other signed-note verifiers accept")
-                .arg(servers.help("Peer ids of the servers, separated by commas")),
+                .arg(servers.help("Peer ids of the servers, separated by commas"))
+                .arg(descriptor),
         )
 }
 
 /// Judges files, or prints keys.
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let Some((name, matches)) = matches.subcommand() else { unreachable!("clap requires a command") };
-    let servers: Vec<PeerId> = matches.get_many("servers").expect("it is required").copied().collect();
+    let mut servers: Vec<PeerId> = matches.get_many("servers").into_iter().flatten().copied().collect();
+    if let Some(path) = matches.get_one::<String>("descriptor") {
+        let pinned = descriptor::pinned_servers(Path::new(path))?;
+        servers.retain(|server| !pinned.contains(server));
+        servers.extend(pinned);
+    }
     if name == "keys" {
         servers.iter().for_each(|server| flags::print(&format!("{}\n", verifier_key(server))));
         return Ok(0);
