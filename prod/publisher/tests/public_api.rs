@@ -13,7 +13,7 @@ use std::hash::Hash;
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -36,8 +36,8 @@ use zipnet_facts::exit::NoExitCode;
 use zipnet_node::world::Address;
 use zipnet_world::ground::GroundError;
 
-const _: fn(GroundError) -> zipnet::StartupError = |same| same;
-const _: fn(zipnet::FolderError) -> GroundError = GroundError::Folder;
+const _: fn(GroundError) -> StartupError = |same| same;
+const _: fn(FolderError) -> GroundError = GroundError::Folder;
 
 /// Compiles if each of the types has the bounds.
 macro_rules! implement {
@@ -415,8 +415,6 @@ fn identifiers_keep_their_text() {
 
 #[test]
 fn what_came_after_8f9bb1c_keeps_its_types() {
-    use zipnet::{Delivery, NoPosition, Position, Status, Warning};
-
     let _: fn(Config, NonZeroU32) -> Config = Config::min_participants;
     let _: fn(Config, Position) -> Config = Config::resume_after;
     let _: fn(Config, fn(&Warning)) -> Config = Config::on_warning;
@@ -442,7 +440,7 @@ fn what_came_after_8f9bb1c_keeps_its_types() {
 }
 
 const _: fn(Config, String) -> Config = Config::archive;
-const _: fn(LogId, Round, Digest) -> zipnet::Position = zipnet::Position::new;
+const _: fn(LogId, Round, Digest) -> Position = Position::new;
 
 // The coded layout.
 use zipnet::{Decoding, Verdict};
@@ -458,3 +456,79 @@ const _: fn(Verdict) -> &'static str = |verdict| match verdict {
 };
 const _: fn(Config, u32, u32) -> Result<Config, Mistakes> = Config::coded_layout;
 const _: fn(Config, u32, u32, u32) -> Result<Config, Mistakes> = Config::slot_layout;
+
+// The rest of release 07d5a64b. Items with `#[doc(hidden)]` are not part of the API.
+use zipnet::{Delivery, FolderError, NoPosition, Position, StartupError, Status, Warning};
+
+implement!(FolderError, StartupError => Error + Send + Sync + Unpin + 'static);
+implement!(StartupError => From<FolderError>);
+implement!(
+    Decoding, Verdict, Delivery, NoPosition, Position, Status, Warning
+    => Clone + Debug + Send + Sync + Unpin + UnwindSafe + RefUnwindSafe + 'static
+);
+implement!(Delivery, NoPosition, Position => Copy + Eq);
+implement!(Warning => Eq);
+implement!(Position, Status, Warning => Display);
+implement!(NoPosition => Error);
+implement!(Position => FromStr<Err = NoPosition>);
+implement!(Verdict => Ord + Hash + Serialize + DeserializeOwned);
+implement!(ExitCode => PartialEq<u8>);
+implement!(i32 => From<ExitCode>);
+
+fields!(FolderError::Taken { path: PathBuf });
+fields!(FolderError::Unusable { path: PathBuf, reason: std::io::Error });
+const _: [fn(String) -> StartupError; 4] =
+    [StartupError::Attestation, StartupError::NoFolder, StartupError::Bootstrap, StartupError::Listen];
+const _: fn(FolderError) = |error| match error {
+    FolderError::Taken { .. } | FolderError::Unusable { .. } => {}
+};
+const _: fn(StartupError) = |error| match error {
+    StartupError::Attestation(_)
+    | StartupError::NoFolder(_)
+    | StartupError::Folder(_)
+    | StartupError::Bootstrap(_)
+    | StartupError::Listen(_) => {}
+};
+
+const _: fn(&str) -> NodeSecret = NodeSecret::from_legacy_text;
+const_fn!(Broadcast::position: fn(broadcast: &Broadcast) -> Position);
+const_fn!(Config::resume_after: fn(config: Config, position: Position) -> Config);
+const_fn!(Config::tdx_attestation: fn(config: Config) -> Config);
+const_fn!(Verdict::name: fn(verdict: Verdict) -> &'static str);
+const_fn!(Position::new: fn(log: LogId, round: Round, digest: Digest) -> Position);
+const_fn!(Position::parts: fn(position: &Position) -> (LogId, Round, Digest));
+const_fn!(Status::is_ready: fn(status: &Status) -> bool);
+const_fn!(Status::last_participants: fn(status: &Status) -> Option<u32>);
+
+// Generic functions accept every type with their bounds.
+const _: () = {
+    fn from_descriptor(path: impl AsRef<Path>) -> Result<Config, Mistakes> {
+        Config::from_descriptor(path)
+    }
+    fn archive(config: Config, location: impl Into<String>) -> Config {
+        config.archive(location)
+    }
+    fn on_warning(config: Config, handler: impl Fn(&Warning) + Send + Sync + 'static) -> Config {
+        config.on_warning(handler)
+    }
+    fn send(publisher: &Publisher, [one, other]: [impl Into<Vec<u8>> + Send; 2]) {
+        resolves_to::<Result<Receipt, SendError>>(publisher.send(one));
+        resolves_to::<Result<Receipt, SendError>>(publisher.send_within(other, Duration::ZERO));
+    }
+    let _: fn(PathBuf) -> Result<Config, Mistakes> = from_descriptor;
+    let _: fn(Config, String) -> Config = archive;
+    let _: fn(Config, fn(&Warning)) -> Config = on_warning;
+    let _: fn(&Publisher, [String; 2]) = send;
+};
+const _: fn(&Publisher, &Reader, Receipt) = |publisher, reader, receipt| {
+    resolves_to::<Option<Status>>(publisher.status());
+    resolves_to::<Option<Status>>(reader.status());
+    spawnable::<Delivery>(receipt.delivery());
+};
+
+#[test]
+fn verdicts_keep_their_names() {
+    let all: [Verdict; 4] = Verdict::ALL;
+    assert_eq!(all.map(Verdict::name), ["delivered", "full", "unreadable", "garbled"]);
+    assert_eq!(all, [Verdict::Delivered, Verdict::Full, Verdict::Unreadable, Verdict::Garbled]);
+}
