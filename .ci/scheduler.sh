@@ -1,0 +1,154 @@
+# shellcheck shell=bash
+# Runs the stages of .ci/run in parallel. A stage NAME is the function `stage_NAME`, with underscores for hyphens.
+
+logs=out/ci
+stages=()  # all stages, in the order of their declaration
+plan=()    # the stages of this run, in the same order
+declare -A queue_of=() needs_of=() about=() niceness=() state=() pid=() began=() took=()
+
+# queue NAME NICENESS: the stages declared after this line run one at a time, in order. Queues run in parallel.
+queue() {
+  last_queue=$1
+  niceness[$1]=$2
+}
+
+# stage NAME NEEDS DESCRIPTION: the stage starts when the stages in NEEDS have passed.
+stage() {
+  stages+=("$1")
+  queue_of[$1]=$last_queue
+  needs_of[$1]=$2
+  about[$1]=$3
+}
+
+is_stage() { [[ -n $1 && -n ${about[$1]:-} ]]; }
+is_planned() { [[ -n ${state[$1]:-} ]]; }
+
+list_stages() {
+  local name
+  for name in "${stages[@]}"; do printf '  %-14s%s\n' "$name" "${about[$name]}"; done
+}
+
+# Plans the given stages and those that they need.
+plan_stages() {
+  local name
+  mark_waiting "$@"
+  for name in "${stages[@]}"; do
+    if is_planned "$name"; then plan+=("$name"); fi
+  done
+}
+
+mark_waiting() {
+  local name need
+  for name in "$@"; do
+    state[$name]=waiting
+    for need in ${needs_of[$name]}; do mark_waiting "$need"; done
+  done
+}
+
+# Runs the plan. The first failure ends the script with that stage's exit code.
+run_stages() {
+  local name
+  mkdir -p "$logs"
+  for name in "${plan[@]}"; do rm -f "$logs/$name.txt"; done
+  trap 'conclude $?' EXIT
+  trap 'exit 129' HUP
+  trap 'exit 130' INT
+  trap 'exit 141' PIPE
+  trap 'exit 143' TERM
+  while [[ ${state[*]} =~ waiting|running ]]; do
+    for name in "${plan[@]}"; do
+      if [ "${state[$name]}" = running ] && ! kill -0 "${pid[$name]}" 2>/dev/null; then finish "$name"; fi
+      if is_ready "$name"; then start "$name"; fi
+    done
+    sleep 0.5
+  done
+}
+
+is_ready() {
+  local other
+  [ "${state[$1]}" = waiting ] || return 1
+  for other in ${needs_of[$1]}; do
+    [ "${state[$other]}" = passed ] || return 1
+  done
+  for other in "${plan[@]}"; do
+    if [ "$other" = "$1" ]; then return 0; fi
+    if [[ ${queue_of[$other]} == "${queue_of[$1]}" && ${state[$other]} != passed ]]; then return 1; fi
+  done
+}
+
+# A stage that is the whole plan prints as it runs. Otherwise, each log is printed when its stage ends.
+is_streamed() { [ "${#plan[@]}" -eq 1 ]; }
+
+start() {
+  local name=$1 log=$logs/$1.txt
+  echo "-- $(clock "$SECONDS") $name started"
+  # With job control, the stage gets a process group that can be stopped as a whole. `setsid` would also give it a
+  # scheduling group, and niceness has no effect between those.
+  set -m
+  (
+    renice "$(($(nice) + niceness[${queue_of[$name]}]))" -p "$BASHPID" >/dev/null
+    if is_streamed; then "stage_${name//-/_}" 2>&1 | tee "$log"; else "stage_${name//-/_}" >"$log" 2>&1; fi
+  ) </dev/null &
+  pid[$name]=$! began[$name]=$SECONDS state[$name]=running
+  set +m
+}
+
+finish() {
+  local name=$1 code=0
+  wait "${pid[$name]}" || code=$?
+  took[$name]=$((SECONDS - began[$name]))
+  if [ "$code" -eq 0 ]; then state[$name]=passed; else state[$name]=FAILED; fi
+  printf '\n== %s %s in %s\n' "$name" "${state[$name]}" "$(clock "${took[$name]}")"
+  if ! is_streamed; then cat "$logs/$name.txt"; fi
+  if [ "$code" -ne 0 ]; then exit "$code"; fi
+}
+
+conclude() {
+  local code=$1 name
+  # The output may be closed, and a second signal must not leave stages behind.
+  set +e
+  trap '' HUP INT TERM PIPE
+  stop_stages
+  printf '\n%-14s%7s%7s  %s\n' stage start time result
+  for name in "${plan[@]}"; do
+    if [ "${state[$name]}" = waiting ]; then
+      printf '%-14s%14s  not run\n' "$name" ''
+    else
+      printf '%-14s%7s%7s  %s\n' "$name" "$(clock "${began[$name]}")" "$(clock "${took[$name]}")" "${state[$name]}"
+    fi
+  done
+  printf '%-14s%14s\n\n' total "$(clock "$SECONDS")"
+  if [ "$code" -eq 0 ]; then count_runs; else echo "error: not all stages passed; their logs are in $logs" >&2; fi
+  exit "$code"
+}
+
+# SIGTERM lets the simulator and `zipnet local` stop their nodes, which have process groups of their own.
+stop_stages() {
+  local name groups=() group deadline
+  for name in "${plan[@]}"; do
+    if [[ ${state[$name]} != running && ${state[$name]} != FAILED ]]; then continue; fi
+    if [ "${state[$name]}" = running ]; then state[$name]=stopped took[$name]=$((SECONDS - began[$name])); fi
+    if [ "$name" != debian ]; then groups+=("-${pid[$name]}"); fi
+  done
+  for group in "${groups[@]}"; do kill -TERM -- "$group" 2>/dev/null; done
+  deadline=$((SECONDS + 30))
+  for group in "${groups[@]}"; do
+    while kill -0 -- "$group" && ((SECONDS < deadline)); do sleep 0.2; done
+    kill -KILL -- "$group"
+  done 2>/dev/null
+  # An interrupted dpkg would leave the machine in need of repair.
+  if [ "${state[debian]:-}" = stopped ]; then
+    echo "waiting for apt to finish"
+    wait "${pid[debian]}"
+  fi
+}
+
+# Adds up the last lines of all sweeps and procedure checks.
+count_runs() {
+  local name
+  for name in "${plan[@]}"; do cat "$logs/$name.txt"; done |
+    awk '/^[0-9]+ passed, [0-9]+ failed$/ { passed += $1; failed += $3 }
+      END { print (passed + failed ? passed " passed, " failed " failed" : "all stages passed") }'
+}
+
+clock() { printf '%d:%02d' "$(($1 / 60))" "$(($1 % 60))"; }
