@@ -1,0 +1,42 @@
+name: nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+    inputs:
+      seed:
+        description: The first seed of an earlier run (new seeds by default)
+        required: false
+
+permissions:
+  contents: read
+
+jobs:
+  nightly:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        parts: [checks, simulated]
+    # The emulated guests need root, Debian's packages and a network namespace.
+    container:
+      image: rust:1-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          # The upgrade check builds the latest release from the history.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup toolchain install
+      # GitHub ends a job after 360 minutes, including the build.
+      - run: .ci/nightly 330 ${{ matrix.parts }}
+        env:
+          SEED: ${{ inputs.seed }}
+      - uses: actions/upload-artifact@v7
+        if: ${{ !cancelled() }}
+        with:
+          name: nightly-${{ matrix.parts }}
+          path: out/nightly

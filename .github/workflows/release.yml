@@ -1,0 +1,57 @@
+# Builds the files of a release. docs/internals/releasing.md has the steps before and after.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  build:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    # The files depend on the C library of the system that builds them.
+    container: rust:1-bookworm
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v7
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup toolchain install
+      - run: apt-get update && apt-get install --yes --no-install-recommends python3-venv
+
+      - name: Compare the tag with the versions
+        run: |
+          for manifest in Cargo.toml prod/python/Cargo.toml; do
+            if ! grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" "$manifest"; then
+              echo "::error::$manifest does not have the version of the tag $GITHUB_REF_NAME"
+              exit 1
+            fi
+          done
+
+      - run: prod/deploy/package
+      - run: prod/deploy/sbom
+
+      - name: Build the wheel
+        run: |
+          python3 -m venv target/tools/maturin
+          target/tools/maturin/bin/pip install --constraint prod/python/requirements-dev.txt maturin
+          cd prod/python
+          ../../target/tools/maturin/bin/maturin build --release --out ../../target/wheel
+
+      - name: Collect the files
+        run: |
+          mkdir -p out/release
+          cp target/debian/*.deb target/tarball/* target/sbom/* target/wheel/*.whl out/release
+          target/dist/zipnet-server build-info --format json >out/release/build-info.json
+          sums=$(cd out/release && sha256sum -- *)
+          echo "$sums" >out/release/SHA256SUMS
+
+      - uses: actions/upload-artifact@v7
+        with:
+          name: zipnet-${{ github.ref_name }}
+          path: out/release
+          if-no-files-found: error
