@@ -6,14 +6,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{ArgMatches, Command};
-use zipnet::{Config, PeerAddress, Reader};
+use zipnet::{Config, PeerAddress, Reader, Round};
 use zipnet_core::descriptor::{Declaration, ENTRIES_MAX};
-use zipnet_core::params::RoundParams;
+use zipnet_core::params::{Layout, RoundParams};
 
+use self::writers::Writers;
 use super::processes::{Network, Node, bin_dir, keep};
 use super::tail::Style;
 use super::{Outcome, descriptor, fresh_secret, parameters, quoted};
-use crate::{admin, files, flags};
+use crate::{files, flags};
+
+mod writers;
 
 /// The command line.
 pub(super) fn command() -> Command {
@@ -29,7 +32,8 @@ pub(super) fn command() -> Command {
              as separate processes",
         )
         .arg(count("servers", "3", "Number of servers"))
-        .arg(count("clients", "4", "Number of clients; each publishes a message in every round"))
+        .arg(count("clients", "4", "Number of clients; with slots, they take turns to publish"))
+        .arg(flags::switch("silent").help("Publish no demo messages, so that yours cannot collide with them"))
         .arg(
             flags::option("rounds", "N")
                 .value_parser(clap::value_parser!(u64).range(1..))
@@ -56,6 +60,11 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let (servers, clients) = (number("servers"), number("clients"));
     let rounds = matches.get_one("rounds").copied();
     let period: Duration = *matches.get_one("period").expect("it has a default");
+    let writers = match params.layout() {
+        _ if matches.get_flag("silent") => Writers::None,
+        Layout::Slots => Writers::InTurn,
+        Layout::Coded => Writers::All,
+    };
     let asked = super::asked_to_end()?;
 
     let mut network = Network::new(matches, "local.demo", "info,zipnet_node::roles::client=debug")?;
@@ -73,7 +82,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let mut nodes = Vec::new();
     let outcome = tokio::select! {
-        outcome = go_on(&mut network, &mut nodes, (servers, clients), params, period, rounds) => outcome,
+        outcome = go_on(&mut network, &mut nodes, (servers, clients), params, period, writers, rounds) => outcome,
         () = asked => Ok(0),
         () = flags::cut_off() => Ok(0),
     };
@@ -88,10 +97,11 @@ async fn go_on(
     (servers, clients): (usize, usize),
     params: RoundParams,
     period: Duration,
+    writers: Writers,
     rounds: Option<u64>,
 ) -> Outcome {
     let path = start(network, nodes, servers, clients, params).await?;
-    flags::say("every node is up; each client publishes a message in every round. Ctrl-C stops them all");
+    flags::say(&format!("every node is up; {writers}. Ctrl-C stops them all"));
     flags::say(&format!("descriptor: {}", path.display()));
     flags::say(&format!(
         "try this in another terminal:\n    zipnet publish --state-dir {} hello\n    zipnet nodes --state-dir {} --watch\n    zipnet tail --descriptor {}",
@@ -106,8 +116,8 @@ async fn go_on(
         config.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).state_dir(&network.folder("reader"));
     let mut reader = Reader::connect(config).await.map_err(|reason| reason.to_string())?;
     let outcome = tokio::select! {
-        outcome = watch(network, nodes, &mut reader, rounds) => outcome,
-        () = publish(clients, period) => unreachable!("clients publish until the end"),
+        outcome = watch(network, nodes, &mut reader, rounds, writers.will_publish(&params)) => outcome,
+        () = writers.publish(&clients, period) => unreachable!("clients publish until the end"),
     };
     let closed = reader.close().await.map_err(|reason| reason.to_string());
     outcome.and_then(|code| closed.map(|()| code))
@@ -172,28 +182,18 @@ async fn start_node(
     Ok(())
 }
 
-/// Has every client publish now and then.
-async fn publish(clients: Vec<(String, PathBuf)>, period: Duration) {
-    let mut number = 0_u64;
-    loop {
-        number += 1;
-        for (name, folder) in &clients {
-            let text = format!("hello number {number} of {name}");
-            // A client that is not ready yet keeps the message.
-            drop(admin::ask(folder, "/publish", Some(text.into_bytes())).await);
-        }
-        tokio::time::sleep(period).await;
-    }
-}
-
 /// Prints what is broadcast, and what else is worth seeing, until enough rounds were read.
+///
+/// If it `expects_message`, it skips the empty rounds that began before the first message was queued.
 async fn watch(
     network: &mut Network,
     nodes: &mut [Node],
     reader: &mut Reader,
     rounds: Option<u64>,
+    expects_message: bool,
 ) -> Outcome {
     let mut seen = 0;
+    let mut first_round: Option<Round> = None;
     let mut look = tokio::time::interval(Duration::from_millis(500));
     loop {
         tokio::select! {
@@ -208,6 +208,12 @@ async fn watch(
                 None => return Err("the reader stopped unexpectedly".to_owned()),
                 Some(Err(doubt)) => return Err(doubt.to_string()),
                 Some(Ok((broadcast, decoding))) => {
+                    if !expects_message || !broadcast.messages.is_empty() || broadcast.garbled > 0 {
+                        first_round = first_round.or(Some(broadcast.round));
+                    }
+                    if first_round.is_none_or(|first| broadcast.round < first) {
+                        continue;
+                    }
                     flags::print_patiently(Style::Human.render(&broadcast, decoding)).await;
                     // One that was provisional comes again.
                     seen += u64::from(broadcast.confirmed);
