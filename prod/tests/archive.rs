@@ -55,6 +55,10 @@ fn tail_resumes_from_an_archive_and_fetches_only_whole_files() {
     archiver.stop();
     let mut archiver = Process::of("zipnet", &archive, &variables([]));
     archiver.wait_text("resuming after");
+    let file = folder.join(before[0]["log"].as_str().unwrap()).join("00000000.partial");
+    let size = || fs::metadata(&file).ok().map(|metadata| metadata.len());
+    let resumed_at = size();
+    until("the archive grows again", || (size() > resumed_at).then_some(()));
     instance.servers[0].wait_rounds(12);
 
     // The servers keep only eight records.

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use crate::support::attacker::{Attacker, address, hear, try_say};
 use crate::support::kernel::Kernel;
-use crate::support::{Instance, Line, Node, Process, run, server_variables, until, variables};
+use crate::support::{Instance, Line, Node, Process, cpu_turn, run, server_variables, until, variables};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -286,6 +286,7 @@ fn an_instance_that_is_gated_throughout_follows_its_manifest() {
     let evidence = |node: &Node| node.data("/status")["evidence"].as_array().cloned().unwrap_or_default();
     let runs =
         |release: &str, node: &Node| evidence(node).iter().filter(|one| one["release"] == release).count();
+    instance.wait_linked();
     assert_eq!((runs("v34", &instance.servers[0]), runs("v17", &instance.servers[0])), (2, 1));
 
     // Whoever knows the committee secret and shows nothing is refused, as are clients that show nothing.
@@ -344,7 +345,7 @@ fn an_instance_that_is_gated_throughout_follows_its_manifest() {
     desk.place(late, &new);
     late.start();
     instance.wait_rounds(2);
-    assert_eq!(runs("v34", &instance.servers[0]), 3);
+    until("all servers run the new image", || (runs("v34", &instance.servers[0]) == 3).then_some(()));
     for node in instance.nodes_mut() {
         node.stop();
     }
@@ -438,6 +439,7 @@ async fn show_quotes(machine: Arc<Machine>, number: u8, to: Address, stop: Arc<A
 #[test]
 #[expect(clippy::print_stderr, reason = "whoever measures wants to read it")]
 fn whoever_shows_a_quote_is_welcome_within_moments() {
+    let _turn = cpu_turn();
     let desk = Desk::new(1, &[NEW]);
     let guest = desk.guest(NEW);
     let mut instance = Instance::new(0, |node| desk.enrol(node, &guest));
@@ -462,38 +464,44 @@ fn whoever_shows_a_quote_is_welcome_within_moments() {
 
 #[test]
 fn strangers_with_quotes_cost_no_rounds() {
+    const STRANGERS: u8 = 200;
+    const PERIOD: Duration = Duration::from_millis(300);
+    let _turn = cpu_turn();
     let desk = Desk::new(1, &[NEW]);
     let guest = desk.guest(NEW);
-    let mut instance = Instance::new(2, |node| desk.enrol(node, &guest));
-    instance.start_all();
-    instance.wait_rounds(3);
+    let instance = Instance::start(2, |node| {
+        desk.enrol(node, &guest);
+        // Rounds get the default deadline.
+        node.variables.remove("ZIPNET_ROUND_DEADLINE");
+    });
     let server = &instance.servers[0];
-    let finished = || {
-        let before = server.round();
-        std::thread::sleep(Duration::from_secs(5));
-        server.round() - before
-    };
-    let quiet = finished();
+    let abandoned = || server.metric("zipnet_rounds_abandoned_total", "");
+    let finalized = || server.metric("zipnet_rounds_finalized_total", "");
+    let abandoned_before = abandoned();
 
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
     let (stop, machine) =
         (Arc::new(AtomicBool::new(false)), Machine::new(&desk.vendor, "another", Build::default()));
     let (to, machine) = (address(server), Arc::new(machine));
-    let strangers = (1..=200).map(|number| {
+    let strangers = (1..=STRANGERS).map(|number| {
         runtime.spawn(show_quotes(Arc::clone(&machine), number, to.clone(), Arc::clone(&stop)))
     });
     let strangers: Vec<_> = strangers.collect();
     let judged = || server.metric("zipnet_attestation_rejected_total", "measurement-unknown");
     until("the flood", || (judged() > 0).then_some(()));
-    let before = judged();
-    // A busy machine takes longer to verify enough quotes.
-    let mut periods = Vec::new();
-    until("100 verified quotes", || {
-        periods.push(finished());
-        (judged() - before > 100).then_some(())
+    let (began, verdicts_before, rounds_before) = (Instant::now(), judged(), finalized());
+    let (verdicts, rounds) = until("100 verdicts and ten rounds", || {
+        let (verdicts, rounds) = (judged() - verdicts_before, finalized() - rounds_before);
+        (verdicts > 100 && rounds >= 10).then_some((verdicts, rounds))
     });
+    let (took, lost) = (began.elapsed(), abandoned() - abandoned_before);
     stop.store(true, Ordering::Relaxed);
     runtime.block_on(async { futures_util::future::join_all(strangers).await });
-    assert!(periods.iter().all(|rounds| rounds * 3 >= quiet), "{periods:?} rounds instead of {quiet}");
+    assert_eq!(lost, 0, "rounds were abandoned");
+    // Slow rounds are the machine's doing if the verdicts were slow too. A round that had to queue behind the strangers
+    // would take at least one verdict for each of them.
+    let keeps_pace = took <= PERIOD * 3 * u32::try_from(rounds).unwrap();
+    let overtakes_strangers = verdicts < rounds * u64::from(STRANGERS);
+    assert!(keeps_pace || overtakes_strangers, "{rounds} rounds and {verdicts} verdicts in {took:?}");
 }

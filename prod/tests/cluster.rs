@@ -1,14 +1,13 @@
 //! Looking at all nodes, from near and far, and moving leadership and membership.
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 
 use nix::sys::signal::Signal;
 
-use crate::support::{Instance, Node, Process, exchange, until, variables, zipnet};
+use crate::support::{Instance, Node, Process, exchange, reserved_address, until, variables, zipnet};
 
 fn with_metrics(node: &mut Node) {
-    let free = TcpListener::bind("127.0.0.1:0").and_then(|port| port.local_addr()).expect("a port is free");
-    node.set("ZIPNET_METRICS", free.to_string());
+    node.set("ZIPNET_METRICS", reserved_address().to_string());
 }
 
 fn endpoint(node: &Node) -> &str {
@@ -69,6 +68,7 @@ fn any_server_shows_all_nodes_and_their_health() {
 #[test]
 fn leadership_is_handed_over_and_a_server_leaves_with_one_command() {
     let mut instance = Instance::start(2, with_metrics);
+    instance.wait_linked();
     let leader = instance.leader();
     let (next, other) = ((leader + 1) % 3, (leader + 2) % 3);
     instance.servers[next]

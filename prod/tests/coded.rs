@@ -8,7 +8,9 @@ use std::{fs, thread};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use crate::support::{Ended, Instance, NAME, Node, PATIENCE, Process, until, variables, zipnet};
+use crate::support::{
+    Ended, Instance, NAME, Node, PATIENCE, Process, cpu_turn, patient, until, variables, zipnet,
+};
 
 /// Only one message of this size fits into a round.
 const LARGE: usize = 10_240;
@@ -27,6 +29,7 @@ impl Drop for Local {
 
 #[test]
 fn thirty_two_writers_land_in_one_round() {
+    let _turn = cpu_turn();
     let folder = tempfile::tempdir().unwrap();
     let keep = folder.path().to_str().unwrap();
     let arguments = ["local", "--layout", "coded", "--clients", "32", "--period", "3s", "--keep", keep];
@@ -89,8 +92,10 @@ fn large_binary_messages_land_with_and_without_repeats_and_pass_an_audit() {
         let listed = node.data("/records").as_array().unwrap().last().unwrap().clone();
         assert_eq!(status(&listed), status(&run.record(&listed["round"])));
     }
-    let newest = format!("r{}", server.round());
-    server.tool(&["parts", &newest]).assert_code(0).assert_stdout("zipnet parts 1");
+    run.instance.with_rounds_paused(|| {
+        let newest = format!("r{}", server.round());
+        server.tool(&["parts", &newest]).assert_code(0).assert_stdout("zipnet parts 1");
+    });
 
     run.check_archive(&repeated["round"]);
     run.check_audit();
@@ -109,13 +114,10 @@ impl Run {
         let instance = Instance::start(3, |node| {
             node.set("ZIPNET_LAYOUT", "coded");
             node.set("ZIPNET_MAX_MESSAGE_BYTES", LARGE.to_string());
-            // No envelope or repeat is given up because the machine is busy.
+            patient(node);
             match node.role {
-                "server" => {
-                    node.set("ZIPNET_ROUND_DEADLINE", "40s");
-                    node.set("ZIPNET_MIN_PARTICIPANTS", "3");
-                }
-                "aggregator" => node.set("ZIPNET_FOLD_DEADLINE", "10s"),
+                "server" => node.set("ZIPNET_MIN_PARTICIPANTS", "3"),
+                "aggregator" => {}
                 _ => return,
             }
             node.set("ZIPNET_AUDIT_LOG", node.folder.with_file_name("audit").display().to_string());

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::support::{Ended, Instance, Line, NAME, Node, Process, zipnet};
+use crate::support::{Ended, Instance, Line, NAME, Node, Process, WITHIN_REFUSED_FOR, long_fold, zipnet};
 
 mod files;
 mod init;
@@ -38,13 +38,14 @@ impl Operator {
     }
 }
 
-/// Publishes until a message lands, because a round may be abandoned while servers change.
+/// Publishes a message and returns its round. Waits for rounds first, because one may be abandoned while servers change.
 #[track_caller]
 fn assert_lands(state: &Path, message: &str) -> String {
-    let publish =
-        || zipnet(&["publish", "--state-dir", state.to_str().unwrap(), "--format", "json", message]).json();
-    let landed = std::iter::repeat_with(publish).take(5).find(|it| it["outcome"] == "landed");
-    landed.expect("one of five messages lands")["round"].to_string().replace('"', "")
+    let tool = |words: &[&str]| zipnet(&[words, &["--state-dir", state.to_str().unwrap()]].concat());
+    tool(&["wait", "rounds", "--count", "2", "--within", "2m"]).assert_code(0);
+    let published = tool(&["publish", "--format", "json", message]).assert_code(0).json();
+    assert_eq!(published["outcome"], "landed");
+    published["round"].to_string()
 }
 
 fn wait_accepted(node: &Process, sequence: &str) {
@@ -65,7 +66,7 @@ fn restart(node: &mut Node, descriptor: &str) {
 
 #[test]
 fn statements_are_published_stored_before_use_and_never_undone() {
-    let mut instance = Instance::start(3, |_| {});
+    let mut instance = Instance::start(3, long_fold);
     let mut client = instance.clients.pop().unwrap();
     let operator = Operator(instance.folder().to_owned());
     let servers = Vec::from_iter(instance.servers.iter().map(|server| server.peer.clone())).join(",");
@@ -77,12 +78,10 @@ fn statements_are_published_stored_before_use_and_never_undone() {
     operator.ok("sign --key ./key --to ./2");
 
     // Each outcome of `publish`, as more nodes get the descriptor.
-    operator.fails(
-        "publish ./2 --descriptor ./original --within 5s",
-        "no node serves this operator's statements",
-    );
+    let unserved = format!("publish ./2 --descriptor ./original {WITHIN_REFUSED_FOR}");
+    operator.fails(&unserved, "no node serves this operator's statements");
     instance.servers.iter_mut().for_each(|server| restart(server, &original));
-    operator.fails("publish ./2 --descriptor ./original --within 5s", "only servers have the statement");
+    operator.fails(&unserved, "only servers have the statement");
     restart(&mut instance.aggregator, &original);
     wait_accepted(instance.aggregator.process(), "2");
     operator.ok("publish ./2 --descriptor ./original").assert_stdout("published: statement 2");

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 
-use crate::support::{COMMITTEE_SECRET, Ended, Instance, Node, run, until};
+use crate::support::{COMMITTEE_SECRET, Ended, Instance, Node, patient, reserved_address, run, until};
 
 fn check(node: &Node, name: &str, value: &str) -> Ended {
     let mut variables = node.variables.clone();
@@ -85,8 +85,7 @@ fn check_predicts_the_start_beside_a_running_node_and_changes_nothing() {
     assert_eq!(check(&server, "RUST_LOG", "info").code, 0);
     assert!(!server.folder.exists());
 
-    let own = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    server.set("ZIPNET_METRICS", own);
+    server.set("ZIPNET_METRICS", reserved_address().to_string());
     server.start();
     server.process().wait_event("leader");
     let (other, below_a_file) = ("5a".repeat(32), server.folder.join("lock/x").display().to_string());
@@ -180,7 +179,10 @@ fn a_wrong_layout_is_refused_by_name_and_costs_no_state() {
 
 #[test]
 fn the_same_layout_on_all_nodes_is_accepted_and_shows_in_the_metrics() {
-    let instance = Instance::start(2, |node| node.set("ZIPNET_LAYOUT", "coded"));
+    let instance = Instance::start(2, |node| {
+        patient(node);
+        node.set("ZIPNET_LAYOUT", "coded");
+    });
     instance.clients[0].tool(&["publish", "hello"]).assert_code(0);
     let metric = |name| instance.servers[0].metric(name, "");
     assert_eq!([metric("zipnet_coded_messages_total"), metric("zipnet_coded_message_bytes_total")], [1, 5]);

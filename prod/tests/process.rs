@@ -8,13 +8,13 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
 use crate::support::{
-    COMMITTEE_SECRET, Instance, Line, NAME, Node, Process, binary, command, run, secret_of, send_signal,
-    server_variables, until, variables,
+    COMMITTEE_SECRET, Instance, Line, NAME, Node, Process, binary, command, cpu_turn, run, secret_of,
+    send_signal, server_variables, time_without_stalls, until, variables,
 };
 
 /// As the operators' document has it.
@@ -134,9 +134,7 @@ fn compare_records(servers: &[Node], known: &mut BTreeMap<u64, String>) {
 /// Stops a server gracefully, and asserts that this takes less than five seconds.
 #[track_caller]
 fn stop_promptly(server: &mut Process) {
-    let asked = Instant::now();
-    server.stop();
-    let took = asked.elapsed();
+    let took = time_without_stalls(|| server.stop());
     assert!(took < Duration::from_secs(5), "it took {took:?}{}", server.tail());
 }
 
@@ -145,6 +143,7 @@ fn a_server_that_is_asked_to_stop_leaves_in_order_at_any_moment() {
     let mut instance = Instance::start(3, |_| {});
     // The leader every other time, and other moments of a round of 300 ms.
     for (turn, delay) in [0, 170, 40, 260, 110, 220].into_iter().enumerate() {
+        instance.wait_linked();
         let leader = instance.leader();
         let number = if turn % 2 == 0 { leader } else { (leader + 1) % 3 };
         let others: Vec<_> = (0..3).filter(|other| *other != number).collect();
@@ -172,12 +171,14 @@ fn a_server_that_is_asked_to_stop_leaves_in_order_at_any_moment() {
             }
         }
         instance.servers[number].start();
-        instance.wait_rounds(1);
+        instance.wait_rounds(3);
     }
 }
 
 #[test]
 fn a_server_stops_in_time_beside_one_that_hangs() {
+    // Such a server waits for up to 4.5 of its 5 seconds.
+    let _turn = cpu_turn();
     let mut instance = Instance::start(2, |_| {});
     let leader = instance.leader();
     let (hanging, stopping) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -192,12 +193,7 @@ fn a_server_stops_in_time_beside_one_that_hangs() {
 
 #[test]
 fn a_server_that_is_killed_at_any_moment_loses_nothing() {
-    // A round that misses a partial is given up soon.
-    let mut instance = Instance::start(3, |node| {
-        if node.role == "server" {
-            node.set("ZIPNET_ROUND_DEADLINE", "2s");
-        }
-    });
+    let mut instance = Instance::start(3, |_| {});
     let mut known = BTreeMap::new();
     let kill = |instance: &mut Instance, victims: &[usize], known: &mut BTreeMap<u64, String>| {
         compare_records(&instance.servers, known);
@@ -210,14 +206,20 @@ fn a_server_that_is_killed_at_any_moment_loses_nothing() {
         for victim in victims {
             instance.servers[*victim].start();
         }
-        instance.wait_rounds(1);
+        instance.wait_rounds(2);
         compare_records(&instance.servers, known);
         for (victim, said) in victims.iter().zip(said) {
             let server = &instance.servers[*victim];
             assert!(said.is_sorted_by(|one, next| one < next), "{said:?}");
             let last = said.last().copied().unwrap_or(0);
             let kept = records(server);
-            assert!(last == 0 || kept.contains_key(&last), "{} lost r{last}: {kept:?}", server.name);
+            // A server keeps only eight records.
+            let is_evicted = kept.keys().filter(|round| **round > last).count() >= 8;
+            assert!(
+                last == 0 || kept.contains_key(&last) || is_evicted,
+                "{} lost r{last}: {kept:?}",
+                server.name
+            );
             let again = finalized(&server.process().lines());
             assert!(
                 again.iter().all(|round| *round > last),
@@ -265,9 +267,7 @@ fn everything_that_was_stopped_comes_up_again_whatever_it_is_told_to_start_from(
         for node in nodes {
             node.start();
         }
-        let started = Instant::now();
-        instance.wait_rounds(1);
-        let took = started.elapsed();
+        let took = time_without_stalls(|| instance.wait_rounds(1));
         // Two deadlines of a round, and what a busy machine adds.
         assert!(took < Duration::from_secs(2 * 5 + 10), "turn {turn}: it took {took:?}");
         instance.leader();
@@ -311,9 +311,9 @@ fn strangers_and_copies_are_refused_and_the_committee_goes_on() {
     );
     stranger.assert_exits(77);
     stranger.wait_text("check ZIPNET_COMMITTEE_SECRET");
-    let refused: u64 =
-        instance.servers.iter().map(|server| server.metric("zipnet_rejected_total", "group-proof")).sum();
-    assert!(refused > 0, "the refusal is counted");
+    until("the refusal is counted", || {
+        instance.servers.iter().find(|server| server.metric("zipnet_rejected_total", "group-proof") > 0)
+    });
 
     // Nobody resolves the name; the node goes on trying, and says so.
     let name = format!("{}@no-such-host.invalid:4000", "ab".repeat(32));
@@ -651,11 +651,11 @@ fn a_reader_that_is_stuck_keeps_no_node_from_ending() {
         .spawn()
         .unwrap();
     until("the node answers", || crate::support::page(&folder, "/livez"));
-    let begun = Instant::now();
-    send_signal(&node, Signal::SIGTERM);
-    let ended = until("the node ends", || node.try_wait().unwrap());
-    assert_eq!(ended.code(), Some(0));
-    assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
+    let took = time_without_stalls(|| {
+        send_signal(&node, Signal::SIGTERM);
+        assert_eq!(until("the node ends", || node.try_wait().unwrap()).code(), Some(0));
+    });
+    assert!(took < Duration::from_secs(10), "{took:?}");
     drop(reader);
 }
 
@@ -710,15 +710,17 @@ fn every_line_of_standard_input_has_a_fate() {
     let long = "x".repeat(1_000);
     std::io::Write::write_all(
         &mut lines,
-        [b"one\n\xff\xfe\n", long.as_bytes(), b"\nlast\n"].concat().as_slice(),
+        [b"one\n\xff\xfe\n", long.as_bytes(), b"\nlast\n", long.as_bytes(), b"\n"].concat().as_slice(),
     )
     .unwrap();
     // There is no instance: nothing lands, and nothing is told before the end.
     let mut told = std::io::BufReader::new(client.stdout.take().unwrap());
-    let mut first = String::new();
-    std::io::BufRead::read_line(&mut told, &mut first).unwrap();
-    assert!(first.starts_with("refused line=3: "), "{first}");
-    sleep(Duration::from_millis(300));
+    // The refusal of the fifth line shows that the fourth was read.
+    for line in [3, 5] {
+        let mut refusal = String::new();
+        std::io::BufRead::read_line(&mut told, &mut refusal).unwrap();
+        assert!(refusal.starts_with(&format!("refused line={line}: ")), "{refusal}");
+    }
     send_signal(&client, Signal::SIGTERM);
     let mut rest = String::new();
     std::io::Read::read_to_string(&mut told, &mut rest).unwrap();
@@ -752,9 +754,10 @@ fn a_broken_invariant_ends_with_70() {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", "process::a_broken_invariant_ends_with_70", "--nocapture"]);
     command.env("ZIPNET_TEST_BREAKS", "1").stdout(Stdio::null()).stderr(writer);
-    let (begun, mut stuck) = (Instant::now(), command.spawn().unwrap());
-    let ended = until("the process ends", || stuck.try_wait().unwrap());
-    assert_eq!(ended.code(), Some(70));
-    assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
+    let mut stuck = command.spawn().unwrap();
+    let took = time_without_stalls(|| {
+        assert_eq!(until("the process ends", || stuck.try_wait().unwrap()).code(), Some(70));
+    });
+    assert!(took < Duration::from_secs(10), "{took:?}");
     drop(reader);
 }

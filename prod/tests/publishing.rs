@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::support::{Ended, Instance, NAME, Node, run, until, variables, zipnet};
+use crate::support::{
+    Ended, Instance, NAME, Node, Process, WITHIN_REFUSED_FOR, long_fold, patient, run, until, variables,
+    zipnet,
+};
 
 /// An instance whose clients pin its servers and have a participant floor.
-fn pinned(clients: usize) -> Instance {
-    let mut instance = Instance::new(clients, |_| {});
+fn pinned(clients: usize, tune: fn(&mut Node)) -> Instance {
+    let mut instance = Instance::new(clients, tune);
     let id = |server: &Node| run("server", &["keys", "id"], &server.variables).stdout.trim().to_owned();
     let pins = instance.servers.iter().map(id).collect::<Vec<_>>().join(",");
     for client in &mut instance.clients {
@@ -18,8 +21,7 @@ fn pinned(clients: usize) -> Instance {
             ("RUST_LOG", "info"),
         ]));
     }
-    // No envelope is left out because the machine is busy.
-    instance.aggregator.variables.extend(variables([("ZIPNET_FOLD_DEADLINE", "4s"), ("RUST_LOG", "debug")]));
+    instance.aggregator.set("RUST_LOG", "debug");
     instance.start_all();
     for client in &instance.clients {
         until("a client has seen three rounds", || {
@@ -30,10 +32,14 @@ fn pinned(clients: usize) -> Instance {
 }
 
 fn tail(instance: &Instance, more: &[&str]) -> Ended {
+    with_tail_arguments(instance, more, zipnet)
+}
+
+fn with_tail_arguments<T>(instance: &Instance, more: &[&str], run: impl FnOnce(&[&str]) -> T) -> T {
     let pins = &instance.clients[0].variables["ZIPNET_SERVERS"];
     let state = instance.folder().join("reader").display().to_string();
     let common = ["tail", "--instance", NAME, "--bootstrap", &instance.servers[0].peer, "--servers", pins];
-    zipnet(&[&common[..], &["--state-dir", &state, "--format", "json"], more].concat())
+    run(&[&common[..], &["--state-dir", &state, "--format", "json"], more].concat())
 }
 
 fn records(read: &Ended) -> Vec<Value> {
@@ -42,7 +48,7 @@ fn records(read: &Ended) -> Vec<Value> {
 
 #[test]
 fn beside_three_cover_clients_nothing_changes_but_the_message() {
-    let instance = pinned(4);
+    let instance = pinned(4, patient);
     let (writer, silent, aggregator) = (&instance.clients[0], &instance.clients[1], &instance.aggregator);
     let (first, lines_before) = (instance.servers[0].round() + 1, aggregator.process().lines().len());
     instance.wait_rounds(3);
@@ -86,7 +92,7 @@ fn beside_three_cover_clients_nothing_changes_but_the_message() {
 
 #[test]
 fn a_message_waits_below_the_clients_floor_until_its_deadline_and_is_never_sent_then() {
-    let mut instance = pinned(2);
+    let mut instance = pinned(2, long_fold);
     instance.clients[0].process_mut().kill();
     instance.clients[0].set("ZIPNET_MIN_PARTICIPANTS", "3");
     instance.clients[0].start();
@@ -126,7 +132,7 @@ fn a_list_without_pins_is_refused() {
 
 #[test]
 fn a_reader_resumes_without_a_gap_and_follows_a_new_log_from_its_start() {
-    let mut instance = pinned(2);
+    let mut instance = pinned(2, long_fold);
     let file = instance.folder().join("position").display().to_string();
     let before = records(&tail(&instance, &["--resume", &file, "--count", "2"]));
     let resumed = tail(&instance, &["--resume", &file, "--count", "2"]);
@@ -144,13 +150,20 @@ fn a_reader_resumes_without_a_gap_and_follows_a_new_log_from_its_start() {
     moved.assert_stderr("has replaced log");
     assert_ne!(records(&moved)[0]["log"], before[0]["log"]);
     assert_eq!(records(&moved)[0]["previous"], "0".repeat(64));
-    tail(&instance, &["--from", "r9000", "--within", "6s"]).assert_stderr("waiting for r9000, but log");
+    let start = |arguments: &[&str]| Process::of("zipnet", arguments, &variables([]));
+    with_tail_arguments(&instance, &["--from", "r9000"], start)
+        .stop_after("waiting for r9000")
+        .assert_stderr("waiting for r9000, but log");
+}
 
-    // Another peer answers at the address.
+#[test]
+fn a_reader_names_the_peer_that_answers_in_place_of_its_bootstrap_peer() {
+    let mut instance = Instance::new(0, |_| {});
+    instance.servers[0].start();
     let (_, address) = instance.servers[0].peer.split_once('@').unwrap();
     let wrong = format!("{}@{address}", "ab".repeat(32));
     let state = instance.folder().join("lost").display().to_string();
     let arguments =
-        ["tail", "--instance", NAME, "--bootstrap", &wrong, "--within", "4s", "--state-dir", &state];
+        ["tail", "--instance", NAME, "--bootstrap", &wrong, WITHIN_REFUSED_FOR, "--state-dir", &state];
     zipnet(&arguments).assert_stderr(&format!("another peer, {}, answers", &instance.servers[0].id()[..10]));
 }

@@ -4,7 +4,9 @@
 pub(crate) mod attacker;
 pub(crate) mod disk;
 pub(crate) mod kernel;
+mod machine;
 mod processes;
 pub(crate) mod world;
 
+pub(crate) use machine::*;
 pub(crate) use processes::*;

@@ -6,11 +6,12 @@ use std::io::{Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::UnixListener;
 use std::path::Path;
+use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
 use crate::support::kernel::Kernel;
-use crate::support::{Ended, run, variables};
+use crate::support::{Ended, PATIENCE, run, variables};
 use serde_json::Value;
 use tempfile::TempDir;
 use zipnet_prod::attestation::platform::service::Service;
@@ -358,7 +359,7 @@ fn platform(root: &Path, socket: &Path) -> Platform {
     Platform { root: root.to_owned(), service: Service::Unix(socket.to_owned()), report }
 }
 
-const WITHIN: Duration = Duration::from_secs(10);
+const WITHIN: Duration = PATIENCE;
 
 /// What a kernel does with what is asked.
 type Serve = fn(&ReportData) -> Vec<u8>;
@@ -386,11 +387,13 @@ fn a_quote_is_taken_from_the_kernel() {
         assert!(reason.contains(sentence), "{sentence}: {reason}");
         assert!(kernel.entries().is_empty(), "{sentence}: the entry was put away");
     }
-    let slow = Kernel::start("tdx_guest", "1", |asked| {
-        thread::sleep(Duration::from_millis(500));
+    let (holding, released) = mpsc::channel::<()>();
+    let slow = Kernel::start("tdx_guest", "1", move |asked| {
+        released.recv_timeout(PATIENCE).unwrap_or_default();
         quote(asked)
     });
     let late = take(&slow, Duration::from_millis(100)).unwrap_err();
+    drop(holding);
     assert!(matches!(late, QuoteError::Late(_)), "{late}");
     let nothing = TempDir::new().unwrap();
     let reason = platform(nothing.path(), Path::new("/no/service")).quote(&asked, WITHIN).unwrap_err();
@@ -463,7 +466,8 @@ fn a_quote_comes_straight_from_the_service_and_else_from_the_kernel() {
         let platform = Platform { report: other, ..platform.clone() };
         assert_eq!(platform.quote(&asked, WITHIN).unwrap().1, Way::Kernel);
     });
-    assert_eq!(platform.quote(&asked, Duration::from_secs(2)).unwrap().1, Way::Kernel);
+    // The service gets a third of the time.
+    assert_eq!(platform.quote(&asked, Duration::from_secs(12)).unwrap().1, Way::Kernel);
     assert!(kernel.entries().is_empty(), "the entries were put away");
 }
 

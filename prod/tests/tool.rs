@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::support::{
-    Ended, Instance, NAME, Node, Process, binary, command, exchange, run, send_signal, until, variables,
-    zipnet,
+    Ended, Instance, NAME, Node, Process, binary, command, concurrently, exchange, patient, reserved_address,
+    run, send_signal, until, variables, zipnet,
 };
 
 /// Runs the tool for a node, and returns its JSON output.
@@ -31,26 +31,20 @@ fn refused(ended: &Ended, sentence: &str) {
     assert!(ended.stderr.starts_with("error: ") && ended.stderr.contains(sentence), "{}", ended.stderr);
 }
 
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
-
 #[test]
-fn a_committee_is_watched_and_changed_with_the_tool() {
-    let port = free_port();
-    let mut instance = Instance::start(2, |node| {
+fn a_committee_is_watched_with_the_tool() {
+    let metrics = reserved_address();
+    let instance = Instance::start(2, |node| {
+        patient(node);
         if node.name == "server-1" {
-            node.set("ZIPNET_METRICS", format!("127.0.0.1:{port}"));
-        }
-        // Servers leave for good until one is left, and clients are to go on.
-        if node.role == "client" {
-            node.set("ZIPNET_MIN_SERVERS", "1");
+            node.set("ZIPNET_METRICS", metrics.to_string());
         }
     });
+    instance.wait_linked();
     let server = &instance.servers[0];
     watch(server, &instance);
     tail(server, &instance);
-    pages(port, server);
+    pages(metrics, server);
 
     // Several nodes of the instance are here: it must be said which one is meant.
     let several = variables([("XDG_STATE_HOME", &instance.folder().join("none").display().to_string())]);
@@ -61,7 +55,17 @@ fn a_committee_is_watched_and_changed_with_the_tool() {
     refused(&zipnet(&["status"]), "select a node with");
     zipnet(&["wait", "rounds", "--within", "long"]).assert_code(78);
     assert_eq!(zipnet(&["statsu"]).code, 2);
+}
 
+#[test]
+fn a_committee_is_changed_with_the_tool() {
+    let mut instance = Instance::start(2, |node| {
+        // Servers leave for good until one is left, and clients are to go on.
+        if node.role == "client" {
+            node.set("ZIPNET_MIN_SERVERS", "1");
+        }
+    });
+    instance.wait_linked();
     stop_and_wipe(&mut instance);
     retire(&mut instance);
 }
@@ -88,15 +92,21 @@ fn tail(server: &Node, instance: &Instance) {
         assert!(ids.iter().all(|id| servers.contains(id)), "{record}");
         assert_eq!((&record["participants"], &record["collisions"]), (&2.into(), &0.into()), "{record}");
     }
-    let from = records[0]["round"].to_string();
-    let again = tail(&["--servers", &pins, "--from", &from, "--count", "1", "--within", "60s"]);
-    assert!(
-        again.code == 0 && again.stdout.starts_with(&format!("r{from}  2 participants  ")),
-        "{}",
-        again.stdout
-    );
+    instance.with_rounds_paused(|| {
+        let from = server.round().to_string();
+        let again = tail(&["--servers", &pins, "--from", &from, "--count", "1", "--within", "60s"]);
+        assert!(
+            again.code == 0 && again.stdout.starts_with(&format!("r{from}  2 participants  ")),
+            "{}",
+            again.stdout
+        );
+    });
 
-    let strange = tail(&["--servers", instance.aggregator.id(), "--count", "1", "--within", "3s"]);
+    let wrong_pin = ["--servers", instance.aggregator.id(), "--count", "1"];
+    let timed_out = tail(&[&wrong_pin[..], &["--within", "1s"]].concat());
+    assert_eq!((timed_out.code, timed_out.stdout.as_str()), (1, ""), "{}", timed_out.stderr);
+    let arguments = [&["tail", "--instance", NAME, "--bootstrap", &server.peer][..], &wrong_pin].concat();
+    let strange = Process::of("zipnet", &arguments, &environment).stop_after("change --servers");
     assert_eq!((strange.code, strange.stdout.as_str()), (1, ""), "{}", strange.stderr);
     strange.assert_stderr(" was refused: pin-missing\n");
     assert_eq!(strange.stderr.matches("change --servers").count(), 1, "{}", strange.stderr);
@@ -115,20 +125,27 @@ fn tail(server: &Node, instance: &Instance) {
     // Nobody reads what it prints, and it ends all the same.
     let (reader, writer) = crate::support::full_pipe();
     let mut stuck = begin(&server.peer, &pins, writer);
+    until("it handles signals", || handles_sigterm(stuck.id()).then_some(()));
     assert_eq!(server.tool(&["wait", "rounds", "--count", "3"]).code, 0);
     send_signal(&stuck, Signal::SIGTERM);
     assert_eq!(until("the stuck one ends", || stuck.try_wait().unwrap()).code(), Some(0));
     drop(reader);
     // Its reader is gone, and it has nothing to print that would tell it so: nobody answers, or not whom it believes.
-    let nowhere = format!("{}@127.0.0.1:{}", server.id(), free_port());
+    let nowhere = format!("{}@{}", server.id(), reserved_address());
     for bootstrap in [&nowhere, &server.peer] {
         let (reader, writer) = std::io::pipe().unwrap();
         let mut unread = begin(bootstrap, instance.aggregator.id(), writer);
         drop(reader);
-        let begun = std::time::Instant::now();
-        until("the one without a reader ends", || unread.try_wait().unwrap());
-        assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
+        let ended = until("the one without a reader ends", || unread.try_wait().unwrap());
+        // The connect timeout would end it too, but with an error.
+        assert!(ended.success() || *bootstrap != nowhere, "{ended}");
     }
+}
+
+fn handles_sigterm(process: u32) -> bool {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+    let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
+    u64::from_str_radix(caught.trim(), 16).unwrap() & (1 << (Signal::SIGTERM as u32 - 1)) != 0
 }
 
 fn watch(server: &Node, instance: &Instance) {
@@ -175,12 +192,13 @@ fn watch(server: &Node, instance: &Instance) {
     let rounds = data(server, &["rounds"]);
     let rounds = rounds.as_array().unwrap();
     assert!(!rounds.is_empty());
-    let newest = rounds.last().unwrap();
-    let parts = server.tool(&["parts", &format!("r{}", newest["round"])]);
-    parts.assert_code(0);
-    let parts = parts.json();
-    assert_eq!((&parts["format"], &parts["digest"]), (&"zipnet parts 1".into(), &newest["digest"]));
-    assert!(parts["entries"].as_array().is_some_and(|entries| entries.len() > 3), "{parts}");
+    instance.with_rounds_paused(|| {
+        let rounds = data(server, &["rounds"]);
+        let newest = rounds.as_array().unwrap().last().unwrap();
+        let parts = server.tool(&["parts", &format!("r{}", newest["round"])]).assert_code(0).json();
+        assert_eq!((&parts["format"], &parts["digest"]), (&"zipnet parts 1".into(), &newest["digest"]));
+        assert!(parts["entries"].as_array().is_some_and(|entries| entries.len() > 3), "{parts}");
+    });
     refused(&server.tool(&["parts", "r100000"]), "this node does not hold the parts of that round");
     for round in rounds {
         assert_eq!(round["servers"].as_array().map(Vec::len), Some(3), "{round}");
@@ -216,9 +234,9 @@ fn watch(server: &Node, instance: &Instance) {
 }
 
 /// What is offered over `ZIPNET_METRICS`.
-fn pages(port: u16, server: &Node) {
+fn pages(address: SocketAddr, server: &Node) {
     let get = |path: &str| {
-        let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        let mut stream = TcpStream::connect(address).unwrap();
         exchange(&mut stream, path).unwrap_or_else(|| panic!("{path} is no page"))
     };
     assert_eq!(get("/livez"), (200, "ok\n".to_owned()));
@@ -257,7 +275,7 @@ fn pages(port: u16, server: &Node) {
     }
     assert_eq!(get("/nothing").0, 404);
     // Orders are not given over the network.
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let mut stream = TcpStream::connect(address).unwrap();
     std::io::Write::write_all(
         &mut stream,
         b"POST /stop HTTP/1.1\r\nhost: zipnet\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
@@ -475,11 +493,19 @@ impl Drop for Scratch {
 fn a_local_network_runs_and_leaves_nothing() {
     let scratch = Scratch::new();
     let environment = scratch.environment();
-    let ran = run("zipnet", &["local", "--rounds", "3", "--clients", "2", "--period", "400ms"], &environment);
+    // With one slot, any two messages of a round would collide.
+    let arguments = ["local", "--rounds", "3", "--clients", "2", "--period", "400ms", "--num-slots", "1"];
+    let ran = run("zipnet", &arguments, &environment);
     ran.assert_code(0);
     let broadcast = ran.stdout.lines().filter(|line| line.ends_with(" participants  confirmed")).count();
     assert_eq!(broadcast, 3, "{}", ran.stdout);
-    ran.assert_stdout("    hello number 1 of client-1\n").assert_stderr("stopping every node gracefully");
+    // The first round that is shown has a message, and no round has a second one to collide with.
+    let shown: Vec<_> = ran.stdout.lines().filter(|line| line.starts_with(['r', ' '])).collect();
+    assert_eq!(shown[1], "    hello number 1 of client-1", "{}", ran.stdout);
+    let is_indented = |line: &&str| line.starts_with("    ");
+    assert!(!shown.windows(2).any(|pair| pair.iter().all(is_indented)), "{}", ran.stdout);
+    assert!(!ran.stdout.contains("garbled") && !ran.stdout.contains("collided"), "{}", ran.stdout);
+    ran.assert_stderr("stopping every node gracefully");
     let descriptor = ran.stderr.lines().find_map(|line| line.strip_prefix("descriptor: ")).unwrap();
     assert!(descriptor.ends_with("/descriptor.json"), "{descriptor}");
     ran.assert_stderr(&format!("zipnet tail --descriptor '{descriptor}'"));
@@ -487,9 +513,21 @@ fn a_local_network_runs_and_leaves_nothing() {
 }
 
 #[test]
+fn a_local_network_without_demo_messages_shows_its_empty_rounds() {
+    // The slots of the second case are too small for a demo message.
+    concurrently(["--silent", "--slot-bytes=32"], |flag| {
+        let scratch = Scratch::new();
+        let arguments = ["local", "--rounds=2", "--servers=1", "--clients=2", "--period=400ms", flag];
+        let ran = run("zipnet", &arguments, &scratch.environment());
+        let rounds = ran.assert_code(0).stdout.matches("  2 participants  confirmed\n").count();
+        assert!(rounds == 2 && !ran.stdout.contains("hello"), "{flag}: {}", ran.stdout);
+    });
+}
+
+#[test]
 fn a_local_network_that_is_interrupted_leaves_nothing() {
     // While the first node starts, while others do, and in the middle of rounds.
-    for moment in ["", "server-2", "client-1", "participants  confirmed"] {
+    concurrently(["", "server-2", "client-1", "participants  confirmed"], |moment| {
         let scratch = Scratch::new();
         let environment = scratch.environment();
         let mut local =
@@ -502,13 +540,12 @@ fn a_local_network_that_is_interrupted_leaves_nothing() {
         local.signal(Signal::SIGINT);
         assert_eq!(local.code(), 0, "at {moment:?}{}", local.tail());
         scratch.assert_nothing_is_left();
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    });
 }
 
 #[test]
 fn a_local_network_ends_with_its_terminal_and_with_its_reader() {
-    for how in ["terminal", "reader"] {
+    concurrently(["terminal", "reader"], |how| {
         let scratch = Scratch::new();
         let mut local = command("zipnet", &scratch.environment())
             .args(["local", "--servers", "1", "--clients", "2", "--period", "500ms"])
@@ -527,7 +564,7 @@ fn a_local_network_ends_with_its_terminal_and_with_its_reader() {
         let ended = until("the network to end", || local.try_wait().unwrap());
         assert_eq!(ended.code(), Some(0), "{how}");
         scratch.assert_nothing_is_left();
-    }
+    });
 }
 
 #[test]
@@ -579,6 +616,7 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
         until("the registry", || (server.data("/status")["clients"] == count).then_some(()));
     };
     registered(&instance.servers[0], 3);
+    instance.clients[2].process().wait_event("enrolled");
     let server = &instance.servers[0];
     assert_eq!(data(server, &["refuse"]), serde_json::json!({ "clients": [], "most": 16 }));
     refused(&server.tool(&["refuse", "client-3"]), "client-3 is not a peer id");
@@ -628,9 +666,9 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
     server.process().wait_text(&wrong);
     fs::write(&file, format!("# mine\n{text}")).unwrap();
     server.start();
-    instance.wait_rounds(1);
-    for _ in 0..10 {
-        instance.wait_rounds(2);
+    // Twice the 16 rounds for which a refused client is barred.
+    for _ in 0..4 {
+        instance.wait_rounds(8);
     }
     // The bar is over; whoever comes back is refused again, and was in none of the rounds.
     registered(&instance.servers[1], 2);
@@ -679,6 +717,7 @@ fn another_aggregator_is_approved_by_its_id() {
 #[test]
 fn a_reader_makes_receipts_that_are_verified_offline() {
     let instance = Instance::start(2, |node| {
+        patient(node);
         if node.name == "client-1" {
             node.set("ZIPNET_MESSAGE", "hello");
         }

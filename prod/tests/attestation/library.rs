@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Duration;
 
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -14,10 +13,10 @@ use zipnet_world::attestation::now;
 
 use super::{Desk, KERNEL, NEW, OLD, ROOT, trust};
 use crate::support::kernel::Kernel;
-use crate::support::{Instance, NAME, Node, PATIENCE, Process, secret_of, variables, zipnet};
-
-/// How long a peer that is refused keeps trying.
-const REFUSED_FOR: Duration = Duration::from_secs(4);
+use crate::support::{
+    Instance, NAME, Node, PATIENCE, Process, REFUSED_FOR, WITHIN_REFUSED_FOR, patient, secret_of, variables,
+    zipnet,
+};
 
 fn config(bootstrap: &Node) -> Config {
     let config = Config::new(NAME).unwrap().bootstrap(bootstrap.peer.parse().unwrap());
@@ -36,7 +35,7 @@ fn assert_refused(error: &ConnectError) {
 /// Publishes `text` through `publisher`, and waits until `reader` has it.
 async fn publish_and_read(publisher: &Publisher, reader: &mut Reader, text: &str) {
     let read = async {
-        while publisher.send(text).await.unwrap().await.outcome != Outcome::Landed {}
+        assert_eq!(publisher.send(text).await.unwrap().await.outcome, Outcome::Landed);
         loop {
             let Ok(broadcast) = reader.next().await.unwrap() else { continue };
             if broadcast.messages.iter().any(|message| message.trimmed() == text.as_bytes()) {
@@ -51,11 +50,28 @@ async fn publish_and_read(publisher: &Publisher, reader: &mut Reader, text: &str
 fn gated_clients_publish_and_read_with_quotes_only() {
     let desk = Desk::new(1, &[NEW]);
     let (old, new) = (desk.guest(OLD), desk.guest(NEW));
-    let instance = Instance::start(2, |node| desk.enrol(node, &new));
+    let instance = Instance::start(2, |node| {
+        patient(node);
+        desk.enrol(node, &new);
+    });
     let server = &instance.servers[0];
     let attested = |guest: &Kernel| {
         config(server).tdx_attestation().trust_for_tests(trust(&desk.path("root"), guest.root.path()))
     };
+    // Its timeout runs beside the rest.
+    let peer = server.peer.clone();
+    let tail = std::thread::spawn(move || {
+        zipnet(&[
+            "tail",
+            "--instance",
+            NAME,
+            "--bootstrap",
+            &peer,
+            "--listen",
+            "127.0.0.1:0",
+            WITHIN_REFUSED_FOR,
+        ])
+    });
     Runtime::new().unwrap().block_on(async {
         let publisher = Publisher::connect(attested(&new)).await.unwrap();
         let mut reader = Reader::connect(attested(&new)).await.unwrap();
@@ -65,8 +81,7 @@ fn gated_clients_publish_and_read_with_quotes_only() {
         assert_refused(&error);
     });
 
-    let tail = ["tail", "--instance", NAME, "--bootstrap", &server.peer, "--listen", "127.0.0.1:0"];
-    let refused = zipnet(&[&tail[..], &["--within", "4s"]].concat());
+    let refused = tail.join().unwrap();
     refused.assert_code(1).assert_stderr("this reader presents no attestation evidence");
     let error = refused.stderr.lines().find(|line| line.starts_with("error")).unwrap();
     assert!(
@@ -80,6 +95,7 @@ fn exempt_readers_read_but_get_no_rights_of_a_client() {
     let desk = Desk::new(1, &[NEW]);
     let guest = desk.guest(NEW);
     let instance = Instance::start(2, |node| {
+        patient(node);
         desk.enrol(node, &guest);
         if node.role != "client" {
             node.set("ZIPNET_GATED_READERS", "false");
@@ -93,19 +109,21 @@ fn exempt_readers_read_but_get_no_rights_of_a_client() {
         publish_and_read(&publisher.await.unwrap(), &mut reader, "for all to read").await;
 
         // It links as a reader would, and is refused when it asks to be registered.
-        let unattested = config(aggregator).connect_timeout(REFUSED_FOR);
-        let error = match Publisher::connect(unattested).await {
-            Ok(mut publisher) => publisher.ready().await.unwrap_err(),
-            Err(error) => error,
+        let unattested = async {
+            let error = match Publisher::connect(config(aggregator).connect_timeout(REFUSED_FOR)).await {
+                Ok(mut publisher) => publisher.ready().await.unwrap_err(),
+                Err(error) => error,
+            };
+            assert_refused(&error);
         };
-        assert_refused(&error);
 
         // The secret of a registered client does not work without evidence.
-        for node in [server, aggregator] {
+        let outside = async |node: &Node| {
             let outside = config(node).secret(secret(&instance.clients[0].name));
             let outside = outside.state_dir(&desk.path(&node.name)).connect_timeout(REFUSED_FOR);
             assert_refused(&Reader::connect(outside).await.unwrap_err());
-        }
+        };
+        tokio::join!(unattested, outside(server), outside(aggregator));
     });
 }
 

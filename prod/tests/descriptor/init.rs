@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
 use super::{Operator, assert_lands, wait_accepted};
-use crate::support::{Ended, NAME, Process, binary, run, secret_of, variables, zipnet};
+use crate::support::{Ended, NAME, Process, binary, reserved_address, run, secret_of, variables, zipnet};
 
 fn init(folder: &Path, servers: &str, aggregators: &str, more: &[&str]) -> Ended {
     let nodes = ["--servers", servers, "--aggregators", aggregators, "--clients", "2"];
@@ -40,8 +39,7 @@ fn mode(path: &Path) -> u32 {
 fn a_deployment_starts_from_its_files_and_rotates_a_server_without_client_restarts() {
     let scratch = tempfile::tempdir().unwrap();
     let folder = scratch.path().join("acme");
-    let sockets = [(); 4].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
-    let addresses = sockets.each_ref().map(|socket| socket.local_addr().unwrap().to_string());
+    let addresses = [(); 4].map(|()| reserved_address().to_string());
     init(&folder, &addresses[..3].join(","), &addresses[3], &[])
         .assert_code(0)
         .assert_stdout("Move offline/");
@@ -57,7 +55,6 @@ fn a_deployment_starts_from_its_files_and_rotates_a_server_without_client_restar
 
     // The server that starts the log comes last.
     let clients = ["client-1", "client-2"].map(|name| start(&folder, name, &[]));
-    drop(sockets);
     let aggregator = start(&folder, "aggregator-1", &[]);
     let names = ["server-3", "server-2", "server-1"];
     let mut servers = names.map(|name| start(&folder, name, &[]));
@@ -88,7 +85,7 @@ fn a_deployment_starts_from_its_files_and_rotates_a_server_without_client_restar
         *server = start(&folder, name, &[allowed]);
         tool(name, &["wait", "rounds"]).assert_code(0);
     }
-    let address = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let address = reserved_address().to_string();
     let fourth =
         start(&folder, "server-4", &[allowed, ("ZIPNET_LISTEN", &address), ("ZIPNET_ADVERTISE", &address)]);
     tool("server-4", &["wait", "vote"]).assert_code(0);
@@ -115,8 +112,7 @@ fn a_deployment_starts_from_its_files_and_rotates_a_server_without_client_restar
 fn every_node_passes_its_check_by_hand_and_as_a_service() {
     let scratch = tempfile::tempdir().unwrap();
     let (folder, root) = (scratch.path().join("acme"), scratch.path().join("root"));
-    let sockets = [(); 4].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
-    let addresses = sockets.map(|socket| socket.local_addr().unwrap().to_string());
+    let addresses = [(); 4].map(|()| reserved_address().to_string());
     init(&folder, &addresses[..3].join(","), &addresses[3], &["--operators", "3"]).assert_code(0);
     Operator(folder.clone()).ok("show ./descriptor.json").assert_stdout("3 of 3 operators");
     for secret in

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tokio::runtime::Runtime;
@@ -20,10 +20,11 @@ use zipnet_world::network::QuicConnection;
 
 use super::{counted, invented, memory, rubbish, wait_counted};
 use crate::support::attacker::{Attacker, address, hear, identity, say, shown_out};
-use crate::support::{COMMITTEE_SECRET, Instance, Node, PATIENCE, until};
+use crate::support::{COMMITTEE_SECRET, Instance, Node, PATIENCE, cpu_turn, long_fold, until};
 
 #[test]
 fn strangers_do_not_stop_a_committee() {
+    let turn = cpu_turn();
     let instance = Instance::start(3, |_| {});
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
@@ -63,6 +64,7 @@ fn strangers_do_not_stop_a_committee() {
         }
     });
     drop(silent);
+    drop(turn);
     instance.wait_rounds(2);
 
     // Random bytes in place of a hello, and truncated hellos.
@@ -146,6 +148,7 @@ fn strangers_do_not_stop_a_committee() {
 #[test]
 fn strangers_take_no_room_of_those_who_belong_here() {
     let mut instance = Instance::new(3, |node| {
+        long_fold(node);
         if node.role != "client" {
             node.set("ZIPNET_STRANGERS_MAX", "8");
         }
@@ -202,13 +205,8 @@ fn strangers_take_no_room_of_those_who_belong_here() {
 
     // Connections are also limited per peer.
     let one = stranger(16);
-    let many = runtime.block_on(async {
-        let mut many = Vec::new();
-        for _ in 0..12 {
-            many.push(one.dial(&targets[0]).await);
-        }
-        many
-    });
+    // All at once, because a connection without a hello lasts only five seconds.
+    let many = runtime.block_on(futures_util::future::join_all((0..12).map(|_| one.dial(&targets[0]))));
     wait_counted(&instance.servers[0], "link", "peer-full", 4);
     drop(many);
 }
@@ -292,6 +290,14 @@ async fn overhear(connection: &QuicConnection, within: Duration) -> Vec<Frame> {
     heard
 }
 
+async fn next_frame(connection: &QuicConnection) -> Frame {
+    loop {
+        if let (Channel::Control, message) = hear(connection).await.expect("the connection stays open") {
+            return Frame::decode(&message).expect("a node sends frames");
+        }
+    }
+}
+
 #[test]
 fn nothing_is_read_before_acceptance_and_the_book_keeps_the_committee() {
     let instance = Instance::start(2, |_| {});
@@ -310,7 +316,8 @@ fn nothing_is_read_before_acceptance_and_the_book_keeps_the_committee() {
         say(&connection, &Frame::Pong { nonce: 1 });
         say(&connection, &Frame::Welcome);
         say(&connection, &invented(&curious, 0, Role::Aggregator));
-        overhear(&connection, Duration::from_secs(2)).await
+        // The node closes it when the hello is overdue.
+        overhear(&connection, PATIENCE).await
     });
     assert!(matches!(heard[..], [Frame::Hello(_)]), "it answers nothing: {heard:?}");
     for kind in ["peers-wanted", "ping", "pong", "welcome", "peers"] {
@@ -342,33 +349,45 @@ fn nothing_is_read_before_acceptance_and_the_book_keeps_the_committee() {
             let asker = Attacker::new(&format!("asker of {}", node.name), Role::Client, None);
             let connection = asker.enter(&address(node)).await;
             say(&connection, &Frame::PeersWanted { have: vec![] });
-            overhear(&connection, Duration::from_secs(1)).await
+            loop {
+                if let Frame::Peers { entries } = next_frame(&connection).await {
+                    break entries;
+                }
+            }
         });
-        let told = told.into_iter().find_map(|frame| match frame {
-            Frame::Peers { entries } => Some(entries),
-            _ => None,
-        });
-        let told = told.expect("it tells");
         let mut told: Vec<String> = told.iter().map(|entry| entry.peer.to_string()).collect();
         told.sort();
         assert_eq!(told, genuine, "{} tells of its own, and of nobody else", node.name);
     }
 
     // Answers to a flood of requests are rate-limited.
-    let heard = runtime.block_on(async {
-        let connection = curious.enter(&address(server)).await;
-        for nonce in 0..500 {
-            say(&connection, &Frame::Ping { nonce });
-            say(&connection, &Frame::PeersWanted { have: vec![] });
-        }
-        overhear(&connection, Duration::from_secs(3)).await
-    });
-    let count = |fits: fn(&Frame) -> bool| heard.iter().filter(|frame| fits(frame)).count();
-    let pongs = count(|frame| matches!(frame, Frame::Pong { .. }));
-    let answers = count(|frame| matches!(frame, Frame::Peers { entries } if entries.len() > 1));
-    assert!((1..=50).contains(&pongs) && (1..=10).contains(&answers), "{pongs} pongs, {answers} answers");
+    let connection = runtime.block_on(curious.enter(&address(server)));
+    let begun = Instant::now();
+    for nonce in 0..500 {
+        say(&connection, &Frame::Ping { nonce });
+        say(&connection, &Frame::PeersWanted { have: vec![] });
+    }
     wait_counted(server, "ping", "too-often", 400);
     wait_counted(server, "peers-wanted", "too-often", 400);
+    let is_pong: fn(&Frame) -> bool = |frame| matches!(frame, Frame::Pong { .. });
+    let is_answer: fn(&Frame) -> bool =
+        |frame| matches!(frame, Frame::Peers { entries } if entries.len() > 1);
+    let heard = runtime.block_on(async {
+        let mut heard: Vec<Frame> = Vec::new();
+        while !(heard.iter().any(is_pong) && heard.iter().any(is_answer)) {
+            heard.push(next_frame(&connection).await);
+        }
+        heard.extend(overhear(&connection, Duration::from_secs(1)).await);
+        heard
+    });
+    let [pongs, answers] = [is_pong, is_answer].map(|fits| heard.iter().filter(|frame| fits(frame)).count());
+    // Beyond a burst, four pings and one request are answered each second.
+    let seconds = usize::try_from(begun.elapsed().as_secs()).unwrap();
+    assert!(
+        pongs <= 38 + 4 * seconds && answers <= 7 + seconds,
+        "{pongs} pongs, {answers} answers in {seconds} s"
+    );
+    drop(connection);
     drop(peers);
     instance.wait_rounds(2);
 }
@@ -439,12 +458,13 @@ fn a_message_that_overtakes_its_welcome_is_heard() {
 #[test]
 fn requests_without_end_are_answered_with_a_pace() {
     const ASKERS: usize = 4;
+    let _turn = cpu_turn();
     let instance = Instance::start(2, |_| {});
     instance.wait_rounds(8);
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
     let to = address(&instance.servers[instance.leader()]);
-    let begun = std::time::Instant::now();
+    let begun = Instant::now();
     let asking = Duration::from_secs(6);
     let tasks: Vec<_> = (0..ASKERS)
         .map(|number| {
@@ -455,7 +475,8 @@ fn requests_without_end_are_answered_with_a_pace() {
                 let wanted = wire::encode(&Message::RecordsWanted { from: Round(1) });
                 let wanted: Bytes = wanted.to_vec().into();
                 let (mut asked, mut records) = (0, 0);
-                while begun.elapsed() < asking {
+                while begun.elapsed() < asking || asked <= 1_000 || records == 0 {
+                    assert!(begun.elapsed() < PATIENCE, "{records} records for {asked} requests");
                     for _ in 0..50 {
                         asked += usize::from(connection.send(Channel::Protocol, wanted.clone()).is_ok());
                     }
@@ -466,16 +487,16 @@ fn requests_without_end_are_answered_with_a_pace() {
                         records += usize::from(is_record);
                     }
                 }
-                (asked, records)
+                (asked, records, begun.elapsed())
             })
         })
         .collect();
     instance.wait_rounds(4);
-    // At most the eight newest records a second.
-    let most = 8 * (usize::try_from(asking.as_secs()).unwrap() + 2);
     for task in tasks {
-        let (asked, records) = runtime.block_on(task).unwrap();
-        assert!(asked > 1_000 && (1..=most).contains(&records), "{records} records for {asked} requests");
+        let (asked, records, took) = runtime.block_on(task).unwrap();
+        // At most the eight newest records a second.
+        let most = 8 * (usize::try_from(took.as_secs()).unwrap() + 2);
+        assert!(records <= most, "{records} records for {asked} requests in {took:?}");
     }
 }
 

@@ -1,8 +1,9 @@
 //! Members that sign false statements with their real keys.
 
+use std::collections::BTreeSet;
 use std::fs;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use nix::sys::signal::Signal;
@@ -20,7 +21,7 @@ use zipnet_node::world::Channel;
 
 use super::{counted, finalized, wait_counted};
 use crate::support::attacker::{Attacker, address, identity, say};
-use crate::support::disk::{Syncs, TestDisk};
+use crate::support::disk::{Syncs, TestDisk, lock};
 use crate::support::world::{Task, Watch};
 use crate::support::{Instance, NAME, Node, Process, until, variables, zipnet};
 
@@ -78,7 +79,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
     // An aggregator that lies about who takes part. With the same keys, since the servers approve no other.
     instance.aggregator.stop();
     let key = identity("aggregator-1");
-    let forged = Arc::new(AtomicU64::new(0));
+    let forged = Arc::new(Mutex::new(BTreeSet::<String>::new()));
     let watch: Watch = {
         let forged = Arc::clone(&forged);
         Arc::new(move |_, channel, message| {
@@ -97,7 +98,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
                 // Claims that all clients took part, including one that sent nothing.
                 0 => {
                     if honest.participants.count_ones() < everybody {
-                        forged.fetch_max(honest.round.0, Ordering::Relaxed);
+                        lock(&forged).insert(format!("r{}", honest.round.0));
                     }
                     Some(vec![lie(ones(everybody, everybody))])
                 }
@@ -115,20 +116,15 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
     };
     until("aggregates of one to be refused", || (sum("too-few-participants") >= 2).then_some(()));
     until("aggregates of too many to be refused", || (sum("wrong-length") >= 2).then_some(()));
-    let round = until("a forged round", || match forged.load(Ordering::Relaxed) {
-        0 => None,
-        round => Some(round),
-    });
-    // The forged round is garbled: no message lands in it, and later rounds are finalized.
+    // A forged round is garbled: no message lands in it, and later rounds are finalized.
     let server = instance.servers[0].process();
-    let line = server.wait_for(0, "the forged round", |line| {
-        line.event == "round-finalized" && line.field("round") == Some(&*format!("r{round}"))
+    let (_, line) = server.wait_for(0, "a forged round", |line| {
+        line.event == "round-finalized" && line.field("round").is_some_and(|it| lock(&forged).contains(it))
     });
-    assert_eq!(line.1.field("participants"), Some("3"), "{}", line.1.raw);
+    assert_eq!(line.field("participants"), Some("3"), "{}", line.raw);
+    let round = line.field("round");
     let landed = |line: &crate::support::Line| {
-        line.event == "published"
-            && line.message.contains("landed")
-            && line.field("round") == Some(&*format!("r{round}"))
+        line.event == "published" && line.message.contains("landed") && line.field("round") == round
     };
     assert!(!instance.clients[0].process().lines().iter().any(landed));
     instance.wait_rounds(4);
@@ -168,8 +164,12 @@ fn a_server_that_signs_two_records_is_convicted_by_whoever_reads() {
         Some(vec![message.clone(), Bytes::from_owner(besides)])
     });
     let member = join_as_member(&instance, watch);
-    instance.wait_rounds(2);
-    let from = instance.servers[0].round().to_string();
+    // The reader starts at a round that the fourth server has signed.
+    let from = until("a round of four servers", || {
+        let records = instance.servers[0].data("/records");
+        let newest = records.as_array()?.last()?;
+        (newest["servers"].as_array()?.len() == 4).then(|| newest["round"].to_string())
+    });
     let kept = instance.folder().join("evidence");
     let kept = kept.to_str().unwrap();
     let environment = variables([("XDG_STATE_HOME", instance.folder().to_str().unwrap())]);

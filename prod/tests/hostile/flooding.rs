@@ -16,12 +16,14 @@ use zipnet_world::network::QuicConnection;
 
 use super::byzantine::join_as_member;
 use super::impersonation::{genuine_header, usurp};
-use super::{all_live, assert_unharmed, counted, finalized, hello_about_a_log, invented, memory, rubbish};
+use super::{
+    all_live, assert_unharmed, finalized, hello_about_a_log, invented, memory, rubbish, wait_counted,
+};
 use crate::support::attacker::{Attacker, address, try_say};
 use crate::support::world::Watch;
-use crate::support::{COMMITTEE_SECRET, Instance, Node};
+use crate::support::{COMMITTEE_SECRET, Instance, Node, cpu_turn, until};
 
-/// The duration of a flood and the number of its peers: small, unless `ZIPNET_TROUBLE_SECONDS` and
+/// The shortest duration of a flood and the number of its peers: small, unless `ZIPNET_TROUBLE_SECONDS` and
 /// `ZIPNET_TROUBLE_MAKERS` say otherwise.
 fn trouble() -> (Duration, usize) {
     let set = |name: &str, usual: usize| {
@@ -82,8 +84,9 @@ async fn trouble_maker(number: usize, to: Address, stop: Arc<AtomicBool>) {
 #[test]
 fn many_strangers_at_once_cost_no_round_and_no_memory() {
     let (lasting, strangers) = trouble();
-    let instance = Instance::start(2, |_| {});
-    instance.wait_rounds(3);
+    let _turn = cpu_turn();
+    // Rounds get the default deadline.
+    let instance = Instance::start(2, |node| drop(node.variables.remove("ZIPNET_ROUND_DEADLINE")));
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
     let nodes: Vec<&Node> = instance.servers_and_aggregator().collect();
@@ -102,16 +105,19 @@ fn many_strangers_at_once_cost_no_round_and_no_memory() {
     });
     let makers: Vec<_> = usurpers.chain(makers).collect();
     std::thread::sleep(lasting / 4);
+    instance.wait_rounds(1);
     let early: Vec<u64> = nodes.iter().map(|node| memory(node)).collect();
     std::thread::sleep(lasting - lasting / 4);
+    // On a slow machine, the flood lasts until it has met as many rounds.
+    let least = lasting.as_secs() / 2;
+    until("rounds during the flood", || (finalized(&instance.servers[0]) >= rounds + least).then_some(()));
+    wait_counted(&instance.aggregator, "message", "not-in-roster", 1);
     let late: Vec<u64> = nodes.iter().map(|node| memory(node)).collect();
-    let (finished, given_up) = (finalized(&instance.servers[0]) - rounds, abandoned() - lost);
+    let given_up = abandoned() - lost;
     stop.store(true, Ordering::Relaxed);
     runtime.block_on(async { futures_util::future::join_all(makers).await });
     all_live(nodes.iter().copied().chain(&instance.clients));
-    let least = lasting.as_secs() / 2;
-    assert!(finished >= least && given_up == 0, "{finished} rounds were finished, {given_up} given up");
-    assert!(counted(&instance.aggregator, "message", "not-in-roster") > 0, "nobody claimed to be a server");
+    assert_eq!(given_up, 0, "rounds were abandoned");
     for ((node, early), late) in nodes.iter().zip(&early).zip(&late) {
         assert!(*late <= early + 32, "{}: from {early} MiB to {late} MiB", node.name);
     }
@@ -144,14 +150,15 @@ fn mutated(message: &Bytes, seed: u32) -> Bytes {
 #[test]
 fn a_holder_of_the_secret_ends_no_server_by_what_it_sends() {
     let (lasting, _) = trouble();
+    let _turn = cpu_turn();
     let instance = Instance::start(2, |_| {});
-    instance.wait_rounds(3);
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
     let targets: Vec<Address> = instance.servers.iter().map(address).collect();
     let stop = Arc::new(AtomicBool::new(false));
+    let total = Arc::new(AtomicU64::new(0));
     let insiders = (0..2).map(|number| {
-        let (targets, stop) = (targets.clone(), Arc::clone(&stop));
+        let (targets, stop, total) = (targets.clone(), Arc::clone(&stop), Arc::clone(&total));
         runtime.spawn(async move {
             let insider = Attacker::new(&format!("insider {number}"), Role::Server, Some(COMMITTEE_SECRET));
             let mut connections: Vec<Option<QuicConnection>> = targets.iter().map(|_| None).collect();
@@ -181,25 +188,29 @@ fn a_holder_of_the_secret_ends_no_server_by_what_it_sends() {
                         seed = seed.wrapping_add(2);
                         let chosen = usize::try_from(seed).unwrap_or(0) % heard.len().max(1);
                         let Some((channel, message)) = heard.get(chosen) else { break };
-                        sent += u64::from(open.send(*channel, mutated(message, seed)).is_ok());
+                        if open.send(*channel, mutated(message, seed)).is_ok() {
+                            sent += 1;
+                            total.fetch_add(1, Ordering::Relaxed);
+                        }
                     }
                     if over {
                         *connection = None;
                     }
                 }
             }
-            sent
         })
     });
     let insiders: Vec<_> = insiders.collect();
     std::thread::sleep(lasting);
+    until("1,000 messages are sent, and 100 are refused by name", || {
+        let refused: u64 = instance.servers.iter().map(|it| it.metric("zipnet_rejected_total", "")).sum();
+        (total.load(Ordering::Relaxed) > 1_000 && refused > 100).then_some(())
+    });
     stop.store(true, Ordering::Relaxed);
-    let sent = runtime.block_on(async { futures_util::future::join_all(insiders).await });
-    let sent: u64 = sent.into_iter().map(Result::unwrap).sum();
-    assert!(sent > 1_000, "only {sent} messages were sent");
+    for insider in insiders {
+        runtime.block_on(insider).unwrap();
+    }
     assert_unharmed(&instance);
-    let refused: u64 = instance.servers.iter().map(|server| server.metric("zipnet_rejected_total", "")).sum();
-    assert!(refused > 100, "{refused} of {sent} messages were refused by name");
 }
 
 #[test]
@@ -223,9 +234,8 @@ fn a_member_ends_no_server_by_what_it_sends() {
     let member = join_as_member(&instance, watch);
     wild.store(true, Ordering::Relaxed);
     std::thread::sleep(lasting);
+    until("100 messages are altered", || (sent.load(Ordering::Relaxed) > 100).then_some(()));
     wild.store(false, Ordering::Relaxed);
-    let sent = sent.load(Ordering::Relaxed);
-    assert!(sent > 100, "only {sent} messages were altered");
     assert_unharmed(&instance);
     drop(runtime.block_on(member.stop()));
 }

@@ -176,12 +176,18 @@ fn whoever_calls_himself_an_aggregator_gets_no_envelope() {
     instance.wait_rounds(2);
     assert_eq!(count(&envelopes), 0, "envelopes go to the aggregator that the header names");
     // Nodes must not reveal a client's address.
+    // A bare port could match any number. The second form is that of an IPv4-mapped address.
     let (_, port) = client.peer.rsplit_once(':').unwrap();
+    let forms = [format!("127.0.0.1:{port}"), format!("]:{port}")];
     for node in instance.servers_and_aggregator() {
         let pages = ["/status", "/metrics", "/readyz?verbose"].map(|path| node.page(path).unwrap().1);
         let lines = node.process().lines().into_iter().map(|line| line.raw);
         for text in lines.chain(pages) {
-            assert!(!text.contains(&format!(":{port}")), "{} tells a client's address: {text}", node.name);
+            assert!(
+                !forms.iter().any(|form| text.contains(form)),
+                "{} tells a client's address: {text}",
+                node.name
+            );
         }
     }
     runtime.block_on(async { assert_eq!(client.stop().await.code, ExitCode::Stopped) });

@@ -1,6 +1,6 @@
 //! The disk of nodes within the test process. It knows what a power failure would leave.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,9 +25,12 @@ pub(crate) enum Syncs {
     Prompt,
     /// A sync returns once what was written is safe.
     Wait,
-    /// A sync returns at once, and what was written is safe some time later.
+    /// A sync returns at once, and what was written is safe only [`LIE_SYNCS`] syncs later.
     Lie,
 }
+
+/// A lying disk lags by syncs and not by time, so that it is found out on a machine of any speed.
+const LIE_SYNCS: usize = 8;
 
 /// A file as it was written, and as a power failure would leave it.
 #[derive(Debug, Default)]
@@ -35,6 +38,8 @@ struct Image {
     safe: Vec<u8>,
     /// Written, but not safe yet.
     pending: Vec<Write>,
+    /// How many of the pending writes each sync of a lying disk has covered, the oldest first.
+    promised: VecDeque<usize>,
     /// How often something became safe.
     syncs: u64,
 }
@@ -132,7 +137,7 @@ impl Disk for TestDisk {
     fn open(&self, name: &str) -> io::Result<TestFile> {
         let file = self.folder.open(name)?;
         let safe = std::fs::read(self.folder.path().join(name))?;
-        lock(&self.images).insert(name.to_owned(), Image { safe, pending: Vec::new(), syncs: 1 });
+        lock(&self.images).insert(name.to_owned(), Image { safe, syncs: 1, ..Image::default() });
         Ok(TestFile { file, name: name.to_owned(), syncs: self.syncs, images: Arc::clone(&self.images) })
     }
 
@@ -202,16 +207,15 @@ impl StorageBackend for TestFile {
                 self.file.sync_data()?;
                 self.image(|image| image.settle(count));
             }
-            Syncs::Lie => {
-                let (images, name) = (Arc::clone(&self.images), self.name.clone());
-                drop(thread::spawn(move || {
-                    thread::sleep(delay * 8);
-                    if let Some(image) = lock(&images).get_mut(&name) {
-                        // Another one may have been quicker.
-                        image.settle(count.min(image.pending.len()));
-                    }
-                }));
-            }
+            Syncs::Lie => self.image(|image| {
+                let covered: usize = image.promised.iter().sum();
+                image.promised.push_back(image.pending.len() - covered);
+                if image.promised.len() > LIE_SYNCS
+                    && let Some(oldest) = image.promised.pop_front()
+                {
+                    image.settle(oldest);
+                }
+            }),
         }
         Ok(())
     }

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io::{BufRead as _, BufReader, Read};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::thread::sleep;
+use std::thread::{JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
@@ -17,8 +18,16 @@ use serde_json::Value;
 use tempfile::TempDir;
 use zipnet_core::id::UniqueId;
 
+use super::machine::{own_host, reserved_address};
+
 /// How long anything may take on a machine that is busy. Whoever waits goes on as soon as it has happened.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(180);
+/// The timeout of a command that reports a refusal only when its time is up. It leaves room for a handshake to fail once.
+pub(crate) const REFUSED_FOR: Duration = Duration::from_secs(15);
+/// The same, as a flag.
+pub(crate) const WITHIN_REFUSED_FOR: &str = "--within=15s";
+/// How long the pipes of a process that has ended are read. Only a child that outlives it keeps them open.
+const LAST_LINES: Duration = Duration::from_secs(20);
 /// How often something is looked at that does not tell by itself.
 const LOOK: Duration = Duration::from_millis(50);
 
@@ -83,15 +92,22 @@ pub(crate) struct Line {
     pub(crate) message: String,
     /// How much it matters; empty where lines are for people.
     pub(crate) level: String,
+    stream: Stream,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stream {
+    Stdout,
+    Stderr,
 }
 
 impl Line {
-    fn read(raw: String) -> Self {
+    fn read(raw: String, stream: Stream) -> Self {
         let Ok(Value::Object(json)) = serde_json::from_str(&raw) else {
-            return Self { event: String::new(), message: raw.clone(), level: String::new(), raw };
+            return Self { event: String::new(), message: raw.clone(), level: String::new(), raw, stream };
         };
         let field = |name: &str| json.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
-        Self { event: field("event"), message: field("message"), level: field("level"), raw }
+        Self { event: field("event"), message: field("message"), level: field("level"), raw, stream }
     }
 
     /// What stands behind `name=` in the text.
@@ -112,6 +128,7 @@ pub(crate) struct Process {
     name: String,
     child: Child,
     said: Arc<Said>,
+    listeners: [JoinHandle<()>; 2],
 }
 
 impl Process {
@@ -119,9 +136,11 @@ impl Process {
     pub(crate) fn start(name: &str, command: &mut Command, variables: &BTreeMap<String, String>) -> Self {
         let mut child = spawn_piped(command.env_clear().envs(variables));
         let said = Arc::new(Said::default());
-        listen(child.stdout.take().expect("it is piped"), &said);
-        listen(child.stderr.take().expect("it is piped"), &said);
-        Self { name: name.to_owned(), child, said }
+        let listeners = [
+            listen(child.stdout.take().expect("it is piped"), Stream::Stdout, &said),
+            listen(child.stderr.take().expect("it is piped"), Stream::Stderr, &said),
+        ];
+        Self { name: name.to_owned(), child, said, listeners }
     }
 
     /// Starts one of the tested binaries.
@@ -204,9 +223,26 @@ impl Process {
         let Some(status) = self.ended_within(PATIENCE) else {
             panic!("{} did not end within {PATIENCE:?}{}", self.name, self.tail());
         };
-        // Its last lines may still be on their way.
-        sleep(LOOK);
+        self.read_last_lines();
         status.code().unwrap_or_else(|| panic!("{} was ended by signal {:?}", self.name, status.signal()))
+    }
+
+    /// Waits for a line with this text, sends SIGTERM, and returns what the command came to.
+    pub(crate) fn stop_after(mut self, text: &str) -> Ended {
+        self.wait_text(text);
+        self.signal(Signal::SIGTERM);
+        let (code, lines) = (self.code(), self.lines());
+        let written = |stream: Stream| -> String {
+            lines.iter().filter(|line| line.stream == stream).map(|line| line.raw.clone() + "\n").collect()
+        };
+        Ended { code, stdout: written(Stream::Stdout), stderr: written(Stream::Stderr) }
+    }
+
+    fn read_last_lines(&self) {
+        let end = Instant::now() + LAST_LINES;
+        while !self.listeners.iter().all(JoinHandle::is_finished) && Instant::now() < end {
+            sleep(Duration::from_millis(2));
+        }
     }
 
     /// Ends it at once, as a power failure would.
@@ -214,6 +250,7 @@ impl Process {
         // One that has ended already is as dead.
         drop(self.child.kill());
         drop(self.child.wait());
+        self.read_last_lines();
     }
 
     /// The last lines, for failures.
@@ -242,15 +279,15 @@ fn spawn_piped(command: &mut Command) -> Child {
     command.spawn().expect("the binaries are built before their tests")
 }
 
-fn listen(from: impl Read + Send + 'static, said: &Arc<Said>) {
+fn listen(from: impl Read + Send + 'static, stream: Stream, said: &Arc<Said>) -> JoinHandle<()> {
     let said = Arc::clone(said);
-    drop(std::thread::spawn(move || {
+    std::thread::spawn(move || {
         for line in BufReader::new(from).lines() {
             let Ok(line) = line else { return };
-            said.lines.lock().unwrap_or_else(PoisonError::into_inner).push(Line::read(line));
+            said.lines.lock().unwrap_or_else(PoisonError::into_inner).push(Line::read(line, stream));
             said.more.notify_all();
         }
-    }));
+    })
 }
 
 /// What a command came to.
@@ -319,7 +356,7 @@ pub(crate) fn run(name: &str, arguments: &[&str], variables: &BTreeMap<String, S
         }
         sleep(Duration::from_millis(5));
     };
-    let text = |reader: std::thread::JoinHandle<String>| reader.join().expect("reading does not panic");
+    let text = |reader: JoinHandle<String>| reader.join().expect("reading does not panic");
     let (stdout, stderr) = (text(stdout), text(stderr));
     let code = status.code().unwrap_or_else(|| panic!("{name} was ended by {status}: {stderr}"));
     Ended { code, stdout, stderr }
@@ -416,6 +453,7 @@ impl Node {
     pub(crate) fn begin(&mut self) {
         // The process before is gone before the next one looks at its folder.
         self.process = None;
+        self.reserve_port();
         let mut command = match &self.program {
             Some((program, arguments)) => {
                 let mut command = Command::new(program);
@@ -425,6 +463,15 @@ impl Node {
             None => Command::new(binary(self.role)),
         };
         self.process = Some(Process::start(&self.name, &mut command, &self.variables));
+    }
+
+    /// Saves a port for a node that has none, so that no other socket takes it while the node is down.
+    fn reserve_port(&self) {
+        let file = self.folder.join("port");
+        if !file.exists() {
+            std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.folder).unwrap();
+            std::fs::write(file, format!("{}\n", reserved_address().port())).unwrap();
+        }
     }
 
     /// Starts it and waits until it is up.
@@ -483,8 +530,12 @@ impl Node {
 
     /// Waits until this server has finalized so many rounds more, counted by what it says itself.
     pub(crate) fn wait_rounds(&self, count: usize) {
+        self.wait_rounds_after(self.process().lines().len(), count);
+    }
+
+    /// The same, counted from this line on.
+    fn wait_rounds_after(&self, mut from: usize, count: usize) {
         let process = self.process();
-        let mut from = process.lines().len();
         for _ in 0..count {
             let finalized = |line: &Line| line.event == "round-finalized";
             (from, _) = process.wait_for(from, "round finalized", finalized);
@@ -519,7 +570,7 @@ impl Instance {
                 ("ZIPNET_INSTANCE", NAME),
                 ("ZIPNET_SECRET", &secret),
                 ("ZIPNET_STATE_DIR", &folder.display().to_string()),
-                ("ZIPNET_LISTEN", "127.0.0.1:0"),
+                ("ZIPNET_LISTEN", &format!("{}:0", own_host())),
                 ("ZIPNET_FORMAT", "json"),
                 ("ZIPNET_ANNOUNCE_INTERVAL", "2s"),
             ]);
@@ -553,7 +604,7 @@ impl Instance {
         instance
     }
 
-    /// Starts every node, the first server without a bootstrap, and waits for a round on every server.
+    /// Starts every node, the first server without a bootstrap, and waits for three rounds on every server.
     pub(crate) fn start_all(&mut self) {
         let mut bootstrap: Option<String> = None;
         for node in self.nodes_mut() {
@@ -563,14 +614,34 @@ impl Instance {
             node.start();
             bootstrap.get_or_insert_with(|| node.peer.clone());
         }
-        self.wait_rounds(1);
+        self.wait_rounds(3);
     }
 
     /// Waits until every server that runs has finalized so many rounds more.
     pub(crate) fn wait_rounds(&self, count: usize) {
-        for server in &self.servers {
-            server.wait_rounds(count);
+        let lines: Vec<_> = self.servers.iter().map(|server| server.process().lines().len()).collect();
+        for (server, from) in self.servers.iter().zip(lines) {
+            server.wait_rounds_after(from, count);
         }
+    }
+
+    /// Waits until every server is linked with every other one.
+    pub(crate) fn wait_linked(&self) {
+        for server in &self.servers {
+            until("links between all servers", || {
+                let status = server.data("/status");
+                let linked = status["servers"].as_array()?.iter().filter(|other| other["linked"] == true);
+                (linked.count() == self.servers.len()).then_some(())
+            });
+        }
+    }
+
+    /// Suspends the clients during `action`, so that new rounds do not evict the records that it reads.
+    pub(crate) fn with_rounds_paused(&self, action: impl FnOnce()) {
+        self.clients.iter().for_each(|client| client.process().signal(Signal::SIGSTOP));
+        action();
+        self.clients.iter().for_each(|client| client.process().signal(Signal::SIGCONT));
+        self.wait_rounds(2);
     }
 
     /// Every node, servers first.
@@ -597,6 +668,22 @@ impl Instance {
             let [leader] = leaders[..] else { return None };
             Some(leader)
         })
+    }
+}
+
+/// Tunes an instance in which no node fails: a busy machine then neither abandons a round nor leaves a client out of it.
+pub(crate) fn patient(node: &mut Node) {
+    match node.role {
+        "server" => node.set("ZIPNET_ROUND_DEADLINE", "2m"),
+        "aggregator" => node.set("ZIPNET_FOLD_DEADLINE", "1m"),
+        _ => {}
+    }
+}
+
+/// Tunes an instance in which nodes do fail: a slow client gets most of the round deadline for its envelope.
+pub(crate) fn long_fold(node: &mut Node) {
+    if node.role == "aggregator" {
+        node.set("ZIPNET_FOLD_DEADLINE", "4s");
     }
 }
 
