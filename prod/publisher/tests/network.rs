@@ -26,9 +26,9 @@ mod archive;
 const INSTANCE: &str = "test.publisher";
 const COMMITTEE_SECRET: &str = "5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e";
 /// Longer than anything here takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a publisher without others waits for a round.
-const ALONE: Duration = Duration::from_secs(15);
+const PATIENCE: Duration = Duration::from_secs(180);
+/// The timeout of a client that is meant to time out after it has met a node. It leaves room for a handshake to fail once.
+const IN_VAIN: Duration = Duration::from_secs(15);
 
 struct Node {
     peer: String,
@@ -134,18 +134,28 @@ async fn read(reader: &mut Reader, texts: &[&str]) -> Vec<Broadcast> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn what_is_published_lands_and_is_read() {
+async fn a_publisher_without_others_gets_no_round() {
     let network = Network::start(Build::CURRENT).await;
     // The servers want two participants.
-    let mut alone = Publisher::connect(network.config("alone").connect_timeout(ALONE)).await.unwrap();
+    let mut alone = Publisher::connect(network.config("alone").connect_timeout(IN_VAIN)).await.unwrap();
     let refused = alone.ready().await.expect_err("no round opens for one");
     assert!(matches!(refused, ConnectError::ConnectTimeout { answered: true, .. }), "{refused}");
     assert!(refused.to_string().contains("no round included this client for 15000 ms"), "{refused}");
-    alone.close().await.unwrap();
 
+    // A message that is under way when its publisher ends has no known fate.
+    let receipt = alone.send("too late").await.unwrap();
+    alone.close().await.unwrap();
+    assert_eq!(receipt.await.outcome, Outcome::Unknown);
+    network.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn what_is_published_lands_and_is_read() {
+    let network = Network::start(Build::CURRENT).await;
     let mut one = Publisher::connect(network.config("one")).await.unwrap();
     let without_folder = Config::new(INSTANCE).unwrap().bootstrap(network.nodes[0].peer.parse().unwrap());
-    let mut other = Publisher::connect(without_folder.listen("127.0.0.1:0".parse().unwrap())).await.unwrap();
+    let without_folder = without_folder.listen("127.0.0.1:0".parse().unwrap()).connect_timeout(PATIENCE);
+    let mut other = Publisher::connect(without_folder).await.unwrap();
     one.ready().await.unwrap();
     other.ready().await.unwrap();
     let pins = network.nodes[..3].iter().fold(network.config("reader"), |config, node| {
@@ -153,17 +163,12 @@ async fn what_is_published_lands_and_is_read() {
     });
     let mut reader = Reader::connect(pins).await.unwrap();
 
-    // Two messages of one round collide now and then: then each is published again, as its receipt advises.
+    // One after the other, so that they cannot collide.
     for (publisher, text) in [(&one, "from one"), (&other, "from the other")] {
-        loop {
-            let receipt = publisher.send(text).await.unwrap();
-            let publication = tokio::time::timeout(PATIENCE, receipt).await.expect("its fate in time");
-            assert!(publication.round.is_some());
-            if publication.outcome == Outcome::Landed {
-                break;
-            }
-            assert_eq!(publication.outcome, Outcome::Collided);
-        }
+        let receipt = publisher.send(text).await.unwrap();
+        let publication = tokio::time::timeout(PATIENCE, receipt).await.expect("its fate in time");
+        assert!(publication.round.is_some());
+        assert_eq!(publication.outcome, Outcome::Landed);
     }
     let broadcasts = read(&mut reader, &["from one", "from the other"]).await;
     for (before, after) in broadcasts.iter().zip(&broadcasts[1..]) {
@@ -191,10 +196,7 @@ async fn what_is_published_lands_and_is_read() {
     assert_eq!((first.round, first.digest), (from, broadcasts[0].digest));
     late.close().await.unwrap();
 
-    // A message that is under way when its publisher ends has no known fate.
-    let receipt = other.send("too late").await.unwrap();
     other.close().await.unwrap();
-    assert_eq!(receipt.await.outcome, Outcome::Unknown);
     reader.close().await.unwrap();
     one.close().await.unwrap();
     network.stop().await;
@@ -239,15 +241,26 @@ async fn whoever_can_not_connect_is_told_why() {
     let params = RoundParams::new(32, 256, 16).unwrap();
     let network = Network::start(Build { params, ..Build::CURRENT }).await;
 
-    // The servers are of another build than this library.
+    // The servers are of another build than this library, and of another instance than the third client. A refusal is
+    // returned only at the timeout, so all three wait at once.
     let (sender, warnings) = std::sync::mpsc::channel();
     let config = network.config("other-build").on_warning(move |warning| drop(sender.send(warning.clone())));
-    let refused = Publisher::connect(config).await.expect_err("other parameters");
+    let other = Config::new("test.another").unwrap().bootstrap(network.nodes[0].peer.parse().unwrap());
+    let other =
+        other.listen("127.0.0.1:0".parse().unwrap()).state_dir(&network.scratch.path().join("another"));
+    let (publisher, reader, other) = tokio::join!(
+        Publisher::connect(config.connect_timeout(IN_VAIN)),
+        Reader::connect(network.config("other-reader").connect_timeout(IN_VAIN)),
+        Publisher::connect(other.connect_timeout(IN_VAIN)),
+    );
+    let refused = publisher.expect_err("other parameters");
     let early: Vec<_> = warnings.try_iter().filter(|warning| warning.name() == "refused").collect();
     assert_eq!(Vec::from_iter(early.iter().map(ToString::to_string)), [refused.to_string()]);
     assert!(matches!(refused, ConnectError::Refused { reason: Refusal::Parameters, .. }), "{refused}");
-    let refused = Reader::connect(network.config("other-build")).await.expect_err("other parameters");
+    let refused = reader.expect_err("other parameters");
     assert!(matches!(refused, ConnectError::Refused { reason: Refusal::Parameters, .. }), "{refused}");
+    let refused = other.expect_err("another instance");
+    assert!(matches!(refused, ConnectError::Refused { reason: Refusal::Instance, .. }), "{refused}");
 
     // Nobody is there at all.
     let unused = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -270,13 +283,6 @@ async fn whoever_can_not_connect_is_told_why() {
     // The folder was let go.
     let refused = Reader::connect(config("nobody").from(Round(1))).await.expect_err("nobody serves it");
     assert!(matches!(refused, ConnectError::ConnectTimeout { .. }), "{refused}");
-
-    // A name that others use is refused by name.
-    let other = Config::new("test.another").unwrap().bootstrap(network.nodes[0].peer.parse().unwrap());
-    let other =
-        other.listen("127.0.0.1:0".parse().unwrap()).state_dir(&network.scratch.path().join("another"));
-    let refused = Publisher::connect(other.connect_timeout(timeout)).await.expect_err("another instance");
-    assert!(matches!(refused, ConnectError::Refused { reason: Refusal::Instance, .. }), "{refused}");
 
     // A folder that another node holds.
     let held = Config::new(INSTANCE).unwrap().state_dir(&network.scratch.path().join("server-1"));

@@ -24,10 +24,10 @@ def binaries() -> Path:
 
 @contextlib.contextmanager
 def local_instance(binaries: Path, folder: Path, *flags: str) -> Iterator[Path]:
-    """Run `zipnet local`, and give the path of its descriptor."""
+    """Run `zipnet local` without demo messages, which could collide, and give its descriptor."""
     log = folder / "output.txt"
     command = [binaries / "zipnet", "local", "--clients=2", "--period=1s", "--keep", folder / "run"]
-    command.extend(flags)
+    command.extend(["--silent", *flags])
     with log.open("w") as out, subprocess.Popen(command, stdout=out, stderr=out) as local:
         try:
             deadline = time.monotonic() + 120

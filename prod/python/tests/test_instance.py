@@ -21,9 +21,8 @@ async def test_a_published_message_is_read(config):
         zipnet.Publisher(config, wait_ready=True) as publisher,
         zipnet.Reader(config) as reader,
     ):
-        # Slots are random, so a message may collide.
-        while (sent := await (await publisher.send("grüße"))).outcome is not zipnet.Outcome.LANDED:
-            pass
+        sent = await (await publisher.send("grüße"))
+        assert sent.outcome is zipnet.Outcome.LANDED
         while (broadcast := await confirmed(reader)).round < sent.round:
             pass
         assert (broadcast.round, broadcast.participants) == (sent.round, sent.participants)
@@ -59,9 +58,11 @@ async def test_bad_messages_are_rejected(config):
 
 
 async def test_a_reader_resumes_after_a_saved_position(config):
-    async with zipnet.Reader(config) as reader:
-        await confirmed(reader)
-        last = await confirmed(reader)
+    # The position is a recent one, because the oldest records are about to be evicted.
+    async with zipnet.Publisher(config) as publisher, zipnet.Reader(config) as reader:
+        sent = await (await publisher.send("recent"))
+        while (last := await confirmed(reader)).round < sent.round:
+            pass
     async with zipnet.Reader(config, after=zipnet.Position.parse(str(last.position))) as reader:
         first = await anext(reader)
     assert first.previous == last.digest

@@ -19,9 +19,8 @@ def chat(request, binaries):
 def test_the_chat_escapes_messages_and_reports_errors(chat, descriptor):
     with subprocess.Popen([*chat, descriptor], stdin=PIPE, stdout=PIPE, stderr=STDOUT) as process:
         try:
-            # Slots are random, so some of the copies may collide.
             marker = str(process.pid).encode()
-            process.stdin.write(b"x" * 9999 + b"\n" + (b"\x1b[2J\xff chat " + marker + b"\r\n") * 9)
+            process.stdin.write(b"x" * 9999 + b"\n" + b"\x1b[2J\xff chat " + marker + b"\r\n")
             process.stdin.close()
             output = b""
             while b" chat " + marker not in output:

@@ -259,17 +259,21 @@ mod tests {
         let identity = Identity::from_secret(&zipnet_core::key::NodeSecret::from_bytes([0x11; 32]));
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let _entered = runtime.enter();
-        let any = Address("127.0.0.1:0".to_owned());
+        // This process has a loopback address of its own, because process ids have at most 22 bits.
+        let [_, high, middle, low] = std::process::id().to_be_bytes();
+        let host = std::net::Ipv4Addr::new(127, 64 | high, middle, low);
+        let any = Address(format!("{host}:0"));
         let limits = Limits { vector_bytes: 1024 };
-        let first = listen(&identity, &folder, &any, None, limits).unwrap().local_address().unwrap();
-        // The port is released only when the tasks of the dropped link have ended.
-        let until = std::time::Instant::now() + std::time::Duration::from_secs(10);
-        while std::net::UdpSocket::bind(first).is_err() && std::time::Instant::now() < until {
-            std::thread::sleep(std::time::Duration::from_millis(20));
-        }
+        let chosen = listen(&identity, &folder, &any, None, limits).unwrap();
+        let port = chosen.local_address().unwrap().port();
+        assert_eq!(folder.read(PORT).unwrap(), Some(format!("{port}\n")));
+
+        // Another socket could get that port once it is released. The system hands out none below 32768.
+        let port = (5_000..32_768).find(|port| std::net::UdpSocket::bind((host, *port)).is_ok()).unwrap();
+        folder.write(PORT, &format!("{port}\n")).unwrap();
         let again = listen(&identity, &folder, &any, None, limits).unwrap();
         let second = again.local_address().unwrap();
-        assert_eq!(first.port(), second.port());
+        assert_eq!(second.port(), port);
         let taken = Address(second.to_string());
         let refused = listen(&identity, &folder, &taken, None, limits).expect_err("in use");
         assert!(refused.contains("stop the process that uses it, or set another ZIPNET_LISTEN"), "{refused}");

@@ -196,7 +196,8 @@ async fn a_peer_that_does_not_take_messages_fills_its_own_queue_only() {
     // Others are not concerned.
     let third = link("third");
     let (to_other, from_third) = meet(&third, &other).await;
-    to_other.unwrap().send(Channel::Control, Bytes::from_static(b"here")).unwrap();
+    let to_other = to_other.unwrap();
+    to_other.send(Channel::Control, Bytes::from_static(b"here")).unwrap();
     assert_eq!(next(&from_third.unwrap()).await, Ok((Channel::Control, Bytes::from_static(b"here"))));
     // Once it takes them, there is room again.
     for _ in 0..sent {
@@ -334,30 +335,17 @@ async fn who_sends_a_byte_at_a_time_delays_nobody() {
     let accepted = soon("the slow one", node.accept()).await.unwrap();
     let message = [&header(16).unwrap()[..], b"one at a time..."].concat();
     slow = slow.says(&[3]).await;
-    let dripping = tokio::spawn(async move {
-        for byte in message {
-            slow.continues(0, &[byte]).await;
-            sleep(Duration::from_millis(100)).await;
-        }
-        // Its control channel is open meanwhile.
-        slow
-    });
-    let (mut others, mut arrived) = (0, false);
-    while !arrived {
-        let name = format!("quick {others}");
-        let quick = link(&name);
+    // Between any two of its bytes, another peer connects and is heard.
+    for (number, byte) in message.into_iter().enumerate() {
+        assert!(timeout(Duration::from_millis(1), accepted.receive()).await.is_err(), "it is not complete");
+        let quick = link(&format!("quick {number}"));
         let (to_node, from_quick) = meet(&quick, &node).await;
-        to_node.unwrap().send(Channel::Protocol, Bytes::from_static(b"quick")).unwrap();
+        let to_node = to_node.unwrap();
+        to_node.send(Channel::Protocol, Bytes::from_static(b"quick")).unwrap();
         assert_eq!(next(&from_quick.unwrap()).await, Ok((Channel::Protocol, Bytes::from_static(b"quick"))));
-        others += 1;
-        if let Ok(received) = timeout(Duration::from_millis(50), accepted.receive()).await {
-            assert_eq!(received, Ok((Channel::Bulk, Bytes::from_static(b"one at a time..."))));
-            arrived = true;
-        }
-        assert!(others < 1_000, "the slow message never came");
+        slow.continues(0, &[byte]).await;
     }
-    assert!(others > 1, "somebody came first");
-    drop(dripping.await);
+    assert_eq!(next(&accepted).await, Ok((Channel::Bulk, Bytes::from_static(b"one at a time..."))));
 }
 
 #[tokio::test(flavor = "multi_thread")]

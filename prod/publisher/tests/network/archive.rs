@@ -258,6 +258,7 @@ async fn bad_archives_are_named_and_nothing_unverified_is_delivered() {
     fs::write(&file, descriptor.text()).unwrap();
     let config = Config::from_descriptor(&file).unwrap().bootstrap(network.nodes[0].peer.parse().unwrap());
     let config = config.listen("127.0.0.1:0".parse().unwrap()).resume_after(after(&old[0]));
+    let config = config.connect_timeout(PATIENCE);
     assert_eq!(read_old(config, &[&stolen, &ended]).await.0, real(1021..=1024));
     network.stop().await;
 }
