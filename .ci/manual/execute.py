@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TextIO
 
 from . import Failure, hosts, output, pages, staging
-from .layout import Layout, Network
+from .layout import Layout, Network, reserve_network
 from .pages import Command, Follow, Page, Session
 
 FIRST_PAGE = "start-an-instance"
@@ -29,7 +29,7 @@ class Rehearsal:
     transcript: TextIO
     cleanup: contextlib.AsyncExitStack
     new_instance: str
-    network: Network = field(default_factory=Network)
+    network: Network
     machines: dict[str, hosts.Host] = field(default_factory=dict)
     variables: dict[str, str] = field(default_factory=dict)
     began: float = field(default_factory=time.monotonic)
@@ -94,7 +94,8 @@ async def execute(page: Page, binaries: Path, results: Path) -> None:
         # Not below `results`, because the path of a socket has at most 107 bytes.
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="zn")))
         transcript = cleanup.enter_context((results / "transcript.txt").open("w", encoding="utf-8"))
-        rehearsal = Rehearsal(binaries, folder, results, transcript, cleanup, staging.load(page.name).new_instance)
+        network, new_instance = cleanup.enter_context(reserve_network()), staging.load(page.name).new_instance
+        rehearsal = Rehearsal(binaries, folder, results, transcript, cleanup, new_instance, network)
         if page.name != FIRST_PAGE:
             await rehearsal.page(pages.load(FIRST_PAGE))
         await rehearsal.page(page)

@@ -1,22 +1,38 @@
 """Maps the paths and addresses of a page to a temporary folder and to loopback."""
 
-import random
+import contextlib
 import re
+import socket
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from . import ROOT
+from . import ROOT, Failure
 
 
 @dataclass
 class Network:
     """Gives each host its own loopback address, so that ports stay as the page prints them."""
 
-    prefix: str = field(default_factory=lambda: f"127.{random.randint(1, 254)}.{random.randint(1, 254)}")
+    prefix: str
     addresses: dict[str, str] = field(default_factory=dict)
 
     def address(self, host: str) -> str:
         return self.addresses.setdefault(host, f"{self.prefix}.{len(self.addresses) + 1}")
+
+
+@contextlib.contextmanager
+def reserve_network() -> Iterator[Network]:
+    """Reserves addresses that no other page uses, in this or in another runner. An abstract socket is the lock."""
+    with socket.socket(socket.AF_UNIX) as lock:
+        for number in range(256):
+            try:
+                lock.bind(f"\0zipnet-procedures-{number}")
+            except OSError:
+                continue
+            yield Network(f"127.1.{number}")
+            return
+    raise Failure("no range of loopback addresses is free")
 
 
 @dataclass

@@ -5,7 +5,7 @@ import unittest
 from pathlib import Path
 
 from . import Failure, output, pages, pauses, scenarios
-from .layout import Layout, Network
+from .layout import Layout, Network, reserve_network
 from .scenarios import Scenario
 from .staging import Staging
 
@@ -88,13 +88,19 @@ class Output(unittest.TestCase):
         self.assertEqual(output.match(["peer=<id>@…"], "peer=0123abcd@host"), {"id": "0123abcd"})
 
 
+class Networks(unittest.TestCase):
+    def test_concurrent_pages_get_different_addresses(self) -> None:
+        with reserve_network() as one, reserve_network() as other:
+            self.assertNotEqual(one.address("server1"), other.address("server1"))
+
+
 class Paths(unittest.TestCase):
     def test_system_folders_are_redirected(self) -> None:
-        layout = Layout("server1", Path("/h"), Path("/b"), Network())
+        layout = Layout("server1", Path("/h"), Path("/b"), Network("127.1.0"))
         self.assertEqual(layout.paths("/usr/bin/z >/etc/a x=/var/b new/etc/c"), "/b/z >/h/etc/a x=/h/var/b new/etc/c")
 
     def test_a_path_is_redirected_only_once(self) -> None:
-        layout = Layout("server1", Path("/tmp/h"), Path("/b"), Network())
+        layout = Layout("server1", Path("/tmp/h"), Path("/b"), Network("127.1.0"))
         self.assertEqual(layout.paths(layout.paths("/etc/a")), "/tmp/h/etc/a")
 
 

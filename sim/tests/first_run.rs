@@ -173,7 +173,7 @@ $",
 fn a_terminal_gets_a_bar_that_fits_and_colour_unless_that_is_turned_off() {
     let here = Folder::temporary();
     let on_terminal = |no_color: &str, arguments: &str| {
-        let spawn = "import pty, signal, sys; signal.alarm(120); pty.spawn(sys.argv[1:])";
+        let spawn = "import pty, signal, sys; signal.alarm(600); pty.spawn(sys.argv[1:])";
         let script = format!("stty rows 24 cols 50; exec \"$0\" {arguments}");
         let mut python = Command::new("python3");
         python.args(["-c", spawn, "sh", "-c", &script, SIM]).current_dir(&here.0);

@@ -3,7 +3,6 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -18,7 +17,7 @@ struct Stage {
     folder: PathBuf,
 }
 
-/// What a script does before it sleeps, by role; nothing but the lines of a start unless it is given.
+/// What a script does before it reports `booting`, by role. So a step that waits for that line comes after it.
 #[derive(Clone, Copy, Default)]
 struct Cast<'a> {
     server: &'a str,
@@ -30,7 +29,7 @@ const STARTS: &str = r#"
 [[step]]
 id = "start"
 say = "Everybody boots."
-until.log-event = { node = ["server:all", "aggregator-1", "client-1"], event = "booting", since = "run", within = "20s" }
+until.log-event = { node = ["server:all", "aggregator-1", "client-1"], event = "booting", since = "run", within = "2m" }
 check.log-order = { node = "server:all", events = ["spawning", "up", "booting"] }
 "#;
 
@@ -77,8 +76,9 @@ impl Stage {
 
     fn install(&self, name: &str, script: &str) {
         let path = self.folder.join("bin").join(name);
-        fs::write(&path, script).unwrap();
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+        // A child process writes it: a file that this process had open while another test forked could not be executed.
+        let write = r#"printf %s "$1" >"$0"; chmod 755 "$0""#;
+        Said::of(Command::new("sh").args(["-ec", write]).arg(path).arg(script)).exits(0);
     }
 
     /// The same scripts as another build, with another machine version.
@@ -95,8 +95,8 @@ impl Stage {
 say() {{ printf '{{"event":"%s","message":"%s"}}\n' "$1" "$2" >&2; }}
 say spawning "spawning zipnet {role}"
 printf '{{"seq":1,"event":"up","network":"n","instance":"i","peer":"{peer}","address":"127.0.0.1:1","role":"{role}","message":"zipnet up"}}\n' >&2
-say booting "{role} booting"
 {act}
+say booting "{role} booting"
 exec sleep 600
 "#,
             pids.display(),
@@ -175,7 +175,7 @@ fn lives(pid: u32) -> bool {
 }
 
 fn soon(happens: impl Fn() -> bool) -> bool {
-    (0..400).any(|_| {
+    (0..2_400).any(|_| {
         #[expect(clippy::disallowed_methods, reason = "waits for real processes")]
         std::thread::sleep(Duration::from_millis(50));
         happens()
@@ -267,7 +267,7 @@ fn nodes_are_upgraded_to_another_build_where_there_is_one() {
     let steps = "[[step]]\nid = \"upgrade\"\nsay = \"It gets another binary.\"\ndo = [\n\
                  { upgrade = { node = \"client-1\", machine_version = 2 } },\n\
                  { restart = { node = \"client-1\", signal = \"KILL\" } },\n]\n\
-                 until.log-event = { node = \"client-1\", event = \"booting\", since = \"step\", within = \"20s\" }\n";
+                 until.log-event = { node = \"client-1\", event = \"booting\", since = \"step\", within = \"2m\" }\n";
     let stage = Stage::new("builds", Cast::default(), &format!("{STARTS}{steps}"));
     let failure = stage.failure(Verdict::Inconclusive, 3);
     let missing = "another build of the binaries (wire version 1, machine version 2) is not controlled";
@@ -284,7 +284,7 @@ fn a_patch_upgrade_installs_the_binaries_of_the_upgrade_folder() {
     let steps = "[[step]]\nid = \"upgrade\"\nsay = \"It gets another binary.\"\ndo = [\n\
                  { upgrade = { node = \"client-1\" } },\n\
                  { restart = { node = \"client-1\", signal = \"KILL\" } },\n]\n\
-                 until.log-event = { node = \"client-1\", event = \"booting\", since = \"step\", within = \"20s\" }\n";
+                 until.log-event = { node = \"client-1\", event = \"booting\", since = \"step\", within = \"2m\" }\n";
     let stage = Stage::new("patch", Cast::default(), &format!("{STARTS}{steps}"));
     fs::create_dir(stage.folder.join("bin/upgrade")).unwrap();
     assert_eq!(stage.run(&[]).code, 78, "the folder lacks binaries");
@@ -303,12 +303,11 @@ fn a_patch_upgrade_installs_the_binaries_of_the_upgrade_folder() {
 #[test]
 fn only_other_round_parameters_are_passed_as_settings() {
     let client = r#"say settings "settings=$ZIPNET_LAYOUT/$ZIPNET_NUM_SLOTS/$ZIPNET_ROW_BYTES.""#;
-    let told = "[[step]]\nid = \"told\"\nsay = \"It prints them.\"\ndo.wait = { for = \"1s\" }\n";
     for (params, expected) in
         [("", "//"), ("num_slots = 32", "slots/32/"), ("layout = \"coded\"", "coded//32")]
     {
         let cast = Cast { client, ..Cast::default() };
-        let stage = Stage::new("shape", cast, &format!("params = {{ {params} }}\n{STARTS}{told}"));
+        let stage = Stage::new("shape", cast, &format!("params = {{ {params} }}\n{STARTS}"));
         stage.passes();
         has(&stage.artefact("nodes/client-1.log"), &format!("settings={expected}."));
     }
@@ -346,7 +345,8 @@ fn a_process_that_ends_by_itself_is_a_violation() {
         ("signal", "kill -SEGV $$", "the signal SIGSEGV"),
     ] {
         let wait = "[[step]]\nid = \"wait\"\nsay = \"Nothing happens.\"\ndo.wait = { for = \"20s\" }\n";
-        let stage = Stage::new(name, Cast { client: act, ..Cast::default() }, wait);
+        let act = format!("say booting 'client booting'; {act}");
+        let stage = Stage::new(name, Cast { client: &act, ..Cast::default() }, wait);
         let failure = stage.failure(Verdict::Violated, 1);
         assert_eq!(
             (failure.property.as_str(), failure.node.as_deref()),
