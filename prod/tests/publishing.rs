@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::support::{
-    Ended, Instance, NAME, Node, Process, WITHIN_REFUSED_FOR, long_fold, patient, run, until, variables,
-    zipnet,
+    Ended, Instance, NAME, Node, Process, long_fold, patient, run, until, variables, zipnet,
 };
 
 /// An instance whose clients pin its servers and have a participant floor.
@@ -163,7 +162,7 @@ fn a_reader_names_the_peer_that_answers_in_place_of_its_bootstrap_peer() {
     let (_, address) = instance.servers[0].peer.split_once('@').unwrap();
     let wrong = format!("{}@{address}", "ab".repeat(32));
     let state = instance.folder().join("lost").display().to_string();
-    let arguments =
-        ["tail", "--instance", NAME, "--bootstrap", &wrong, WITHIN_REFUSED_FOR, "--state-dir", &state];
-    zipnet(&arguments).assert_stderr(&format!("another peer, {}, answers", &instance.servers[0].id()[..10]));
+    let arguments = ["tail", "--instance", NAME, "--bootstrap", &wrong, "--state-dir", &state];
+    Process::of("zipnet", &arguments, &variables([]))
+        .wait_text(&format!("another peer, {}, answers", &instance.servers[0].id()[..10]));
 }
