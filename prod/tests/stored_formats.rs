@@ -12,6 +12,10 @@ use zipnet::InclusionProof;
 
 use crate::support::{Instance, Node, run, until};
 
+mod deployments;
+mod descriptors;
+mod interface;
+
 fn fixture(path: &str) -> String {
     format!("{}/tests/fixtures/{path}", env!("CARGO_MANIFEST_DIR"))
 }
@@ -251,19 +255,22 @@ fn evidence_proves_both_signatures() {
 
 #[test]
 fn a_manifest_admits_the_same_and_is_signed_the_same() {
-    let [unsigned, signed, secret] =
-        ["unsigned.json", "signed.json", "secret"].map(|name| fixture(&format!("8f9bb1c/manifest/{name}")));
-    let (at, expected) = ("--at=2026-06-01T00:00:00Z", json(&text("8f9bb1c/expected/manifest.json")));
-    assert_contains(
-        &json(&output("zipnet-tdx", &["manifest", "show", &signed, at, "--format=json"])),
-        &expected,
-    );
-    output(
-        "zipnet-tdx",
-        &["manifest", "check", &signed, at, "--key", expected["signed_by"].as_str().unwrap()],
-    );
-    let signed_again = output("zipnet-tdx", &["manifest", "sign", &unsigned, "--secret-file", &secret]);
-    assert_eq!(json(&signed_again), json(&text("8f9bb1c/manifest/signed.json")));
+    for (release, folder) in [("8f9bb1c", "manifest"), ("07d5a64b", "manifest-2")] {
+        let [unsigned, signed, secret] = ["unsigned.json", "signed.json", "secret"]
+            .map(|name| fixture(&format!("{release}/{folder}/{name}")));
+        let (at, expected) =
+            ("--at=2026-06-01T00:00:00Z", json(&text(&format!("{release}/expected/{folder}.json"))));
+        assert_contains(
+            &json(&output("zipnet-tdx", &["manifest", "show", &signed, at, "--format=json"])),
+            &expected,
+        );
+        output(
+            "zipnet-tdx",
+            &["manifest", "check", &signed, at, "--key", expected["signed_by"].as_str().unwrap()],
+        );
+        let signed_again = output("zipnet-tdx", &["manifest", "sign", &unsigned, "--secret-file", &secret]);
+        assert_eq!(json(&signed_again), json(&text(&format!("{release}/{folder}/signed.json"))));
+    }
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn assert_contains(actual: &Value, expected: &Value, path: &str) {
 
 #[test]
 fn scenarios_of_every_release_run_and_mean_the_same() {
-    for release in ["d345382", "8f9bb1c"] {
+    for release in ["d345382", "8f9bb1c", "07d5a64b"] {
         let out = Folder::empty(&format!("stored-formats-{release}")).0;
         let mut run =
             fixtures(release).command("run scenarios --seed 0 --check-determinism 0 --format json --out");
@@ -61,29 +61,35 @@ fn scenarios_of_every_release_run_and_mean_the_same() {
 
 #[test]
 fn a_trace_has_all_its_events_and_its_result() {
-    let shown = fixtures("8f9bb1c").exits("show cold-start.trace", 0).out;
-    assert!(shown.contains("scenarios/01-cold-start.toml seed 0"), "{shown}");
-    assert!(shown.contains("held after 45.100 s and 15220 events"), "{shown}");
+    for (release, name, scenario, end) in [
+        ("8f9bb1c", "cold-start", "scenarios/01-cold-start.toml", "held after 45.100 s and 15220 events"),
+        ("07d5a64b", "short-coded", "scenarios/short-coded.toml", "held after 15.100 s and 4746 events"),
+    ] {
+        let folder = fixtures(release);
+        let shown = folder.exits(&format!("show {name}.trace"), 0).out;
+        assert!(shown.contains(&format!("{scenario} seed 0")), "{shown}");
+        assert!(shown.contains(end), "{shown}");
 
-    let expected = fs::File::open(fixtures("8f9bb1c").0.join("expected/cold-start.ndjson.gz")).unwrap();
-    let expected = json_lines(&io::read_to_string(GzDecoder::new(expected)).unwrap());
-    let exported = json_lines(&fixtures("8f9bb1c").exits("export cold-start.trace --to ndjson", 0).out);
-    assert_contains(&exported.into(), &expected.into(), "events");
+        let expected = fs::File::open(folder.0.join(format!("expected/{name}.ndjson.gz"))).unwrap();
+        let expected = json_lines(&io::read_to_string(GzDecoder::new(expected)).unwrap());
+        let exported = json_lines(&folder.exits(&format!("export {name}.trace --to ndjson"), 0).out);
+        assert_contains(&exported.into(), &expected.into(), "events");
 
-    let trace = Trace::read(fs::File::open(fixtures("8f9bb1c").0.join("cold-start.trace")).unwrap()).unwrap();
-    let scenario = fixtures("8f9bb1c").read("scenarios/01-cold-start.toml");
-    assert_eq!((&trace.header.text, &trace.damage), (&scenario, &None));
-    let shard = fixtures("8f9bb1c").read("shard-1.jsonl");
-    let result: Value = serde_json::from_str(&trace.result.as_ref().unwrap().to_line()).unwrap();
-    for field in ["chain", "counts", "steps", "verdict"] {
-        assert_contains(&result[field], &json_lines(&shard)[0][field], field);
+        let trace = Trace::read(fs::File::open(folder.0.join(format!("{name}.trace"))).unwrap()).unwrap();
+        let scenario = folder.read(scenario);
+        assert_eq!((&trace.header.text, &trace.damage), (&scenario, &None));
+        let shard = folder.read("shard-1.jsonl");
+        let result: Value = serde_json::from_str(&trace.result.as_ref().unwrap().to_line()).unwrap();
+        for field in ["chain", "counts", "steps", "verdict"] {
+            assert_contains(&result[field], &json_lines(&shard)[0][field], field);
+        }
+
+        let mut rewritten = Vec::new();
+        let mut writer = Writer::new(&mut rewritten, &trace.header).unwrap();
+        writer.write_all(trace.events.as_bytes()).unwrap();
+        writer.finish(trace.result.as_ref().unwrap()).unwrap();
+        assert_eq!(Trace::read(rewritten.as_slice()).unwrap(), trace);
     }
-
-    let mut rewritten = Vec::new();
-    let mut writer = Writer::new(&mut rewritten, &trace.header).unwrap();
-    writer.write_all(trace.events.as_bytes()).unwrap();
-    writer.finish(trace.result.as_ref().unwrap()).unwrap();
-    assert_eq!(Trace::read(rewritten.as_slice()).unwrap(), trace);
 }
 
 #[test]
@@ -98,32 +104,39 @@ fn a_trace_with_typed_events_has_all_of_them_and_its_result() {
 
 #[test]
 fn result_lines_are_merged_to_the_same_totals() {
-    let read = |name: &str| fixtures("8f9bb1c").read(name);
-    let merged = fixtures("8f9bb1c").exits("merge shard-1.jsonl shard-2.jsonl --format json", 0).out;
-    let mut expected = json_lines(&read("expected/merged.jsonl"));
-    for line in &mut expected {
-        // These describe the process that merges.
-        line.as_object_mut().unwrap().retain(|name, _| name != "build" && name != "wall_s");
-    }
-    assert_contains(&json_lines(&merged).into(), &expected.into(), "merged");
+    for release in ["8f9bb1c", "07d5a64b"] {
+        let read = |name: &str| fixtures(release).read(name);
+        let merged = fixtures(release).exits("merge shard-1.jsonl shard-2.jsonl --format json", 0).out;
+        let mut expected = json_lines(&read("expected/merged.jsonl"));
+        for line in &mut expected {
+            // These describe the process that merges.
+            line.as_object_mut()
+                .unwrap()
+                .retain(|name, _| !["build", "command", "wall_s"].contains(&name.as_str()));
+        }
+        assert_contains(&json_lines(&merged).into(), &expected.into(), "merged");
 
-    for line in read("shard-1.jsonl").lines().filter(|line| line.starts_with(r#"{"kind":"run""#)) {
-        let rewritten = zipnet_reports::RunResult::from_line(&format!("{line}\n")).unwrap().to_line();
-        assert_contains(&json_lines(&rewritten).into(), &json_lines(line).into(), "run");
+        for line in read("shard-1.jsonl").lines().filter(|line| line.starts_with(r#"{"kind":"run""#)) {
+            let rewritten = zipnet_reports::RunResult::from_line(&format!("{line}\n")).unwrap().to_line();
+            assert_contains(&json_lines(&rewritten).into(), &json_lines(line).into(), "run");
+        }
     }
 }
 
 #[test]
 fn a_baseline_keeps_every_rate_when_another_scenario_is_added() {
-    let (saved, before) =
-        (Folder::empty("stored-formats-baseline"), fixtures("8f9bb1c").read("baseline.jsonl"));
-    saved.write("baseline.jsonl", &before);
-    let mut run =
-        fixtures("8f9bb1c").command("run scenarios/01-two-firsts.toml --seeds 5 --check-determinism 0");
-    Said::of(run.arg("--save-baseline").arg(saved.0.join("baseline.jsonl"))).exits(0);
-    let after = json_lines(&saved.read("baseline.jsonl"));
-    assert_eq!(after.len(), 2);
-    assert_eq!(after[0], json_lines(&before)[0]);
+    // Lines are sorted by scenario.
+    for (release, line) in [("8f9bb1c", 0), ("07d5a64b", 1)] {
+        let (saved, before) =
+            (Folder::empty("stored-formats-baseline"), fixtures(release).read("baseline.jsonl"));
+        saved.write("baseline.jsonl", &before);
+        let mut run =
+            fixtures("8f9bb1c").command("run scenarios/01-two-firsts.toml --seeds 5 --check-determinism 0");
+        Said::of(run.arg("--save-baseline").arg(saved.0.join("baseline.jsonl"))).exits(0);
+        let after = json_lines(&saved.read("baseline.jsonl"));
+        assert_eq!(after.len(), 2);
+        assert_eq!(after[line], json_lines(&before)[0]);
+    }
 }
 
 #[test]

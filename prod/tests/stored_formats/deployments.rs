@@ -1,0 +1,109 @@
+//! The folders of `zipnet init`, and the archives and positions that their readers stored.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::{assert_contains, entries, fixture, json, json_lines, output, text};
+use crate::support::{Instance, Node, command, run, variables};
+
+const LAYOUTS: [&str; 2] = ["slots", "coded"];
+
+#[test]
+fn every_node_keeps_its_identity_and_settings_and_could_start() {
+    for layout in LAYOUTS {
+        for node in ["server-1", "server-2", "server-3", "aggregator-1", "client-1", "client-2"] {
+            let folder = copy(layout, node);
+            let ask = |arguments: &[&str], environment: &BTreeMap<String, String>| {
+                let mut command = command(node.split('-').next().unwrap(), environment);
+                command.args(arguments).args(["--config", "node.env"]).current_dir(&folder);
+                let ended = command.output().unwrap();
+                assert!(ended.status.success(), "{layout}/{node}: {ended:?}");
+                String::from_utf8(ended.stdout).unwrap()
+            };
+            let expected = |extension: &str| text(&format!("07d5a64b/expected/{layout}/{node}.{extension}"));
+            assert_eq!(ask(&["keys", "id"], &BTreeMap::new()), expected("id"));
+            let shown = ask(&["config", "show"], &BTreeMap::new());
+            for setting in expected("env").lines() {
+                assert!(shown.lines().any(|line| line == setting), "{layout}/{node}: lost {setting}");
+            }
+            // The stored port may be in use.
+            let checked = ask(&["check"], &variables([("ZIPNET_LISTEN", "127.0.0.1:0")]));
+            assert!(checked.starts_with(&format!("ok: {}@", expected("id").trim())), "{checked}");
+        }
+    }
+}
+
+#[test]
+fn an_operator_key_signs_the_same_next_statement() {
+    let ended_log = format!("{}:r9:{}", "44".repeat(32), "55".repeat(32));
+    for layout in LAYOUTS {
+        let folder = copy(layout, "offline");
+        let key = folder.path().join("operator-1.key").display().to_string();
+        let signed = output("zipnet", &["descriptor", "sign", "--key", &key, "--ended-log", &ended_log]);
+        assert_eq!(json(&signed), json(&text(&format!("07d5a64b/{layout}/statement-2.json"))));
+    }
+}
+
+#[test]
+fn a_reader_resumes_from_a_position_and_an_archive_of_slots() {
+    assert_reader_resumes("slots");
+}
+
+#[test]
+fn a_reader_resumes_from_a_position_and_a_coded_archive() {
+    assert_reader_resumes("coded");
+}
+
+/// The nodes keep their secrets and start another log, so the stored records can come only from the archive.
+fn assert_reader_resumes(layout: &str) {
+    let stored = |name: &str| text(&format!("07d5a64b/{layout}/{name}"));
+    let mut settings = variables([("ZIPNET_INSTANCE", "acme.fixtures")]);
+    for (name, value) in json(&stored("deployment/descriptor.json"))["parameters"].as_object().unwrap() {
+        settings.insert(format!("ZIPNET_{}", name.to_uppercase()), value.to_string().replace('"', ""));
+    }
+    let instance = Instance::start(2, |node| {
+        let secret = stored(&format!("deployment/{}/secret", node.name));
+        node.set("ZIPNET_SECRET", secret.trim());
+        node.variables.extend(settings.clone());
+    });
+    let pins = instance.servers.iter().map(Node::id).collect::<Vec<_>>().join(",");
+    let position = instance.folder().join("position");
+
+    let records = json_lines(&text(&format!("07d5a64b/expected/{layout}/records.jsonl")));
+    let position_of = |round: &Value, digest: &Value| {
+        format!("{}:r{round}:{}\n", records[0]["log"].as_str().unwrap(), digest.as_str().unwrap())
+    };
+    let last = records.last().unwrap();
+    // The release saved its position after the first record.
+    for (start, expected) in [
+        (stored("position"), &records[1..]),
+        (position_of(&Value::from(0), &records[0]["previous"]), &records[..]),
+    ] {
+        fs::write(&position, start).unwrap();
+        let arguments = [
+            "tail",
+            "--listen=127.0.0.1:0",
+            "--format=json",
+            &format!("--bootstrap={}", instance.servers[0].peer),
+            &format!("--servers={pins}"),
+            &format!("--archive={}", fixture(&format!("07d5a64b/{layout}/archive"))),
+            &format!("--resume={}", position.display()),
+            &format!("--count={}", expected.len()),
+        ];
+        let read = run("zipnet", &arguments, &settings);
+        assert_contains(&json_lines(&read.assert_code(0).stdout).into(), &expected.to_vec().into());
+        assert_eq!(fs::read_to_string(&position).unwrap(), position_of(&last["round"], &last["digest"]));
+    }
+}
+
+/// A writable copy of a folder of a deployment.
+fn copy(layout: &str, name: &str) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    for path in entries(fixture(&format!("07d5a64b/{layout}/deployment/{name}"))) {
+        fs::write(folder.path().join(path.file_name().unwrap()), fs::read(&path).unwrap()).unwrap();
+    }
+    folder
+}

@@ -1,0 +1,60 @@
+//! What the binaries of a release said about themselves still holds.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{fixture, json, output, text};
+use crate::support::binary;
+
+#[test]
+fn the_server_keeps_its_commands_and_flags() {
+    let help = output("server", &["--help"]);
+    for release in ["8f9bb1c", "07d5a64b"] {
+        let released = text(&format!("{release}/help.txt"));
+        let (released, current) = (commands_and_flags(&released), commands_and_flags(&help));
+        assert!(released.contains("build-info") && released.contains("--new-log"), "{released:?}");
+        let lost: Vec<_> = released.difference(&current).collect();
+        assert!(lost.is_empty(), "{release}: lost {lost:?}");
+    }
+}
+
+#[test]
+fn build_info_keeps_its_fields_and_every_released_format_is_read() {
+    let released = json(&text("07d5a64b/build-info.json"));
+    for name in ["server", "aggregator", "client", "zipnet"] {
+        let info = json(&output(name, &["build-info", "--format=json"]));
+        for (field, value) in released.as_object().unwrap() {
+            match field.as_str() {
+                "version" => assert_eq!(info[field], env!("CARGO_PKG_VERSION")),
+                // A build may have no commit, and formats are compared below.
+                "commit" | "formats" | "oldest_formats" => {}
+                _ => assert_eq!(info[field], *value, "{name}: {field}"),
+            }
+        }
+        for (format, version) in released["formats"].as_object().unwrap() {
+            let oldest = |info: &Value| {
+                info["oldest_formats"][format].as_u64().or(info["formats"][format].as_u64()).unwrap()
+            };
+            assert!(oldest(&info) <= oldest(&released), "{name}: {format}");
+            assert!(info["formats"][format].as_u64() >= version.as_u64(), "{name}: {format}");
+        }
+    }
+}
+
+#[test]
+fn saved_build_info_allows_a_rolling_upgrade_and_a_rollback() {
+    let (saved, server) = (fixture("07d5a64b/build-info.json"), binary("server"));
+    for [old, new] in [[saved.as_str(), server], [server, saved.as_str()]] {
+        let answer = output("zipnet", &["compat", old, new]);
+        assert!(answer.contains("roll one node at a time") && !answer.contains("boundary"), "{answer}");
+    }
+}
+
+/// The commands and long flags that a help text lists. Their descriptions are indented further.
+fn commands_and_flags(help: &str) -> BTreeSet<&str> {
+    let entries = help.lines().filter(|line| line.starts_with("  ") && !line.starts_with("       "));
+    entries
+        .filter_map(|line| line.split([' ', '[']).find(|word| !word.is_empty() && !word.ends_with(',')))
+        .collect()
+}
