@@ -8,15 +8,14 @@ use std::time::Duration;
 use clap::{ArgMatches, Command};
 use zipnet::{Config, PeerAddress, Reader, Round};
 use zipnet_core::descriptor::{Declaration, ENTRIES_MAX};
-use zipnet_core::params::{Layout, RoundParams};
+use zipnet_core::params::RoundParams;
 
-use self::writers::Writers;
 use super::processes::{Network, Node, bin_dir, keep};
 use super::tail::Style;
 use super::{Outcome, descriptor, fresh_secret, parameters, quoted};
 use crate::{files, flags};
 
-mod writers;
+mod demo;
 
 /// The command line.
 pub(super) fn command() -> Command {
@@ -32,8 +31,9 @@ pub(super) fn command() -> Command {
              as separate processes",
         )
         .arg(count("servers", "3", "Number of servers"))
-        .arg(count("clients", "4", "Number of clients; with slots, they take turns to publish"))
-        .arg(flags::switch("silent").help("Publish no demo messages, so that yours cannot collide with them"))
+        .arg(count("clients", "4", "Number of clients; each publishes a message in every round"))
+        // For tests that publish, whose messages could otherwise collide with the demo messages.
+        .arg(flags::switch("silent").hide(true))
         .arg(
             flags::option("rounds", "N")
                 .value_parser(clap::value_parser!(u64).range(1..))
@@ -60,11 +60,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let (servers, clients) = (number("servers"), number("clients"));
     let rounds = matches.get_one("rounds").copied();
     let period: Duration = *matches.get_one("period").expect("it has a default");
-    let writers = match params.layout() {
-        _ if matches.get_flag("silent") => Writers::None,
-        Layout::Slots => Writers::InTurn,
-        Layout::Coded => Writers::All,
-    };
+    let is_silent = matches.get_flag("silent");
     let asked = super::asked_to_end()?;
 
     let mut network = Network::new(matches, "local.demo", "info,zipnet_node::roles::client=debug")?;
@@ -82,7 +78,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let mut nodes = Vec::new();
     let outcome = tokio::select! {
-        outcome = go_on(&mut network, &mut nodes, (servers, clients), params, period, writers, rounds) => outcome,
+        outcome = go_on(&mut network, &mut nodes, (servers, clients), params, period, is_silent, rounds) => outcome,
         () = asked => Ok(0),
         () = flags::cut_off() => Ok(0),
     };
@@ -97,11 +93,11 @@ async fn go_on(
     (servers, clients): (usize, usize),
     params: RoundParams,
     period: Duration,
-    writers: Writers,
+    is_silent: bool,
     rounds: Option<u64>,
 ) -> Outcome {
     let path = start(network, nodes, servers, clients, params).await?;
-    flags::say(&format!("every node is up; {writers}. Ctrl-C stops them all"));
+    flags::say("every node is up; each client publishes a message in every round. Ctrl-C stops them all");
     flags::say(&format!("descriptor: {}", path.display()));
     flags::say(&format!(
         "try this in another terminal:\n    zipnet publish --state-dir {} hello\n    zipnet nodes --state-dir {} --watch\n    zipnet tail --descriptor {}",
@@ -116,8 +112,8 @@ async fn go_on(
         config.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).state_dir(&network.folder("reader"));
     let mut reader = Reader::connect(config).await.map_err(|reason| reason.to_string())?;
     let outcome = tokio::select! {
-        outcome = watch(network, nodes, &mut reader, rounds, writers.will_publish(&params)) => outcome,
-        () = writers.publish(&clients, period) => unreachable!("clients publish until the end"),
+        outcome = watch(network, nodes, &mut reader, rounds, !is_silent && demo::fits(&params)) => outcome,
+        () = demo::publish(&clients, period), if !is_silent => unreachable!("clients publish until the end"),
     };
     let closed = reader.close().await.map_err(|reason| reason.to_string());
     outcome.and_then(|code| closed.map(|()| code))
