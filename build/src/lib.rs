@@ -60,9 +60,10 @@ fn lock_file(package: &Path) -> Option<PathBuf> {
     Some(workspace(package).unwrap_or(package).join("Cargo.lock")).filter(|path| path.is_file())
 }
 
-/// The root of the zipnet workspace, if the package is directly below it. A packaged or vendored crate is not.
+/// The root of the zipnet workspace, if the package is one or two levels below it. A packaged or vendored crate is not.
 fn workspace(package: &Path) -> Option<&Path> {
-    let root = package.parent()?;
-    let manifest = fs::read_to_string(root.join("build/Cargo.toml")).ok()?;
-    manifest.contains(concat!("name = \"", env!("CARGO_PKG_NAME"), "\"")).then_some(root)
+    package.ancestors().skip(1).take(2).find(|root| {
+        let manifest = fs::read_to_string(root.join("build/Cargo.toml")).unwrap_or_default();
+        manifest.contains(concat!("name = \"", env!("CARGO_PKG_NAME"), "\""))
+    })
 }

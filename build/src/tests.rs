@@ -53,6 +53,7 @@ fn assert_follows_head(root: &Path) {
     assert_eq!(contents(&watched), before);
     let next = commit_all(root);
     assert_ne!(contents(&watched), before);
+    assert_eq!(commit(&root.join("prod/process"), &mut Vec::new()).as_ref(), Some(&next));
     assert_eq!(commit(&package, &mut Vec::new()), Some(next));
 }
 

@@ -1,35 +1,12 @@
-//! The nodes that operators run, and the tool they run them with.
+//! The nodes that operators run, and the tools they run them with.
 //!
-//! A node is [`zipnet_node::node::run`] in the world of [`zipnet_world`]; this crate is what stands around it in a process.
-//! Nothing here decides about the protocol.
-//!
-//! - [`process`]: a node from its flags to its exit code. Start here.
-//! - [`flags`] and [`settings`]: what an operator sets, and where it came from.
-//! - [`journal`]: lines for people and for machines.
-//! - [`observation`]: metrics, readiness and status over HTTP.
-//! - [`usage`]: what the process takes of its machine.
-//! - [`admin`]: orders to a running node, over a socket in its state folder.
-//! - `lines`: standard input as messages.
-//! - `parts`: what a record was made of, piece by piece.
-//! - [`refusals`]: the file of clients that a server refuses.
-//! - `allow_list`: reloads the file of clients that may take part.
-//! - [`about`]: what a binary was built as.
+//! - [`process`]: a node from its flags to its exit code. It is re-exported from [`zipnet_process`], with the modules around it.
 //! - [`tool`]: the command `zipnet`.
 //! - [`attestation`]: the command `zipnet-tdx`.
 
-pub mod about;
-pub mod admin;
-mod allow_list;
 pub mod attestation;
-mod audit_log;
 mod files;
-pub mod flags;
-pub mod journal;
-mod lines;
-pub mod observation;
-mod parts;
-pub mod process;
-pub mod refusals;
-pub mod settings;
 pub mod tool;
-pub mod usage;
+
+pub use zipnet_process::{about, admin, flags, journal, observation, process, refusals, settings, usage};
+use zipnet_process::{audit_log, lines};

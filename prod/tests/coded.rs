@@ -199,7 +199,8 @@ impl Run {
             text.contains(r#"params = { layout = "coded", row_bytes = 32, max_message_bytes = 10240 }"#),
             "{text}"
         );
-        zipnet_scenarios::read("incident", &text).unwrap_or_else(|mistakes| panic!("{mistakes:?}\n{text}"));
+        zipnet_scenarios_format::read("incident", &text)
+            .unwrap_or_else(|mistakes| panic!("{mistakes:?}\n{text}"));
 
         // Trailing zeros are part of what the servers sign.
         let digits = hex::encode(message(0));

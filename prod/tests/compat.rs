@@ -74,7 +74,7 @@ fn build_info_names_the_commit() {
 }
 
 #[test]
-fn the_latest_release_rolls_in_both_directions() {
+fn the_second_release_rolls_in_both_directions() {
     let folder = releases();
     for (old, new) in [("8f9bb1c", binary("server")), (binary("server"), "8f9bb1c")] {
         let (code, text) = compat(folder.path(), old, new);

@@ -14,7 +14,6 @@ const METRICS: &str = concat!(
     include_str!("../../core/node/src/metrics/aggregator.txt"),
     include_str!("../../core/node/src/metrics/client.txt")
 );
-const METRICS_SOURCE: &str = include_str!("../../core/node/src/metrics.rs");
 const RULES: &str = include_str!("../deploy/prometheus/zipnet.rules.yml");
 const RULES_TEST: &str = include_str!("../deploy/prometheus/zipnet.rules.test.yml");
 const DASHBOARD: &str = include_str!("../deploy/grafana/zipnet.json");
@@ -58,20 +57,6 @@ fn expressions() -> Vec<String> {
     targets
         .map(|target| target["expr"].as_str().expect("each target asks for something").to_owned())
         .collect()
-}
-
-#[test]
-fn the_page_of_metrics_shows_every_metric_of_the_source() {
-    let emitted = emitted();
-    let table = METRICS_SOURCE.split("\nmod tests").next().expect("the first part");
-    let declared: Vec<_> = after(table, "const ")
-        .filter_map(|line| line.split_once(": &str = \"")?.1.strip_suffix("\";"))
-        .filter(|name| name.starts_with("zipnet_") || name.starts_with("mosaik_"))
-        .collect();
-    assert!(declared.len() > 10, "{declared:?}");
-    for name in declared {
-        assert!(emitted.contains(name), "{name}");
-    }
 }
 
 #[test]

@@ -17,7 +17,6 @@ mod format_versions;
 mod gated;
 mod guest;
 mod hostile;
-mod layers;
 mod manifests;
 mod migration;
 mod mistakes;

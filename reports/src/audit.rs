@@ -1,4 +1,4 @@
-//! What the [audit logs](crate::format::audit_log) of an instance show: whether they are whole, and whether everything held that must.
+//! What the [audit logs](zipnet_reports_format::audit_log) of an instance show: whether they are whole, and whether everything held that must.
 //!
 //! The files are read twice, block by block, and only the newest rounds are kept in memory.
 //!

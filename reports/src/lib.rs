@@ -10,19 +10,17 @@
 #![forbid(unsafe_code)]
 
 pub mod audit;
-mod format;
-pub mod properties;
 mod render;
-pub mod words;
+#[cfg(test)]
+#[path = "../format/src/sample.rs"]
+mod sample;
 
-pub use format::exit::Exit;
-pub use format::run::{Checkpoint, Class, Counts, Failure, LineError, Related, RunResult, Step, StepOutcome};
-pub use format::seconds::{Seconds, SecondsError};
-pub use format::sweep::{Build, Finding, Hunt, Line, Measured, Plan, ScenarioResult, Seen, SweepResult};
-pub use format::verdict::Verdict;
-pub use format::{
-    audit_log, baseline, broadcast, coverage, delivery, effect, events, input, remembered, trace,
-};
 pub use render::junit::{Case, Outcome, Suite, junit};
 pub use render::report::Report;
 pub use render::{chart, cluster, report, timeline};
+pub use zipnet_properties::{self as properties, remembered};
+pub use zipnet_reports_format::{
+    Build, Checkpoint, Class, Counts, Exit, Failure, Finding, Hunt, Line, LineError, Measured, Plan, Related,
+    RunResult, ScenarioResult, Seconds, SecondsError, Seen, Step, StepOutcome, SweepResult, Verdict,
+    audit_log, baseline, broadcast, coverage, delivery, effect, events, input, trace, words,
+};

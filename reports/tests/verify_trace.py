@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Verifies a trace of zipnet-sim with nothing but the standard library, and says what it is of.
 
-The format is described in reports/src/format/trace.rs. Exit code 0: the file is what was written; 1: it is damaged, cut or
+The format is described in reports/format/src/trace.rs. Exit code 0: the file is what was written; 1: it is damaged, cut or
 something else."""
 
 import hashlib

@@ -3,11 +3,10 @@
 use core::fmt;
 use std::path::{Path, PathBuf};
 
+pub use crate::builtin_path::name_in;
+use crate::builtin_path::{self, PREFIX};
 use crate::diagnostic::nearest;
 use crate::folder::FOLDERS;
-
-/// What the [path](Builtin::path) of a built-in scenario starts with.
-const PREFIX: &str = "builtin:";
 
 /// The most names that an error suggests.
 const SUGGESTIONS_MAX: usize = 10;
@@ -39,7 +38,7 @@ impl Builtin {
     /// What results and traces record in place of a file name, such as `builtin:runbooks/01-cold-start.toml`.
     #[must_use]
     pub fn path(self) -> PathBuf {
-        format!("{PREFIX}{}.toml", self.name).into()
+        builtin_path::of(self.name)
     }
 
     /// The scenario with this [path](Self::path).
@@ -52,12 +51,6 @@ impl Builtin {
     fn parts(self) -> (&'static str, &'static str) {
         self.name.split_once('/').expect("the build script writes `suite/file`")
     }
-}
-
-/// The name in the [path](Builtin::path) of a built-in scenario, whether or not this build has the scenario.
-#[must_use]
-pub fn name_in(path: &Path) -> Option<&str> {
-    path.to_str()?.strip_prefix(PREFIX)?.strip_suffix(".toml")
 }
 
 /// The scenarios of a suite (`misuse`), or one scenario: by its name (`runbooks/01-cold-start`), by an unambiguous end of its

@@ -1,213 +1,26 @@
-//! The command line: flags in, an exit code out.
-//!
-//! - `help`: the groups of commands in the top-level help. A new command needs a place there.
-//! - `select`: which scenarios are meant; `check` and `list`.
-//! - `run`: the flags of a sweep.
-//! - `delivery`: delivery against load.
+//! The command line, with the data that is embedded in this build.
 
-use std::path::PathBuf;
+use zipnet_scenarios::builtin;
+use zipnet_sim_cli::{Embedded, Exit};
 
-use clap::error::ErrorKind;
-use clap::{Args, ColorChoice, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use zipnet_reports::Exit;
-
-use crate::about;
-use crate::inspect::{conform, explore, export, query, trace};
-use crate::search::{branch, crash, explain, shrink};
-use crate::site::live::process::{self, Guard};
-use crate::sweep::merge;
-use crate::sweep::one;
-use crate::ui::say::{Format, finish, note, say};
-use crate::ui::terminal;
-
-mod delivery;
-pub(crate) mod doctor;
-mod help;
-pub(crate) mod init;
-mod run;
-mod select;
-
-use run::RunFlags;
-use select::SelectFlags;
-
-/// Run zipnet scenarios in a deterministic simulation or on real processes.
-#[derive(Debug, Parser)]
-#[command(name = "zipnet-sim", version = about::version())]
-struct Cli {
-    #[command(subcommand)]
-    command: Command,
-    /// Use color: auto (unless NO_COLOR is set), always or never.
-    #[arg(long, global = true, value_name = "WHEN", default_value = "auto", display_order = 900)]
-    #[arg(hide_default_value = true, hide_possible_values = true)]
-    color: ColorChoice,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
-    /// Run scenarios with many seeds.
-    ///
-    /// Example: zipnet-sim run --builtin --seeds 5
-    ///
-    /// With --live, the same procedures run on real processes on this machine, in real time. What only a simulation can
-    /// control (disks, clocks, other builds, Byzantine nodes) is skipped and listed as "not controlled". A scenario that
-    /// depends on it, or on something that cannot be observed from outside, is inconclusive.
-    Run(RunFlags),
-    /// Plot delivery against load for both layouts.
-    ///
-    /// Simulates 240-byte messages at each load, with all properties checked. Load is the payload offered in a round, in percent
-    /// of the 16 KiB vector. Each point is also measured with churn: on average every 1,000 seconds, each client crashes for 5 to
-    /// 20 seconds, and is restarted for 5.
-    ///
-    /// Example: zipnet-sim delivery --messages 1000 --out delivery.svg
-    Delivery(delivery::Flags),
-    /// Create a starter scenario and a GitHub Actions workflow.
-    ///
-    /// Writes DIR/scenarios/restart-a-server.toml and DIR/.github/workflows/zipnet-scenarios.yml. If either exists, nothing is
-    /// written.
-    Init(init::Flags),
-    /// Inject a power failure at every durable write of a scenario.
-    ///
-    /// Each write of a server or aggregator is tested in three runs: unsynced data is lost, torn and reordered, or kept.
-    ///
-    /// Example: zipnet-sim crash --builtin add-server --wall-budget 10m
-    Crash(crash::Flags),
-    /// Fork many runs at each rare event of a scenario.
-    ///
-    /// The rare events are its `sometimes` expectations.
-    ///
-    /// Example: zipnet-sim branch --builtin soak --branches 100
-    Branch(branch::Flags),
-    /// Print the result of a trace and the events that led to it.
-    ///
-    /// `run --traces DIR` writes a trace for each run that fails.
-    Show(trace::ShowFlags),
-    /// Replay a trace and verify its events and result.
-    ///
-    /// Exit codes: 0 equal, 3 truncated or damaged, 5 different, 78 unreadable.
-    Replay(trace::ReplayFlags),
-    /// Find the first difference between two traces.
-    ///
-    /// For example, compare one seed before and after a change to the code. The exit codes are those of replay.
-    Diff(trace::DiffFlags),
-    /// Reduce a failing run to a minimal scenario.
-    ///
-    /// Takes a trace, or a scenario with --seed.
-    Shrink(shrink::Flags),
-    /// Find the event that made a failure inevitable.
-    ///
-    /// Repeats the run many times, identical up to some point and with new random choices after it, and looks for the point
-    /// from which the failure always returns. Takes a trace, or a scenario with --seed.
-    Explain(explain::Flags),
-    /// Browse a trace interactively in the terminal.
-    ///
-    /// Step through events, search, jump to causes, and see messages in flight and the state of nodes.
-    Explore(explore::Flags),
-    /// Search traces for an event and group their failures.
-    ///
-    /// Example: zipnet-sim query out/traces --event round-abandoned
-    Query(query::Flags),
-    /// Convert a trace to Perfetto, ShiViz, JSON lines or HTML.
-    ///
-    /// Example: zipnet-sim export run.trace --to perfetto --out run.pftrace
-    Export(export::Flags),
-    /// Combine the results of sharded runs into one verdict.
-    ///
-    /// Takes the output of `run --shard I/N --format json` for each shard.
-    ///
-    /// Example: zipnet-sim merge 1.jsonl 2.jsonl
-    Merge(merge::Flags),
-    /// Check scenario files for mistakes without running them.
-    Check(SelectFlags),
-    /// List scenarios and their titles.
-    List(SelectFlags),
-    /// Print the JSON Schema of the scenario format.
-    Schema,
-    /// Check a real server's log against the records a reader received.
-    ///
-    /// The log is replayed through the protocol core. The server must not be running; its state folder is only read. The
-    /// records are JSON lines, as `zipnet tail --format json` prints them.
-    Conform(conform::Flags),
-    /// Check that this machine and this build can run simulations.
-    Doctor(DoctorFlags),
-    /// Print the commit, the compiler and every format version.
-    BuildInfo {
-        /// The output format.
-        #[arg(long, value_enum, default_value_t = Format::Human)]
-        format: Format,
+static EMBEDDED: Embedded = Embedded {
+    commit: env!("BUILD_COMMIT"),
+    is_dev: matches!(env!("PROFILE").as_bytes(), b"debug"),
+    compiler: env!("COMPILER"),
+    lock_file: include_bytes!(concat!(env!("OUT_DIR"), "/Cargo.lock")),
+    find_scenarios: |given| match builtin::find(given) {
+        Ok(found) => Ok(found.iter().map(|scenario| scenario.name).collect()),
+        Err(reason) => Err(reason.to_string()),
     },
-    /// Run one scenario with one seed in this process. How `run` starts its runs.
-    #[command(hide = true)]
-    One(one::Flags),
-    /// Execute a command that is killed when the parent exits. How `run --live` starts nodes.
-    #[command(hide = true)]
-    Guard(Guard),
-}
-
-#[derive(Debug, Args)]
-struct DoctorFlags {
-    /// The folder for results. It is created if it is missing.
-    #[arg(long, value_name = "DIR", default_value = ".")]
-    out: PathBuf,
-}
+    scenario_text: |name| {
+        builtin::ALL.iter().find(|scenario| scenario.name == name).map(|scenario| scenario.text)
+    },
+};
 
 /// Does what the command line asks for.
 #[must_use]
 pub fn main() -> Exit {
-    let arguments: Vec<_> = std::env::args_os().collect();
-    let matches = help::complete(Cli::command(), &arguments).try_get_matches_from(arguments);
-    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => cli,
-        Err(refusal) => {
-            let asked_for_help = !refusal.use_stderr();
-            note(refusal.print());
-            return finish(match refusal.kind() {
-                _ if asked_for_help => Exit::Held,
-                ErrorKind::InvalidValue
-                | ErrorKind::ValueValidation
-                | ErrorKind::NoEquals
-                | ErrorKind::TooManyValues
-                | ErrorKind::TooFewValues
-                | ErrorKind::WrongNumberOfValues
-                | ErrorKind::MissingRequiredArgument => Exit::Configuration,
-                _ => Exit::Usage,
-            });
-        }
-    };
-    terminal::set_color(cli.color);
-    finish(execute(cli.command).unwrap_or_else(|exit| exit))
-}
-
-/// Runs a command. `Err` is the exit code of one that ended early and has printed why.
-fn execute(command: Command) -> Result<Exit, Exit> {
-    match command {
-        Command::Run(flags) => run::run(flags),
-        Command::Delivery(flags) => delivery::run(&flags),
-        Command::Init(flags) => Ok(init::run(&flags)),
-        Command::Branch(flags) => flags.run(),
-        Command::Crash(flags) => crash::run(&flags),
-        Command::Show(flags) => trace::show(&flags),
-        Command::Replay(flags) => trace::replay(&flags),
-        Command::Diff(flags) => trace::diff(&flags),
-        Command::Shrink(flags) => Ok(shrink::run(&flags)),
-        Command::Explain(flags) => explain::run(&flags),
-        Command::Explore(flags) => explore::run(&flags),
-        Command::Query(flags) => query::run(&flags),
-        Command::Export(flags) => export::run(&flags),
-        Command::Merge(flags) => Ok(merge::run(&flags)),
-        Command::Check(flags) => select::check(&flags),
-        Command::List(flags) => select::list(&flags),
-        Command::Schema => Ok(print(zipnet_scenarios::schema::text().trim_end())),
-        Command::Conform(flags) => conform::run(&flags),
-        Command::Doctor(flags) => Ok(doctor::examine(&flags.out)),
-        Command::BuildInfo { format } => Ok(print(&about::build_info(format))),
-        Command::One(flags) => Ok(one::run(&flags)),
-        Command::Guard(flags) => Ok(process::guard(&flags)),
-    }
-}
-
-fn print(text: &str) -> Exit {
-    say(text);
-    Exit::Held
+    zipnet_sim_cli::main(&EMBEDDED)
 }
 
 #[cfg(test)]
@@ -215,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_flags_do_not_contradict_each_other() {
-        help::complete(Cli::command(), &[]).debug_assert();
+    fn the_lock_file_is_embedded() {
+        assert!(EMBEDDED.lock_file.starts_with(b"# This file is automatically @generated by Cargo."));
     }
 }

@@ -1,49 +1,17 @@
 //! The production node in a deterministic simulation.
 //!
-//! A run is a pure function of (scenario, seed, binary). This crate makes no protocol decisions: it supplies the world around
-//! `zipnet-node`, injects faults, and observes. The properties of every run are in `zipnet_reports::properties`.
+//! A run is a pure function of (scenario, seed, binary). The simulator makes no protocol decisions: it supplies the world
+//! around `zipnet-node`, injects faults, and observes. The properties of every run are in `zipnet-properties`.
 //!
-//! Start at [`world`], or at [`cli`] for the commands. From the bottom up:
+//! Start at [`world`], at [`simulated::run`] for one run of a scenario, or at [`cli`] for the commands.
 //!
-//! - [`world`]: the simulated runtime, network, disks and randomness of a node, and the hash chain over a run.
-//! - [`defect`], `adversary`: planted defects and Byzantine nodes.
-//! - `site`: where a scenario's nodes run, on simulated machines or as real processes.
-//! - `engine`: generates procedures, and executes a scenario on either site.
-//! - `sweep`: many runs, each in its own process, and their combined verdict.
-//! - `search`: fault injection, swarms, crash points and shrinking.
-//! - `inspect`: commands that read traces and state folders.
-//! - [`cli`], `ui`: the command line, and the input and output that commands share.
+//! This crate only re-exports the simulator's layers and adds the commit and the built-in scenarios. It is recompiled
+//! after every commit and every scenario edit, so it must stay small.
 #![forbid(unsafe_code)]
 
-mod about;
-mod adversary;
 pub mod cli;
-pub mod defect;
-mod engine;
-mod inspect;
-mod search;
-mod site;
-mod stopwatch;
-mod sweep;
-mod ui;
-pub mod world;
 
-pub use engine::generate;
-pub use search::strike;
-pub use site::simulated;
-pub use world::{chain, chance, disk, network, processor, random, runtime, watch};
-
-/// Small helpers that every layer uses.
-mod util {
-    use std::sync::{Mutex, MutexGuard, PoisonError};
-
-    /// Locks a mutex, ignoring poisoning: a run goes on after a node has panicked.
-    pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-        mutex.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// A length as the `u64` that results use.
-    pub(crate) fn count(len: usize) -> u64 {
-        u64::try_from(len).unwrap_or(u64::MAX)
-    }
-}
+pub use zipnet_sim_engine::{generate, strike};
+pub use zipnet_sim_node::defect;
+pub use zipnet_sim_simulated as simulated;
+pub use zipnet_sim_world::{self as world, chain, chance, disk, network, processor, random, runtime, watch};

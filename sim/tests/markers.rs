@@ -1,5 +1,4 @@
-//! What stands where in the workspace: defects nowhere but in the simulator, simulated platforms in nothing that ships, and
-//! files in no wide circle.
+//! What stands where in the workspace: defects nowhere but in the simulator, and simulated platforms in nothing that ships.
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
@@ -9,8 +8,6 @@ use std::process::Command;
 
 use aho_corasick::AhoCorasick;
 use zipnet_sim::defect::markers;
-
-mod circles;
 
 /// What a build of the whole workspace makes: executables and libraries of our packages, with their names. It is
 /// the build that these tests are part of, so that nothing is compiled again.
@@ -52,7 +49,7 @@ fn what_only_simulations_may_hold_is_in_nothing_that_ships() {
     let markers: Vec<_> = markers().chain([zipnet_tdx_mock::MARKER]).collect();
     let search = AhoCorasick::new(&markers).unwrap();
     let mut platforms = 0;
-    let simulator = |name: &str| name == "zipnet-sim" || name == "zipnet_sim";
+    let simulator = |name: &str| name == "zipnet-sim" || name.starts_with("zipnet_sim");
     let mut found = 0;
     for (name, path) in &artifacts {
         let bytes = std::fs::read(path).unwrap();

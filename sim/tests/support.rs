@@ -120,3 +120,8 @@ pub(crate) fn in_parallel<T, R: Send>(
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     })
 }
+
+/// Runs cargo in the workspace and returns its standard output.
+pub(crate) fn cargo(arguments: &[&str]) -> String {
+    Said::of(Command::new(env!("CARGO")).args(arguments).current_dir(root())).exits(0).out
+}

@@ -7,12 +7,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::support::{Said, root};
-
-/// Runs cargo in the workspace and returns its standard output.
-fn cargo(arguments: &[&str]) -> String {
-    Said::of(Command::new(env!("CARGO")).args(arguments).current_dir(root())).exits(0).out
-}
+use crate::support::{Said, cargo, root};
 
 #[test]
 fn without_the_compiler_flag_the_build_fails_at_once_with_the_install_command() {

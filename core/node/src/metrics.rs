@@ -826,6 +826,19 @@ mod tests {
         }
     }
 
+    /// The tests of the alerts and the dashboard take the metrics from these pages.
+    #[test]
+    fn every_metric_is_on_a_sample_page() {
+        let pages = concat!(
+            include_str!("metrics/server.txt"),
+            include_str!("metrics/aggregator.txt"),
+            include_str!("metrics/client.txt")
+        );
+        for (name, ..) in TABLE {
+            assert!(pages.contains(&format!("# TYPE {name} ")), "{name}");
+        }
+    }
+
     #[test]
     fn an_aggregator_counts_its_rounds_and_their_envelopes() {
         let mut metrics = Metrics::new(Time(0), "acme", peer(1), &build(Role::Aggregator), None);

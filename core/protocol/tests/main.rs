@@ -1,7 +1,6 @@
 //! The integration tests of this package. They are one binary, so that shared code is compiled and linked once.
 
 mod golden;
-mod pages;
 mod primitives;
 mod roles;
 mod rounds;

@@ -6,9 +6,9 @@ use std::path::Path;
 use zipnet_core::broadcast::Status;
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_facts::{Fact, RoundEnd};
+use zipnet_reports_format::broadcast::Broadcast;
 
 use super::check::{Check, Judgement};
-use crate::format::broadcast::Broadcast;
 
 /// What a line says of its record, without the messages.
 #[derive(PartialEq, Eq)]

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use zipnet_core::id::{Digest, PeerId};
 use zipnet_facts::Fact;
+use zipnet_reports_format::audit_log::Entry;
 
 use super::files::Summary;
-use crate::format::audit_log::Entry;
 
 /// The most rounds that are kept of a file.
 const SAMPLE_MAX: usize = 1_024;

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::tree::Tree;
+use zipnet_reports_format::audit_log::{Header, Reader};
+use zipnet_reports_format::blocks::{Damage, Flaw};
+use zipnet_reports_format::input;
 
 use super::clocks::Sample;
-use crate::format::audit_log::{Header, Reader};
-use crate::format::blocks::{Damage, Flaw};
-use crate::format::input;
 use crate::words::printable;
 
 /// An audit log, which may be compressed with gzip. It is read more than once.

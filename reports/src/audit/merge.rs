@@ -6,11 +6,11 @@ use std::io::BufRead;
 
 use zipnet_core::id::StoreId;
 use zipnet_facts::Fact;
+use zipnet_reports_format::audit_log::{Entry, Header, Reader};
 
 use super::clocks::{self, signed};
 use super::files::{Files, Summary};
 use super::witnesses::Witnesses;
-use crate::format::audit_log::{Entry, Header, Reader};
 
 /// Something that is shown to the properties.
 pub(super) enum Event {

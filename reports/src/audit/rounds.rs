@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use zipnet_core::id::{LogId, PeerId, Round};
 use zipnet_facts::{Fact, RoundEnd};
+use zipnet_reports_format::audit_log::{Entry, Header};
 
 use super::check::{Check, Judgement};
 use super::witnesses::UNSEEN_MICROS_MAX;
-use crate::format::audit_log::{Entry, Header};
 
 /// Rounds are compared with each other for at least so many rounds, and then forgotten.
 pub(super) const WINDOW: u64 = 1_024;

@@ -9,8 +9,7 @@ use zipnet_facts::variable::{
     FIRST_VOTERS, Holds, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN,
 };
 use zipnet_facts::{ExitCode, Fact, Farewell, Variable};
-
-use crate::format::audit_log::Header;
+use zipnet_reports_format::audit_log::Header;
 
 /// The longest time that a scenario can name, and the most nodes of a role.
 const MILLIS_MAX: u64 = 24 * 60 * 60 * 1_000;

@@ -2,10 +2,10 @@ use std::collections::BTreeSet;
 
 use zipnet_core::id::{Digest, LogId, Round, StoreId};
 use zipnet_facts::{ExitCode, Fact, RoundEnd};
+use zipnet_reports_format::audit_log::{Entry, Header, Writer};
 
 use super::*;
-use crate::format::audit_log::tests::{entry, identity, signing};
-use crate::format::audit_log::{Entry, Header, Writer};
+use crate::sample::{entry, identity, signing};
 
 const HOUR: u64 = 3_600_000_000;
 

@@ -9,10 +9,10 @@ use zipnet_core::checkpoint::{Note, Origin};
 use zipnet_core::id::{PeerId, Role};
 use zipnet_core::tree::{Frontier, Tree};
 use zipnet_facts::Fact;
+use zipnet_reports_format::audit_log::{Entry, Header};
 
 use super::check::Judgement;
 use super::files::{Files, Summary};
-use crate::format::audit_log::{Entry, Header};
 
 /// How much of the end of a file may lack a witness, in microseconds: checkpoints are seconds apart, and the last ones of a
 /// process reach no witness.

@@ -138,8 +138,9 @@ impl fmt::Display for Alike {
 
 #[cfg(test)]
 mod tests {
+    use crate::sample::run as sample;
+
     use super::*;
-    use crate::format::run::sample;
 
     #[test]
     fn clusters_are_by_role_and_the_same_in_any_order() {

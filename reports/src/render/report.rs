@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use zipnet_reports_format::events::Events;
+use zipnet_reports_format::sweep::{Line, Measured, ScenarioResult, Seen, SweepResult};
+use zipnet_reports_format::trace::Trace;
 
-use crate::format::events::Events;
-use crate::format::sweep::{Line, Measured, ScenarioResult, Seen, SweepResult};
-use crate::format::trace::Trace;
 use crate::render::cluster::{Alike, Clusters, Example};
 use crate::words::{amount, counted_len, markdown, markdown_code, one_line, printable};
 pub use crate::words::{counted, time};
@@ -567,9 +567,10 @@ fn capitalized(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use crate::sample::run as sample;
+    use crate::sample::{scenario, sweep};
+
     use super::*;
-    use crate::format::run::sample;
-    use crate::format::sweep::sample::{scenario, sweep};
 
     fn report() -> Report {
         let mut report = Report::default();

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::format::effect::{Decoded, Milestone};
-use crate::format::events::{Event, Events};
+use zipnet_reports_format::effect::{Decoded, Milestone};
+use zipnet_reports_format::events::{Event, Events};
+
 use crate::words::printable;
 
 /// Something that lasts from one event to another.

@@ -1,8 +1,9 @@
+use zipnet_reports_format::audit_log::Writer;
+
 use super::*;
 use crate::audit::Input;
 use crate::audit::merge::merge;
-use crate::format::audit_log::Writer;
-use crate::format::audit_log::tests::{entry, identity, signing};
+use crate::sample::{entry, identity, signing};
 
 const SECOND: u64 = 1_000_000;
 

@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
+use zipnet_reports_format::events::{Events, Fate, Message};
 
 use crate::Seconds;
-use crate::format::events::{Events, Fate, Message};
 use crate::render::timeline::{self, Span, Track};
 use crate::words::{shortened, time};
 
@@ -333,8 +333,9 @@ fn latest<T>(all: &[T], most: usize) -> &[T] {
 
 #[cfg(test)]
 mod tests {
+    use crate::sample::EVENTS as SAMPLE;
+
     use super::*;
-    use crate::format::events::SAMPLE;
 
     #[test]
     fn causes_are_marked_and_bystanders_are_not() {

@@ -1,0 +1,365 @@
+//! The audit log: everything that a process tells, in files of [`zipnet_reports_format::audit_log`], whatever the filter of its lines
+//! says.
+//!
+//! A disk that fails or is full never stops the node. What it does not take is missing in the log, and the log shows that.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, Read as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, channel, sync_channel};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use zipnet_core::key::Identity;
+use zipnet_core::params::RoundParams;
+use zipnet_facts::variable::{
+    ANNOUNCE_INTERVAL, FIRST_VOTERS, FOLD_DEADLINE, MIN_PARTICIPANTS, MIN_SERVERS, ROUND_DEADLINE,
+    ROUND_PERIOD,
+};
+use zipnet_facts::{Account, Fact};
+use zipnet_node::config::{Config, Part, parameter_settings};
+use zipnet_node::node::Handle;
+use zipnet_reports_format::audit_log::{Entry, Header, MAGIC, SUFFIX, Writer};
+
+/// Entries that wait to be written.
+const WAITING_MAX: usize = 8_192;
+/// What a process that is killed may not have written yet.
+const FLUSH_AFTER: Duration = Duration::from_secs(5);
+/// After so long, or with so many bytes, another file begins.
+const FILE_TIME: Duration = Duration::from_secs(24 * 60 * 60);
+const FILE_BYTES: u64 = 8 << 20;
+/// Old files are deleted beyond this, or when they are this old.
+const FOLDER_BYTES: u64 = 1 << 30;
+const FOLDER_TIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// How long a disk that failed is left alone.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+/// What the last entries get at the end.
+const CLOSE_MAX: Duration = Duration::from_millis(400);
+
+/// Takes entries for the thread that writes them.
+#[derive(Debug)]
+pub(crate) struct AuditLog {
+    header: Header,
+    next: Mutex<Next>,
+    /// Ends with the writer.
+    writer: Mutex<Receiver<()>>,
+}
+
+#[derive(Debug)]
+struct Next {
+    /// The number of the next entry: one that is lost leaves a gap.
+    seq: u64,
+    entries: Option<SyncSender<Entry>>,
+}
+
+impl AuditLog {
+    /// Begins a log in a folder, which is made if it is missing. `node` has its checkpoints witnessed. `warn` is told when
+    /// the disk fails.
+    pub(crate) fn start(
+        folder: &Path,
+        header: Header,
+        identity: Identity,
+        node: Handle,
+        warn: impl Fn(String) + Send + 'static,
+    ) -> Self {
+        let keeper = Keeper { folder: folder.to_owned(), header: header.clone(), identity, node, open: None };
+        let (entries, waiting) = sync_channel(WAITING_MAX);
+        let (end, writer) = channel();
+        drop(std::thread::spawn(move || {
+            keeper.write(&waiting, &warn);
+            drop(end);
+        }));
+        let next = Mutex::new(Next { seq: 0, entries: Some(entries) });
+        Self { header, next, writer: Mutex::new(writer) }
+    }
+
+    /// Takes note of a fact.
+    pub(crate) fn tell(&self, fact: &Fact) {
+        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let (process, node) = (self.header.process.clone(), Some(self.header.node));
+        let account = Account { process, seq: next.seq, node, fact: fact.clone() };
+        next.seq = next.seq.saturating_add(1);
+        let entry = Entry { at: micros(SystemTime::now()), account };
+        // What there is no room for leaves a gap.
+        if let Some(entries) = &next.entries {
+            drop(entries.try_send(entry));
+        }
+    }
+
+    /// Waits for a moment until everything is written. What comes later is lost.
+    pub(crate) fn close(&self) {
+        drop(self.next.lock().unwrap_or_else(PoisonError::into_inner).entries.take());
+        let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        // It ends by itself, or with the process.
+        writer.recv_timeout(CLOSE_MAX).unwrap_or_default();
+    }
+}
+
+/// For [`Header::settings`].
+pub(crate) fn settings(config: &Config) -> BTreeMap<String, u64> {
+    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let mut settings = vec![(ANNOUNCE_INTERVAL, millis(config.announce_interval))];
+    match &config.part {
+        Part::Server(part) => settings.extend([
+            (ROUND_PERIOD, millis(part.round_period)),
+            (ROUND_DEADLINE, millis(part.round_deadline)),
+            (MIN_PARTICIPANTS, part.floors.participants.into()),
+            (MIN_SERVERS, part.floors.servers.unwrap_or(0).into()),
+            (FIRST_VOTERS, part.first_voters.into()),
+        ]),
+        Part::Aggregator(part) => settings.push((FOLD_DEADLINE, millis(part.fold_deadline))),
+        Part::Client(_) | Part::Reader(_) => {}
+    }
+    // Only sizes are numbers. Their names show the layout.
+    if config.build.params != RoundParams::DEFAULT {
+        let parameters = parameter_settings(&config.build.params).into_iter();
+        settings.extend(parameters.filter_map(|(name, value)| Some((name, value.parse().ok()?))));
+    }
+    settings.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
+fn micros(time: SystemTime) -> u64 {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
+}
+
+/// The files of one process.
+struct Keeper {
+    folder: PathBuf,
+    /// Of the next file.
+    header: Header,
+    identity: Identity,
+    node: Handle,
+    open: Option<Open>,
+}
+
+/// The file that is written.
+struct Open {
+    path: PathBuf,
+    writer: Writer<File>,
+    since: Instant,
+    flushed: Instant,
+}
+
+impl Keeper {
+    fn write(mut self, waiting: &Receiver<Entry>, warn: &dyn Fn(String)) {
+        let mut failed: Option<Instant> = None;
+        loop {
+            let entry = match waiting.recv_timeout(FLUSH_AFTER) {
+                Ok(entry) => Some(entry),
+                Err(RecvTimeoutError::Timeout) => None,
+                Err(RecvTimeoutError::Disconnected) => {
+                    self.open.take().map(|mut open| open.writer.flush()).transpose().unwrap_or_default();
+                    return;
+                }
+            };
+            if failed.is_some_and(|at| at.elapsed() < RETRY_AFTER) {
+                continue;
+            }
+            match self.take(entry.as_ref()) {
+                Ok(()) => failed = None,
+                Err(reason) => {
+                    if failed.is_none() {
+                        let folder = self.folder.display();
+                        warn(format!(
+                            "failed to write the audit log in {folder}: {reason}; the node keeps running, \
+                             and the log has a gap"
+                        ));
+                    }
+                    // Whatever was written of a block ends the file.
+                    (self.open, failed) = (None, Some(Instant::now()));
+                }
+            }
+        }
+    }
+
+    fn take(&mut self, entry: Option<&Entry>) -> io::Result<()> {
+        if self.open.is_none() {
+            self.begin()?;
+        }
+        let Some(open) = &mut self.open else { return Ok(()) };
+        if let Some(entry) = entry {
+            open.writer.tell(entry)?;
+        }
+        // Even a process that is killed at once has told when it began.
+        if entry.is_some_and(|entry| entry.account.seq == 0) || open.flushed.elapsed() >= FLUSH_AFTER {
+            let (checkpoint, signature) = open.writer.flush()?;
+            self.node.show_checkpoint(checkpoint, signature);
+            open.flushed = Instant::now();
+            // Asked for each entry, the file system would have more to do than the writer.
+            if open.is_full() {
+                self.begin()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the file that is open, and begins the next one.
+    fn begin(&mut self) -> io::Result<()> {
+        if let Some(mut last) = self.open.take() {
+            last.writer.flush()?;
+            self.header.previous = Some(last.writer.chain());
+        }
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
+        tidy(&self.folder)?;
+        let (now, process) = (micros(SystemTime::now()) / 1_000_000, &self.header.process);
+        let path = self.folder.join(format!("{now:010}-{process}-{:04}{SUFFIX}", self.header.file));
+        let header = self.header.clone();
+        self.header.file = header.file.saturating_add(1);
+        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
+        let begun = Writer::new(file, &header, self.identity.clone())
+            .and_then(|mut writer| writer.flush().map(|_| writer));
+        let writer = begun.inspect_err(|_| {
+            // A disk that is full leaves a file without a word.
+            drop(fs::remove_file(&path));
+        })?;
+        let now = Instant::now();
+        self.open = Some(Open { path, writer, since: now, flushed: now });
+        Ok(())
+    }
+}
+
+impl Open {
+    fn is_full(&self) -> bool {
+        // A file that somebody has deleted takes no more.
+        let bytes = fs::metadata(&self.path).map_or(u64::MAX, |file| file.len());
+        self.since.elapsed() >= FILE_TIME || bytes >= FILE_BYTES
+    }
+}
+
+/// Whether a file has the name and the first line of an audit log. The folder may be shared with other programs.
+fn is_ours(file: &fs::DirEntry) -> bool {
+    let name = file.file_name().to_string_lossy().into_owned();
+    let parts: Vec<_> = name.strip_suffix(SUFFIX).unwrap_or_default().split('-').collect();
+    let [time, process, number] = parts[..] else { return false };
+    let mut first = [0; MAGIC.len()];
+    time.parse::<u64>().is_ok()
+        && u64::from_str_radix(process, 16).is_ok()
+        && number.parse::<u32>().is_ok()
+        && File::open(file.path()).and_then(|mut file| file.read_exact(&mut first)).is_ok()
+        && first == MAGIC
+}
+
+/// Deletes the oldest audit logs, as far as they are too many or too old. Their names begin with the time. What another process
+/// deletes at the same moment, or what cannot be deleted, is no reason to write nothing.
+pub fn tidy(folder: &Path) -> io::Result<()> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder)?.flatten() {
+        if let Ok(file) = entry.metadata()
+            && file.is_file()
+            && is_ours(&entry)
+        {
+            files.push((entry.file_name(), entry.path(), file));
+        }
+    }
+    files.sort_by(|(one, ..), (next, ..)| next.cmp(one));
+    let mut bytes = FILE_BYTES;
+    for (_, path, file) in files {
+        bytes = bytes.saturating_add(file.len());
+        let age = file.modified().ok().and_then(|at| at.elapsed().ok()).unwrap_or_default();
+        if bytes > FOLDER_BYTES || age > FOLDER_TIME {
+            drop(fs::remove_file(path));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use zipnet_core::id::Role;
+    use zipnet_core::key::NodeSecret;
+    use zipnet_node::node::control;
+    use zipnet_reports_format::audit_log;
+
+    use super::*;
+
+    fn identity() -> Identity {
+        Identity::from_secret(&NodeSecret::from_bytes([7; 32]))
+    }
+
+    fn header() -> Header {
+        Header {
+            version: "0.1.0".into(),
+            instance: "acme.tests".into(),
+            node: identity().peer(),
+            role: Role::Server,
+            process: "07".repeat(8),
+            file: 0,
+            settings: [].into(),
+            previous: None,
+        }
+    }
+
+    fn files(folder: &Path) -> Vec<PathBuf> {
+        let mut files: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+        files.sort();
+        files
+    }
+
+    #[test]
+    fn what_is_told_is_there_when_the_process_ends() {
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path().join("new/audit");
+        let log = AuditLog::start(&folder, header(), identity(), control().0, |warning| panic!("{warning}"));
+        for index in 0..100 {
+            log.tell(&Fact::SnapshotTaken { index });
+        }
+        log.close();
+        log.tell(&Fact::Departing);
+        let [file] = &files(&folder)[..] else { panic!("one file") };
+        let mut read = audit_log::Reader::open(io::Cursor::new(fs::read(file).unwrap())).unwrap().unwrap();
+        let entries = read.entries().unwrap();
+        assert_eq!((entries.len(), read.damage()), (100, None));
+        assert!(entries.iter().zip(0..).all(|(entry, seq)| entry.account.seq == seq));
+    }
+
+    #[test]
+    fn a_folder_that_cannot_be_written_stops_nobody() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("a-file");
+        fs::write(&file, "no folder").unwrap();
+        let warned = Arc::new(Mutex::new(Vec::new()));
+        let said = Arc::clone(&warned);
+        let log = AuditLog::start(&file, header(), identity(), control().0, move |warning| {
+            said.lock().unwrap().push(warning)
+        });
+        log.tell(&Fact::Departing);
+        log.tell(&Fact::Departing);
+        log.close();
+        let warned = warned.lock().unwrap();
+        assert!(warned.len() == 1 && warned[0].contains("the node keeps running"), "{warned:?}");
+    }
+
+    #[test]
+    fn old_files_go_and_others_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        let name = |time: u8| format!("000000000{time}-0707070707070707-0000{SUFFIX}");
+        let make = |name: &str, first: &[u8], bytes: u64, age: Duration| {
+            fs::write(folder.path().join(name), first).unwrap();
+            let file = File::options().write(true).open(folder.path().join(name)).unwrap();
+            file.set_len(bytes).unwrap();
+            file.set_modified(SystemTime::now() - age).unwrap();
+        };
+        for (time, bytes) in [(1, FOLDER_BYTES / 2), (2, FOLDER_BYTES / 2), (3, 100)] {
+            make(&name(time), MAGIC, bytes, Duration::ZERO);
+        }
+        make(&name(4), MAGIC, 100, FOLDER_TIME * 2);
+        // Neither their age nor their size counts.
+        for (foreign, first) in
+            [(&*name(5), &b"other"[..]), ("database.audit", b"other"), ("saved-copy.audit", MAGIC)]
+        {
+            make(foreign, first, FOLDER_BYTES, FOLDER_TIME * 2);
+        }
+        File::create(folder.path().join("notes")).unwrap();
+        tidy(folder.path()).unwrap();
+        let left: Vec<_> = files(folder.path())
+            .iter()
+            .map(|path| path.file_name().unwrap().to_string_lossy().into_owned())
+            .collect();
+        assert_eq!(left, [&name(2), &name(3), &name(5), "database.audit", "notes", "saved-copy.audit"]);
+    }
+}

@@ -1,0 +1,122 @@
+//! The lines that `zipnet tail --format json` prints, for the commands that check them.
+
+use std::path::Path;
+
+use serde::Deserialize;
+use zipnet_core::broadcast::{Contents, Status, Verdict};
+use zipnet_core::checkpoint::{Note, Origin};
+use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::message::Record;
+use zipnet_core::params::RoundParams;
+use zipnet_core::signed::is_majority;
+use zipnet_core::slot::trimmed;
+use zipnet_core::tree::Tree;
+
+use crate::input;
+
+/// One line.
+#[derive(Clone, Debug, Deserialize)]
+#[expect(missing_docs, reason = "docs/publishing.md describes the fields")]
+pub struct Broadcast {
+    pub log: LogId,
+    pub round: Round,
+    pub digest: Digest,
+    pub previous: Digest,
+    pub participants: u32,
+    pub servers: Vec<PeerId>,
+    confirmed: bool,
+    slots: Vec<Slot>,
+    collisions: u32,
+    checkpoint: String,
+    /// This and the next two are only in the lines of a coded instance.
+    verdict: Option<Verdict>,
+    #[serde(default)]
+    repeat: bool,
+    #[serde(default)]
+    continues: bool,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Slot {
+    slot: u32,
+    text: Option<String>,
+    hex: Option<String>,
+}
+
+impl Broadcast {
+    /// The lines of a file, or for each why it cannot be used. That a file cannot be opened is such a line.
+    pub fn read(path: &Path) -> impl Iterator<Item = Result<Self, String>> {
+        let (lines, unopened) =
+            input::lines(path).map_or_else(|it| (None, Some(Err(it))), |it| (Some(it), None));
+        // A gap is also evident from the records around it.
+        let records = lines.into_iter().flatten();
+        let records =
+            records.filter(|line| !line.as_ref().is_ok_and(|(_, line)| line.starts_with(r#"{"gap":"#)));
+        unopened.into_iter().chain(records).map(move |line| {
+            let (number, line) =
+                line.map_err(|reason| format!("failed to read {}: {reason}", path.display()))?;
+            serde_json::from_str(&line).map_err(|reason| {
+                let (path, mistake) = (path.display(), input::json_mistake(&reason));
+                format!("line {number} of {path} is not from zipnet tail --format json: {mistake}")
+            })
+        })
+    }
+
+    /// Whether the servers that it names have signed its messages.
+    ///
+    /// # Errors
+    /// What they have not signed.
+    pub fn verify(&self) -> Result<(), &'static str> {
+        let note: Note = self.checkpoint.parse().map_err(|_| "its checkpoint cannot be read")?;
+        if note.checkpoint.origin != (Origin::Round { log: self.log, round: self.round, record: self.digest })
+        {
+            return Err("its checkpoint belongs to a different record");
+        }
+        let signed = self.servers.iter().filter(|server| note.is_signed_by(server)).count();
+        if !is_majority(signed, self.servers.len()) || (self.confirmed && signed < self.servers.len()) {
+            return Err("it lacks signatures of its roster");
+        }
+        if Tree::of(self.messages()?.iter().map(|(_, payload)| &payload[..])) != note.checkpoint.tree {
+            return Err("the servers have signed different messages");
+        }
+        Ok(())
+    }
+
+    /// Whether it matches this record.
+    ///
+    /// # Errors
+    /// What differs.
+    pub fn compare(&self, params: &RoundParams, record: &Record) -> Result<(), &'static str> {
+        let contents = Contents::of(params, record).ok_or("a record of other round parameters")?;
+        let messages: Vec<_> =
+            contents.messages.iter().map(|it| (it.position, it.bytes().to_vec())).collect();
+        let differences = [
+            (messages != self.messages()?, "different messages"),
+            (contents.garbled != self.collisions, "a different number of collisions"),
+            (contents.status != self.status(), "a different verdict or place in its series"),
+            (record.previous != self.previous, "a different previous record"),
+            (record.servers != self.servers, "a different roster"),
+            (record.participants.count_ones() != self.participants, "a different number of participants"),
+        ];
+        differences.into_iter().find(|(differs, _)| *differs).map_or(Ok(()), |(_, what)| Err(what))
+    }
+
+    /// The verdict and the place in a series that the line claims; `None` with slots.
+    #[must_use]
+    pub fn status(&self) -> Option<Status> {
+        self.verdict.map(|verdict| Status { verdict, is_repeat: self.repeat, continues: self.continues })
+    }
+
+    /// The messages with their positions, as the message tree covers them.
+    fn messages(&self) -> Result<Vec<(u32, Vec<u8>)>, &'static str> {
+        let message = |slot: &Slot| {
+            let payload = match (&slot.text, &slot.hex) {
+                (Some(text), None) => text.clone().into_bytes(),
+                (None, Some(digits)) => hex::decode(digits).ok()?,
+                (Some(_), Some(_)) | (None, None) => return None,
+            };
+            Some((slot.slot, if self.verdict.is_some() { payload } else { trimmed(&payload).to_vec() }))
+        };
+        self.slots.iter().map(message).collect::<Option<_>>().ok_or("a slot that cannot be read")
+    }
+}

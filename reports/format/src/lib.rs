@@ -1,0 +1,29 @@
+//! The files and lines that runs and nodes produce, with their readers and writers.
+//!
+//! This is the only part of `zipnet-reports` that a running node uses. Start with [`RunResult`], the record of one run.
+#![forbid(unsafe_code)]
+
+pub mod audit_log;
+pub mod baseline;
+pub mod blocks;
+pub mod broadcast;
+pub mod coverage;
+pub mod delivery;
+pub mod effect;
+pub mod events;
+pub(crate) mod exit;
+pub mod input;
+pub mod run;
+#[cfg(test)]
+mod sample;
+pub(crate) mod seconds;
+pub mod sweep;
+pub mod trace;
+pub(crate) mod verdict;
+pub mod words;
+
+pub use exit::Exit;
+pub use run::{Checkpoint, Class, Counts, Failure, LineError, Related, RunResult, Step, StepOutcome};
+pub use seconds::{Seconds, SecondsError};
+pub use sweep::{Build, Finding, Hunt, Line, Measured, Plan, ScenarioResult, Seen, SweepResult};
+pub use verdict::Verdict;

@@ -1,0 +1,555 @@
+//! The result of one run, and its encoding as a line of JSON.
+
+use core::fmt;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use serde::{Deserialize, Serialize};
+
+use crate::delivery::{Delivery, Verdicts};
+use crate::{Exit, Seconds, Verdict, sweep};
+
+/// What one run of one scenario with one seed came to. One line of JSON.
+///
+/// Everything except `cpu_s` and `wall_s` is the same on every machine and at every repeat.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RunResult {
+    /// The scenario file, as it was named on the command line or found in a folder.
+    pub scenario: String,
+    /// Digest of the scenario's text, in hexadecimal.
+    #[serde(default)]
+    pub text: String,
+    /// The first digits of the digest of the binary that made the run.
+    #[serde(default)]
+    pub build: String,
+    /// The title the scenario gives itself.
+    pub title: String,
+    /// What every random choice of the run was drawn from.
+    pub seed: u64,
+    /// The defect that was planted in this run; none in an ordinary one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub defect: Option<String>,
+    /// Whether real processes were run instead of a simulation. There is no chain then, `events` are lines of logs, and
+    /// simulated time is real time.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub live: bool,
+    /// What the run came to.
+    pub verdict: Verdict,
+    /// The hash chain over everything that happened, after the last event, in hexadecimal.
+    pub chain: String,
+    /// How many events the chain holds.
+    pub events: u64,
+    /// How much time passed inside the simulation.
+    pub simulated_s: Seconds,
+    /// How much processor time the run took, measured.
+    pub cpu_s: Seconds,
+    /// How long the run took on the wall clock, measured.
+    pub wall_s: Seconds,
+    /// Whether the run was made a second time, and did exactly the same.
+    #[serde(default)]
+    pub repeated: bool,
+    /// Whether the run was compared with one in which a client did not write what it should have, and looked the same from
+    /// outside.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub unlinked: bool,
+    /// How long the run went on after the procedure, so that it shows what was forgotten on the way.
+    #[serde(default, skip_serializing_if = "Seconds::is_zero")]
+    pub lingered_s: Seconds,
+    /// How often the things happened that every run counts, by the end of the procedure.
+    pub counts: Counts,
+    /// How many messages of each kind nodes have sent over simulated links.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sent: BTreeMap<String, u64>,
+    /// How often each fault of the scenario fired, by its id. A fault that never fired is here with zero.
+    #[serde(default)]
+    pub faults: BTreeMap<String, u64>,
+    /// What faults and steps did to which kind of node, and what it had reported last: `crash leader after round-opened`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub situations: BTreeSet<String>,
+    /// Whether each `sometimes` expectation happened in this run, by its id.
+    #[serde(default)]
+    pub sometimes: BTreeMap<String, bool>,
+    /// The samples this run adds to each `threshold` expectation, by its id; lengths of time in milliseconds.
+    #[serde(default)]
+    pub thresholds: BTreeMap<String, Vec<u64>>,
+    /// How many finalized rounds hid their messages among so many honest clients, by that number.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub crowds: BTreeMap<u64, u64>,
+    /// The verdicts of a simulation's coded rounds.
+    #[serde(default, skip_serializing_if = "Verdicts::is_empty")]
+    pub verdicts: Verdicts,
+    /// The fate of a simulation's messages, if a threshold is about their delivery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivery: Option<Delivery>,
+    /// How many cases each property has checked, by its name. A property that was waived is missing.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub checked: BTreeMap<String, u64>,
+    /// The steps in the order in which they were reached.
+    #[serde(default)]
+    pub steps: Vec<Step>,
+    /// Where each stream stands that the engine draws from, in hexadecimal: `steps`, `faults`, `workloads`. If a simulation
+    /// and a run on real processes drew the same numbers in the same order, it is the same in both.
+    #[serde(default)]
+    pub draws: BTreeMap<String, String>,
+    /// What the nodes of a simulation were told that no operator sets, as far as it was not as in production.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tuning: BTreeMap<String, u64>,
+    /// What went wrong beside what the scenario says, if that was asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strike: Option<String>,
+    /// What a run on real processes left out, because only a simulation controls it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_controlled: Vec<String>,
+    /// Why the verdict is another than held.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Failure>,
+    /// The chain at regular distances, so that two runs can be compared without their events.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checkpoints: Vec<Checkpoint>,
+    /// The events in the window that was asked for, one line of text each, beginning with its number.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub window: Vec<String>,
+    /// What chance decided, in order and as a scenario lists it. Only in traces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub choices: Vec<String>,
+    /// What `zipnet status` would have printed for each node at the event that was asked for.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub statuses: BTreeMap<String, String>,
+}
+
+/// How often the things happened that every run counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct Counts {
+    /// Leaders elected.
+    pub elections: u64,
+    /// Syncs of a simulated disk.
+    pub syncs: u64,
+    /// Messages delivered.
+    pub messages: u64,
+    /// Messages lost, cut off or refused by a simulated link.
+    pub drops: u64,
+    /// Messages delivered a second time by a simulated link.
+    pub duplicates: u64,
+    /// Nodes that lost their power.
+    pub crashes: u64,
+    /// Nodes started, first starts included.
+    pub starts: u64,
+    /// Rounds that were opened.
+    pub rounds_opened: u64,
+    /// Rounds whose output was finalized.
+    pub rounds_finalized: u64,
+    /// Rounds that were given up.
+    pub rounds_abandoned: u64,
+    /// Bytes that nodes handed to simulated links.
+    pub sent_bytes: u64,
+    /// Bytes that nodes wrote to simulated disks.
+    pub written_bytes: u64,
+    /// Bytes that the files on simulated disks occupy in the end.
+    pub kept_bytes: u64,
+    /// KiB of memory that simulated servers hold in the end.
+    #[serde(default)]
+    pub server_kib: u64,
+    /// KiB of memory that simulated aggregators hold in the end.
+    #[serde(default)]
+    pub aggregator_kib: u64,
+    /// KiB of memory that simulated clients hold in the end.
+    #[serde(default)]
+    pub client_kib: u64,
+    /// Connections that nodes tried to open over simulated links.
+    pub dials: u64,
+    /// Messages of which a client was told that they landed.
+    pub messages_landed: u64,
+    /// Messages of which a client was told that they collided, were dropped, or may have been either.
+    pub messages_lost: u64,
+}
+
+/// Why a run did not hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Failure {
+    /// The always-on check or the id of the expectation or step that was not met.
+    pub property: String,
+    /// The event, counted from zero in the chain, at which it was noticed.
+    pub event: u64,
+    /// When it was noticed, in simulated time.
+    pub at_s: Seconds,
+    /// The node it was noticed on, if it was one node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// What the scenario says about the expectation, or the check about itself.
+    pub sentence: String,
+    /// The scenario file of the expectation.
+    pub file: String,
+    /// The line of the expectation in that file; for an always-on check the line of the title.
+    pub line: u64,
+    /// What was found instead.
+    pub detail: String,
+    /// The command that shows it again.
+    pub reproduce: String,
+    /// In which way it was not met.
+    #[serde(default)]
+    pub class: Class,
+    /// The events that a violation is about, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<Related>,
+}
+
+/// In which way a property or a step has failed. Shrinking preserves it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Class {
+    /// The verb that failed, the kind of event that broke a property, or the rule of a model.
+    pub rule: String,
+    /// After a timeout: the causes of a stall that nodes report, and the reasons for which they refuse each other.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub causes: BTreeSet<String>,
+}
+
+impl Class {
+    /// A failure without causes.
+    #[must_use]
+    pub fn of(rule: &str) -> Self {
+        Self { rule: rule.to_owned(), causes: BTreeSet::new() }
+    }
+}
+
+/// An event that a violation is about.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Related {
+    /// Its number in the chain.
+    pub event: u64,
+    /// When it happened, in simulated time.
+    pub at_s: Seconds,
+    /// At which node.
+    pub node: String,
+    /// What happened: the node's log line, or what was done to the node.
+    pub text: String,
+}
+
+impl fmt::Display for Related {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "event {}, {} s, {}: {}", self.event, self.at_s, self.node, self.text)
+    }
+}
+
+/// The chain after a number of events.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Checkpoint {
+    /// How many events came before.
+    pub events: u64,
+    /// When the last of them happened, in nanoseconds of simulated time.
+    pub at_ns: u64,
+    /// The chain after them, in hexadecimal.
+    pub chain: String,
+}
+
+/// One step of a scenario, as it went.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Step {
+    /// The id of the step; for a step of a `for_each` with its element in brackets.
+    pub id: String,
+    /// What the scenario says about it.
+    pub say: String,
+    /// When it began, in simulated time.
+    pub started_s: Seconds,
+    /// When it ended, in simulated time; missing if the run ended first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_s: Option<Seconds>,
+    /// How it ended.
+    pub outcome: StepOutcome,
+}
+
+/// How a step ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum StepOutcome {
+    /// What it waited for happened, and what it checked was so.
+    Done,
+    /// What it waited for did not happen in time, or what it checked was not so.
+    Failed,
+    /// The run ended before the step did.
+    Unfinished,
+}
+
+/// Why a result line cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+pub enum LineError {
+    /// There is no complete line.
+    #[error("expected a result line, found no complete line")]
+    Missing,
+    /// The line is of another version.
+    #[error("expected a result line of version {}, found version {found}", sweep::SCHEMA)]
+    Version {
+        /// Its version.
+        found: u32,
+    },
+    /// The line has an unknown kind.
+    #[error("expected a result line, found one of the kind {found:?}")]
+    Kind {
+        /// Its kind.
+        found: String,
+    },
+    /// The line is not a result.
+    #[error("expected a result line, found something else: {reason}")]
+    Invalid {
+        /// The JSON parser's error.
+        #[source]
+        reason: serde_json::Error,
+    },
+    /// Something follows the line.
+    #[error("expected one result line, found more after it")]
+    Trailing,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes fields by reference")]
+const fn is_false(flag: &bool) -> bool {
+    !*flag
+}
+
+impl RunResult {
+    /// The result as one line of JSON, line end included.
+    #[must_use]
+    pub fn to_line(&self) -> String {
+        sweep::to_line("run", self)
+    }
+
+    /// Writes the result as one line in a single write, and flushes it, so that the line is complete even if the process
+    /// is killed afterwards.
+    ///
+    /// # Errors
+    /// If writing fails.
+    pub fn write_line(&self, mut to: impl io::Write) -> io::Result<()> {
+        to.write_all(self.to_line().as_bytes())?;
+        to.flush()
+    }
+
+    /// Reads what [`RunResult::to_line`] wrote.
+    ///
+    /// # Errors
+    /// If the text is anything but exactly one complete line.
+    pub fn from_line(text: &str) -> Result<Self, LineError> {
+        let (line, rest) = text.split_once('\n').ok_or(LineError::Missing)?;
+        if !rest.is_empty() {
+            return Err(LineError::Trailing);
+        }
+        serde_json::from_str(line).map_err(|reason| LineError::Invalid { reason })
+    }
+
+    /// The result without what only a comparison of two runs needs.
+    #[must_use]
+    pub fn without_checkpoints(&self) -> Self {
+        Self { checkpoints: Vec::new(), window: Vec::new(), choices: Vec::new(), ..self.clone() }
+    }
+
+    /// The exit code of a process that has only this run to report.
+    #[must_use]
+    pub const fn exit(&self) -> Exit {
+        self.verdict.exit()
+    }
+}
+
+impl Counts {
+    /// The name of the size of all disks at the end of a run.
+    pub(crate) const STORAGE: &'static str = "bytes kept";
+    /// The names of the memory of each role at the end of a run, in KiB.
+    pub(crate) const MEMORY: [&'static str; 3] = ["KiB in servers", "KiB in aggregators", "KiB in clients"];
+
+    /// The counts with their names, in the order in which they are shown.
+    #[must_use]
+    pub const fn named(&self) -> [(&'static str, u64); 19] {
+        let Self {
+            elections,
+            syncs,
+            messages,
+            drops,
+            duplicates,
+            crashes,
+            starts,
+            rounds_opened,
+            rounds_finalized,
+            rounds_abandoned,
+            sent_bytes,
+            written_bytes,
+            kept_bytes,
+            server_kib,
+            aggregator_kib,
+            client_kib,
+            dials,
+            messages_landed,
+            messages_lost,
+        } = *self;
+        let [in_servers, in_aggregators, in_clients] = Self::MEMORY;
+        [
+            ("rounds finalized", rounds_finalized),
+            ("abandoned", rounds_abandoned),
+            ("opened", rounds_opened),
+            ("elections", elections),
+            ("syncs", syncs),
+            ("messages", messages),
+            ("drops", drops),
+            ("duplicates", duplicates),
+            ("crashes", crashes),
+            ("starts", starts),
+            ("bytes sent", sent_bytes),
+            ("bytes written", written_bytes),
+            (Self::STORAGE, kept_bytes),
+            (in_servers, server_kib),
+            (in_aggregators, aggregator_kib),
+            (in_clients, client_kib),
+            ("dials", dials),
+            ("landed", messages_landed),
+            ("lost", messages_lost),
+        ]
+    }
+
+    /// The counts that follow from what nodes do, and not from what is done to them.
+    pub fn caused_by_nodes(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let others = ["opened", "drops", "duplicates", "crashes", "starts"];
+        self.named().into_iter().filter(move |(name, _)| !others.contains(name))
+    }
+
+    /// Adds the counts of another run.
+    pub const fn add(&mut self, other: &Self) {
+        let Self {
+            elections,
+            syncs,
+            messages,
+            drops,
+            duplicates,
+            crashes,
+            starts,
+            rounds_opened,
+            rounds_finalized,
+            rounds_abandoned,
+            sent_bytes,
+            written_bytes,
+            kept_bytes,
+            server_kib,
+            aggregator_kib,
+            client_kib,
+            dials,
+            messages_landed,
+            messages_lost,
+        } = other;
+        self.elections = self.elections.saturating_add(*elections);
+        self.syncs = self.syncs.saturating_add(*syncs);
+        self.messages = self.messages.saturating_add(*messages);
+        self.drops = self.drops.saturating_add(*drops);
+        self.duplicates = self.duplicates.saturating_add(*duplicates);
+        self.crashes = self.crashes.saturating_add(*crashes);
+        self.starts = self.starts.saturating_add(*starts);
+        self.rounds_opened = self.rounds_opened.saturating_add(*rounds_opened);
+        self.rounds_finalized = self.rounds_finalized.saturating_add(*rounds_finalized);
+        self.rounds_abandoned = self.rounds_abandoned.saturating_add(*rounds_abandoned);
+        self.sent_bytes = self.sent_bytes.saturating_add(*sent_bytes);
+        self.written_bytes = self.written_bytes.saturating_add(*written_bytes);
+        self.kept_bytes = self.kept_bytes.saturating_add(*kept_bytes);
+        self.server_kib = self.server_kib.saturating_add(*server_kib);
+        self.aggregator_kib = self.aggregator_kib.saturating_add(*aggregator_kib);
+        self.client_kib = self.client_kib.saturating_add(*client_kib);
+        self.dials = self.dials.saturating_add(*dials);
+        self.messages_landed = self.messages_landed.saturating_add(*messages_landed);
+        self.messages_lost = self.messages_lost.saturating_add(*messages_lost);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sample::run as sample;
+
+    #[test]
+    fn a_line_reads_back_as_the_same_result() {
+        let result = sample();
+        let line = result.to_line();
+        assert_eq!(line.find('\n'), Some(line.len() - 1), "a line holds one line end, at its end");
+        assert_eq!(RunResult::from_line(&line).unwrap(), result);
+    }
+
+    #[test]
+    fn every_truncation_of_a_line_is_refused() {
+        let line = sample().to_line();
+        for len in 0..line.len() {
+            if let Some(part) = line.get(..len) {
+                assert!(RunResult::from_line(part).is_err(), "{len} bytes were read");
+            }
+        }
+    }
+
+    #[test]
+    fn what_follows_a_line_is_refused() {
+        let line = sample().to_line();
+        assert!(matches!(RunResult::from_line(&format!("{line}x")), Err(LineError::Trailing)));
+        assert!(matches!(RunResult::from_line("{}\n"), Err(LineError::Invalid { .. })));
+    }
+
+    #[test]
+    fn the_line_has_the_documented_keys_and_plain_numbers() {
+        let value: serde_json::Value = serde_json::from_str(&sample().to_line()).unwrap();
+        for key in
+            ["scenario", "seed", "verdict", "chain", "events", "simulated_s", "cpu_s", "counts", "faults"]
+        {
+            assert!(value.get(key).is_some(), "{key} is missing");
+        }
+        assert_eq!(value["seed"], u64::MAX);
+        assert_eq!(value["verdict"], "violated");
+        assert_eq!(value["simulated_s"].to_string(), "61.007");
+    }
+
+    #[test]
+    fn an_ordinary_result_is_short() {
+        let result = RunResult {
+            defect: None,
+            live: false,
+            tuning: BTreeMap::new(),
+            strike: None,
+            not_controlled: Vec::new(),
+            failure: None,
+            ..sample().without_checkpoints()
+        };
+        let line = result.to_line();
+        for absent in
+            ["defect", "live", "tuning", "strike", "not_controlled", "failure", "checkpoints", "window"]
+        {
+            assert!(!line.contains(absent), "{absent} is written although there is nothing in it");
+        }
+        assert_eq!(RunResult::from_line(&line).unwrap(), result);
+    }
+
+    #[test]
+    fn counts_add_up_field_by_field() {
+        let one = Counts {
+            elections: 1,
+            syncs: 2,
+            messages: 3,
+            drops: 4,
+            duplicates: 5,
+            crashes: 6,
+            starts: 7,
+            rounds_opened: 8,
+            rounds_finalized: 9,
+            rounds_abandoned: 10,
+            sent_bytes: 11,
+            written_bytes: 12,
+            kept_bytes: 16,
+            server_kib: 17,
+            aggregator_kib: 18,
+            client_kib: 19,
+            dials: 13,
+            messages_landed: 14,
+            messages_lost: 15,
+        };
+        let mut sum = one;
+        sum.add(&one);
+        for ((name, twice), (_, once)) in sum.named().into_iter().zip(one.named()) {
+            assert_eq!(twice, once * 2, "{name}");
+        }
+    }
+}

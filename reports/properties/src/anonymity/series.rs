@@ -1,0 +1,253 @@
+//! What one client contributes to a series of the coded layout.
+//!
+//! Swapping two honest clients' messages and entries must change no sum. So a client's vector in a repeat has to follow from
+//! its first vector and the range alone, and neither the choice of that message nor the time of its outcome may depend on its
+//! lot or length.
+
+use std::collections::BTreeSet;
+
+use zipnet_core::checks::{Mixed, Mixture};
+use zipnet_core::client::Input as ClientInput;
+use zipnet_core::coded::Entry;
+use zipnet_core::id::{Digest, Round};
+use zipnet_core::machine::{Effect, Job, Outcome, Report, RequestId};
+use zipnet_core::step::{Input, Step};
+use zipnet_facts::Fact;
+
+use crate::{Seen, hash};
+
+/// One process of a client.
+#[derive(Debug, Default)]
+pub(super) struct Writer {
+    cadence: u32,
+    participant_floor: u32,
+    /// Messages that it has accepted and never sealed.
+    waiting: BTreeSet<RequestId>,
+    first: Option<First>,
+    /// The header of its last envelope, if that is a repeat.
+    repeat: Option<Digest>,
+}
+
+/// The last first round that it has sealed.
+#[derive(Debug)]
+struct First {
+    header: Digest,
+    round: Round,
+    /// The hash of the message; `None` for cover traffic.
+    payload: Option<Digest>,
+    entry: Option<Entry>,
+    request: Option<RequestId>,
+    /// The publisher has been told the outcome.
+    is_reported: bool,
+}
+
+impl Writer {
+    /// The error follows the client's name.
+    pub(super) fn see(&mut self, seen: Seen<'_>) -> Result<(), String> {
+        if let Some((header, entry)) = seen.entry() {
+            return self.entry(header, entry);
+        }
+        match seen {
+            Seen::Step(step) => return self.step(step),
+            Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { payload }, .. }) => {
+                return self.envelope(mixed, payload.map(hash));
+            }
+            Seen::Sealed { request, header } => {
+                self.waiting.remove(&request);
+                if let Some(first) = self.first.as_mut().filter(|first| first.header == header) {
+                    first.request = Some(request);
+                }
+            }
+            Seen::Fact(Fact::Published { request, outcome, .. }) => {
+                self.waiting.remove(request);
+                // The publisher's own deadline can make an outcome unknown at any time.
+                if let Some(first) = self.first.as_mut().filter(|first| first.request == Some(*request)) {
+                    first.is_reported = *outcome != Outcome::Unknown;
+                }
+            }
+            Seen::Fact(Fact::Sealed { header, round, .. }) if self.repeat == Some(*header) => {
+                if let Some(first) = self.first.as_ref().filter(|first| first.is_reported) {
+                    return Err(format!(
+                        "reported the outcome of its message of {} before it sealed the repeat {round}: \
+                         a publisher that acts on it reveals the range of its lot",
+                        first.round
+                    ));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn step(&mut self, step: Step<'_>) -> Result<(), String> {
+        let (input, effects) = match step {
+            Step::Client(config) => {
+                *self = Self { cadence: config.cadence, ..Self::default() };
+                return Ok(());
+            }
+            Step::Took { input: Input::Client(input), effects, .. } => (input, effects),
+            _ => return Ok(()),
+        };
+        match input {
+            ClientInput::ParticipantFloor(floor) => self.participant_floor = *floor,
+            ClientInput::Publish { request, .. } if effects.is_empty() => _ = self.waiting.insert(*request),
+            _ => {}
+        }
+        for effect in effects.iter() {
+            match effect {
+                Effect::Report(Report::Published { request, .. }) => _ = self.waiting.remove(request),
+                Effect::Work(Job::SealCoded { header, cover: true, .. })
+                    if header.repeat.is_none()
+                        && header.round.0.is_multiple_of(self.cadence.max(1).into())
+                        && header.min_participants >= self.participant_floor
+                        && !self.waiting.is_empty() =>
+                {
+                    return Err(format!(
+                        "holds back a message in {}: a leader could keep chosen messages for an anonymity set of \
+                         its choice",
+                        header.round
+                    ));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn entry(&mut self, header: Digest, entry: Entry) -> Result<(), String> {
+        match &mut self.first {
+            Some(first) if first.header == header => first.entry = Some(entry),
+            Some(first) if self.repeat == Some(header) && first.entry != Some(entry) => {
+                return Err(format!("changes its entry in a repeat of {}", first.round));
+            }
+            Some(_) | None => {}
+        }
+        Ok(())
+    }
+
+    fn envelope(&mut self, mixed: &Mixed<'_>, payload: Option<Digest>) -> Result<(), String> {
+        let (header, round) = (mixed.digest, mixed.header.round);
+        self.repeat = mixed.header.repeat.map(|_| header);
+        let Some(repeat) = mixed.header.repeat else {
+            self.first =
+                Some(First { header, round, payload, entry: None, request: None, is_reported: false });
+            return Ok(());
+        };
+        let first = self.first.as_ref().filter(|first| first.header == repeat.first);
+        let Some((first, entry)) = first.and_then(|first| Some((first, first.entry?))) else {
+            return Err(format!("seals {round}, which does not repeat the last first round that it sealed"));
+        };
+        if payload == first.payload.filter(|_| (repeat.lots.start..repeat.lots.end).contains(&entry.lot())) {
+            return Ok(());
+        }
+        Err(format!(
+            "seals a vector in the repeat {round} that does not follow from its vector in {} and the range: the sum \
+             depends on which client has which message",
+            first.round
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::id::Epoch;
+    use zipnet_core::machine::Outbox;
+    use zipnet_core::message::Header;
+    use zipnet_core::slot::Payload;
+
+    use super::super::Anonymity;
+    use super::*;
+    use crate::sample::{Judge, first_header, repeat_header};
+
+    const BOTH: [&str; 2] = ["client-1", "client-2"];
+    const MESSAGE: (u64, Option<&[u8]>) = (15, Some(b"a"));
+    const COVER: (u64, Option<&[u8]>) = (15, None);
+
+    /// The first client seals `content`, the second one cover, and these clients are unblinded.
+    fn round(
+        judge: &mut Judge<Anonymity>,
+        header: &Header,
+        content: (u64, Option<&[u8]>),
+        clients: &[&str],
+    ) -> Result<(), String> {
+        judge.seal("client-1", header, content)?;
+        judge.seal("client-2", header, COVER)?;
+        judge.unblind(header, clients)
+    }
+
+    /// After a first round with a message.
+    fn judge() -> Judge<Anonymity> {
+        let mut judge = Judge::new(Anonymity::default());
+        round(&mut judge, &first_header(1), MESSAGE, &BOTH).expect("a sum of two");
+        judge
+    }
+
+    #[track_caller]
+    fn violated(found: Result<(), String>, part: &str) {
+        let detail = found.expect_err("a violation");
+        assert!(detail.contains(part), "{part:?} is not in {detail:?}");
+    }
+
+    #[test]
+    fn any_ranges_may_be_repeated_over_the_same_clients() {
+        let mut judge = judge();
+        for (number, (start, end, content)) in
+            (2..).zip([(1, 15, COVER), (15, 16, MESSAGE), (1, 99, MESSAGE)])
+        {
+            round(&mut judge, &repeat_header(number, start, end), content, &BOTH).expect("a sum of two");
+        }
+    }
+
+    #[test]
+    fn a_repeat_has_the_crowd_and_the_servers_of_its_first_round() {
+        let mut header = repeat_header(2, 1, 99);
+        violated(round(&mut judge(), &header, MESSAGE, &BOTH[..1]), "is in only one of them");
+        header.servers.pop();
+        violated(round(&mut judge(), &header, MESSAGE, &BOTH), "not the sum over a whole anonymity set");
+    }
+
+    #[test]
+    fn a_repeat_follows_from_the_first_vector_and_the_range() {
+        for (end, content) in [(99, COVER), (15, MESSAGE), (99, (15, Some(&b"b"[..])))] {
+            violated(judge().seal("client-1", &repeat_header(2, 1, end), content), "does not follow from");
+        }
+        violated(judge().seal("client-1", &repeat_header(2, 1, 9), (16, None)), "changes its entry");
+        violated(judge().seal("client-3", &repeat_header(2, 1, 9), COVER), "does not repeat the last");
+    }
+
+    #[test]
+    fn a_message_leaves_its_series_only_if_it_stayed_unread() {
+        for (clients, holds) in [(&BOTH[..], false), (&BOTH[1..], true)] {
+            let mut judge = Judge::new(Anonymity::default());
+            round(&mut judge, &first_header(1), MESSAGE, clients).expect("one sum");
+            judge.seal("client-1", &repeat_header(2, 1, 99), MESSAGE).expect("it is never unblinded");
+            assert_eq!(judge.seal("client-1", &first_header(3), MESSAGE).is_ok(), holds);
+        }
+    }
+
+    #[test]
+    fn an_outcome_ends_the_series_for_its_client() {
+        let mut judge = judge();
+        let landed = Fact::Published { request: RequestId(1), outcome: Outcome::Landed, round: Round(1) };
+        judge.fact("client-1", landed).expect("it may have left");
+        violated(judge.seal("client-1", &repeat_header(2, 1, 9), COVER), "before it sealed the repeat");
+    }
+
+    #[test]
+    fn a_first_round_holds_no_message_back() {
+        let seals_cover = |judge: &mut Judge<Anonymity>, header: Header| {
+            let (payload, mut effects) = (Payload::blank(&header.params), Outbox::new());
+            let job =
+                Job::SealCoded { header: header.into(), epoch: Epoch(1), payload, lot: None, cover: true };
+            effects.push(Effect::Work(job));
+            judge.step("client-1", ClientInput::ParticipantFloor(1), &effects)
+        };
+        let mut judge = judge();
+        seals_cover(&mut judge, first_header(2)).expect("it has no message");
+        let publish = ClientInput::Publish { request: RequestId(2), payload: vec![1] };
+        judge.step("client-1", publish, &Outbox::new()).expect("now it has");
+        seals_cover(&mut judge, repeat_header(3, 1, 9)).expect("a repeat takes no new message");
+        seals_cover(&mut judge, Header { min_participants: 0, ..first_header(4) }).expect("it is too small");
+        violated(seals_cover(&mut judge, first_header(5)), "holds back a message");
+    }
+}

@@ -1,0 +1,186 @@
+//! Finds the events that a violation is about.
+//!
+//! A new instance of the property is shown fewer and fewer of the earlier events, as long as it reports the same violation. What
+//! is left is what the violation needs. A property that needs more than facts, such as pads or the steps of a state machine,
+//! cannot be shown the past again: for these, the node's last lines are listed.
+
+use std::collections::VecDeque;
+
+use zipnet_core::time::Time;
+use zipnet_facts::{Fact, Level};
+use zipnet_reports_format::{Related, Seconds};
+
+use super::{Property, Seen, Start, Subject};
+
+/// How many observations are kept: about half an hour of a small instance.
+const KEPT: usize = 50_000;
+
+/// How many observations the search may show to the property in all.
+const EFFORT: usize = 30_000_000;
+
+/// The most events that are listed, and how many of a node's last lines.
+const LISTED_MAX: usize = 24;
+const LAST_LINES: usize = 4;
+
+/// The newest observations of a run.
+#[derive(Debug, Default)]
+pub struct History {
+    /// Each node once for each identity, and again when it turns Byzantine.
+    subjects: Vec<Subject>,
+    kept: VecDeque<Observation>,
+}
+
+#[derive(Debug)]
+struct Observation {
+    event: u64,
+    at: Time,
+    subject: usize,
+    what: What,
+}
+
+/// The part of [`Seen`] that can be kept.
+#[derive(Debug)]
+enum What {
+    Fact(Fact),
+    Started(Start),
+    Other(Seen<'static>, &'static str),
+}
+
+impl History {
+    /// Keeps an observation, which belongs to the event with this number.
+    pub fn add(&mut self, event: u64, at: Time, subject: &Subject, seen: Seen<'_>) {
+        let what = match seen {
+            Seen::Fact(fact) => What::Fact(fact.clone()),
+            Seen::Started(start) => What::Started(start),
+            Seen::Killed => What::Other(Seen::Killed, "is killed or loses power"),
+            Seen::DiskLost => What::Other(Seen::DiskLost, "loses its disk"),
+            Seen::Deviates => What::Other(Seen::Deviates, "turns Byzantine"),
+            Seen::Exited { code } => What::Other(Seen::Exited { code }, "exits"),
+            Seen::Hindered { over } => {
+                What::Other(Seen::Hindered { over }, if over { "a fault ends" } else { "a fault begins" })
+            }
+            Seen::Paces { period, deadline } => {
+                What::Other(Seen::Paces { period, deadline }, "reads its round period and deadline")
+            }
+            Seen::OpensRepeat(round) => What::Other(Seen::OpensRepeat(round), "opens a repeat"),
+            _ => return,
+        };
+        let known = self.subjects.iter().position(|known| known.node == subject.node && known == subject);
+        let subject = known.unwrap_or_else(|| {
+            self.subjects.push(subject.clone());
+            self.subjects.len() - 1
+        });
+        if self.kept.len() == KEPT {
+            self.kept.pop_front();
+        }
+        self.kept.push_back(Observation { event, at, subject, what });
+    }
+
+    /// The events that make a `fresh` property report `detail` at `node`, oldest first.
+    #[must_use]
+    pub fn behind(
+        &self,
+        fresh: impl Fn() -> Option<Box<dyn Property>>,
+        node: usize,
+        detail: &str,
+    ) -> Vec<Related> {
+        let violates = |those: &[&Observation]| {
+            let Some(mut property) = fresh() else { return false };
+            let mut show =
+                |it: &&Observation| property.see(it.at, &self.subjects[it.subject], it.seen()).err();
+            let Some((last, earlier)) = those.split_last() else { return false };
+            earlier.iter().find_map(&mut show).is_none() && show(last).is_some_and(|found| found == detail)
+        };
+        let is_at = |it: &Observation, node: usize| self.subjects[it.subject].node == node;
+        let all: Vec<_> = self.kept.iter().collect();
+        let (mut about, most) = if violates(&all) {
+            (needed(all, violates), LISTED_MAX)
+        } else {
+            let is_line =
+                |it: &Observation| matches!(&it.what, What::Fact(fact) if fact.level() < Level::Trace);
+            (all.into_iter().filter(|it| is_at(it, node) && is_line(it)).collect(), LAST_LINES)
+        };
+        about.drain(..about.len().saturating_sub(most));
+        // No property needs to see a crash between two votes, but it is the reason for the second one.
+        let nodes: Vec<_> = about.iter().map(|it| (self.subjects[it.subject].node, it.event)).collect();
+        let crashes = self.kept.iter().filter(|it| {
+            matches!(it.what, What::Other(Seen::Killed | Seen::DiskLost, _))
+                && nodes.iter().any(|(node, event)| is_at(it, *node) && *event < it.event)
+        });
+        about.extend(crashes.rev().take(LAST_LINES));
+        about.sort_by_key(|it| it.event);
+        about.dedup_by(|one, other| core::ptr::eq(*one, *other));
+        about.into_iter().map(|it| self.related(it)).collect()
+    }
+
+    fn related(&self, observation: &Observation) -> Related {
+        let text = match &observation.what {
+            What::Fact(fact) => fact.text(),
+            What::Started(_) => "starts".to_owned(),
+            What::Other(_, text) => (*text).to_owned(),
+        };
+        let (event, at_s) = (observation.event, Seconds::from_nanos(observation.at.0));
+        Related { event, at_s, node: self.subjects[observation.subject].name.clone(), text }
+    }
+}
+
+impl Observation {
+    const fn seen(&self) -> Seen<'_> {
+        match &self.what {
+            What::Fact(fact) => Seen::Fact(fact),
+            What::Started(start) => Seen::Started(*start),
+            What::Other(seen, _) => *seen,
+        }
+    }
+}
+
+/// Leaves out ever smaller runs of items while the rest still `fails`. The last item stays.
+fn needed<T: Copy>(mut items: Vec<T>, fails: impl Fn(&[T]) -> bool) -> Vec<T> {
+    let (mut width, mut effort) = (items.len(), 0);
+    while width > 1 {
+        width = width.div_ceil(2);
+        let mut from = 0;
+        while from + 1 < items.len() && effort < EFFORT {
+            let to = (from + width).min(items.len() - 1);
+            let fewer = [&items[..from], &items[to..]].concat();
+            effort += fewer.len();
+            if fails(&fewer) {
+                items = fewer;
+            } else {
+                from = to;
+            }
+        }
+    }
+    items
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::id::StoreId;
+
+    use super::super::Watch;
+    use super::super::sample::{peer, subject};
+    use super::*;
+
+    #[test]
+    fn a_second_vote_lists_the_first_one_and_the_crash_between() {
+        let vote = |term, name| Fact::VoteSynced { term, candidate: peer(name), store: StoreId(1) };
+        let opened = Fact::Opened { store: StoreId(7), last_log: None, term: 0 };
+        let (first, second, other) = (vote(4, "server-1"), vote(4, "server-2"), vote(3, "server-1"));
+        let noise = [Seen::Fact(&Fact::GoesOn); 500];
+        let early = [Seen::Fact(&opened), Seen::Fact(&other), Seen::Fact(&first)];
+        let all = [&early[..], &noise, &[Seen::Killed], &noise, &[Seen::Fact(&second)]].concat();
+        let (mut watch, mut history, server) = (Watch::default(), History::default(), subject("server-3"));
+        let mut shown = (0..).zip(all).map(|(event, seen)| {
+            history.add(event, Time(event), &server, seen);
+            watch.see(Time(event), &server, seen)
+        });
+        let violation = shown.find_map(Result::err).unwrap();
+        let events = |detail: &str| -> Vec<_> {
+            let related = history.behind(|| watch.fresh(violation.property), server.node, detail);
+            related.iter().map(|it| it.event).collect()
+        };
+        assert_eq!(events(&violation.detail), [0, 2, 503, 1_004]);
+        assert_eq!(events("what facts do not show"), [1_000, 1_001, 1_002, 1_003]);
+    }
+}

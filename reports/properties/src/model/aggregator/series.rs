@@ -1,0 +1,76 @@
+//! Which clients an aggregator waits for in a repeat, and which it leaves out after they have missed one.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::message::Message;
+use zipnet_core::registry::ClientRegistry;
+
+use super::{Fold, Stage};
+use crate::model::turn::{Turn, Verdict, need};
+
+const ROUNDS_LEFT_OUT: u32 = 16;
+
+/// By client: how many first rounds it is still left out of.
+#[derive(Debug, Default)]
+pub(super) struct Absentees(BTreeMap<PeerId, u32>);
+
+impl Absentees {
+    /// Another round replaces this one.
+    pub(super) fn note(&mut self, fold: &Fold) {
+        if fold.header.repeat.is_some() && fold.stage == Stage::Folding && fold.is_late {
+            let missing = fold.eligible().filter(|(place, _)| !fold.heard.contains(place));
+            self.0.extend(missing.map(|(_, client)| (client, ROUNDS_LEFT_OUT)));
+        }
+    }
+
+    /// A first round has its registry. No client is left out if the others cannot reach the floor.
+    pub(super) fn leave_out(&mut self, fold: &mut Fold) {
+        if self.0.is_empty() {
+            return;
+        }
+        let (absent, others): (Vec<_>, Vec<_>) =
+            fold.eligible().map(|(_, client)| client).partition(|client| self.0.contains_key(client));
+        fold.left_out = absent.into_iter().filter(|_| others.len() >= fold.floor).collect();
+        self.0.values_mut().for_each(|rounds| *rounds -= 1);
+        self.0.retain(|_, rounds| *rounds > 0);
+    }
+}
+
+impl Fold {
+    fn series(&self) -> Digest {
+        self.header.repeat.map_or(self.digest, |repeat| repeat.first)
+    }
+
+    fn eligible(&self) -> impl Iterator<Item = (u32, PeerId)> {
+        let clients = self.clients.iter().flat_map(ClientRegistry::iter).map(|(client, _)| *client);
+        (0..).zip(clients).filter(|(place, _)| !self.refused.contains(place))
+    }
+
+    /// The registry of a repeat, which waits for exactly the participants of the previous round. `None` if this process has
+    /// not folded that round: the repeat then takes no envelope.
+    pub(super) fn repeat(&mut self, previous: Option<Self>) -> Option<ClientRegistry> {
+        let previous = previous.filter(|previous| {
+            (previous.series(), previous.header.clients) == (self.series(), self.header.clients)
+                && previous.stage != Stage::Folding
+                && !previous.heard.is_empty()
+        })?;
+        self.refused.extend((0..self.header.clients.count).filter(|place| !previous.heard.contains(place)));
+        (self.floor, self.paths) = (previous.heard.len(), previous.paths);
+        previous.clients
+    }
+
+    /// Clients that were left out see the header only once the deadline has passed below the floor.
+    pub(super) fn judge_left_out(&mut self, is_linked: impl Fn(&PeerId) -> bool, turn: &Turn<'_>) -> Verdict {
+        let is_shown = |client| turn.tells(client, |told| matches!(told, Message::LiveFor { .. }));
+        if !self.is_late || self.heard.len() >= self.floor {
+            return need(
+                !self.left_out.iter().any(is_shown),
+                "shows a round to a client that has missed a repeat",
+            );
+        }
+        let are_shown = self.left_out.iter().filter(|client| is_linked(client)).all(is_shown);
+        self.left_out.clear();
+        need(are_shown, "leaves out a client that the participant floor needs")
+    }
+}

@@ -1,0 +1,55 @@
+//! What a client that requires countersignatures has been shown.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::countersign::{Countersignatures, Kind, Topic};
+use zipnet_core::id::Digest;
+use zipnet_core::message::{Disclaimer, Header};
+use zipnet_core::signed::Signed;
+
+use crate::remembered::Remembering;
+
+/// How many sets a client remembers while it does not have what they cover.
+const EARLY_KEPT: usize = 8;
+
+#[derive(Debug, Default)]
+pub(super) struct Required {
+    shown: Vec<Countersignatures>,
+    /// By header: disclaimers that identity keys have signed, and the first of `shown` that counts for them.
+    disclaimers: BTreeMap<Digest, (Vec<Disclaimer>, usize)>,
+}
+
+impl Required {
+    pub(super) fn add(&mut self, set: &Countersignatures) {
+        self.shown.push(set.clone());
+    }
+
+    pub(super) fn hold(&mut self, header: Digest, disclaimers: &[Disclaimer]) {
+        let first = self.shown.len().saturating_sub(EARLY_KEPT);
+        self.disclaimers.entry(header).or_insert_with(|| (disclaimers.to_vec(), first));
+    }
+
+    /// Whether the whole roster has disclaimed this header, and countersigned that.
+    pub(super) fn is_disclaimed(&self, header: &Header, digest: Digest) -> bool {
+        self.disclaimers.get(&digest).is_some_and(|(all, first)| {
+            confirm(&self.shown[*first..], Kind::Disclaimer, header, all.iter().map(Signed::signed_digest))
+        })
+    }
+
+    /// Whether each server of the header has countersigned its digest of `covered`.
+    pub(super) fn confirm(&self, kind: Kind, header: &Header, covered: impl Iterator<Item = Digest>) -> bool {
+        confirm(&self.shown, kind, header, covered)
+    }
+}
+
+fn confirm(
+    sets: &[Countersignatures],
+    kind: Kind,
+    header: &Header,
+    covered: impl Iterator<Item = Digest>,
+) -> bool {
+    let topic = Topic { log: header.log, round: header.round, kind };
+    header.servers.iter().zip(covered).all(|(server, covered)| {
+        sets.iter().rev().any(|set| set.topic == topic && set.confirms(server, &covered, &Remembering))
+    })
+}

@@ -1,0 +1,148 @@
+//! What a node has stored when it says so. Most promises of a disk matter only if the power fails within a moment, which it
+//! rarely does. So the simulator looks at what a failure would leave, without one.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use zipnet_core::id::{Digest, PeerId, UniqueId};
+use zipnet_core::step::Step;
+use zipnet_core::time::Time;
+use zipnet_facts::Fact;
+
+use super::turn::{Verdict, need};
+use crate::Seen;
+
+/// After so long, an aggregator has written down whom it believes.
+const WRITTEN: Duration = Duration::from_secs(2);
+
+/// What a power failure would leave of a server's log. All but the term are indexes of entries.
+#[derive(Clone, Debug, Default)]
+pub struct Stored {
+    /// Of its vote.
+    pub term: u64,
+    /// Those that are there, in rising order.
+    pub entries: Vec<u64>,
+    /// The last one that is noted as purged.
+    pub purged: Option<u64>,
+    /// The last one that is noted as committed.
+    pub committed: Option<u64>,
+    /// The last one that the snapshot covers.
+    pub snapshot: Option<u64>,
+}
+
+/// What a node has said of its disk.
+#[derive(Debug, Default)]
+pub(super) struct Disk {
+    term: u64,
+    /// How far the log has ever reached.
+    reached: Option<u64>,
+    /// Where it has just been cut.
+    cut: Option<Option<u64>>,
+    snapshot: Option<u64>,
+    /// The entry that made each record, and the last one of a record that it has signed.
+    records: BTreeMap<Digest, u64>,
+    signed: Option<u64>,
+    /// Whom an aggregator believes, and from when on that is written down.
+    believed: Option<(Vec<PeerId>, Time)>,
+    instance: Option<UniqueId>,
+    is_hindered: bool,
+}
+
+impl Disk {
+    pub(super) fn see(&mut self, now: Time, seen: Seen<'_>) -> Verdict {
+        match seen {
+            Seen::Fact(fact) => self.tell(now, fact),
+            Seen::Acknowledges { term, index } => {
+                self.term = self.term.max(term);
+                need(index <= self.reached, "acknowledges an entry that it has not stored")?;
+            }
+            Seen::Vouches { record } => self.signed = self.signed.max(self.records.get(&record).copied()),
+            Seen::Stored(stored) => self.compare(stored)?,
+            Seen::Hindered { over } => {
+                self.is_hindered = !over;
+                self.believed.take_if(|(_, written)| !over && now < *written);
+            }
+            Seen::DiskLost | Seen::FileFailed => self.believed = None,
+            Seen::Killed | Seen::Exited { .. } => _ = self.believed.take_if(|(_, written)| now < *written),
+            // It keeps nothing of another instance.
+            Seen::Step(Step::Aggregator(config))
+                if self.instance.replace(config.instance) != Some(config.instance) =>
+            {
+                self.believed = None
+            }
+            Seen::Step(Step::Aggregator(config)) => {
+                need(
+                    self.believed.take().is_none_or(|(servers, _)| servers == config.believed.servers),
+                    "has forgotten its set of trusted servers",
+                )?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn tell(&mut self, now: Time, fact: &Fact) {
+        self.cut = None;
+        match fact {
+            Fact::Opened { last_log, .. } => *self = Self { reached: *last_log, ..Self::default() },
+            Fact::Spawning { .. } => (self.term, self.snapshot, self.signed) = Default::default(),
+            Fact::VoteSynced { term, .. } => self.term = *term,
+            Fact::Appended { index, .. } => self.reached = self.reached.max(Some(*index)),
+            Fact::Truncated { after } => self.cut = Some(*after),
+            Fact::SnapshotTaken { index } | Fact::SnapshotInstalled { index } => {
+                self.snapshot = self.snapshot.max(Some(*index));
+                self.reached = self.reached.max(self.snapshot);
+            }
+            Fact::RoundFinalized { end } => _ = self.records.insert(end.record, end.index),
+            Fact::ServersBelieved { .. } if self.is_hindered => self.believed = None,
+            Fact::ServersBelieved { servers } => self.believed = Some((servers.clone(), now.after(WRITTEN))),
+            _ => {}
+        }
+    }
+
+    fn compare(&mut self, stored: &Stored) -> Verdict {
+        let first = stored.purged.map_or(0, |purged| purged + 1);
+        if let Some((index, due)) = stored.entries.iter().zip(first..).find(|(index, due)| *index != due) {
+            return Err(format!("has stored entry {index} where entry {due} belongs").into());
+        }
+        need(stored.purged <= stored.snapshot, "has purged entries that no stored snapshot covers")?;
+        need(stored.term >= self.term, "has not stored its vote")?;
+        need(stored.snapshot >= self.snapshot, "has not stored its newest snapshot")?;
+        need(
+            self.cut.take().is_none_or(|end| stored.entries.last().copied() <= end),
+            "still has entries that it has truncated",
+        )?;
+        need(
+            stored.committed.max(stored.snapshot) >= self.signed,
+            "signs a record whose entries are not stored as committed",
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_holds_what_its_server_has_said() {
+        let sound =
+            Stored { term: 0, entries: vec![4, 5], purged: Some(3), committed: Some(4), snapshot: Some(3) };
+        let holds = |said: Fact, stored: &Stored| {
+            let mut disk = Disk::default();
+            disk.tell(Time(0), &said);
+            disk.compare(stored).is_ok()
+        };
+        assert!(
+            holds(Fact::SnapshotTaken { index: 3 }, &sound)
+                && !holds(Fact::SnapshotInstalled { index: 4 }, &sound)
+        );
+        assert!(
+            holds(Fact::Truncated { after: Some(5) }, &sound)
+                && !holds(Fact::Truncated { after: Some(4) }, &sound)
+        );
+        for entries in [vec![5], vec![4, 6], vec![3, 4]] {
+            assert!(!holds(Fact::GoesOn, &Stored { entries, ..sound.clone() }));
+        }
+        assert!(!holds(Fact::GoesOn, &Stored { snapshot: Some(2), ..sound }));
+    }
+}

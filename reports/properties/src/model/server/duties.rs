@@ -1,0 +1,253 @@
+//! What a server has to bring into the log: from when on it may, and that it keeps trying.
+
+use core::time::Duration;
+
+use zipnet_core::id::{Digest, PeerId, Round};
+use zipnet_core::machine::{Effect, Job};
+use zipnet_core::message::{Command, Header, Standing};
+use zipnet_core::time::Time;
+
+use super::{PROBES, Promise, Server};
+use crate::model::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
+use crate::model::words::roster;
+
+/// For so long a server has to be out of reach, if only other servers call it dead.
+const HEARSAY: Duration = Duration::from_secs(600);
+
+const AT_ONCE: Time = Time(0);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Deed {
+    Open(Round),
+    SignHeader(Digest),
+    Aggregate(Digest),
+    Partial(Digest),
+    SignRecord(Digest),
+    Announce(Standing),
+    Testify(PeerId),
+    Carry(PeerId),
+}
+
+impl Deed {
+    /// What an effect is an attempt at, and whether the server decides on it there, as opposed to passing it on.
+    fn of(effect: &Effect, me: PeerId) -> Option<(Self, bool)> {
+        Some(match effect {
+            Effect::Work(Job::SignHeader { header, .. }) => (Self::SignHeader(*header), true),
+            Effect::Work(Job::MakePartial { header, .. }) => (Self::Partial(header.digest()), true),
+            Effect::Work(Job::SignRecord { record, .. }) => (Self::SignRecord(*record), true),
+            Effect::Work(Job::MakeBundle { .. }) => (Self::Announce(Standing::Registered), true),
+            Effect::Work(Job::Announce { standing, .. }) => (Self::Announce(*standing), true),
+            Effect::Work(Job::Testify { server, .. }) => (Self::Testify(*server), true),
+            Effect::Propose(Command::OpenRound(header)) => (Self::Open(header.round), true),
+            Effect::Propose(Command::SignHeader(one)) if one.server == me => {
+                (Self::SignHeader(one.header), false)
+            }
+            Effect::Propose(Command::SubmitPartial(one)) if one.server == me => {
+                (Self::Partial(one.header), false)
+            }
+            Effect::Propose(Command::SubmitAggregate(one)) => (Self::Aggregate(one.header), false),
+            Effect::Propose(Command::DepartServer(said) | Command::RetireServer(said)) => {
+                (Self::Carry(said.server), false)
+            }
+            _ => return None,
+        })
+    }
+
+    const fn words(self) -> &'static str {
+        match self {
+            Self::Open(_) => "open a round",
+            Self::SignHeader(_) => "sign a header",
+            Self::Aggregate(_) => "propose the aggregate",
+            Self::Partial(_) => "give its partial",
+            Self::SignRecord(_) => "sign a record",
+            Self::Announce(Standing::Registered) => "register",
+            Self::Announce(Standing::Departed) => "depart",
+            Self::Announce(Standing::Leaving) => "announce its retirement",
+            Self::Testify(_) => "vote that a server is dead",
+            Self::Carry(_) => "propose another server's final announcement",
+        }
+    }
+}
+
+impl Server {
+    pub(super) fn judge_deeds(&mut self, turn: &Turn<'_>) -> Verdict {
+        let mut duties = Vec::new();
+        if self.log.id.is_some() && !self.log.retired.contains(&self.config.me) {
+            self.in_rounds(&mut duties, turn.now);
+            self.as_a_member(&mut duties);
+        }
+        for effect in turn.effects.iter() {
+            let Some((deed, decides)) = Deed::of(effect, self.config.me) else { continue };
+            let is_due = duties.iter().any(|(duty, from)| *duty == deed && *from <= turn.now);
+            exactly(is_due || !decides, true, deed.words())?;
+            self.own.tried.insert(deed, turn.now.after(self.config.resend * PAUSE_MAX));
+            if let Effect::Propose(Command::OpenRound(header)) = effect {
+                self.judge_opening(header, turn.now)?;
+            }
+        }
+        // A server that is over its quota checks again at every retry, not as soon as the quota changes.
+        if let Some(open) = &self.log.open
+            && open.header.repeat.is_none()
+            && self.own.promise == Some(Promise::Fit)
+            && self.unlisted(&open.clients).is_none()
+        {
+            self.own
+                .tried
+                .insert(Deed::SignHeader(open.digest), turn.now.after(self.config.resend * PAUSE_MAX));
+        }
+        self.own.tried.retain(|_, again| *again > turn.now);
+        duties.into_iter().filter(|(deed, _)| self.can(*deed, turn.now)).try_for_each(|(deed, from)| {
+            turn.by(self.own.tried.get(&deed).map_or(from, |again| from.max(*again)), deed.words())
+        })
+    }
+
+    fn in_rounds(&self, duties: &mut Vec<(Deed, Time)>, now: Time) {
+        let Self { config, log, told, own, .. } = self;
+        let mut owes = |is_so: bool, deed, from| duties.extend(is_so.then_some((deed, from)));
+        let mut next = own.opened_at.map_or(AT_ONCE, |last| last.after(config.round_period));
+        if let Some(open) = &log.open {
+            let (promised, is_folded) = (own.promise.is_some(), open.aggregate.is_some());
+            let is_repeat = open.header.repeat.is_some();
+            owes(
+                promised && open.unsigned.contains(&config.me) && (told.stop.is_none() || is_repeat),
+                Deed::SignHeader(open.digest),
+                AT_ONCE,
+            );
+            owes(
+                promised && is_folded && open.blinding.contains(&config.me),
+                Deed::Partial(open.digest),
+                AT_ONCE,
+            );
+            if let Some(since) = told.aggregate {
+                owes(
+                    !is_folded,
+                    Deed::Aggregate(open.digest),
+                    if told.leads { since } else { since.after(config.resend) },
+                );
+            }
+            let is_outdated =
+                own.newcomer && !is_folded && !is_repeat || open.header.previous.round < log.previous().0;
+            let since = own.opened_at.unwrap_or_default().max(own.elected_at);
+            let is_hopeless = told.hopeless == Some(open.digest)
+                && !is_folded
+                && told.aggregate.is_none()
+                && (is_repeat || open.clients.version() != log.clients.version());
+            let deadline =
+                if is_repeat { self.series_deadline() } else { since.after(config.round_deadline) };
+            next = match (is_outdated, is_hopeless) {
+                (true, _) => AT_ONCE,
+                (false, true) => next.min(deadline),
+                (false, false) => deadline,
+            };
+        }
+        owes(told.leads && told.stop.is_none(), Deed::Open(log.opened.next()), next);
+        owes(told.leads && self.is_repeat_due(now), Deed::Open(log.opened.next()), AT_ONCE);
+        for kept in log.records.iter().filter(|kept| kept.unsigned.contains(&config.me)) {
+            let has_seen_it = own.followed.is_some_and(|followed| kept.record.round > followed);
+            owes(has_seen_it && self.takes_part(), Deed::SignRecord(kept.digest), AT_ONCE);
+        }
+    }
+
+    fn as_a_member(&self, duties: &mut Vec<(Deed, Time)>) {
+        let Self { config, log, told, .. } = self;
+        let mut owes = |is_so: bool, deed, from| duties.extend(is_so.then_some((deed, from)));
+        let (votes, leaves) = (log.voters.contains(&config.me), self.standing() == Some(Standing::Leaving));
+        let lacks_key = told.caught_up && !self.is_registered();
+        owes(
+            votes && lacks_key && !leaves && told.stop.is_none(),
+            Deed::Announce(Standing::Registered),
+            AT_ONCE,
+        );
+        owes(lacks_key && leaves, Deed::Announce(Standing::Departed), AT_ONCE);
+        let retires = told.retire && self.standing() == Some(Standing::Registered);
+        owes(retires, Deed::Announce(Standing::Leaving), AT_ONCE);
+        if let Some(since) = told.stop {
+            let is_awaited = log
+                .open
+                .as_ref()
+                .is_some_and(|open| open.aggregate.is_some() && open.blinding.contains(&config.me));
+            let from =
+                if is_awaited || self.is_in_series() { since.after(config.partial_budget) } else { since };
+            owes(self.takes_part() && !retires, Deed::Announce(Standing::Departed), from);
+        }
+        for (peer, member) in log.servers.iter().filter(|(peer, _)| **peer != config.me) {
+            let (is_away, standing) = (!told.links.contains_key(peer), member.said.standing);
+            owes(is_away && told.entrusted.contains_key(peer), Deed::Carry(*peer), AT_ONCE);
+            if !votes || member.witnesses.contains(&config.me) {
+                continue;
+            }
+            let is_silent =
+                told.failures.get(peer) >= Some(&PROBES) || is_away && standing == Standing::Departed;
+            let has_left =
+                standing == Standing::Leaving && (is_away && is_silent || !log.voters.contains(peer));
+            owes(has_left || is_silent && told.dead.contains(peer), Deed::Testify(*peer), AT_ONCE);
+            if let Some(since) = told.reported.get(peer) {
+                owes(is_silent, Deed::Testify(*peer), since.after(HEARSAY));
+            }
+        }
+    }
+
+    /// Whether it surely has all that a deed takes.
+    fn can(&self, deed: Deed, now: Time) -> bool {
+        let Self { config, log, told, own, .. } = self;
+        match deed {
+            Deed::Open(_) if self.is_repeat_due(now) => true,
+            Deed::Open(round) => {
+                let Some(unlisted) = self.unlisted(&log.clients) else { return false };
+                let clients = (log.clients.len() as usize).saturating_sub(told.unwanted.len() + unlisted);
+                !config.gates_clients
+                    && log.aggregator.is_some()
+                    && log.present().count() >= log.roster_floor()
+                    && clients >= log.participant_floor(log.present().map(|bundle| &bundle.peer)) as usize
+                    && (round.0 > 1
+                        || self.within_reach().len().min(log.voters.len()) >= config.first_round_voters)
+            }
+            Deed::SignHeader(_) => {
+                !config.gates_clients || own.promise > Some(Promise::Fit) || log.series().is_some()
+            }
+            Deed::Partial(_) => own.promise != Some(Promise::Unblinding),
+            _ => true,
+        }
+    }
+
+    fn judge_opening(&self, header: &Header, now: Time) -> Verdict {
+        let allowed = self.log.allows(&self.config.committee, &Command::OpenRound(header.clone()));
+        allowed.map_err(|why| why.after("proposes a header, although"))?;
+        let (roster, near) = (roster(header), self.within_reach());
+        need(
+            (header.previous.round, header.previous.record) == self.log.previous(),
+            "proposes a header with a stale previous round or record",
+        )?;
+        exactly(self.is_repeat_due(now), header.repeat.is_some(), "open a repeat")?;
+        if header.repeat.is_some() {
+            return Ok(());
+        }
+        need(
+            header.min_participants == self.log.participant_floor(&roster),
+            "proposes a participant floor that does not match those of its servers",
+        )?;
+        need(
+            header.round.0 > 1 || roster.len() >= self.config.first_round_voters,
+            "opens the first round too early",
+        )?;
+        let listed =
+            self.unlisted(&self.log.clients).map(|unlisted| header.clients.count as usize - unlisted);
+        need(
+            self.told.allowed.is_none() || listed >= Some(header.min_participants as usize),
+            "opens a round although too many clients are not on its allow-list",
+        )?;
+        let is_late = |server| self.own.late.contains(server) || self.awaited().contains(server);
+        need(
+            near.iter().all(|server| roster.contains(server) || is_late(server)),
+            "omits a server without a reason",
+        )?;
+        let is_near =
+            near.len() < self.log.roster_floor() || roster.iter().all(|server| near.contains(server));
+        need(is_near, "lists a server that is unreachable and not needed")
+    }
+
+    pub(super) fn within_reach(&self) -> Vec<PeerId> {
+        let present = self.log.present().map(|bundle| bundle.peer);
+        present.filter(|peer| *peer == self.config.me || self.told.links.contains_key(peer)).collect()
+    }
+}

@@ -1,0 +1,124 @@
+//! When a server that lists standbys may approve one, and what it owes them.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::aggregator::STAND_BY;
+use zipnet_core::id::PeerId;
+use zipnet_core::machine;
+use zipnet_core::message::Message;
+use zipnet_core::server::{Config, Input};
+use zipnet_core::time::Time;
+
+use super::Server;
+use crate::model::turn::{Turn, Verdict, need};
+
+/// How long the aggregator must have been silent when a standby answers.
+const SILENCE: Duration = Duration::from_secs(4);
+/// How long a standby must have been known before it replaces an aggregator that was never heard.
+const GRACE: Duration = Duration::from_secs(15);
+/// How old a standby's last answer may be.
+const ANSWER_AGE: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(super) struct Failover {
+    /// Empty without standbys.
+    list: Vec<PeerId>,
+    /// The operator has approved an aggregator outside the list.
+    is_overridden: bool,
+    preferred: Option<PeerId>,
+    has_leader: bool,
+    /// The first and the last sign of life of each listed aggregator.
+    heard: BTreeMap<PeerId, (Time, Time)>,
+    /// Those whose bundle it has answered as a standby's, on the present link.
+    standbys: BTreeSet<PeerId>,
+    /// Live rounds that were abandoned since the last aggregate.
+    pub(super) idle_rounds: u32,
+}
+
+impl Failover {
+    pub(super) fn new(config: &Config) -> Self {
+        let first = config.aggregator.filter(|_| !config.standbys.is_empty());
+        Self { list: first.into_iter().chain(config.standbys.iter().copied()).collect(), ..Self::default() }
+    }
+
+    pub(super) fn lists(&self, peer: &PeerId) -> bool {
+        !self.is_overridden && self.list.contains(peer)
+    }
+
+    pub(super) fn hear(&mut self, input: &Input, turn: &Turn<'_>) {
+        let peer = match input {
+            Input::Led { leader } => {
+                self.has_leader = leader.is_some();
+                return;
+            }
+            Input::Common(machine::Input::Unlinked { peer }) => {
+                self.standbys.remove(peer);
+                return;
+            }
+            Input::Common(machine::Input::Linked { peer, .. }) => {
+                self.standbys.remove(peer);
+                peer
+            }
+            Input::Common(machine::Input::Received { from: peer, .. }) | Input::Answered { peer } => peer,
+            _ => return,
+        };
+        if !self.lists(peer) {
+            return;
+        }
+        self.heard.entry(*peer).or_insert((turn.now, turn.now)).1 = turn.now;
+        if let Some((_, Message::Bundle(bundle))) = &turn.received {
+            let accepts = |told: &Message| matches!(told, Message::BundleRefused { reason: STAND_BY, last } if last.as_ref() != Some(bundle));
+            self.standbys.extend(turn.tells(peer, accepts).then_some(*peer));
+        }
+    }
+}
+
+impl Server {
+    /// Its operator names an aggregator.
+    pub(super) fn name_aggregator(&mut self, aggregator: PeerId) {
+        self.told.outgoing = if self.failover.list.is_empty() {
+            self.told.outgoing.or(self.config.aggregator).or(self.log.aggregator)
+        } else {
+            self.log.aggregator.filter(|in_use| self.is_named(in_use) || self.told.outgoing == Some(*in_use))
+        };
+        let is_listed = self.failover.list.contains(&aggregator);
+        (self.failover.is_overridden, self.failover.preferred) = (!is_listed, Some(aggregator));
+        self.config.aggregator = Some(aggregator);
+    }
+
+    pub(super) fn is_named(&self, aggregator: &PeerId) -> bool {
+        self.config.aggregator == Some(*aggregator) || self.failover.lists(aggregator)
+    }
+
+    /// An approval by the operator ends once it has taken effect.
+    pub(super) fn follow_aggregator(&mut self) {
+        self.failover.preferred.take_if(|preferred| self.log.aggregator == Some(*preferred));
+    }
+
+    pub(super) fn judge_listed_approval(&self, peer: PeerId, now: Time) -> Verdict {
+        let Failover { list, preferred, heard, .. } = &self.failover;
+        need(
+            self.failover.has_leader && self.told.caught_up && self.is_registered(),
+            "approves a listed aggregator although its log may be out of date",
+        )?;
+        let in_use = self.log.aggregator.filter(|in_use| list.contains(in_use));
+        let primary = in_use.or(*preferred).or(list.first().copied());
+        if [primary, *preferred].contains(&Some(peer)) {
+            return Ok(());
+        }
+        let (first, last) = *heard.get(&peer).ok_or("approves a standby that it has never heard from")?;
+        need(now.since(last) <= ANSWER_AGE, "approves a standby that does not answer")?;
+        let due = primary.and_then(|it| heard.get(&it)).map_or(first.after(GRACE), |it| it.1.after(SILENCE));
+        need(
+            due <= last || self.failover.idle_rounds >= 2,
+            "approves a standby although the aggregator works",
+        )
+    }
+
+    pub(super) fn tells_standbys(&self, turn: &Turn<'_>, is_it: impl Fn(&Message) -> bool) -> Verdict {
+        let is_standby = |peer: &&PeerId| self.failover.lists(peer) && self.log.aggregator != Some(**peer);
+        let are_told = self.failover.standbys.iter().filter(is_standby).all(|peer| turn.tells(peer, &is_it));
+        need(are_told, "fails to send a live header or a disclaimer to a standby")
+    }
+}

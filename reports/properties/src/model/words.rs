@@ -1,0 +1,122 @@
+//! Who has signed what.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::broadcast;
+use zipnet_core::delegation::Delegation;
+use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::message::{
+    Announcement, Disclaimer, Header, LiveHeader, Message, Record, RecordSignature, Standing,
+};
+use zipnet_core::signed::Attributed;
+
+use crate::remembered::Remembering;
+
+pub(super) fn is_signed(message: &impl Attributed) -> bool {
+    message.verified(&Remembering).is_ok()
+}
+
+pub(super) const fn are_most(some: usize, all: usize) -> bool {
+    2 * some > all
+}
+
+/// How many of so many clients one server may keep out.
+pub(super) fn refused_max(clients: u32) -> usize {
+    (clients as usize / 4).max(16)
+}
+
+pub(super) fn roster(header: &Header) -> Vec<PeerId> {
+    header.servers.iter().map(|server| server.peer).collect()
+}
+
+/// Whether these are some, in rising order.
+pub(super) fn is_roster(servers: &[PeerId]) -> bool {
+    !servers.is_empty() && servers.is_sorted_by(|one, next| one < next)
+}
+
+/// Whether the whole roster has signed the header, which has this digest.
+pub(super) fn is_live(LiveHeader { header, signatures }: &LiveHeader, digest: Digest) -> bool {
+    is_roster(&roster(header))
+        && signatures.iter().map(|one| one.server).eq(roster(header))
+        && signatures.iter().all(|one| {
+            (one.log, one.round, one.header, one.refused.len())
+                == (header.log, header.round, digest, header.clients.count)
+                && one.refused.iter_ones().count() <= refused_max(header.clients.count)
+                && is_signed(one)
+        })
+}
+
+pub(super) fn is_farewell(said: &Announcement) -> bool {
+    said.standing == Standing::Leaving && is_signed(said)
+}
+
+/// Whether the header's aggregator has signed that this relay may collect its envelopes.
+pub(super) fn delegates(delegation: &Delegation, relay: &PeerId, header: &Header) -> bool {
+    let Delegation { log, aggregator, first, last, .. } = *delegation;
+    (log, aggregator, delegation.relay) == (header.log, header.aggregator, *relay)
+        && (first..=last).contains(&header.round)
+        && last.0 - first.0 < 64
+        && is_signed(delegation)
+}
+
+/// Whether the whole roster of a header disclaims it.
+pub(super) fn disclaim(disclaimers: &[Disclaimer], header: &Header, digest: Digest) -> bool {
+    disclaimers.iter().map(|one| one.server).eq(roster(header))
+        && disclaimers.iter().all(|one| {
+            (one.log, one.round, one.header) == (header.log, header.round, digest) && is_signed(one)
+        })
+}
+
+/// Whether a record could have come of a header.
+pub(super) fn fits(record: &Record, header: &Header, digest: Digest) -> bool {
+    (record.log, record.round, record.header, record.previous)
+        == (header.log, header.round, digest, header.previous.record)
+        && record.servers == roster(header)
+        && record.participants.len() == header.clients.count
+        && broadcast::fits(&header.params, &record.broadcast)
+}
+
+/// Whether a repeat differs from its first header only in what is new in every round.
+pub(super) fn has_same_parties(repeat: &Header, first: &Header) -> bool {
+    let Header { round, nonce, previous, .. } = *first;
+    Header { round, nonce, previous, repeat: None, ..repeat.clone() } == *first
+}
+
+/// Those servers of a record whose signature under it is among these.
+pub(super) fn signers(signatures: &[RecordSignature], record: &Record, digest: Digest) -> BTreeSet<PeerId> {
+    let counts = |one: &&RecordSignature| {
+        (one.log, one.round, one.record, one.messages) == (record.log, record.round, digest, record.messages)
+            && record.servers.contains(&one.server)
+            && one.verified(&Remembering).is_ok()
+    };
+    signatures.iter().filter(counts).map(|one| one.server).collect()
+}
+
+/// The signatures under records that a message carries.
+pub(super) fn signatures(message: &Message) -> &[RecordSignature] {
+    match message {
+        Message::Record { signatures, .. } | Message::RecordSigned { signatures } => signatures,
+        _ => &[],
+    }
+}
+
+/// The signatures under records that a node was shown.
+#[derive(Debug, Default)]
+pub(super) struct Shown(BTreeMap<Digest, Vec<RecordSignature>>);
+
+impl Shown {
+    pub(super) fn add(&mut self, message: &Message) {
+        for one in signatures(message) {
+            let known = self.0.entry(one.record).or_default();
+            if !known.contains(one) {
+                known.push(*one);
+            }
+        }
+    }
+
+    /// Whether they are enough to call a record confirmed, or else provisional.
+    pub(super) fn suffice(&self, record: &Record, digest: Digest, confirmed: bool) -> bool {
+        let signed = self.0.get(&digest).map_or(0, |shown| signers(shown, record, digest).len());
+        are_most(signed, record.servers.len()) && (!confirmed || signed == record.servers.len())
+    }
+}

@@ -1,0 +1,29 @@
+//! An adversary that drops some kinds of messages to and from some of its peers.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::id::PeerId;
+use zipnet_sim_world::random::Random;
+
+use super::replayer::kind;
+
+/// Decides which messages are dropped.
+pub(super) struct Censor {
+    random: Random,
+    /// By kind: the permille of peers for which it is dropped.
+    kinds: BTreeMap<(u8, u8), u32>,
+    lost: BTreeMap<((u8, u8), PeerId), bool>,
+}
+
+impl Censor {
+    pub(super) const fn new(random: Random) -> Self {
+        Self { random, kinds: BTreeMap::new(), lost: BTreeMap::new() }
+    }
+
+    /// Whether a protocol message to or from this peer is dropped. Most kinds pass, or no round would get far.
+    pub(super) fn loses(&mut self, peer: PeerId, message: &[u8]) -> bool {
+        let (kind, random) = (kind(message), &mut self.random);
+        let share = self.kinds.entry(kind).or_insert_with(|| [0, 0, 0, 0, 400, 1_000][random.index(6)]);
+        *self.lost.entry((kind, peer)).or_insert_with(|| random.permille(*share))
+    }
+}

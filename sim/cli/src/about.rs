@@ -1,0 +1,119 @@
+//! Which build this is.
+
+use std::sync::OnceLock;
+
+use serde_json::{Map, json};
+use sha2::{Digest as _, Sha256};
+use zipnet_facts::formats::{self, Format};
+use zipnet_reports::Build;
+
+use crate::embedded::{self, Embedded};
+use crate::live::process::own_binary;
+use crate::ui::say;
+
+/// The build of this binary. Reads its file once.
+pub(crate) fn build() -> &'static Build {
+    static BUILD: OnceLock<Build> = OnceLock::new();
+    let &Embedded { commit, is_dev, compiler, lock_file, .. } = embedded::get();
+    BUILD.get_or_init(|| Build {
+        binary: binary().unwrap_or_else(|| "unknown".to_owned()),
+        sha256: None,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        commit: Some(commit).filter(|commit| !commit.is_empty()).map(str::to_owned),
+        lock: if lock_file.is_empty() { "unknown".to_owned() } else { digest(lock_file) },
+        compiler: compiler.to_owned(),
+        profile: if is_dev { "dev" } else { "release" }.to_owned(),
+    })
+}
+
+/// The same with the SHA-256 of the file, which takes longer.
+pub(crate) fn build_with_sha256() -> Build {
+    let bytes = own_binary().ok().and_then(|path| std::fs::read(path).ok());
+    Build { sha256: bytes.map(|bytes| hex::encode(Sha256::digest(bytes))), ..build().clone() }
+}
+
+/// What `--version` prints after the name, like `0.1.0 (8f9bb1c0a)`. Does not read the binary.
+pub(crate) fn version() -> String {
+    version_with(embedded::get().commit)
+}
+
+fn version_with(commit: &str) -> String {
+    let version = env!("CARGO_PKG_VERSION");
+    if commit.is_empty() { version.to_owned() } else { format!("{version} ({commit:.9})") }
+}
+
+/// What `build-info` prints, without the final newline.
+pub(crate) fn build_info(output: say::Format) -> String {
+    let Build { binary, version, commit, lock, compiler, profile, .. } = build();
+    let mut all = [formats::NETWORK, formats::STORED, formats::SIMULATOR].concat();
+    all.sort_by_key(|format| format.name);
+    match output {
+        say::Format::Human => {
+            let commit = commit.as_deref().unwrap_or("unknown");
+            let rows = [
+                ("version", version.as_str()),
+                ("commit", commit),
+                ("build", build().short()),
+                ("lock file", lock.get(..16).unwrap_or(lock)),
+                ("compiler", compiler),
+                ("profile", profile),
+            ];
+            let rows = rows.into_iter().map(|(name, value)| format!("{name:<18}{value}"));
+            let formats = all.iter().map(|format| format!("  {format}"));
+            rows.chain(["formats".to_owned()]).chain(formats).collect::<Vec<_>>().join("\n")
+        }
+        say::Format::Json => {
+            let entry = |format: &Format<'_>, version: u32| (format.name.to_owned(), version.into());
+            let migrated = all.iter().filter(|format| format.oldest < format.version);
+            json!({
+                "version": version,
+                "commit": commit,
+                "binary": binary,
+                "lock": lock,
+                "compiler": compiler,
+                "profile": profile,
+                "formats": all.iter().map(|format| entry(format, format.version)).collect::<Map<_, _>>(),
+                "oldest_formats": migrated.map(|format| entry(format, format.oldest)).collect::<Map<_, _>>(),
+            })
+            .to_string()
+        }
+    }
+}
+
+/// Digest in hexadecimal.
+pub(crate) fn digest(bytes: &[u8]) -> String {
+    blake3::hash(bytes).to_hex().to_string()
+}
+
+fn binary() -> Option<String> {
+    Some(digest(&std::fs::read(own_binary().ok()?).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    #[test]
+    fn the_version_names_the_commit_if_it_is_known() {
+        let package = env!("CARGO_PKG_VERSION");
+        assert_eq!(version_with(""), package);
+        assert_eq!(version_with(&"0123456789".repeat(4)), format!("{package} (012345678)"));
+        assert_eq!(version_with("v1"), format!("{package} (v1)"));
+        assert_eq!(version(), version_with(build().commit.as_deref().unwrap_or_default()));
+    }
+
+    #[test]
+    fn build_info_names_the_build_and_every_format() {
+        let (json, human) = (build_info(say::Format::Json), build_info(say::Format::Human));
+        assert_eq!(&serde_json::from_str::<Build>(&json).unwrap(), build());
+        let json: Value = serde_json::from_str(&json).unwrap();
+        for format in [formats::NETWORK, formats::STORED, formats::SIMULATOR].concat() {
+            assert_eq!(json["formats"][format.name], format.version, "{}", format.name);
+            assert!(human.contains(&format!("\n  {:<16}{}", format.name, format.version)), "{human}");
+        }
+        assert_eq!(json["oldest_formats"]["state"], 1);
+        assert!(human.lines().all(|line| line.len() <= 80), "{human}");
+    }
+}

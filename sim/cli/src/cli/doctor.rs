@@ -1,0 +1,66 @@
+//! Checks that this machine and this build can run simulations.
+
+use std::path::Path;
+
+use zipnet_reports::Exit;
+use zipnet_sim_world::util::count;
+
+use crate::sweep::cores;
+use crate::ui::say::say;
+use crate::ui::{output, terminal};
+use crate::{about, embedded};
+
+/// Prints what matters about this machine and this build; fails if something is in the way.
+pub(crate) fn examine(out: &Path) -> Exit {
+    row("ok", "version", &about::build().to_string());
+    // Without the flag this crate does not compile.
+    row("ok", "compiler flag", "--cfg madsim is set");
+    row("ok", "cores", &format!("{}, the default for --jobs", cores()));
+    match memory_mib() {
+        Some(available) if available < MEMORY_MIB_PER_RUN.saturating_mul(count(cores())) => row(
+            "warn",
+            "memory",
+            &format!("{available} MiB available; a run may take {MEMORY_MIB_PER_RUN}: lower --jobs"),
+        ),
+        Some(available) => row("ok", "memory", &format!("{available} MiB available")),
+        None => row("ok", "memory", "unknown on this system"),
+    }
+    let profile = if embedded::get().is_dev {
+        "dev, with the debug assertions of the core and of openraft"
+    } else {
+        "release, debug assertions off"
+    };
+    row("ok", "profile", profile);
+
+    let mut exit = Exit::Held;
+    match std::env::current_exe() {
+        Ok(path) => row("ok", "own binary", &path.display().to_string()),
+        Err(reason) => {
+            row("FAIL", "own binary", &format!("not found, so no run can be started: {reason}"));
+            exit = exit.and(Exit::Internal);
+        }
+    }
+    match output::writable_folder(out) {
+        Ok(()) => row("ok", "results", &format!("{} is writable", out.display())),
+        Err(reason) => {
+            row("FAIL", "results", &format!("failed to write to {}: {reason}", out.display()));
+            exit = exit.and(Exit::Configuration);
+        }
+    }
+    exit
+}
+
+fn row(status: &str, what: &str, text: &str) {
+    say(&terminal::wrap(&format!("{status:6}{what:15}"), text));
+}
+
+/// The target of one simulated run, in MiB.
+const MEMORY_MIB_PER_RUN: u64 = 100;
+
+/// Available memory in MiB, if the system reports it.
+fn memory_mib() -> Option<u64> {
+    let table = std::fs::read_to_string("/proc/meminfo").ok()?;
+    let line = table.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
+    let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
+    Some(kib / 1_024)
+}

@@ -1,0 +1,234 @@
+//! `zipnet-sim run`: from its flags to a sweep.
+
+use core::time::Duration;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use zipnet_reports::Exit;
+
+use super::select::{SelectFlags, select};
+use crate::live::{self, Binaries};
+use crate::search::flags::defects;
+use crate::sweep;
+use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
+use crate::sweep::cores;
+use crate::sweep::one;
+use crate::ui::say::fail;
+use crate::ui::values;
+
+#[derive(Debug, Args)]
+pub(super) struct RunFlags {
+    #[command(flatten)]
+    select: SelectFlags,
+    /// Print the counters of each scenario: rounds, messages, faults, and where planted defects were found.
+    #[arg(long, short)]
+    verbose: bool,
+    /// Run real processes instead of a simulation. The seed still determines every random choice of the scenario.
+    #[arg(long, conflicts_with_all = ["control", "defect", "check_determinism"])]
+    live: bool,
+    /// The folder with zipnet-server, zipnet-aggregator and zipnet-client [default: that of this binary].
+    #[arg(long, value_name = "DIR", requires = "live")]
+    bin_dir: Option<PathBuf>,
+    /// The seeds: a count N for 0 to N-1, or A..B for A to B, inclusive [default: 20; a canary: up to 50; with
+    /// --live: seed 0].
+    #[arg(long, value_name = "N|A..B", value_parser = seeds, conflicts_with = "seed")]
+    seeds: Option<Seeds>,
+    /// Run only this seed. Checks over all seeds are skipped.
+    #[arg(long, value_name = "S", value_parser = values::seed)]
+    seed: Option<u64>,
+    /// Run each scenario, 50 seeds at a time, until every required event has occurred and more seeds rarely inject a
+    /// fault in a new situation. --seeds then sets the maximum [default: 10000].
+    #[arg(long, conflicts_with_all = ["seed", "shard", "live"])]
+    until_saturated: bool,
+    /// How many runs to execute in parallel [default: one per core; with --live: one].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    jobs: Option<u16>,
+    /// Run shard I of N equal shards of the seeds. Each shard is a separate sweep with its own verdict.
+    #[arg(long, value_name = "I/N", value_parser = shard)]
+    shard: Option<Shard>,
+    /// Stop after this time, for example 90s or 1h30m. If runs remain, the sweep is inconclusive.
+    #[arg(long, value_name = "TIME", value_parser = values::budget)]
+    wall_budget: Option<Duration>,
+    /// Start no more runs after the first failure.
+    #[arg(long)]
+    fail_fast: bool,
+    /// The fraction of runs, from 0 to 1, that are repeated and must produce identical events. These runs are
+    /// also checked as with --unlink.
+    #[arg(long, value_name = "F", value_parser = permille, default_value = "0.05")]
+    check_determinism: Permille,
+    /// Also run every scenario that has a `[control]` with its guard removed. That run must fail.
+    #[arg(long, conflicts_with_all = ["strike", "swarm"])]
+    control: bool,
+    #[command(flatten)]
+    extra: one::Extra,
+    /// Check unlinkability: repeat each run with no client publishing, and require the same traffic pattern and logs. Applies to
+    /// scenarios with a workload in which no step publishes.
+    #[arg(long, conflicts_with = "live")]
+    unlink: bool,
+    /// Plant this defect in every run, to see whether the checks detect it.
+    #[arg(long, value_name = "NAME", conflicts_with = "control", value_parser = defects(), hide_possible_values = true)]
+    defect: Option<String>,
+    /// Write a JUnit file.
+    #[arg(long, value_name = "FILE", help_heading = "Output files")]
+    junit: Option<PathBuf>,
+    /// Write a report as one self-contained HTML file.
+    #[arg(long, value_name = "FILE", help_heading = "Output files")]
+    report: Option<PathBuf>,
+    /// Write the verdict as an in-toto statement with the predicate test-result.
+    #[arg(long, value_name = "FILE", conflicts_with = "live", help_heading = "Output files")]
+    statement: Option<PathBuf>,
+    /// Write the resolved scenario, the result and the event log (with --live: the logs of all nodes) of each run into a
+    /// folder.
+    #[arg(long, value_name = "DIR", help_heading = "Output files")]
+    out: Option<PathBuf>,
+    /// Write a trace of each failed run into this folder, for `show` and `replay`.
+    #[arg(long, value_name = "DIR", conflicts_with = "live", help_heading = "Output files")]
+    traces: Option<PathBuf>,
+    /// Also keep traces of passing runs, and every event of long runs, for `diff` and `query`. This executes each run twice.
+    #[arg(long, requires = "traces", help_heading = "Output files")]
+    trace_all: bool,
+    /// Compare each scenario's per-minute rates (traffic, writes, syncs, dials and rounds) with the baseline that an
+    /// earlier sweep saved in this file.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed"], help_heading = "Output files")]
+    baseline: Option<PathBuf>,
+    /// Save a baseline if the sweep passes with at least five seeds. Entries of scenarios that were not run are kept.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed", "baseline", "shard"], help_heading = "Output files")]
+    save_baseline: Option<PathBuf>,
+}
+
+pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
+    let scenarios = select(&flags.select)?;
+    let misconfigured = |reason| fail(Exit::Configuration, reason);
+    let binaries =
+        flags.live.then(|| find_binaries(flags.bin_dir.as_deref())).transpose().map_err(misconfigured)?;
+    let baselines = flags.baseline.as_deref().map(sweep::baselines).transpose().map_err(misconfigured)?;
+    let seeds = match (flags.seed, flags.seeds) {
+        (Some(seed), _) => Choice::One(seed),
+        (None, Some(seeds)) => Choice::Sweep(seeds),
+        (None, None) if flags.live => Choice::One(0),
+        (None, None) => Choice::Default,
+    };
+    let jobs = || if flags.live { 1 } else { cores() };
+    sweep::run(
+        scenarios,
+        &sweep::Options {
+            seeds,
+            until_saturated: flags.until_saturated,
+            jobs: flags.jobs.map_or_else(jobs, usize::from),
+            live: binaries.map(|binaries| binaries.folder().to_owned()),
+            shard: flags.shard.unwrap_or_default(),
+            wall_budget: flags.wall_budget,
+            fail_fast: flags.fail_fast,
+            check_determinism: if flags.live { Permille(0) } else { flags.check_determinism },
+            control: flags.control,
+            defect: flags.defect,
+            extra: flags.extra,
+            unlink: flags.unlink,
+            junit: flags.junit,
+            report: flags.report,
+            statement: flags.statement,
+            format: flags.select.format,
+            verbose: flags.verbose,
+            out: flags.out,
+            traces: flags.traces,
+            trace_all: flags.trace_all,
+            baselines,
+            save_baseline: flags.save_baseline,
+        },
+    )
+}
+
+/// The binaries in a folder, by default that of this binary.
+fn find_binaries(folder: Option<&Path>) -> Result<Binaries, String> {
+    let own = || {
+        let own = std::env::current_exe().ok().and_then(|path| Some(path.parent()?.to_owned()));
+        own.ok_or_else(|| {
+            format!(
+                "cannot find the path of this binary; build with `{}` and use --bin-dir",
+                live::build_command()
+            )
+        })
+    };
+    let folder = folder.map_or_else(own, |folder| Ok(folder.to_owned()))?;
+    // Processes are started by their path, and a run may have another working directory.
+    Binaries::find(&folder.canonicalize().unwrap_or(folder))
+}
+
+fn seeds(text: &str) -> Result<Seeds, String> {
+    let number = |text: &str| {
+        let decimal = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+        decimal.then(|| text.parse::<u64>().ok()).flatten()
+    };
+    let expected = || {
+        format!(
+            "expected a count such as 20 or a range such as 100..199, in decimal and up to {}, found `{text}`",
+            u64::MAX
+        )
+    };
+    match text.split_once("..") {
+        None => number(text).map(Seeds::count).ok_or_else(expected),
+        Some((first, last)) => {
+            let (first, last) = (number(first).ok_or_else(expected)?, number(last).ok_or_else(expected)?);
+            if first > last {
+                return Err(format!("expected the smaller seed first, found `{text}`"));
+            }
+            Ok(Seeds::Through { first, last })
+        }
+    }
+}
+
+fn shard(text: &str) -> Result<Shard, String> {
+    let expected = || format!("expected a shard such as 1/4, from 1/N to N/N, found `{text}`");
+    let (index, count) = text.split_once('/').ok_or_else(expected)?;
+    let index: u64 = index.parse().ok().ok_or_else(expected)?;
+    let count: u64 = count.parse().ok().ok_or_else(expected)?;
+    match index.checked_sub(1) {
+        Some(index) if index < count => Ok(Shard { index, count }),
+        Some(_) | None => Err(expected()),
+    }
+}
+
+fn permille(text: &str) -> Result<Permille, String> {
+    let expected = || format!("expected a fraction from 0 to 1 with at most three decimals, found `{text}`");
+    let seconds: zipnet_reports::Seconds = text.parse().ok().ok_or_else(expected)?;
+    match u16::try_from(seconds.millis()) {
+        Ok(permille @ 0..=1_000) => Ok(Permille(permille)),
+        Ok(_) | Err(_) => Err(expected()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_count_of_seeds_begins_with_zero_and_a_range_includes_both_ends() {
+        assert_eq!(seeds("20"), Ok(Seeds::Through { first: 0, last: 19 }));
+        assert_eq!(seeds("1"), Ok(Seeds::Through { first: 0, last: 0 }));
+        assert_eq!(seeds("0"), Ok(Seeds::None));
+        assert_eq!(seeds("5..5"), Ok(Seeds::Through { first: 5, last: 5 }));
+        assert_eq!(seeds("0..18446744073709551615"), Ok(Seeds::Through { first: 0, last: u64::MAX }));
+        for wrong in ["", "x", "-1", "+1", "0x10", "1..", "..1", "2..1", "1...2", "18446744073709551616"] {
+            assert!(seeds(wrong).is_err(), "{wrong} was read");
+        }
+    }
+
+    #[test]
+    fn shards_are_counted_from_one() {
+        assert_eq!(shard("1/4"), Ok(Shard { index: 0, count: 4 }));
+        assert_eq!(shard("4/4"), Ok(Shard { index: 3, count: 4 }));
+        for wrong in ["", "1", "0/4", "5/4", "1/0", "a/b"] {
+            assert!(shard(wrong).is_err(), "{wrong} was read");
+        }
+    }
+
+    #[test]
+    fn a_fraction_is_read_without_rounding() {
+        for (text, expected) in [("0", 0), ("0.05", 50), ("0.001", 1), ("1", 1_000), ("1.000", 1_000)] {
+            assert_eq!(permille(text), Ok(Permille(expected)));
+        }
+        for wrong in ["", "1.001", "2", "-0.1", "0.0001", "5%", "nan"] {
+            assert!(permille(wrong).is_err(), "{wrong} was read");
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Which scenarios a command is for, and the commands that only read them: `check` and `list`.
+
+use std::path::PathBuf;
+
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{ArgGroup, Args};
+use zipnet_reports::Exit;
+use zipnet_scenarios_format::builtin_path;
+use zipnet_scenarios_format::words::{Layout, Word as _};
+
+use crate::embedded;
+use crate::sweep::report::annotate;
+use crate::sweep::selection::{self, Selected, Unreadable};
+use crate::sweep::variant::Variant;
+use crate::ui::say::{Format, say, warn};
+use crate::ui::terminal;
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("scenarios").args(["paths", "builtin"]).required(true).multiple(true))]
+pub(super) struct SelectFlags {
+    /// Scenario files, or folders that contain them.
+    #[arg(value_name = "PATH")]
+    paths: Vec<PathBuf>,
+    /// Use scenarios that are built into this binary; repeat for several [default NAME: runbooks].
+    ///
+    /// NAME is a suite (runbooks, misuse, faults, regressions, canaries), a scenario such as runbooks/01-cold-start, or an
+    /// unambiguous suffix of its name such as cold-start.
+    #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "runbooks")]
+    builtin: Vec<String>,
+    /// Use the hardened configuration: a descriptor, floors, named aggregators and allow-lists.
+    ///
+    /// Other commands take the PATH hardened:FILE.
+    #[arg(long)]
+    hardened: bool,
+    /// Use this layout instead of that of the files.
+    ///
+    /// Other commands take the PATH coded:FILE or slots:FILE.
+    #[arg(long, value_name = "LAYOUT", ignore_case = true, value_parser = layouts())]
+    layout: Option<Layout>,
+    /// Only scenarios with this tag; repeat to accept any of several.
+    #[arg(long = "tag", value_name = "TAG")]
+    tags: Vec<String>,
+    /// How to print the results.
+    #[arg(long, value_enum, default_value_t = Format::Human)]
+    pub(super) format: Format,
+}
+
+fn layouts() -> impl TypedValueParser<Value = Layout> {
+    PossibleValuesParser::new(Layout::ALL.iter().map(|(_, name, _)| *name))
+        .try_map(|name| Layout::parse(&name.to_ascii_lowercase()).ok_or("there is no such layout"))
+}
+
+pub(super) fn check(flags: &SelectFlags) -> Result<Exit, Exit> {
+    let scenarios = select(flags)?;
+    for scenario in &scenarios {
+        match flags.format {
+            Format::Human => say(&format!("ok    {}", shown(scenario))),
+            Format::Json => say(&serde_json::json!({ "scenario": scenario.path, "valid": true }).to_string()),
+        }
+    }
+    Ok(Exit::Held)
+}
+
+pub(super) fn list(flags: &SelectFlags) -> Result<Exit, Exit> {
+    let scenarios = select(flags)?;
+    let width = scenarios.iter().map(|scenario| shown(scenario).chars().count()).max().unwrap_or(0);
+    // Scripts get one line for each scenario, however long.
+    let is_too_wide = console::user_attended()
+        && scenarios.iter().any(|scenario| width + 2 + scenario.title.chars().count() > terminal::width());
+    for scenario in &scenarios {
+        match flags.format {
+            Format::Human if is_too_wide => {
+                say(&format!("{}\n{}", shown(scenario), terminal::wrap("    ", &scenario.title)))
+            }
+            Format::Human => say(&format!("{:width$}  {}", shown(scenario), scenario.title)),
+            Format::Json => say(&serde_json::json!({
+                "scenario": scenario.path,
+                "title": scenario.title,
+                "tags": scenario.tags,
+                "canary": scenario.canary.as_ref().map(|planted| &planted.defect),
+                "control": scenario.control.as_ref().map(|planted| &planted.defect),
+            })
+            .to_string()),
+        }
+    }
+    Ok(Exit::Held)
+}
+
+/// What selects this scenario again: its file, or its name for `--builtin`.
+fn shown(scenario: &Selected) -> &str {
+    builtin_path::name_in(scenario.path.as_ref()).unwrap_or(&scenario.path)
+}
+
+/// Reads what the paths stand for. Says what is wrong, and with which exit code the process ends, if anything is.
+pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
+    let mut paths = flags.paths.clone();
+    for name in &flags.builtin {
+        let found = embedded::find_scenarios(name).map_err(|reason| {
+            warn(&format!("error: {reason}"));
+            warn(if std::fs::exists(name).unwrap_or(false) {
+                "hint: to select a file or folder as well, name it before --builtin"
+            } else {
+                "hint: `zipnet-sim list --builtin SUITE` lists the scenarios of a suite"
+            });
+            Exit::Configuration
+        })?;
+        paths.extend(found.into_iter().map(builtin_path::of));
+    }
+    let variant = Variant { hardened: flags.hardened, layout: flags.layout };
+    paths.iter_mut().for_each(|path| *path = variant.path(path));
+    let all = selection::read(&paths).map_err(|refusals| {
+        let mut exit = Exit::Held;
+        for refusal in refusals {
+            exit = exit.and(refusal.exit());
+            refuse(&refusal, flags.format);
+        }
+        exit
+    })?;
+    let found = all.len();
+    let selected: Vec<_> = all
+        .into_iter()
+        .filter(|scenario| flags.tags.is_empty() || scenario.tags.iter().any(|tag| flags.tags.contains(tag)))
+        .collect();
+    if selected.is_empty() {
+        let paths = flags.paths.iter().map(|path| path.display().to_string());
+        let builtin = flags.builtin.iter().map(|name| format!("--builtin {name}"));
+        let paths = paths.chain(builtin).collect::<Vec<_>>().join(", ");
+        warn(&if found == 0 {
+            format!("error: nothing was selected: there is no scenario file in {paths}")
+        } else {
+            let tags = flags.tags.join(" or ");
+            format!(
+                "error: nothing was selected: none of the {found} scenarios in {paths} has the tag {tags}"
+            )
+        });
+        return Err(Exit::NothingSelected);
+    }
+    Ok(selected)
+}
+
+fn refuse(refusal: &Unreadable, format: Format) {
+    match refusal {
+        Unreadable::Path { path, .. } => annotate(&path.display().to_string(), 1, &refusal.to_string()),
+        Unreadable::Invalid { diagnostics } => {
+            for diagnostic in diagnostics {
+                annotate(&diagnostic.file, diagnostic.line.into(), &diagnostic.to_string());
+            }
+        }
+    }
+    match (refusal, format) {
+        (Unreadable::Invalid { diagnostics }, Format::Json) => {
+            for diagnostic in diagnostics {
+                say(&serde_json::to_string(diagnostic).expect("a diagnostic is plain data"));
+            }
+        }
+        (Unreadable::Invalid { .. } | Unreadable::Path { .. }, Format::Human)
+        | (Unreadable::Path { .. }, Format::Json) => warn(&refusal.to_string()),
+    }
+}

@@ -1,0 +1,151 @@
+//! The binaries of nodes, of one build or of several.
+
+use core::fmt;
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde::Deserialize;
+use zipnet_core::params::RoundParams;
+use zipnet_node::config::parameter_settings;
+use zipnet_scenarios_format::node::Role;
+
+use super::reader;
+
+/// The command that builds the binaries, next to this one.
+pub(crate) fn build_command() -> &'static str {
+    if crate::embedded::get().is_dev { "cargo build --bins" } else { "cargo build --release --bins" }
+}
+
+/// Where other builds are, below the folder of the first one: each in a folder of its own.
+const OTHERS: &str = "builds";
+
+/// The folder, below that of the first build, with the binaries that an `upgrade` without other changes installs.
+const UPGRADE: &str = "upgrade";
+
+/// The binaries of all roles, of each build that there is.
+#[derive(Clone, Debug)]
+pub(crate) struct Binaries {
+    folder: PathBuf,
+    own: Build,
+    others: Vec<(Build, PathBuf)>,
+    upgrade: Option<(Build, PathBuf)>,
+}
+
+/// The versions that binaries report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+pub(super) struct Build {
+    pub(super) wire_version: u64,
+    pub(super) machine_version: u64,
+}
+
+impl Build {
+    /// The same as the node's own type; none if no node can be built like that.
+    pub(super) fn node(&self, params: RoundParams) -> Option<zipnet_node::config::Build> {
+        Some(zipnet_node::config::Build {
+            params,
+            wire_version: u8::try_from(self.wire_version).ok()?,
+            machine_version: u32::try_from(self.machine_version).ok()?,
+        })
+    }
+}
+
+/// The variables that select these round parameters. The defaults need none, so that older binaries run with them.
+pub(super) fn settings(params: RoundParams) -> BTreeMap<String, String> {
+    let settings = parameter_settings(&params).into_iter().filter(|_| params != RoundParams::DEFAULT);
+    settings.map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
+impl Binaries {
+    /// Looks for the binaries in a folder and for other builds below it, and asks all of them what they were built as.
+    ///
+    /// # Errors
+    /// What is missing or does not fit, and what to do about it.
+    pub(crate) fn find(folder: &Path) -> Result<Self, String> {
+        let own = build_in(folder)?;
+        let mut others = Vec::new();
+        for entry in fs::read_dir(folder.join(OTHERS)).into_iter().flatten() {
+            let folder =
+                entry.map_err(|reason| format!("read {}/{OTHERS}: {reason}", folder.display()))?.path();
+            if folder.is_dir() {
+                others.push((build_in(&folder)?, folder));
+            }
+        }
+        others.sort_by(|(_, one), (_, other)| one.cmp(other));
+        let upgrade = folder.join(UPGRADE);
+        let upgrade = if upgrade.is_dir() { Some((build_in(&upgrade)?, upgrade)) } else { None };
+        Ok(Self { folder: folder.to_owned(), own, others, upgrade })
+    }
+
+    /// Where the first build is.
+    pub(crate) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// The first build.
+    pub(super) const fn own(&self) -> Build {
+        self.own
+    }
+
+    /// The binaries that a patch upgrade installs, if there are any.
+    pub(super) fn patch(&self) -> Option<(Build, PathBuf)> {
+        self.upgrade.clone()
+    }
+
+    /// Where the binaries of a build are, if they are anywhere.
+    pub(super) fn of(&self, build: Build) -> Option<&Path> {
+        if build == self.own {
+            return Some(&self.folder);
+        }
+        self.others.iter().find(|(other, _)| *other == build).map(|(_, folder)| folder.as_path())
+    }
+}
+
+/// The file name of the binary of a role.
+pub(super) fn binary(role: Role) -> String {
+    format!("zipnet-{role}")
+}
+
+/// What the binaries in a folder were built as.
+fn build_in(folder: &Path) -> Result<Build, String> {
+    let command = build_command();
+    let mut builds = Vec::new();
+    for name in Role::ALL.into_iter().map(binary).chain([reader::BINARY.to_owned()]) {
+        let path = folder.join(&name);
+        if !path.is_file() {
+            return Err(format!(
+                "there is no {name} in {}; build it with `{command}`, install it with \
+                 `cargo install --locked --git URL zipnet-prod`, or name its folder with --bin-dir",
+                folder.display()
+            ));
+        }
+        builds.push(asked(&path)?);
+    }
+    match builds.as_slice() {
+        [build, others @ ..] if others.iter().all(|other| other == build) => Ok(*build),
+        _ => Err(format!(
+            "the binaries in {} come from different builds; build all of them with `{command}`",
+            folder.display()
+        )),
+    }
+}
+
+/// Asks a binary what it was built as.
+fn asked(path: &Path) -> Result<Build, String> {
+    let command = build_command();
+    let output = Command::new(path).args(["build-info", "--format", "json"]).env_clear().output();
+    let output = output.map_err(|reason| format!("{} cannot be started: {reason}", path.display()))?;
+    serde_json::from_slice(&output.stdout).map_err(|reason| {
+        format!(
+            "{} does not report its build (`build-info --format json`): {reason}; build it again with `{command}`",
+            path.display()
+        )
+    })
+}
+
+impl fmt::Display for Build {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "wire version {}, machine version {}", self.wire_version, self.machine_version)
+    }
+}

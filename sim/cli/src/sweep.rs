@@ -1,0 +1,252 @@
+//! Many runs of many scenarios, each in a process of its own, and what they add up to.
+//!
+//! - [`selection`]: from paths to scenarios.
+//! - [`choice`]: which seeds each of them runs with, and which runs are repeated.
+//! - [`task`]: one scenario: which runs it needs, in which order, and when it is done. A state machine without threads.
+//! - [`process`]: one run: starts the process, reads its answer, repeats it where determinism is checked.
+//! - [`judge`]: what the runs of a scenario add up to.
+//! - [`report`]: what is printed and written.
+//! - [`merge`]: what several sweeps add up to that were shards of one.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, mpsc};
+
+use zipnet_reports::baseline::{self, Baseline, RUNS_MIN};
+use zipnet_reports::{Exit, Plan, input};
+use zipnet_sim_world::util::lock;
+
+use self::one::Extra;
+use crate::stopwatch::Stopwatch;
+use crate::ui::say::{Format, fail, warn};
+use crate::ui::{output, terminal};
+
+pub(crate) mod choice;
+pub(crate) mod determinism;
+pub(crate) mod judge;
+pub(crate) mod merge;
+pub(crate) mod one;
+pub(crate) mod process;
+pub(crate) mod report;
+pub(crate) mod selection;
+pub(crate) mod task;
+#[cfg(test)]
+pub(crate) mod tests;
+pub(crate) mod variant;
+
+use choice::{Choice, DEFAULT_SEEDS, Permille, Seeds, Shard};
+use process::{Fence, Job, Outcome};
+use report::Reporter;
+use selection::Selected;
+use task::Task;
+
+/// Why a sweep ends after a signal.
+const INTERRUPTED: &str = "the sweep was interrupted";
+
+/// What to run and how.
+#[derive(Debug, Default)]
+pub(crate) struct Options {
+    /// Which seeds.
+    pub(crate) seeds: Choice,
+    /// Whether a scenario needs no more of them once they show little that is new.
+    pub(crate) until_saturated: bool,
+    /// The folder of the binaries to run instead of simulations.
+    pub(crate) live: Option<PathBuf>,
+    /// How many runs at a time.
+    pub(crate) jobs: usize,
+    /// Which share of the seeds.
+    pub(crate) shard: Shard,
+    /// When to stop.
+    pub(crate) wall_budget: Option<Duration>,
+    /// Whether to stop at the first run that does not hold.
+    pub(crate) fail_fast: bool,
+    /// Which share of the runs is made twice.
+    pub(crate) check_determinism: Permille,
+    /// Whether scenarios with a control are also run without their guard.
+    pub(crate) control: bool,
+    /// A defect to plant in every run.
+    pub(crate) defect: Option<String>,
+    /// Whether something more goes wrong in every run.
+    pub(crate) extra: Extra,
+    /// Whether runs are compared with one in which a client does not write.
+    pub(crate) unlink: bool,
+    /// Where to write a JUnit file.
+    pub(crate) junit: Option<PathBuf>,
+    /// Where to write a page for people.
+    pub(crate) report: Option<PathBuf>,
+    /// Where to write an in-toto statement.
+    pub(crate) statement: Option<PathBuf>,
+    /// How to print results.
+    pub(crate) format: Format,
+    /// Whether to print the counters of each scenario.
+    pub(crate) verbose: bool,
+    /// Where to write the artefacts of each run.
+    pub(crate) out: Option<PathBuf>,
+    /// Where to keep runs that do not hold, a file each.
+    pub(crate) traces: Option<PathBuf>,
+    /// Whether those that hold are kept as well.
+    pub(crate) trace_all: bool,
+    /// What an earlier sweep came to, if this one is compared with it.
+    pub(crate) baselines: Option<BTreeMap<String, Baseline>>,
+    /// Where to write what this one comes to.
+    pub(crate) save_baseline: Option<PathBuf>,
+}
+
+impl Options {
+    /// What all shards of this sweep are to run.
+    fn plan(&self, scenarios: &[Selected]) -> Plan {
+        let seeds = match self.seeds {
+            _ if self.until_saturated => Seeds::None,
+            Choice::Default => Seeds::count(DEFAULT_SEEDS),
+            Choice::One(seed) => Seeds::Through { first: seed, last: seed },
+            Choice::Sweep(seeds) => seeds,
+        };
+        let scenarios = scenarios.iter().map(|scenario| scenario.path.clone()).collect();
+        Plan { scenarios, seeds: seeds.range().map(|seeds| [*seeds.start(), *seeds.end()]) }
+    }
+
+    /// Creates the folders of all outputs, and checks that they can be written. Prints the error if there is one.
+    fn prepare_outputs(&self) -> Result<(), Exit> {
+        let mut folders = [&self.out, &self.traces].into_iter().flatten();
+        folders.try_for_each(|folder| output::prepare_folder(folder))?;
+        self.prepare_files()
+    }
+
+    /// The same for the outputs that are single files.
+    fn prepare_files(&self) -> Result<(), Exit> {
+        let files = [&self.junit, &self.report, &self.statement, &self.save_baseline];
+        files.into_iter().flatten().try_for_each(|file| output::prepare_file(file))
+    }
+}
+
+/// Runs everything, prints what it comes to, and returns the exit code.
+pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, Exit> {
+    let plan = options.plan(&scenarios);
+    let mut tasks: Vec<Task> = scenarios
+        .into_iter()
+        .map(|scenario| Task::new(scenario, options))
+        .filter(|task| !task.is_idle())
+        .collect();
+    if tasks.is_empty() {
+        return Err(fail(Exit::NothingSelected, "nothing was selected: there is no seed to run"));
+    }
+    options.prepare_outputs()?;
+    let misconfigured = |reason| fail(Exit::Configuration, reason);
+    options.save_baseline.as_deref().map(saved_baselines).transpose().map_err(misconfigured)?;
+
+    let fence = Arc::new(Fence::default());
+    let at_interrupt = Arc::clone(&fence);
+    if let Err(reason) = ctrlc::set_handler(move || at_interrupt.close(INTERRUPTED)) {
+        warn(&format!("warning: an interrupt will end the sweep without a summary: {reason}"));
+    }
+
+    let mut reporter = Reporter::new(options, &tasks);
+    reporter.start(&tasks, plan);
+    carry_out(&mut tasks, options, &fence, &mut reporter);
+    let exit = reporter.conclude(&mut tasks, fence.reason(), fence.unwritten().as_deref());
+    match &options.save_baseline {
+        Some(path) if exit == Exit::Held => save(path, &tasks).map_err(misconfigured)?,
+        Some(path) => warn(&format!("{} was not updated, because the sweep did not pass", path.display())),
+        None => {}
+    }
+    Ok(exit)
+}
+
+/// Reads a file of baselines.
+pub(crate) fn baselines(path: &Path) -> Result<BTreeMap<String, Baseline>, String> {
+    let text = input::text(path, 64 * input::MIB).map_err(|reason| reason.to_string());
+    text.and_then(|text| baseline::read(&text))
+        .map_err(|reason| format!("failed to read {}: {reason}", path.display()))
+}
+
+/// The baselines that are kept when a file is saved again; none if it does not exist yet.
+fn saved_baselines(path: &Path) -> Result<BTreeMap<String, Baseline>, String> {
+    if path.exists() { baselines(path) } else { Ok(BTreeMap::new()) }
+}
+
+/// Puts what the scenarios came to into a file. Those that were not run stay there.
+fn save(path: &Path, tasks: &[Task]) -> Result<(), String> {
+    // Somebody else may have saved other scenarios meanwhile.
+    let mut all = saved_baselines(path)?;
+    for task in tasks {
+        let (name, results) = (&task.scenario.name, task.sweep.results().collect::<Vec<_>>());
+        if results.len() < RUNS_MIN {
+            let text = format!(
+                "no baseline is saved for {name}: that needs {RUNS_MIN} seeds, not {}",
+                results.len()
+            );
+            warn(&terminal::wrap("warning: ", &text));
+        } else {
+            all.extend(Baseline::of(name, &results).map(|now| (name.clone(), now)));
+        }
+    }
+    let new = path.with_extension("new");
+    std::fs::write(&new, baseline::write(&all))
+        .and_then(|()| std::fs::rename(&new, path))
+        .map_err(|reason| format!("failed to write {}: {reason}", path.display()))
+}
+
+/// Hands out jobs to as many threads as asked for, until there are none or the fence is closed.
+fn carry_out(tasks: &mut [Task], options: &Options, fence: &Fence, reporter: &mut Reporter<'_>) {
+    let watch = Stopwatch::start();
+    let (to_workers, jobs) = mpsc::channel::<Job>();
+    let jobs = Mutex::new(jobs);
+    let (to_here, outcomes) = mpsc::channel::<(Job, Outcome)>();
+    std::thread::scope(|scope| {
+        for _ in 0..options.jobs {
+            let (jobs, to_here) = (&jobs, to_here.clone());
+            scope.spawn(move || {
+                loop {
+                    let job = lock(jobs).recv();
+                    let Ok(job) = job else { return };
+                    let outcome = process::run(&job, fence);
+                    if to_here.send((job, outcome)).is_err() {
+                        return;
+                    }
+                }
+            });
+        }
+        let mut in_flight = 0_usize;
+        let mut is_spent = false;
+        loop {
+            while in_flight < options.jobs && !fence.is_closed() {
+                let Some(job) = tasks.iter_mut().enumerate().find_map(|(index, task)| task.next(index))
+                else {
+                    break;
+                };
+                reporter.begin(job.task);
+                to_workers.send(job).expect("the workers wait for jobs until this end is dropped");
+                in_flight += 1;
+            }
+            if in_flight == 0 {
+                break;
+            }
+            reporter.progress(tasks);
+            match outcomes.recv_timeout(Duration::from_millis(200)) {
+                Ok((job, outcome)) => {
+                    in_flight -= 1;
+                    let task = &mut tasks[job.task];
+                    reporter.run(task, &job, &outcome);
+                    let went_wrong = task.take(&job, outcome);
+                    if went_wrong && options.fail_fast {
+                        fence.close_softly("a run did not hold and --fail-fast was given");
+                    }
+                    reporter.settle(tasks);
+                }
+                Err(mpsc::RecvTimeoutError::Timeout) => {}
+                Err(mpsc::RecvTimeoutError::Disconnected) => break,
+            }
+            if !is_spent && options.wall_budget.is_some_and(|budget| watch.elapsed() >= budget) {
+                is_spent = true;
+                fence.close("the wall budget was used up");
+            }
+        }
+        drop(to_workers);
+    });
+}
+
+/// How many cores this process may use.
+pub(crate) fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}

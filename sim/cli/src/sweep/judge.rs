@@ -1,0 +1,423 @@
+//! What the runs of a scenario add up to.
+
+use zipnet_reports::baseline::{Baseline, RUNS_MIN};
+use zipnet_reports::coverage::Coverage;
+use zipnet_reports::{Exit, Finding, Measured, RunResult, Seen, Verdict};
+use zipnet_scenarios_format::scenario::Threshold;
+use zipnet_scenarios_format::words::{Stat, Word as _};
+use zipnet_sim_world::util::count;
+
+use super::choice::HUNT_SEEDS_MIN;
+use super::selection::{Demand, Selected, bound};
+use super::task::{Before, Hunt, Task};
+
+/// The property of a finding that compares with an earlier sweep.
+pub(crate) const BASELINE: &str = "baseline";
+
+/// What a scenario came to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Judgement {
+    /// The gravest of everything in it.
+    pub(crate) exit: Exit,
+    /// What no single run shows. Empty if each run speaks for itself.
+    pub(crate) findings: Vec<Finding>,
+    /// How often each `sometimes` happened.
+    pub(crate) sometimes: Vec<Seen>,
+    /// How often each fault struck.
+    pub(crate) faults: Vec<Seen>,
+    /// The statistics that have bounds.
+    pub(crate) thresholds: Vec<Measured>,
+    /// One clause about the planted defect, if there was one.
+    pub(crate) hunt: Option<String>,
+}
+
+/// Judges a scenario; `cut` is why it could not be finished.
+pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
+    let mut findings = Vec::new();
+    let unfinished = !task.is_finished();
+    if unfinished {
+        let detail = format!("only {} were made: {}", task.runs(), cut.unwrap_or("the sweep ended early"));
+        let sentence = "Every requested run is executed.";
+        findings.push(finding(Verdict::Inconclusive, "completeness", sentence, detail));
+    }
+    // A demand that some seed meets needs all seeds; so does a statistic. What already happened stays happened.
+    // Without any result there is nothing to judge, and the broken runs say enough.
+    let results: Vec<&RunResult> = task.sweep.results().collect();
+    let happened = |result: &RunResult, id: &str| u64::from(result.sometimes.get(id) == Some(&true));
+    let struck = |result: &RunResult, id: &str| result.faults.get(id).copied().unwrap_or(0);
+    let Selected { sometimes, faults, thresholds, .. } = &task.scenario;
+    let sometimes: Vec<Seen> = sometimes.iter().map(|demand| seen(demand, &results, happened)).collect();
+    let faults: Vec<Seen> = faults.iter().map(|fault| seen(fault, &results, struck)).collect();
+    let thresholds: Vec<Measured> =
+        thresholds.iter().map(|threshold| measured(threshold, &results)).collect();
+    if task.judged_over_seeds && !unfinished && !results.is_empty() {
+        let seeds = results.len();
+        findings.extend(never(&sometimes, &format!("it happened in none of {seeds} seeds; try more seeds")));
+        findings.extend(never(&faults, &format!("the fault fired in none of {seeds} seeds; try more seeds")));
+        findings.extend(thresholds.iter().filter_map(exceeded));
+        findings.extend(changed(&task.before, &task.scenario.name, &results));
+    }
+    if task.until_saturated && !unfinished {
+        findings.extend(unsaturated(&results));
+    }
+    let hunt = task.hunt.as_ref().map(|hunt| hunted(task, hunt, unfinished, &mut findings));
+
+    let mut exit = Exit::Held;
+    for done in task.sweep.done.values() {
+        exit = exit.and(done.as_ref().map_or(Exit::Internal, RunResult::exit));
+    }
+    if let Some(hunt) = &task.hunt
+        && hunt.done.values().any(Result::is_err)
+    {
+        exit = exit.and(Exit::Internal);
+    }
+    for finding in &findings {
+        exit = exit.and(finding.exit());
+    }
+    Judgement { exit, findings, sometimes, faults, thresholds, hunt }
+}
+
+/// A finding about the scenario as a whole, which has no line of its own.
+fn finding(verdict: Verdict, property: &str, sentence: &str, detail: String) -> Finding {
+    Finding { verdict, property: property.to_owned(), sentence: sentence.to_owned(), line: 1, detail }
+}
+
+/// In how many runs something happened, and how often.
+fn seen(demand: &Demand, results: &[&RunResult], times: impl Fn(&RunResult, &str) -> u64) -> Seen {
+    let times = results.iter().map(|result| times(result, &demand.id));
+    let (runs, times) =
+        times.filter(|times| *times > 0).fold((0, 0), |(runs, sum), times| (runs + 1, sum + times));
+    Seen { id: demand.id.clone(), say: demand.say.clone(), line: demand.line, runs, times }
+}
+
+/// What had to happen in some run, and did in none.
+fn never(demands: &[Seen], detail: &str) -> impl Iterator<Item = Finding> {
+    demands.iter().filter(|demand| demand.runs == 0).map(move |demand| Finding {
+        verdict: Verdict::Inconclusive,
+        property: demand.id.clone(),
+        sentence: demand.say.clone(),
+        line: demand.line,
+        detail: detail.to_owned(),
+    })
+}
+
+/// A search that found nothing, and ended before it was saturated.
+fn unsaturated(results: &[&RunResult]) -> Option<Finding> {
+    let coverage = Coverage::of(results.iter().copied());
+    let what = if coverage.seen == 0 { "no fault was injected" } else { "coverage is not saturated" };
+    let sentence = "Faults are injected, and more seeds would rarely inject one in a new situation.";
+    let detail = format!("{what} in {} seeds", results.len());
+    (!coverage.saturated && results.iter().all(|result| result.verdict == Verdict::Held))
+        .then(|| finding(Verdict::Inconclusive, "saturation", sentence, detail))
+}
+
+/// Says what came of a planted defect.
+fn hunted(task: &Task, hunt: &Hunt, unfinished: bool, findings: &mut Vec<Finding>) -> String {
+    let defect = &hunt.planted.defect;
+    let expected = hunt.planted.property.as_deref().unwrap_or("a failure of any kind");
+    let seeds = hunt.done.len();
+    let mut wrong = |detail: String| {
+        let sentence = format!("Without the guard {defect} this scenario fails, reported as {expected}.");
+        findings.push(finding(Verdict::Violated, "defect-is-found", &sentence, detail.clone()));
+        detail
+    };
+    let Some(seed) = hunt.end() else {
+        return if unfinished {
+            format!("{defect} not found so far, in {seeds} seeds")
+        } else {
+            wrong(format!("{defect} was not found in {seeds} seeds"))
+        };
+    };
+    let Ok(result) = &hunt.done[&seed] else {
+        return format!("the run with {defect} aborted at seed {seed}");
+    };
+    let seen = result.failure.as_ref().map_or("nothing", |failure| failure.property.as_str());
+    if !hunt.is_find(result) {
+        return wrong(format!(
+            "{defect} was reported as {seen} at seed {seed}, which is wrong: expected {expected}"
+        ));
+    }
+    findings.extend(found_late(hunt).filter(|_| !unfinished));
+    let mut clause = format!("{defect} found at seed {seed} as {seen}");
+    if task.scenario.canary.is_some() {
+        let control = task.sweep.results().filter(|result| result.verdict == Verdict::Held).count();
+        let (first, last) = (hunt.done.keys().next(), hunt.done.keys().next_back());
+        let (first, last) = (first.unwrap_or(&seed), last.unwrap_or(&seed));
+        clause.push_str(&if control == seeds {
+            format!("; without it {first}..{last} held")
+        } else {
+            format!("; without it only {control} of {seeds} seeds held")
+        });
+    }
+    clause
+}
+
+/// A defect that took far more seeds to find than its canary records.
+fn found_late(hunt: &Hunt) -> Option<Finding> {
+    let (defect, median, seeds) = (&hunt.planted.defect, hunt.median_seeds?, count(hunt.done.len()));
+    let allowed = (2 * median).max(HUNT_SEEDS_MIN);
+    let sentence = "A planted defect is not much harder to find than its canary records.";
+    let detail =
+        format!("{defect} took {seeds} seeds to find, expected at most {allowed} for a median of {median}");
+    (seeds > allowed).then(|| finding(Verdict::Violated, "defect-is-found-soon", sentence, detail))
+}
+
+fn measured(threshold: &Threshold, results: &[&RunResult]) -> Measured {
+    let mut samples: Vec<u64> =
+        results.iter().filter_map(|result| result.thresholds.get(&threshold.id)).flatten().copied().collect();
+    samples.sort_unstable();
+    Measured {
+        id: threshold.id.clone(),
+        say: threshold.say.clone(),
+        line: threshold.place.line,
+        metric: threshold.metric.name().to_owned(),
+        stat: threshold.stat.name().to_owned(),
+        value: statistic(threshold.stat, &samples),
+        samples: count(samples.len()),
+        min: threshold.min.map(bound),
+        max: threshold.max.map(bound),
+        is_time: threshold.metric.is_time(),
+    }
+}
+
+fn exceeded(measured: &Measured) -> Option<Finding> {
+    let Measured { metric, stat, samples, .. } = measured;
+    let unit = if measured.is_time { " ms" } else { "" };
+    let (verdict, detail) = match measured.value {
+        None => (Verdict::Inconclusive, "no run has a value for it".to_owned()),
+        Some(value) => {
+            let below = measured.min.filter(|min| value < *min).map(|min| ("at least", min));
+            let above = measured.max.filter(|max| value > *max).map(|max| ("at most", max));
+            let (side, bound) = below.or(above)?;
+            let found = format!("{stat} of {metric} over {samples} runs is {value}{unit}");
+            (Verdict::Violated, format!("{found}, expected {side} {bound}{unit}"))
+        }
+    };
+    Some(Finding { line: measured.line, ..finding(verdict, &measured.id, &measured.say, detail) })
+}
+
+/// Whether as much happens as in an earlier sweep.
+fn changed(before: &Before, scenario: &str, results: &[&RunResult]) -> Option<Finding> {
+    let (verdict, detail) = match before {
+        Before::Unasked => return None,
+        Before::Missing => (Verdict::Inconclusive, "the baseline lacks this scenario".to_owned()),
+        Before::Known(_) if results.len() < RUNS_MIN => (
+            Verdict::Inconclusive,
+            format!("a comparison needs {RUNS_MIN} runs, but there are {}", results.len()),
+        ),
+        Before::Known(before) => {
+            let changes = Baseline::of(scenario, results).map(|now| before.changes(&now)).unwrap_or_default();
+            (Verdict::Violated, changes.join("; "))
+        }
+    };
+    let sentence = "The per-minute rates of nodes match the baseline.";
+    (!detail.is_empty()).then(|| finding(verdict, BASELINE, sentence, detail))
+}
+
+/// A statistic of sorted samples by nearest rank: always a value that was measured.
+fn statistic(stat: Stat, sorted: &[u64]) -> Option<u64> {
+    let percent = match stat {
+        Stat::Min => 0,
+        Stat::P50 => 50,
+        Stat::P90 => 90,
+        Stat::P99 => 99,
+        Stat::Max => 100,
+    };
+    let rank = (sorted.len() * percent).div_ceil(100).max(1);
+    sorted.get(rank - 1).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use zipnet_reports::Counts;
+
+    use super::*;
+    use crate::sweep::Options;
+    use crate::sweep::choice::Choice;
+    use crate::sweep::process::{Broken, Job, Outcome};
+    use crate::sweep::selection::Planted;
+    use crate::sweep::tests::{canary, failed, options, plain, result, run_all, run_next};
+
+    fn drive(scenario: Selected, options: &Options, run: impl FnMut(&Job) -> RunResult) -> Judgement {
+        let mut task = Task::new(scenario, options);
+        run_all(&mut task, run);
+        judge(&task, None)
+    }
+
+    fn demand(id: &str) -> Demand {
+        Demand { id: id.into(), say: "It must happen.".into(), line: 9 }
+    }
+
+    #[test]
+    fn a_sweep_is_compared_with_an_earlier_one() {
+        let run = |messages: u64, seed: u64| {
+            let counts = Counts { messages: messages + seed, ..Counts::default() };
+            RunResult { counts, ..result(seed, Verdict::Held) }
+        };
+        let drive = |options: &Options, messages| drive(plain(), options, |job| run(messages, job.seed));
+        let earlier: Vec<RunResult> = (0..20).map(|seed| run(500, seed)).collect();
+        let baseline = Baseline::of(&plain().name, &earlier.iter().collect::<Vec<_>>());
+        let known = baseline.map(|baseline| (plain().name, baseline)).into_iter().collect();
+        let options = Options { baselines: Some(known), ..options() };
+        assert_eq!(drive(&options, 500).findings, []);
+        let more = drive(&options, 900);
+        assert_eq!((more.exit, more.findings[0].property.as_str()), (Exit::Violated, "baseline"));
+        let unknown = Options { baselines: Some(BTreeMap::new()), ..options };
+        assert_eq!(drive(&unknown, 500).exit, Exit::Inconclusive);
+    }
+
+    #[test]
+    fn the_gravest_run_decides() {
+        for (verdicts, expected) in [
+            (vec![Verdict::Held], Exit::Held),
+            (vec![Verdict::Held, Verdict::Inconclusive], Exit::Inconclusive),
+            (vec![Verdict::Inconclusive, Verdict::NotConverged], Exit::NotConverged),
+            (vec![Verdict::Violated, Verdict::NotConverged], Exit::Violated),
+            (vec![Verdict::Violated, Verdict::Diverged, Verdict::Held], Exit::Violated),
+            (vec![Verdict::Diverged, Verdict::NotConverged], Exit::Diverged),
+        ] {
+            let judgement = drive(plain(), &options(), |job| {
+                let index = usize::try_from(job.seed).unwrap() % verdicts.len();
+                result(job.seed, verdicts[index])
+            });
+            assert_eq!(judgement.exit, expected, "{verdicts:?}");
+            assert!(judgement.findings.is_empty());
+        }
+    }
+
+    #[test]
+    fn a_broken_run_outranks_all_but_a_violation() {
+        for (other, expected) in [
+            (failed(0, "agreement"), Exit::Violated),
+            (result(0, Verdict::NotConverged), Exit::Internal),
+            (result(0, Verdict::Held), Exit::Internal),
+        ] {
+            let mut task = Task::new(plain(), &options());
+            run_next(&mut task, other);
+            let job = task.next(0).unwrap();
+            let broken = Broken { what: "killed".into(), said: String::new(), reproduce: String::new() };
+            task.take(&job, Outcome::Broken(broken));
+            assert_eq!(judge(&task, None).exit, expected);
+        }
+    }
+
+    #[test]
+    fn what_must_happen_in_some_seed_makes_a_sweep_inconclusive_if_it_never_does() {
+        let scenario = || Selected { sometimes: vec![demand("abandoned")], ..plain() };
+        let happens = |seed, when: Option<u64>| RunResult {
+            sometimes: [("abandoned".to_owned(), Some(seed) == when)].into(),
+            ..result(seed, Verdict::Held)
+        };
+        let never = drive(scenario(), &options(), |job| happens(job.seed, None));
+        assert_eq!((never.exit, never.findings[0].line), (Exit::Inconclusive, 9));
+        let once = drive(scenario(), &options(), |job| happens(job.seed, Some(19)));
+        assert_eq!(once.exit, Exit::Held);
+        let single = Options { seeds: Choice::One(3), ..options() };
+        assert_eq!(drive(scenario(), &single, |job| happens(job.seed, None)).exit, Exit::Held);
+    }
+
+    #[test]
+    fn a_fault_that_never_fired_makes_a_sweep_inconclusive() {
+        let scenario = || Selected { faults: vec![demand("crash")], ..plain() };
+        let fires = |seed, times| RunResult {
+            faults: [("crash".to_owned(), times)].into(),
+            ..result(seed, Verdict::Held)
+        };
+        assert_eq!(drive(scenario(), &options(), |job| fires(job.seed, 0)).exit, Exit::Inconclusive);
+        assert_eq!(
+            drive(scenario(), &options(), |job| result(job.seed, Verdict::Held)).exit,
+            Exit::Inconclusive
+        );
+        assert_eq!(drive(scenario(), &options(), |job| fires(job.seed, job.seed / 19)).exit, Exit::Held);
+    }
+
+    #[test]
+    fn a_sweep_that_was_cut_is_inconclusive_and_keeps_what_it_found() {
+        let mut task = Task::new(plain(), &options());
+        run_next(&mut task, result(0, Verdict::Held));
+        let cut = judge(&task, Some("the wall budget was used up"));
+        assert_eq!(cut.exit, Exit::Inconclusive);
+        assert!(cut.findings[0].detail.contains("only 1 were made: the wall budget was used up"));
+        run_next(&mut task, failed(1, "agreement"));
+        assert_eq!(judge(&task, None).exit, Exit::Violated);
+    }
+
+    #[test]
+    fn a_last_run_that_was_cut_is_not_made() {
+        let single = Options { seeds: Choice::One(3), ..options() };
+        let mut task = Task::new(plain(), &single);
+        let job = task.next(0).unwrap();
+        task.take(&job, Outcome::Cut);
+        assert!(task.next(0).is_none() && !task.is_finished());
+        assert_eq!(judge(&task, Some("the sweep was interrupted")).exit, Exit::Inconclusive);
+    }
+
+    #[test]
+    fn a_canary_must_be_found_under_its_own_name_and_be_quiet_without_its_defect() {
+        let hunt = |seen: &'static str, control: Verdict| {
+            drive(canary(), &options(), move |job| match (&job.defect, job.seed) {
+                (Some(_), 3) if !seen.is_empty() => failed(3, seen),
+                (Some(_), seed) => result(seed, Verdict::Held),
+                (None, seed) => result(seed, control),
+            })
+        };
+        let found = hunt("agreement", Verdict::Held);
+        assert_eq!(found.exit, Exit::Held);
+        assert_eq!(
+            found.hunt.as_deref(),
+            Some("broadcast-from-log found at seed 3 as agreement; without it 0..3 held")
+        );
+        let wrong = hunt("durability", Verdict::Held);
+        assert_eq!(wrong.exit, Exit::Violated);
+        assert!(wrong.hunt.unwrap().contains("reported as durability at seed 3, which is wrong"));
+        let missed = hunt("", Verdict::Held);
+        assert_eq!(missed.exit, Exit::Violated);
+        assert!(missed.hunt.unwrap().contains("was not found in 50 seeds"));
+        assert_eq!(hunt("agreement", Verdict::Violated).exit, Exit::Violated);
+    }
+
+    #[test]
+    fn a_canary_may_take_twice_its_median_or_the_floor() {
+        for (median, needed, expected) in
+            [(1, 10, Exit::Held), (1, 11, Exit::Violated), (15, 30, Exit::Held), (15, 31, Exit::Violated)]
+        {
+            let scenario = Selected { median_seeds: Some(median), ..canary() };
+            let judgement = drive(scenario, &options(), |job| match job.defect {
+                Some(_) if job.seed + 1 == needed => failed(job.seed, "agreement"),
+                Some(_) | None => result(job.seed, Verdict::Held),
+            });
+            assert_eq!(judgement.exit, expected, "{needed} seeds for a median of {median}");
+        }
+    }
+
+    #[test]
+    fn a_misuse_must_fail_without_its_guard() {
+        let planted = Planted { defect: "log-yields".into(), property: None };
+        let misuse = || Selected { control: Some(planted.clone()), ..plain() };
+        let with_control = Options { control: true, ..options() };
+        let fails = drive(misuse(), &with_control, |job| match job.defect {
+            Some(_) => failed(job.seed, "agreement"),
+            None => result(job.seed, Verdict::Held),
+        });
+        assert_eq!(
+            (fails.exit, fails.hunt.as_deref()),
+            (Exit::Held, Some("log-yields found at seed 0 as agreement"))
+        );
+        let holds = drive(misuse(), &with_control, |job| result(job.seed, Verdict::Held));
+        assert_eq!(holds.exit, Exit::Violated);
+    }
+
+    #[test]
+    fn a_statistic_is_a_value_that_was_measured() {
+        let samples: Vec<u64> = (1..=200).collect();
+        for (stat, expected) in
+            [(Stat::Min, 1), (Stat::P50, 100), (Stat::P90, 180), (Stat::P99, 198), (Stat::Max, 200)]
+        {
+            assert_eq!(statistic(stat, &samples), Some(expected), "{}", stat.name());
+            assert_eq!(statistic(stat, &[7]), Some(7));
+            assert_eq!(statistic(stat, &[]), None);
+        }
+    }
+}

@@ -1,0 +1,408 @@
+//! One run as a process: started, awaited, its answer read; made twice where determinism is checked.
+
+use core::ops::Range;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io::{Read, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use clap::ValueEnum as _;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use zipnet_reports::trace::Header;
+use zipnet_reports::{Exit, RunResult, Verdict};
+use zipnet_sim_simulated::Speech;
+use zipnet_sim_world::random::Branch;
+use zipnet_sim_world::util::lock;
+
+use crate::about;
+use crate::live::process::own_binary;
+use crate::sweep::one::Extra;
+use crate::sweep::{determinism, one};
+
+/// One run to be made.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Job {
+    /// Which task it belongs to.
+    pub(crate) task: usize,
+    /// Which part of the task.
+    pub(crate) part: Part,
+    /// The scenario file.
+    pub(crate) scenario: PathBuf,
+    /// What stood in it when it was read.
+    pub(crate) text: Arc<str>,
+    /// The seed.
+    pub(crate) seed: u64,
+    /// The folder of the binaries to run instead of a simulation.
+    pub(crate) live: Option<PathBuf>,
+    /// The defect to plant.
+    pub(crate) defect: Option<String>,
+    /// What else goes wrong in it.
+    pub(crate) extra: Extra,
+    /// Whether to make the run twice and compare.
+    pub(crate) repeat: bool,
+    /// Whether to look from outside for what gives away who writes.
+    pub(crate) unlink: bool,
+    /// Where the artefacts of the run go.
+    pub(crate) out: Option<PathBuf>,
+    /// Where the run is kept if it does not hold.
+    pub(crate) trace: Option<PathBuf>,
+    /// Whether it is kept there also if it holds, and with every event.
+    pub(crate) trace_all: bool,
+    /// From where on everything is drawn anew.
+    pub(crate) branch: Option<Branch>,
+    /// The event after which every node is asked for its status.
+    pub(crate) until: Option<u64>,
+    /// Whether its result lists its choices.
+    pub(crate) choices: bool,
+}
+
+impl Job {
+    /// A run that belongs to no sweep.
+    pub(crate) fn alone(scenario: PathBuf, text: Arc<str>, seed: u64, defect: Option<String>) -> Self {
+        Self { scenario, text, seed, defect, ..Self::default() }
+    }
+
+    /// The run that a trace is of.
+    pub(crate) fn of_trace(header: &Header) -> Self {
+        let Header { scenario, text, seed, defect, strike, swarm, .. } = header;
+        Self {
+            extra: Extra { strike: *strike, swarm: *swarm },
+            ..Self::alone(scenario.into(), text.as_str().into(), *seed, defect.clone())
+        }
+    }
+
+    /// The command that repeats this run.
+    fn reproduce(&self) -> String {
+        match &self.live {
+            None => one::reproduce(&self.scenario, self.seed, self.extra, self.defect.as_deref()),
+            Some(folder) => one::reproduce_live(&self.scenario, self.seed, self.extra, folder),
+        }
+    }
+}
+
+/// The two things a scenario is run for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Part {
+    /// Everything must hold.
+    #[default]
+    Sweep,
+    /// A planted defect must be found.
+    Hunt,
+}
+
+/// What came of a run.
+#[derive(Debug)]
+pub(crate) enum Outcome {
+    /// It has a result.
+    Finished(Box<RunResult>),
+    /// It has none, and should have one: a bug in the simulator.
+    Broken(Broken),
+    /// It was killed or not even started because the sweep ends.
+    Cut,
+}
+
+/// A run that died, or answered with something that is no result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Broken {
+    /// One sentence.
+    pub(crate) what: String,
+    /// The end of what the process said.
+    pub(crate) said: String,
+    /// The command that shows it again.
+    pub(crate) reproduce: String,
+}
+
+/// Keeps the processes of a sweep together, and ends them together.
+#[derive(Debug, Default)]
+pub(crate) struct Fence {
+    inner: Mutex<Inner>,
+}
+
+#[derive(Debug, Default)]
+struct Inner {
+    closed: Option<&'static str>,
+    /// What the first run said that could not write its artefacts.
+    unwritten: Option<String>,
+    next: u64,
+    running: BTreeMap<u64, Running>,
+}
+
+/// A process that runs.
+#[derive(Clone, Debug)]
+struct Running {
+    child: Arc<Mutex<Child>>,
+    /// It has processes of its own to end, and does so when it is asked to.
+    is_asked_first: bool,
+}
+
+impl Fence {
+    /// Lets no further process start, and ends those that run. The first reason stays. Who was asked and goes on is
+    /// killed by the second call.
+    pub(crate) fn close(&self, reason: &'static str) {
+        self.close_softly(reason);
+        let running: Vec<_> = self.inner().running.values_mut().map(Running::end).collect();
+        for (child, asked) in running {
+            let mut child = lock(&child);
+            // Both fail only for a process that has ended, which is what is wanted.
+            drop(if asked { terminate(&child) } else { child.kill() });
+        }
+    }
+
+    /// Lets no further process start; those that run may finish.
+    pub(crate) fn close_softly(&self, reason: &'static str) {
+        self.inner().closed.get_or_insert(reason);
+    }
+
+    /// Whether no further process may start.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.reason().is_some()
+    }
+
+    /// Why no further process may start.
+    pub(crate) fn reason(&self) -> Option<&'static str> {
+        self.inner().closed
+    }
+
+    /// What a run said that has a result and could not write all that was asked for.
+    pub(crate) fn unwritten(&self) -> Option<String> {
+        self.inner().unwritten.clone()
+    }
+
+    fn inner(&self) -> MutexGuard<'_, Inner> {
+        lock(&self.inner)
+    }
+}
+
+impl Running {
+    /// The process, and whether it is only asked to end this time.
+    fn end(&mut self) -> (Arc<Mutex<Child>>, bool) {
+        (Arc::clone(&self.child), core::mem::take(&mut self.is_asked_first))
+    }
+}
+
+fn terminate(child: &Child) -> std::io::Result<()> {
+    let id = i32::try_from(child.id()).map_err(std::io::Error::other)?;
+    Ok(kill(Pid::from_raw(id), Signal::SIGTERM)?)
+}
+
+/// Makes the run, and once more if the job says so.
+pub(crate) fn run(job: &Job, fence: &Fence) -> Outcome {
+    match attempt(job, fence) {
+        Ok(result) => Outcome::Finished(Box::new(result)),
+        Err(Trouble::Cut) => Outcome::Cut,
+        Err(Trouble::Broken(what, said)) => {
+            Outcome::Broken(Broken { what, said, reproduce: job.reproduce() })
+        }
+    }
+}
+
+/// Works on the items in order, so many at a time, as long as it `goes_on`. Returns what came of those that it got to, in order.
+pub(crate) fn in_parallel<T: Sync, R: Send>(
+    items: &[T],
+    jobs: usize,
+    goes_on: impl Fn() -> bool + Sync,
+    work: impl Fn(&T) -> R + Sync,
+) -> Vec<R> {
+    let waiting = Mutex::new(items.iter().enumerate());
+    let next = || goes_on().then(|| lock(&waiting).next())?;
+    let worker = || core::iter::from_fn(next).map(|(place, item)| (place, work(item))).collect::<Vec<_>>();
+    let done: BTreeMap<_, _> = std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..jobs.min(items.len())).map(|_| scope.spawn(worker)).collect();
+        threads
+            .into_iter()
+            .flat_map(|thread| thread.join().expect("runs have processes of their own"))
+            .collect()
+    });
+    done.into_values().collect()
+}
+
+enum Trouble {
+    Cut,
+    Broken(String, String),
+}
+
+impl Trouble {
+    fn words(self) -> String {
+        match self {
+            Self::Cut => "the run was interrupted".to_owned(),
+            Self::Broken(what, said) => format!("{what}\n{said}"),
+        }
+    }
+}
+
+fn attempt(job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
+    let first = start(job, &Wanted { out: job.out.as_deref(), ..Wanted::default() }, fence)?;
+    // Keeping every event takes time. A run that is wanted as a trace is made again for it.
+    let trace = job.trace.as_deref().filter(|_| job.trace_all || first.verdict != Verdict::Held);
+    if !job.repeat && trace.is_none() {
+        return unlinked(first, job, fence);
+    }
+    let second = start(job, &Wanted { trace, ..Wanted::default() }, fence)?;
+    if determinism::agree(&first, &second) {
+        return unlinked(RunResult { repeated: true, ..first }, job, fence);
+    }
+
+    determinism::diverged(first, &second, job.reproduce(), |window| {
+        let wanted = Wanted { window: Some(&window), ..Wanted::default() };
+        Ok((start(job, &wanted, fence)?, start(job, &wanted, fence)?))
+    })
+}
+
+/// Makes a run that held twice more as it shows from outside, in one of them with clients that do not write, and says
+/// whether the two look the same. Does nothing if the job does not ask for that.
+fn unlinked(first: RunResult, job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
+    if !job.unlink || first.verdict != Verdict::Held {
+        return Ok(first);
+    }
+    let pair = |window: Option<&Range<u64>>| {
+        let wanted = |speech| Wanted { window, outside: Some(speech), ..Wanted::default() };
+        Ok((start(job, &wanted(Speech::All), fence)?, start(job, &wanted(Speech::Nobody), fence)?))
+    };
+    let (writes, silent) = pair(None)?;
+    if determinism::agree(&writes, &silent) {
+        return Ok(RunResult { unlinked: silent.unlinked, ..first });
+    }
+
+    determinism::told_apart(first, (writes, &silent), &job.reproduce(), |window| pair(Some(&window)))
+}
+
+/// What is wanted of a run beside its result.
+#[derive(Clone, Copy, Default)]
+struct Wanted<'a> {
+    /// Its artefacts, in this folder.
+    out: Option<&'a Path>,
+    /// A trace, in this file.
+    trace: Option<&'a Path>,
+    /// These events in words.
+    window: Option<&'a Range<u64>>,
+    /// Only what shows from outside.
+    outside: Option<Speech>,
+}
+
+/// Makes a run that was made before, and puts some of its events into words.
+pub(crate) fn again(job: &Job, window: Option<&Range<u64>>, fence: &Fence) -> Result<RunResult, String> {
+    start(job, &Wanted { window, ..Wanted::default() }, fence).map_err(Trouble::words)
+}
+
+/// Makes a run that was made before, and keeps it as a trace.
+pub(crate) fn again_into(job: &Job, trace: &Path, fence: &Fence) -> Result<RunResult, String> {
+    start(job, &Wanted { trace: Some(trace), ..Wanted::default() }, fence).map_err(Trouble::words)
+}
+
+/// Starts this binary again for one run, and waits for its answer.
+fn start(job: &Job, wanted: &Wanted<'_>, fence: &Fence) -> Result<RunResult, Trouble> {
+    let broken = |what: String| Trouble::Broken(what, String::new());
+    let binary = own_binary().map_err(|reason| broken(format!("failed to find its own binary: {reason}")))?;
+    let mut command = Command::new(binary);
+    // A run depends on its scenario and seed, so it gets no environment that could tell two machines apart.
+    command.env_clear().args(arguments(job, wanted));
+    if job.live.is_some() {
+        // Nodes have folders somewhere; where that is does not tell on what they do.
+        command.env("TMPDIR", std::env::temp_dir());
+    } else {
+        // With transparent huge pages for its heap, a short run has a quarter of the page faults. Only glibc reads this.
+        command.env("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1");
+    }
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+
+    let (number, child) = {
+        let mut inner = fence.inner();
+        if inner.closed.is_some() && wanted.window.is_none() {
+            return Err(Trouble::Cut);
+        }
+        let child = command.spawn().map_err(|reason| broken(format!("failed to start a run: {reason}")))?;
+        let (number, child) = (inner.next, Arc::new(Mutex::new(child)));
+        inner.next += 1;
+        let running = Running { child: Arc::clone(&child), is_asked_first: job.live.is_some() };
+        inner.running.insert(number, running);
+        (number, child)
+    };
+    let (stdin, stdout, stderr) = {
+        let mut child = lock(&child);
+        (child.stdin.take(), child.stdout.take(), child.stderr.take())
+    };
+    if let Some(mut stdin) = stdin {
+        // One that has ended already says why.
+        drop(stdin.write_all(job.text.as_bytes()));
+    }
+    let (stdout, stderr) = std::thread::scope(|scope| {
+        let stderr = scope.spawn(move || read(stderr));
+        (read(stdout), stderr.join().unwrap_or_default())
+    });
+    // Both pipes are closed, so that the process has ended or is about to: this keeps nobody from killing it.
+    let status = lock(&child).wait();
+    fence.inner().running.remove(&number);
+
+    let status = status.map_err(|reason| broken(format!("failed to wait for a run: {reason}")))?;
+    let said = String::from_utf8_lossy(&stderr).into_owned();
+    if status.code() == Some(Exit::Configuration.code().into())
+        && let Ok(result) = one::answer(&String::from_utf8_lossy(&stdout))
+    {
+        fence.inner().unwritten.get_or_insert(said);
+        return Ok(result);
+    }
+    if !status.success() {
+        return Err(if fence.is_closed() && (status.code().is_none() || job.live.is_some()) {
+            Trouble::Cut
+        } else {
+            Trouble::Broken(format!("the run ended with {status} and without a result"), said)
+        });
+    }
+    one::answer(&String::from_utf8_lossy(&stdout)).map_err(|refusal| Trouble::Broken(refusal, said))
+}
+
+fn arguments(job: &Job, wanted: &Wanted<'_>) -> Vec<OsString> {
+    let mut arguments: Vec<OsString> = vec![
+        "one".into(),
+        "--scenario".into(),
+        job.scenario.clone().into(),
+        // The file may have been changed since it was read.
+        "--read-stdin".into(),
+    ];
+    arguments.extend(["--build".into(), about::build().short().into()]);
+    arguments.extend(["--seed".into(), job.seed.to_string().into()]);
+    match &job.defect {
+        Some(name) => arguments.extend(["--defect".into(), name.into()]),
+        None => arguments.push("--strict".into()),
+    }
+    if job.choices {
+        arguments.push("--choices".into());
+    }
+    arguments.extend(job.extra.flag().map(OsString::from));
+    if let Some(folder) = &job.live {
+        arguments.extend(["--live".into(), folder.into()]);
+        arguments.extend(["--parent".into(), std::process::id().to_string().into()]);
+    }
+    if let Some(out) = wanted.out {
+        arguments.extend(["--out".into(), out.into()]);
+    }
+    if let Some(trace) = wanted.trace {
+        arguments.extend(["--trace".into(), trace.into()]);
+        arguments.extend(job.trace_all.then(|| "--whole".into()));
+    }
+    if let Some(speech) = wanted.outside.and_then(|speech| speech.to_possible_value()) {
+        arguments.extend(["--outside".into(), speech.get_name().into()]);
+    }
+    if let Some(Branch { event, number, ends }) = job.branch {
+        arguments.extend(["--branch".into(), format!("{event}:{number}:{ends}").into()]);
+    }
+    if let Some(event) = job.until {
+        arguments.extend(["--until".into(), event.to_string().into()]);
+    }
+    if let Some(window) = wanted.window {
+        arguments.extend(["--window".into(), format!("{}..{}", window.start, window.end).into()]);
+    }
+    arguments
+}
+
+fn read(pipe: Option<impl Read>) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    if let Some(mut pipe) = pipe {
+        // What was read before an error is kept; if it is not enough, the answer is refused.
+        drop(pipe.read_to_end(&mut bytes));
+    }
+    bytes
+}

@@ -1,0 +1,509 @@
+//! What a sweep prints while it runs, and the files that it writes at the end.
+//!
+//! - [`lines`]: the columns; [`summary`]: the counts; [`counters`]: what `--verbose` adds.
+//! - [`failure`]: a run that failed.
+//! - [`progress`]: the progress bar.
+//! - [`junit`], [`github`]: output for CI systems.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, io};
+
+use zipnet_reports::cluster::{Alike, Example};
+use zipnet_reports::coverage::Coverage;
+use zipnet_reports::words::{counted, counted_len};
+use zipnet_reports::{
+    Build, Exit, Finding, Hunt, Line, Plan, Report, RunResult, ScenarioResult, Seconds, Suite, SweepResult,
+    Verdict,
+};
+use zipnet_sim_world::util::count;
+
+use super::judge::{Judgement, judge};
+use super::process::{self, Fence, Job, Outcome, Part};
+use super::task::{Task, trace_path};
+use super::{INTERRUPTED, Options};
+use crate::about;
+use crate::stopwatch::Stopwatch;
+use crate::sweep::one;
+use crate::ui::say::{Format, note, say_coloured, warn, warn_coloured};
+use crate::ui::{output, terminal};
+
+mod counters;
+mod failure;
+mod github;
+mod junit;
+mod lines;
+mod progress;
+mod summary;
+
+use counters::Sums;
+pub(crate) use failure::describe;
+pub(crate) use github::annotate;
+use lines::{Label, Layout, short_time, verbatim};
+use progress::Progress;
+use summary::Tally;
+
+/// Failures shown in full per scenario; of the rest, only the seeds are listed.
+const SHOWN: usize = 3;
+
+/// The most seeds that are listed for a scenario.
+const SEEDS_LISTED: usize = 20;
+
+/// The outcome of a sweep whose files are missing or incomplete.
+const UNWRITTEN: &str = "results could not be written";
+
+/// Prints what happens. Results go to standard output, progress to standard error.
+#[derive(Debug)]
+pub(crate) struct Reporter<'o> {
+    options: &'o Options,
+    watch: Stopwatch,
+    /// By task: when its first run began, and how many failures were shown.
+    started: BTreeMap<usize, Stopwatch>,
+    shown: BTreeMap<usize, usize>,
+    /// Tasks before this one have their line.
+    settled: usize,
+    /// What the runs came to, whatever became of the files.
+    verdict: Exit,
+    has_write_error: bool,
+    tally: Tally,
+    /// The lines of the scenarios that did not pass, to be repeated at the end.
+    recap: Vec<String>,
+    suites: Vec<Suite>,
+    page: Report,
+    /// This binary, and those that made the runs.
+    build: Build,
+    builds: Vec<Build>,
+    plan: Option<Plan>,
+    /// Further lines of the summary, about what was covered.
+    covered: Vec<String>,
+    /// How long the slowest shard took, if shards are merged.
+    shard_time: Option<Seconds>,
+    layout: Layout,
+    progress: Progress,
+}
+
+impl<'o> Reporter<'o> {
+    /// A reporter that has printed nothing.
+    pub(crate) fn new(options: &'o Options, tasks: &[Task]) -> Self {
+        let has_color = match options.format {
+            Format::Human => console::colors_enabled(),
+            Format::Json => console::colors_enabled_stderr(),
+        };
+        let names = tasks.iter().map(|task| task.scenario.name.as_str());
+        let is_for_tools = options.statement.is_some() || options.format == Format::Json;
+        let build = if is_for_tools { about::build_with_sha256() } else { about::build().clone() };
+        Self {
+            options,
+            watch: Stopwatch::start(),
+            started: BTreeMap::new(),
+            shown: BTreeMap::new(),
+            settled: 0,
+            verdict: Exit::Held,
+            has_write_error: false,
+            tally: Tally::default(),
+            recap: Vec::new(),
+            suites: Vec::new(),
+            page: Report::default(),
+            builds: vec![build.clone()],
+            build,
+            plan: None,
+            covered: Vec::new(),
+            shard_time: None,
+            layout: Layout::new(terminal::width(), has_color, names),
+            progress: Progress::new(options.wall_budget),
+        }
+    }
+
+    /// Prints what is about to run.
+    pub(crate) fn start(&mut self, tasks: &[Task], plan: Plan) {
+        self.plan = Some(plan);
+        let (scenarios, jobs) = (counted_len(tasks.len(), "scenario"), counted_len(self.options.jobs, "run"));
+        let shard = self.options.shard.name().map(|shard| format!(", shard {shard}")).unwrap_or_default();
+        let live =
+            self.options.live.as_ref().map(|folder| format!(", with the binaries in {}", folder.display()));
+        let text = format!("{scenarios}{shard}, {jobs} at a time{}", live.unwrap_or_default());
+        self.line(&self.layout.labelled(Label::Running, None, &text));
+    }
+
+    /// Notes that a run of this task begins.
+    pub(crate) fn begin(&mut self, task: usize) {
+        self.started.entry(task).or_insert_with(Stopwatch::start);
+    }
+
+    /// Shows how far the sweep is.
+    pub(crate) fn progress(&mut self, tasks: &[Task]) {
+        self.progress.update(tasks);
+    }
+
+    /// Prints what came of one run: a result line, or a failure in full.
+    pub(crate) fn run(&mut self, task: &Task, job: &Job, outcome: &Outcome) {
+        match outcome {
+            Outcome::Cut => {}
+            Outcome::Broken(broken) => self.progress.suspend(|| {
+                warn(&failure::describe_broken(&task.scenario.path, job.seed, broken));
+                annotate(&task.scenario.path, 1, &broken.what);
+            }),
+            Outcome::Finished(result) => {
+                let line = Line::Run(Box::new(result.without_checkpoints()));
+                self.page.add(&line);
+                self.data(&line);
+                if job.part == Part::Sweep {
+                    self.failure(task, job.task, result);
+                }
+            }
+        }
+    }
+
+    /// Takes in runs that these of the `expected` shards made, and prints those that did not hold. The whole ends no better than with `exit`.
+    pub(crate) fn recall(&mut self, tasks: &[Task], sweeps: &[SweepResult], expected: u64, exit: Exit) {
+        self.covered.push(format!("{} of {}", sweeps.len(), counted(expected, "shard")));
+        self.tally.lacking += u64::from(exit != Exit::Held);
+        self.builds = sweeps.iter().map(|sweep| sweep.build.clone()).collect();
+        self.shard_time = sweeps.iter().map(|sweep| sweep.wall_s).max();
+        self.verdict = self.verdict.and(exit);
+        for (index, task) in tasks.iter().enumerate() {
+            for result in task.results() {
+                self.page.add_run(result);
+            }
+            for result in task.sweep.results() {
+                self.failure(task, index, result);
+            }
+        }
+    }
+
+    /// Prints a run that did not hold.
+    fn failure(&mut self, task: &Task, index: usize, result: &RunResult) {
+        if result.verdict == Verdict::Held {
+            return;
+        }
+        if let Some(link) = self.link(&task.scenario.name, result.seed) {
+            self.page.add_trace(&task.scenario.path, result.seed, &link);
+        }
+        let shown = self.shown.entry(index).or_default();
+        *shown += 1;
+        if *shown > SHOWN {
+            return;
+        }
+        if self.options.format == Format::Human {
+            let lead = self.layout.paint(result.exit(), &format!("{:>7} {}", "---", result.verdict)) + " ";
+            let title = format!("{} seed {}", task.scenario.name, result.seed);
+            let mut lines = vec![terminal::wrap_to(self.layout.width, &lead, &title), describe(result)];
+            if let Some(traces) = &self.options.traces {
+                let trace = trace_path(traces, &task.scenario.name, result.seed);
+                lines.push(verbatim(&format!(
+                    "zipnet-sim show {}",
+                    one::quoted(&trace.display().to_string())
+                )));
+            }
+            self.line(&(lines.join("\n") + "\n"));
+        }
+        if let Some(failure) = &result.failure {
+            let text = format!("{}: {} {}", failure.property, failure.sentence, failure.detail);
+            self.progress.suspend(|| annotate(&failure.file, failure.line, &text));
+        }
+    }
+
+    /// The trace of a run, relative to the folder of the report.
+    fn link(&self, scenario: &str, seed: u64) -> Option<String> {
+        let trace = trace_path(self.options.traces.as_ref()?, scenario, seed).canonicalize().ok()?;
+        let folder =
+            std::path::absolute(self.options.report.as_ref()?).ok()?.parent()?.canonicalize().ok()?;
+        let (up, rest) =
+            folder.ancestors().enumerate().find_map(|(up, it)| Some((up, trace.strip_prefix(it).ok()?)))?;
+        Some(format!("{}{}", "../".repeat(up), rest.display()))
+    }
+
+    /// Prints the line of each scenario that is finished, in the order of the selection.
+    pub(crate) fn settle(&mut self, tasks: &[Task]) {
+        while let Some(task) = tasks.get(self.settled).filter(|task| task.is_finished()) {
+            self.scenario(task, None);
+        }
+    }
+
+    /// Prints the rest and the summary, writes what was asked for, and returns the exit code.
+    /// `unwritten` says what could not be written meanwhile.
+    pub(crate) fn conclude(mut self, tasks: &mut [Task], cut: Option<&str>, unwritten: Option<&str>) -> Exit {
+        self.progress.finish();
+        while let Some(task) = tasks.get(self.settled) {
+            self.scenario(task, cut);
+        }
+        if self.options.unlink && self.verdict == Exit::Held && self.tally.unlinked == 0 {
+            (self.verdict, self.tally.lacking) = (Exit::Inconclusive, 1);
+            self.covered.push("--unlink compared no run".to_owned());
+        }
+        if let Some(path) = &self.options.junit {
+            self.written(path, fs::write(path, zipnet_reports::junit(&self.suites)));
+        }
+        if let Some(sentence) = unwritten {
+            warn(&format!("{sentence}\nThe results of this run, and possibly of others, are incomplete."));
+            self.has_write_error = true;
+        }
+        let elapsed: Seconds = self.watch.elapsed().into();
+        self.page.add(&self.last_line(cut, elapsed));
+        if let Some(path) = &self.options.statement {
+            self.written(path, fs::write(path, self.page.to_statement(&self.builds)));
+        }
+        if let Some(path) = &self.options.report {
+            self.page.draw(|alike, run| match cut {
+                Some(INTERRUPTED) => Err(INTERRUPTED.to_owned()),
+                Some(_) | None => events(tasks, self.options, alike, run),
+            });
+            self.written(path, fs::write(path, self.page.to_html()));
+        }
+        if let Some(path) = github::step_summary() {
+            self.written(&path, github::append(&path, &self.page.to_markdown()));
+        }
+        self.data(&self.last_line(cut, elapsed));
+        self.line(&self.summary(cut, self.shard_time.unwrap_or(elapsed)));
+        self.exit()
+    }
+
+    fn written(&mut self, path: &Path, outcome: io::Result<()>) {
+        self.has_write_error |= outcome.map_err(|reason| output::refuse(path, &reason)).is_err();
+    }
+
+    /// A write error shares exit code 1 with a violation: a sweep without its results must not pass.
+    fn exit(&self) -> Exit {
+        if self.has_write_error { self.verdict.and(Exit::Violated) } else { self.verdict }
+    }
+
+    fn outcome(&self) -> String {
+        match (self.has_write_error, self.verdict) {
+            (false, verdict) => verdict.to_string(),
+            (true, Exit::Held) => UNWRITTEN.to_owned(),
+            (true, verdict) => format!("{verdict}, and {UNWRITTEN}"),
+        }
+    }
+
+    fn last_line(&self, cut: Option<&str>, elapsed: Seconds) -> Line {
+        let tally = &self.tally;
+        Line::Sweep(Box::new(SweepResult {
+            build: self.build.clone(),
+            exit: self.exit().code(),
+            outcome: self.outcome(),
+            stopped: cut.map(str::to_owned),
+            live: self.options.live.as_ref().map(|folder| folder.display().to_string()),
+            shard: self.options.shard.name(),
+            plan: self.plan.clone(),
+            command: Some(command()),
+            scenarios: tally.scenarios,
+            runs: tally.runs,
+            passed: tally.passed(),
+            failed: tally.failed(),
+            repeated: tally.repeated,
+            simulated_s: tally.simulated,
+            cpu_s: tally.cpu,
+            wall_s: elapsed,
+        }))
+    }
+
+    fn summary(&self, cut: Option<&str>, elapsed: Seconds) -> String {
+        let (layout, tally) = (self.layout, &self.tally);
+        let mut lines = vec![String::new()];
+        let clusters = self.page.unexpected();
+        if clusters.runs() > 1 {
+            for line in clusters.to_string().lines() {
+                let is_command = line.trim_start().starts_with("smallest:");
+                lines.push(if is_command {
+                    line.to_owned()
+                } else {
+                    terminal::wrap_to(layout.width, "", line)
+                });
+            }
+            lines.push(String::new());
+        }
+        let mut counts = tally.summary(self.options.live.is_some(), self.options.unlink).into_iter();
+        lines.extend(
+            counts.next().map(|first| layout.labelled(Label::Summary(self.exit()), Some(elapsed), &first)),
+        );
+        let label = if self.shard_time.is_some() { "incomplete" } else { "stopped early" };
+        let stopped = cut.map(|reason| format!("{label}: {reason}"));
+        lines.extend(
+            counts
+                .chain(self.covered.clone())
+                .chain(stopped)
+                .chain([self.outcome()])
+                .map(|line| layout.continued(&line)),
+        );
+        if tally.scenarios > 1 {
+            lines.extend(self.recap.iter().cloned());
+        }
+        // CI scripts read this line.
+        lines.push(format!("{} passed, {} failed", tally.passed(), tally.failed()));
+        lines.join("\n")
+    }
+
+    fn scenario(&mut self, task: &Task, cut: Option<&str>) {
+        let judgement = judge(task, cut);
+        let elapsed = self.started.get(&self.settled).map_or(Seconds::ZERO, |watch| watch.elapsed().into());
+        self.settled += 1;
+        self.page.add_source(&task.scenario.path, &task.scenario.text);
+        self.verdict = self.verdict.and(judgement.exit);
+        self.suites.push(junit::suite(task, &judgement, self.options));
+        self.tally.add(task, &judgement);
+        for finding in &judgement.findings {
+            self.progress
+                .suspend(|| annotate(&task.scenario.path, finding.line.into(), &finding.to_string()));
+        }
+
+        let sums = Sums::of(&task.results().collect::<Vec<_>>());
+        let coverage = Coverage::of(task.sweep.results());
+        let mut own = Tally::default();
+        own.add(task, &judgement);
+        let time = self.shard_time.map_or(elapsed, |_| task.results().map(|result| result.wall_s).sum());
+        let first =
+            self.layout.scenario(judgement.exit, time, &task.scenario.name, &own.column(task.planned()));
+        // Those that were only stopped early need no second mention.
+        if own.has_failures() {
+            self.recap.push(first.clone());
+        }
+        let text = [vec![first], self.details(task, &judgement, &sums, coverage)].concat().join("\n");
+
+        let held = task.sweep.results().filter(|result| result.verdict == Verdict::Held).count();
+        let line = Line::Scenario(Box::new(ScenarioResult {
+            scenario: task.scenario.path.clone(),
+            name: task.scenario.name.clone(),
+            title: task.scenario.title.clone(),
+            text: about::digest(task.scenario.text.as_bytes()),
+            outcome: outcome_word(judgement.exit).to_owned(),
+            seeds: count(seeds(task)),
+            runs: count(task.runs()),
+            held: count(held),
+            repeated: own.repeated,
+            simulated_s: sums.simulated,
+            cpu_s: sums.cpu,
+            wall_s: elapsed,
+            counts: sums.counts,
+            coverage,
+            sometimes: judgement.sometimes,
+            faults: judgement.faults,
+            thresholds: judgement.thresholds,
+            hunt: task.hunt.as_ref().map(|hunt| Hunt {
+                defect: hunt.planted.defect.clone(),
+                expected: hunt.planted.property.clone(),
+                found: hunt.end(),
+                said: judgement.hunt.unwrap_or_default(),
+            }),
+            not_controlled: sums.not_controlled,
+            findings: judgement.findings,
+        }));
+        self.page.add(&line);
+        self.data(&line);
+        self.line(&text);
+    }
+
+    /// The lines below that of a scenario. Most scenarios that pass have none.
+    fn details(&self, task: &Task, judgement: &Judgement, sums: &Sums, coverage: Coverage) -> Vec<String> {
+        let mut prose = Vec::new();
+        if self.options.verbose {
+            let passed = if self.options.live.is_some() { "on real processes" } else { "simulated" };
+            let (time, cpu) = (short_time(sums.simulated), short_time(sums.cpu));
+            prose.push(format!("{}, {time} {passed}, {cpu} of CPU time", counted_len(seeds(task), "seed")));
+            prose.push(sums.to_string());
+        }
+        if self.options.unlink && !task.scenario.only_chats {
+            prose.push(
+                "not compared: --unlink needs a workload, and no `publish` or `sign-anything` step"
+                    .to_owned(),
+            );
+        }
+        if task.until_saturated {
+            prose.push(coverage.to_string());
+        }
+        if !sums.not_controlled.is_empty() {
+            prose.push(format!("not controlled: {}", sums.not_controlled.join(", ")));
+        }
+        // A finding about the hunt says the same at more length.
+        let hunt =
+            judgement.hunt.clone().filter(|hunt| judgement.findings.iter().all(|it| it.detail != *hunt));
+        prose.extend(
+            hunt.filter(|_| self.options.verbose || judgement.exit != Exit::Held && task.is_finished()),
+        );
+        let failed: Vec<_> = task.failed_seeds().collect();
+        if failed.len() > SHOWN {
+            let listed: Vec<_> = failed.iter().take(SEEDS_LISTED).map(u64::to_string).collect();
+            let more = failed.len() - listed.len();
+            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+            prose.push(format!("failed seeds: {}{more}", listed.join(", ")));
+        }
+        let mut lines: Vec<_> = prose.iter().map(|line| self.layout.detail(line)).collect();
+        // If it is unfinished, the first finding says so, as the scenario's line and the summary do.
+        for finding in judgement.findings.iter().skip(usize::from(!task.is_finished())) {
+            lines.push(self.layout.detail(&finding.to_string()));
+            lines.push(verbatim(&format!("{}:{}", task.scenario.path, finding.line)));
+            lines.extend(repeat_hunt(task, finding).as_deref().map(verbatim));
+        }
+        lines
+    }
+
+    /// Prints a line for machines, if these are asked for.
+    fn data(&self, line: &Line) {
+        if self.options.format == Format::Json {
+            self.progress.suspend(|| note(line.write(io::stdout().lock())));
+        }
+    }
+
+    /// Prints text for people, which [`Layout`] has made printable: with the results, or beside them if these are JSON.
+    fn line(&self, text: &str) {
+        self.progress.suspend(|| match self.options.format {
+            Format::Human => say_coloured(text),
+            Format::Json => warn_coloured(text),
+        });
+    }
+}
+
+/// The command line of this process, as a shell takes it.
+fn command() -> String {
+    let arguments = std::env::args_os().skip(1).map(|argument| one::quoted(&argument.to_string_lossy()));
+    ["zipnet-sim".to_owned()].into_iter().chain(arguments).collect::<Vec<_>>().join(" ")
+}
+
+/// If a finding is about a planted defect: the command for the run that ended the search, or else for its first run.
+fn repeat_hunt(task: &Task, finding: &Finding) -> Option<String> {
+    let hunt = task.hunt.as_ref().filter(|_| finding.property.starts_with("defect-is-found"))?;
+    let seed = hunt.end().or_else(|| hunt.done.keys().next().copied())?;
+    let path = Path::new(&task.scenario.path);
+    Some(one::reproduce(path, seed, one::Extra::default(), Some(&hunt.planted.defect)))
+}
+
+/// The events of a run up to its failure. Runs do not keep theirs, so it is made again.
+fn events(tasks: &[Task], options: &Options, alike: &Alike, run: &Example) -> Result<String, String> {
+    if options.live.is_some() {
+        return Err("runs on real processes cannot be repeated".to_owned());
+    }
+    let task =
+        tasks.iter().find(|task| task.scenario.path == run.scenario).ok_or("its scenario is unknown")?;
+    let text = Arc::clone(&task.scenario.text);
+    let alone = Job::alone(PathBuf::from(&run.scenario), text, run.seed, alike.defect.clone());
+    let window = 0..run.failure.event.saturating_add(1);
+    let again = process::again(&Job { extra: options.extra, ..alone }, Some(&window), &Fence::default())?;
+    if again.chain != run.chain {
+        Err("the run diverged when it was repeated".to_owned())
+    } else if Alike::of(&again).as_ref() != Some(alike) {
+        Err("the failure shows only when two runs are compared".to_owned())
+    } else {
+        Ok(again.window.join("\n"))
+    }
+}
+
+/// How many different seeds a scenario was run with.
+fn seeds(task: &Task) -> usize {
+    let hunted = task.hunt.iter().flat_map(|hunt| hunt.done.keys());
+    task.sweep.done.keys().chain(hunted).collect::<BTreeSet<_>>().len()
+}
+
+const fn outcome_word(exit: Exit) -> &'static str {
+    match exit {
+        Exit::Held => Verdict::Held.name(),
+        Exit::Violated => Verdict::Violated.name(),
+        Exit::Inconclusive => Verdict::Inconclusive.name(),
+        Exit::Diverged => Verdict::Diverged.name(),
+        Exit::NotConverged => Verdict::NotConverged.name(),
+        Exit::Usage
+        | Exit::NothingSelected
+        | Exit::InvalidScenario
+        | Exit::Internal
+        | Exit::Configuration => "broken",
+    }
+}

@@ -1,0 +1,101 @@
+//! A scenario as a JUnit test suite, with a case for each seed.
+
+use zipnet_reports::Outcome as CaseOutcome;
+use zipnet_reports::{Case, Finding, RunResult, Seconds, Suite, Verdict};
+
+use super::failure;
+use crate::sweep::Options;
+use crate::sweep::judge::Judgement;
+use crate::sweep::process::Broken;
+use crate::sweep::task::{Task, trace_path};
+
+/// The test suite of a scenario.
+pub(super) fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Suite {
+    let mut cases: Vec<Case> =
+        task.sweep.done.iter().map(|(seed, done)| case(task, *seed, done.as_ref(), options)).collect();
+    if let Some(hunt) = &task.hunt {
+        let wall = hunt.done.values().filter_map(|done| done.as_ref().ok()).map(|result| result.wall_s).sum();
+        let broken = hunt.done.values().find_map(|done| done.as_ref().err());
+        let outcome = match broken {
+            Some(broken) => CaseOutcome::Broken { message: broken.what.clone(), text: broken.said.clone() },
+            None if hunt.is_found() => CaseOutcome::Passed,
+            None => CaseOutcome::Skipped { message: "judged over all seeds".to_owned() },
+        };
+        let properties = judgement.hunt.iter().map(|clause| ("hunt".to_owned(), clause.clone())).collect();
+        let name = format!("without {}", hunt.planted.defect);
+        cases.push(Case { name, outcome, wall, properties, attachment: None });
+    }
+    let verdict =
+        judgement.findings.iter().fold(Verdict::Held, |verdict, finding| verdict.and(finding.verdict));
+    let outcome = match judgement.findings.first() {
+        None => CaseOutcome::Passed,
+        Some(first) => CaseOutcome::Failed {
+            verdict,
+            message: first.to_string(),
+            text: judgement.findings.iter().map(Finding::to_string).collect::<Vec<_>>().join("\n"),
+        },
+    };
+    let name = "over all seeds".to_owned();
+    cases.push(Case { name, outcome, wall: Seconds::ZERO, properties: Vec::new(), attachment: None });
+    Suite { name: task.scenario.path.clone(), cases }
+}
+
+fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Options) -> Case {
+    let name = format!("seed {seed}");
+    let result = match done {
+        Ok(result) => result,
+        Err(broken) => {
+            let outcome = CaseOutcome::Broken { message: broken.what.clone(), text: broken.said.clone() };
+            let properties = vec![("command".to_owned(), broken.reproduce.clone())];
+            return Case { name, outcome, wall: Seconds::ZERO, properties, attachment: None };
+        }
+    };
+    let outcome = if result.verdict == Verdict::Held {
+        CaseOutcome::Passed
+    } else {
+        let message =
+            result.failure.as_ref().map(|failure| format!("{}: {}", failure.property, failure.sentence));
+        CaseOutcome::Failed {
+            verdict: result.verdict,
+            message: message.unwrap_or_else(|| result.verdict.to_string()),
+            text: failure::unwrapped(result),
+        }
+    };
+    let mut properties = vec![
+        ("seed".to_owned(), result.seed.to_string()),
+        ("chain".to_owned(), result.chain.clone()),
+        ("events".to_owned(), result.events.to_string()),
+        ("simulated_s".to_owned(), result.simulated_s.to_string()),
+        ("build".to_owned(), result.build.clone()),
+        ("text".to_owned(), result.text.clone()),
+    ];
+    properties.extend(result.failure.iter().map(|failure| ("command".to_owned(), failure.reproduce.clone())));
+    if result.live {
+        properties.push(("not_controlled".to_owned(), result.not_controlled.join(", ")));
+    }
+    // A trace of a run that holds may be left from an earlier sweep.
+    let traces = options.traces.as_ref().filter(|_| options.trace_all || result.verdict != Verdict::Held);
+    let trace =
+        traces.map(|traces| trace_path(traces, &task.scenario.name, seed)).filter(|trace| trace.is_file());
+    let attachment = trace.map(|trace| trace.display().to_string());
+    Case { name, outcome, wall: result.wall_s, properties, attachment }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sweep::judge::judge;
+    use crate::sweep::tests::{failed, options, plain, result, run_all};
+
+    #[test]
+    fn a_suite_has_a_case_for_each_seed_and_one_for_all() {
+        let mut task = Task::new(plain(), &options());
+        run_all(&mut task, |job| {
+            if job.seed == 3 { failed(3, "agreement") } else { result(job.seed, Verdict::Held) }
+        });
+        let suite = suite(&task, &judge(&task, None), &options());
+        assert_eq!(suite.cases.len(), 21);
+        let failures = suite.cases.iter().filter(|case| case.outcome != CaseOutcome::Passed);
+        assert_eq!(failures.map(|case| case.name.as_str()).collect::<Vec<_>>(), ["seed 3"]);
+    }
+}

@@ -1,0 +1,284 @@
+//! From paths on the command line to scenarios, and what of them a sweep has to know.
+
+use core::fmt;
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use zipnet_reports::{Exit, input};
+use zipnet_scenarios_format::builtin_path;
+use zipnet_scenarios_format::scenario::{Amount, Expectation, Threshold};
+use zipnet_scenarios_format::verbs::Do;
+use zipnet_scenarios_format::words::Deviation;
+use zipnet_scenarios_format::words::Word as _;
+use zipnet_scenarios_format::{Diagnostic, Scenario, folder};
+
+use super::variant::Variant;
+use crate::embedded;
+use crate::ui::say::warn;
+use crate::ui::terminal;
+
+/// The largest scenario file. One that lists the choices of a long run has a few megabytes.
+const SCENARIO_BYTES_MAX: u64 = 32 * input::MIB;
+
+/// A scenario that was read, as the parent of its runs knows it. The runs read the file themselves.
+#[derive(Clone, Debug)]
+pub(crate) struct Selected {
+    /// The file.
+    pub(crate) path: String,
+    /// What stood in it: every run is of this text, whatever becomes of the file.
+    pub(crate) text: Arc<str>,
+    /// Folder and name without the extension; unique within a selection.
+    pub(crate) name: String,
+    /// The title it gives itself.
+    pub(crate) title: String,
+    /// What it can be selected by.
+    pub(crate) tags: Vec<String>,
+    /// The seeds that every sweep has.
+    pub(crate) seeds: Vec<u64>,
+    /// Whether clients write, and no step waits for what becomes of a message.
+    pub(crate) only_chats: bool,
+    /// The defect it must find, if it is a canary.
+    pub(crate) canary: Option<Planted>,
+    /// How many seeds that is recorded to take.
+    pub(crate) median_seeds: Option<u64>,
+    /// The defect without which it is no misuse, if it has a control.
+    pub(crate) control: Option<Planted>,
+    /// What must happen in at least one seed.
+    pub(crate) sometimes: Vec<Demand>,
+    /// What must fire in at least one seed.
+    pub(crate) faults: Vec<Demand>,
+    /// What must hold for a statistic over all seeds.
+    pub(crate) thresholds: Vec<Threshold>,
+}
+
+/// Something in a scenario that is judged over all its runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Demand {
+    /// Its id.
+    pub(crate) id: String,
+    /// The sentence that says what it is for.
+    pub(crate) say: String,
+    /// Its line in the file.
+    pub(crate) line: u32,
+}
+
+/// A defect that is planted on purpose, and what must be seen then.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Planted {
+    /// The guard that is removed.
+    pub(crate) defect: String,
+    /// The property that must be reported; any failure will do if there is none.
+    pub(crate) property: Option<String>,
+}
+
+/// Why a path cannot be run.
+#[derive(Debug)]
+pub(crate) enum Unreadable {
+    /// There is nothing readable at the path.
+    Path {
+        /// The path.
+        path: PathBuf,
+        /// What the system says.
+        reason: io::Error,
+    },
+    /// There is a file, but no scenario in it.
+    Invalid {
+        /// Everything that is wrong with it; at least one.
+        diagnostics: Vec<Diagnostic>,
+    },
+}
+
+impl Unreadable {
+    /// The exit code of a process that has only this to report.
+    pub(crate) fn exit(&self) -> Exit {
+        match self {
+            Self::Path { reason, .. } if reason.kind() == io::ErrorKind::InvalidData => Exit::InvalidScenario,
+            Self::Path { .. } => Exit::Configuration,
+            Self::Invalid { .. } => Exit::InvalidScenario,
+        }
+    }
+}
+
+impl fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Path { path, reason } => {
+                write!(f, "error: failed to read {}: {reason}", path.display())?;
+                if reason.kind() == io::ErrorKind::NotFound {
+                    write!(f, "\nhint: {}", builtin_hint(path))?;
+                }
+                Ok(())
+            }
+            Self::Invalid { diagnostics } => {
+                for (index, diagnostic) in diagnostics.iter().enumerate() {
+                    let gap = if index == 0 { "" } else { "\n\n" };
+                    write!(f, "{gap}{diagnostic}")?;
+                }
+                Ok(())
+            }
+        }
+    }
+}
+
+/// How to get at the built-in scenario that a missing path may have meant.
+fn builtin_hint(path: &Path) -> String {
+    if builtin_path::name_in(path).is_some() {
+        return "this build has no such built-in scenario".to_owned();
+    }
+    let given = path.to_string_lossy();
+    match embedded::find_scenarios(&given).as_deref() {
+        Ok([one]) => format!("for the built-in scenario, use `--builtin {one}`"),
+        Ok([first, ..]) => {
+            format!("for the built-in suite, use `--builtin {}`", first.split('/').next().unwrap_or_default())
+        }
+        Ok([]) | Err(_) => "built-in scenarios need no files; see `zipnet-sim list --builtin`".to_owned(),
+    }
+}
+
+/// Reads every scenario that the paths stand for, or says what is wrong with each that cannot be read. A file is selected once,
+/// under its first spelling.
+pub(crate) fn read(paths: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreadable>> {
+    let (mut files, mut refusals) = (Vec::new(), Vec::new());
+    for path in paths {
+        let (variant, plain) = Variant::split(path);
+        let found = embedded::scenario_at(plain)
+            .map_or_else(|| zipnet_scenarios_format::list(plain), |_| Ok(vec![plain.to_owned()]));
+        match found {
+            Ok(found) => files.extend(found.iter().map(|file| variant.path(file))),
+            Err(reason) => refusals.push(Unreadable::Path { path: path.clone(), reason }),
+        }
+    }
+    let mut seen = BTreeSet::new();
+    files.retain(|file| seen.insert(file.canonicalize().unwrap_or_else(|_| file.clone())));
+    warn_of_left_out(paths, &seen);
+    match read_files(&files) {
+        Ok(selected) if refusals.is_empty() => Ok(selected),
+        read => Err(refusals.into_iter().chain(read.err().into_iter().flatten()).collect()),
+    }
+}
+
+/// Names the scenario files in these folders that are not among the selected ones.
+fn warn_of_left_out(paths: &[PathBuf], selected: &BTreeSet<PathBuf>) {
+    let is_scenario = |file: &PathBuf| read_text(file).is_ok_and(|text| text.contains("[[step]]"));
+    let files = paths.iter().flat_map(|path| folder::left_out(path));
+    let files = files
+        .filter(|file| file.canonicalize().is_ok_and(|file| !selected.contains(&file)))
+        .filter(is_scenario);
+    let names: Vec<_> = files.map(|file| file.display().to_string()).collect();
+    if !names.is_empty() {
+        warn(&terminal::wrap(
+            "warning: ",
+            &format!("left out (name these files or their folders to include them): {}", names.join(", ")),
+        ));
+    }
+}
+
+/// Reads exactly these files.
+pub(crate) fn read_files(files: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreadable>> {
+    let (mut selected, mut refusals) = (Vec::new(), Vec::new());
+    for file in files {
+        match load(file) {
+            Ok((scenario, text)) => selected.push(Selected::new(file, text.into(), &scenario, &selected)),
+            Err(refusal) => refusals.push(refusal),
+        }
+    }
+    if refusals.is_empty() { Ok(selected) } else { Err(refusals) }
+}
+
+/// Reads one scenario, and returns it with its text.
+pub(crate) fn load(path: &Path) -> Result<(Scenario, String), Unreadable> {
+    let text = read_text(path)?;
+    Ok((parse(path, &text)?, text))
+}
+
+/// Reads the text of a file, or of the built-in scenario with this [path](builtin_path).
+pub(crate) fn read_text(path: &Path) -> Result<String, Unreadable> {
+    let (variant, plain) = Variant::split(path);
+    if plain != path {
+        return read_text(plain).map(|text| variant.text(text));
+    }
+    if let Some((_, text)) = embedded::scenario_at(path) {
+        return Ok(text.to_owned());
+    }
+    input::text(path, SCENARIO_BYTES_MAX).map_err(|reason| Unreadable::Path { path: path.to_owned(), reason })
+}
+
+/// Reads a scenario from its text.
+pub(crate) fn parse(path: &Path, text: &str) -> Result<Scenario, Unreadable> {
+    zipnet_scenarios_format::read(&path.display().to_string(), text)
+        .map_err(|diagnostics| Unreadable::Invalid { diagnostics })
+}
+
+impl Selected {
+    fn new(path: &Path, text: Arc<str>, scenario: &Scenario, others: &[Self]) -> Self {
+        let sometimes = scenario.expects.iter().filter(|expect| match expect.what {
+            Expectation::Sometimes { .. } => true,
+            Expectation::Always(_) | Expectation::Eventually { .. } => false,
+        });
+        let mut acts = scenario.steps.iter().flat_map(|step| &step.acts);
+        // What such a liar makes of a record depends on the broadcast.
+        let depends_on_messages = acts.any(|act| {
+            matches!(act.verb, Do::Publish { .. } | Do::Lie { deviation: Deviation::SignAnything, .. })
+        });
+        Self {
+            path: path.display().to_string(),
+            text,
+            name: name(path, others),
+            title: scenario.title.clone(),
+            tags: scenario.tags.clone(),
+            seeds: scenario.seeds.clone(),
+            only_chats: !scenario.workloads.is_empty() && !depends_on_messages,
+            canary: scenario.canary.as_ref().map(|canary| Planted {
+                defect: canary.defect.name().to_owned(),
+                property: Some(canary.property.name().to_owned()),
+            }),
+            median_seeds: scenario.canary.as_ref().and_then(|canary| canary.median_seeds),
+            control: scenario
+                .control
+                .as_ref()
+                .map(|control| Planted { defect: control.guard.name().to_owned(), property: None }),
+            sometimes: sometimes
+                .map(|expect| Demand {
+                    id: expect.id.clone(),
+                    say: expect.say.clone(),
+                    line: expect.place.line,
+                })
+                .collect(),
+            faults: scenario
+                .faults
+                .iter()
+                .map(|fault| Demand { id: fault.id.clone(), say: fault.say.clone(), line: fault.place.line })
+                .collect(),
+            thresholds: scenario.thresholds.clone(),
+        }
+    }
+}
+
+/// A bound as a sample is: a count, or milliseconds.
+pub(crate) const fn bound(amount: Amount) -> u64 {
+    match amount {
+        Amount::Count(count) => count,
+        Amount::Time(span) => span.millis(),
+    }
+}
+
+/// `folder/stem`, with a number behind it where that is taken.
+fn name(path: &Path, others: &[Selected]) -> String {
+    let (variant, path) = Variant::split(path);
+    let prefix = variant.prefix('-');
+    let path = embedded::scenario_at(path).map_or(path, |(name, _)| Path::new(name));
+    let word = |part: Option<&std::ffi::OsStr>| part.map(|part| part.to_string_lossy().into_owned());
+    let stem = word(path.file_stem()).unwrap_or_default();
+    let short = match word(path.parent().and_then(Path::file_name)) {
+        Some(folder) => format!("{prefix}{folder}/{stem}"),
+        None => format!("{prefix}{stem}"),
+    };
+    let is_taken = |name: &str| others.iter().any(|other| other.name == name);
+    let numbered = (2_u64..).map(|number| format!("{short}-{number}"));
+    core::iter::once(short.clone())
+        .chain(numbered)
+        .find(|name| !is_taken(name))
+        .expect("there are more numbers than scenarios")
+}

@@ -1,0 +1,89 @@
+//! Variants of a scenario file, selected by prefixes of its path: `hardened:coded:FILE`.
+//!
+//! Results and commands name a run by this path, and workers and traces get the variant's text.
+
+use std::path::{Path, PathBuf};
+
+use zipnet_scenarios_format::words::{Layout, Word as _};
+
+const HARDENED: &str = "hardened";
+const HARDENED_TABLE: &str = "[hardened]";
+
+/// How a run differs from its file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Variant {
+    pub(crate) hardened: bool,
+    pub(crate) layout: Option<Layout>,
+}
+
+impl Variant {
+    /// Splits the prefixes off a path. The first layout counts.
+    pub(crate) fn split(mut path: &Path) -> (Self, &Path) {
+        let mut variant = Self::default();
+        while let Some((prefix, rest)) = path.to_str().and_then(|text| text.split_once(':')) {
+            match Layout::parse(prefix) {
+                Some(layout) => variant.layout = variant.layout.or(Some(layout)),
+                None if prefix == HARDENED => variant.hardened = true,
+                None => break,
+            }
+            path = Path::new(rest);
+        }
+        (variant, path)
+    }
+
+    /// The path that selects this variant of what `path` selects.
+    pub(crate) fn path(self, path: &Path) -> PathBuf {
+        let (own, plain) = Self::split(path);
+        let both = Self { hardened: self.hardened || own.hardened, layout: self.layout.or(own.layout) };
+        let mut path = std::ffi::OsString::from(both.prefix(':'));
+        path.push(plain);
+        path.into()
+    }
+
+    /// The variant's names, each followed by the separator.
+    pub(crate) fn prefix(self, separator: char) -> String {
+        let names = self.hardened.then_some(HARDENED).into_iter().chain(self.layout.map(Layout::name));
+        names.map(|name| format!("{name}{separator}")).collect()
+    }
+
+    /// The text of this variant. Its tables go last, so that line numbers stay those of the file.
+    pub(crate) fn text(self, mut text: String) -> String {
+        if self.hardened && !text.lines().any(|line| line.trim_start().starts_with(HARDENED_TABLE)) {
+            text = format!("{text}\n{HARDENED_TABLE}\n");
+        }
+        if let Some(layout) = self.layout {
+            let table = |layout: Layout| format!("\n[override]\nlayout = \"{layout}\"\n");
+            // A scenario that was taken from a trace has the table already.
+            text = Layout::ALL.iter().fold(text, |text, (old, ..)| text.replace(&table(*old), "\n"));
+            text.push_str(&table(layout));
+        }
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CODED: Variant = Variant { hardened: false, layout: Some(Layout::Coded) };
+
+    #[test]
+    fn prefixes_combine_in_one_order() {
+        for (given, expected) in [
+            ("a.toml", "coded:a.toml"),
+            ("slots:hardened:a.toml", "hardened:coded:a.toml"),
+            ("coded:builtin:a", "coded:builtin:a"),
+        ] {
+            assert_eq!(CODED.path(Path::new(given)), Path::new(expected));
+        }
+        assert_eq!(Variant::split(Path::new("coded:builtin:a")), (CODED, Path::new("builtin:a")));
+    }
+
+    #[test]
+    fn a_later_layout_replaces_an_earlier_one() {
+        let slots = Variant { hardened: true, layout: Some(Layout::Slots) };
+        let text = CODED.text(slots.text("schema = 1".to_owned()));
+        let lines: Vec<_> = text.lines().filter(|line| !line.is_empty()).collect();
+        assert_eq!(lines, ["schema = 1", "[hardened]", "[override]", "layout = \"coded\""]);
+    }
+}

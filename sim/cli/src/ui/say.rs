@@ -1,0 +1,85 @@
+//! Console output: results on standard output, everything else on standard error.
+
+use core::fmt::Display;
+use std::io::{self, Write as _};
+use std::sync::Mutex;
+
+use clap::ValueEnum;
+use zipnet_reports::Exit;
+use zipnet_reports::words::printable;
+use zipnet_sim_world::util::lock;
+
+/// How results are printed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Format {
+    /// Text.
+    #[default]
+    Human,
+    /// One JSON object per line.
+    Json,
+}
+
+/// The first error from printing results.
+static FAILURE: Mutex<Option<io::Error>> = Mutex::new(None);
+
+/// Records a failure to print results, for [`finish`] to report.
+pub(crate) fn note(printed: io::Result<()>) {
+    if let Err(reason) = printed {
+        lock(&FAILURE).get_or_insert(reason);
+    }
+}
+
+/// The exit code of a command that would have ended with `exit`. A broken pipe is no error, since output may be piped into
+/// `head`. Any other failure to print results is reported, and the command does not succeed.
+pub(crate) fn finish(exit: Exit) -> Exit {
+    match &*lock(&FAILURE) {
+        Some(reason) if reason.kind() != io::ErrorKind::BrokenPipe => {
+            warn(&format!("error: failed to print: {reason}"));
+            if exit == Exit::Held { Exit::Violated } else { exit }
+        }
+        Some(_) | None => exit,
+    }
+}
+
+/// Prints a line of results.
+pub(crate) fn say(line: &str) {
+    say_coloured(&harmless(line));
+}
+
+/// Prints a line of results that may contain terminal escape sequences.
+pub(crate) fn say_coloured(line: &str) {
+    let mut to = io::stdout().lock();
+    note(to.write_all(format!("{line}\n").as_bytes()).and_then(|()| to.flush()));
+}
+
+/// Prints a diagnostic line to standard error.
+pub(crate) fn warn(line: &str) {
+    warn_coloured(&harmless(line));
+}
+
+/// Prints an error, and returns the exit code that goes with it.
+pub(crate) fn fail(exit: Exit, reason: impl Display) -> Exit {
+    warn(&format!("error: {reason}"));
+    exit
+}
+
+/// Prints a diagnostic line that may contain terminal escape sequences.
+pub(crate) fn warn_coloured(line: &str) {
+    let mut to = io::stderr().lock();
+    drop(to.write_all(format!("{line}\n").as_bytes()).and_then(|()| to.flush()));
+}
+
+/// Sanitizes output, much of which comes from untrusted traces and scenarios. Newlines and tabs are kept.
+fn harmless(text: &str) -> String {
+    let line =
+        |line: &str| line.trim_end_matches('\r').split('\t').map(printable).collect::<Vec<_>>().join("\t");
+    text.split('\n').map(line).collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn nothing_that_is_said_commands_the_terminal() {
+        assert_eq!(super::harmless("\na\tb\r\n\x1b[2Jc\rd"), "\na\tb\n\u{fffd}[2Jc\u{fffd}d");
+    }
+}

@@ -1,0 +1,643 @@
+//! What a step does.
+
+use core::time::Duration;
+
+use zipnet_core::time::Time;
+use zipnet_facts::ExitCode;
+use zipnet_reports_format::Verdict;
+use zipnet_scenarios_format::env::Env;
+use zipnet_scenarios_format::node::{NodeRef, Nodes, Role};
+use zipnet_scenarios_format::scenario::{Bootstrap, Identity, Image};
+use zipnet_scenarios_format::value::Span;
+use zipnet_scenarios_format::verbs::Do;
+use zipnet_scenarios_format::words::{Aspect, Disk, DiskFate, Reason, Signal, State, Word as _};
+
+use super::fault::ARMED_MAX;
+use super::select::Purpose;
+use super::{End, Going, Run};
+use crate::site::cast::{Hint, NodeId};
+use crate::site::{Later, Order, PlatformChange, Refusal, Retired, Site, Upgrade};
+
+/// How long the power may hold on until a disk operation at which it can fail.
+const POWER_WAIT: Duration = Duration::from_secs(5);
+
+/// After so long an operator who waits for a retirement asks for it again.
+const RETIRE_AGAIN: Duration = Duration::from_secs(10);
+
+/// How long a retirement may take to get into the log.
+const RETIRE_WAIT: Duration = Duration::from_secs(60);
+
+/// How long a process may take until it takes an order.
+const START_WAIT: Duration = Duration::from_secs(10);
+
+impl<S: Site> Run<'_, S> {
+    /// Does it, and returns when it is done.
+    pub(super) async fn act(&mut self, act: &Do, line: u32) -> Going {
+        match act {
+            Do::Start { node, identity, state, env, bootstrap } => {
+                self.start_nodes(node, identity, *state, env, bootstrap).await
+            }
+            Do::Stop { node, signal, within } => {
+                let nodes = self.choose(node, Purpose::Act).await?;
+                self.stop(&nodes, *signal, *within, line).await
+            }
+            Do::Crash { node, disk } => {
+                let nodes = self.choose(node, Purpose::Act).await?;
+                for node in &nodes {
+                    self.acted.insert(*node);
+                    self.let_go(*node)?;
+                    self.site.cast_mut().keep_down(*node);
+                }
+                self.fail_power(&nodes).await?;
+                for node in nodes {
+                    self.crash(node, *disk)?;
+                }
+                Ok(())
+            }
+            Do::Restart { node, signal, down, within } => {
+                let nodes = self.choose(node, Purpose::Act).await?;
+                self.stop(&nodes, *signal, *within, line).await?;
+                self.pass_for(down.get().duration()).await?;
+                for node in nodes {
+                    self.start_again(node)?;
+                }
+                Ok(())
+            }
+            Do::TryStart { node, env, r#for, signal, within } => {
+                let nodes = self.choose(node, Purpose::Start).await?;
+                self.try_start(&nodes, env)?;
+                self.pass_for(r#for.get().duration()).await?;
+                self.stop(&nodes, *signal, *within, line).await?;
+                self.on_trial.clear();
+                nodes.iter().for_each(|node| self.site.cast_mut().end_trial(*node));
+                Ok(())
+            }
+            Do::Wait { r#for } => self.pass_for(r#for.get().duration()).await,
+            Do::Pause { node, r#for } => {
+                let nodes = self.choose(node, Purpose::Act).await?;
+                for node in &nodes {
+                    self.let_go(*node)?;
+                    self.cover("pause", *node);
+                    self.site.pause(*node);
+                }
+                self.pass_for(r#for.get().duration()).await?;
+                nodes.into_iter().for_each(|node| self.site.resume(node));
+                Ok(())
+            }
+            Do::SetEnv { node, env } => {
+                for node in self.choose(node, Purpose::Install).await? {
+                    self.set_env(node, env);
+                }
+                Ok(())
+            }
+            Do::Wipe { node } => {
+                for node in self.choose(node, Purpose::Install).await? {
+                    if self.site.is_up(node) {
+                        let detail = format!("{} is running and cannot be wiped", self.name(node));
+                        return Err(self.failed_on(Verdict::NotConverged, line, Some(node), detail));
+                    }
+                    self.wipe_by_step(node)?;
+                }
+                Ok(())
+            }
+            Do::Retire { node, dead, refused } => self.retire(node, *dead, *refused, line).await,
+            Do::Suspect { node, by } => {
+                let (node, by) =
+                    (self.choose_one(node, Purpose::Look).await?, self.choose_one(by, Purpose::Act).await?);
+                match self.request_retirement(node, Some(by), true).await? {
+                    Retired::Agreed => Ok(()),
+                    Retired::Refused { text, .. } | Retired::NotAsked(text) => {
+                        Err(self.failed(Verdict::NotConverged, line, text))
+                    }
+                }
+            }
+            Do::Approve { node, aggregator, refused } => {
+                let servers = self.choose(node, Purpose::Act).await?;
+                let aggregator = self.choose_one(aggregator, Purpose::Look).await?;
+                let order = Order::Approve(self.site.cast().peer(aggregator));
+                for server in servers {
+                    if *refused != Some(true) {
+                        self.order(server, &order, line).await?;
+                        self.machines.approvals.insert(server, aggregator);
+                    } else if self.site.cast().images.refusal(server, &order.path()).is_none() {
+                        let name = self.name(server);
+                        let detail =
+                            format!("expected a refusal, but {name} has no measured ZIPNET_AGGREGATOR");
+                        return Err(self.failed_on(Verdict::Violated, line, Some(server), detail));
+                    }
+                }
+                Ok(())
+            }
+            Do::Refuse { node, client, withdraw } => {
+                let servers = self.choose(node, Purpose::Act).await?;
+                let clients = self.choose(client, Purpose::Look).await?;
+                self.track_refusals(&servers, &clients, *withdraw);
+                for server in servers {
+                    for client in &clients {
+                        let client = self.site.cast().peer(*client);
+                        self.order(server, &Order::Refuse { client, withdraw: *withdraw }, line).await?;
+                    }
+                }
+                Ok(())
+            }
+            Do::PublishStatement { .. } | Do::AllowClients { .. } if !self.site.cast().is_hardened() => {
+                let why = "it needs `[hardened]` in the file, or `hardened = true` in its step";
+                Err(self.impossible(act.verb(), line, Refusal(why.to_owned())))
+            }
+            Do::PublishStatement { operator, servers } => {
+                let operator = self.choose_one(operator, Purpose::Install).await?;
+                if !self.site.cast().has_operator(operator) {
+                    let why = format!("the descriptor does not name {}", self.name(operator));
+                    return Err(self.impossible(act.verb(), line, Refusal(why)));
+                }
+                let servers = self.choose_listed(servers.as_ref()).await?;
+                let published = self.site.publish_statement(operator, &servers);
+                let published = self.wait_for(published).await?;
+                published.map_err(|why| self.failed(Verdict::NotConverged, line, why))
+            }
+            Do::AllowClients { node, clients } => {
+                let clients = self.choose_listed(clients.as_ref()).await?;
+                for node in self.choose(node, Purpose::Install).await? {
+                    let list = self.site.cast_mut().allow_clients(node, &clients);
+                    self.site.allow_clients(node, list).map_err(|stop| self.stopped(stop))?;
+                }
+                Ok(())
+            }
+            Do::Publish { node, payload } => {
+                for node in self.choose(node, Purpose::Act).await? {
+                    self.publish(node, payload.as_bytes(), line).await?;
+                }
+                Ok(())
+            }
+            Do::Partition { node, from, one_way } => {
+                let some = self.choose(node, Purpose::Install).await?;
+                some.iter().for_each(|node| self.cover("partition", *node));
+                let from = match from {
+                    Some(from) => Some(self.choose(from, Purpose::Install).await?),
+                    None => None,
+                };
+                self.wires.partition(&some, from.as_deref(), *one_way);
+                self.rewire();
+                Ok(())
+            }
+            Do::Heal {} => {
+                self.wires.heal();
+                self.rewire();
+                Ok(())
+            }
+            Do::Upgrade {
+                node,
+                wire_version,
+                machine_version,
+                num_slots,
+                slot_bytes,
+                row_bytes,
+                max_message_bytes,
+                apply,
+                image,
+            } => {
+                let upgrade = Upgrade {
+                    wire_version: wire_version.map(|version| version.get()),
+                    machine_version: machine_version.map(|version| version.get()),
+                    num_slots: num_slots.map(|slots| slots.get()),
+                    slot_bytes: slot_bytes.map(|bytes| bytes.get()),
+                    row_bytes: row_bytes.map(|bytes| bytes.get()),
+                    max_message_bytes: max_message_bytes.map(|bytes| bytes.get()),
+                    apply: *apply,
+                    ..Upgrade::PATCH
+                };
+                let nodes = self.choose(node, Purpose::Install).await?;
+                self.upgrade(&nodes, upgrade, image.as_ref(), act, line).await
+            }
+            Do::Disk { node, state } => {
+                for node in self.choose(node, Purpose::Install).await? {
+                    let changed = self.site.change_disk(node, *state);
+                    changed.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
+                    if self.machines.disks.insert(node, *state).unwrap_or(Disk::Sound) == *state {
+                        self.remark(&format!("no effect on {}", self.name(node)));
+                    }
+                }
+                Ok(())
+            }
+            Do::Damage { node, how, pages } => {
+                for node in self.choose(node, Purpose::Install).await? {
+                    let damaged = self.site.damage(node, *how, pages.get().get());
+                    damaged.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
+                    self.damaged.insert(node);
+                }
+                Ok(())
+            }
+            Do::Admit { node, images, number } => {
+                let nodes = self.choose(node, Purpose::Install).await?;
+                self.machines.give_manifest(images, &nodes);
+                let (images, number) = (images.clone(), number.map(|number| number.get()));
+                self.change(&nodes, PlatformChange::Admit { images, number }, act, line).await
+            }
+            Do::Platform { node, state } => {
+                let nodes = self.choose(node, Purpose::Install).await?;
+                self.machines.platforms.extend(nodes.iter().map(|node| (*node, *state)));
+                nodes.iter().for_each(|node| self.site.cast_mut().images.set_platform(*node, *state));
+                self.change(&nodes, PlatformChange::State(*state), act, line).await
+            }
+            Do::Revoke { node } => {
+                let nodes = self.choose(node, Purpose::Install).await?;
+                self.change(&nodes, PlatformChange::Revoke, act, line).await
+            }
+            Do::FetchCollateral { node } => {
+                let nodes = self.choose(node, Purpose::Install).await?;
+                self.change(&nodes, PlatformChange::FetchCollateral, act, line).await
+            }
+            Do::RaiseBar { update } => self.change(&[], PlatformChange::RaiseBar(*update), act, line).await,
+            Do::SkipDays { count } => {
+                self.change(&[], PlatformChange::SkipDays(count.get().get()), act, line).await
+            }
+            Do::Lie { node, deviation } => {
+                for property in deviation.overrules() {
+                    self.site.waive(property.name());
+                }
+                for node in self.choose(node, Purpose::Act).await? {
+                    let lies = self.site.deviate(node, *deviation);
+                    let lies = lies.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
+                    self.witness.lies(node, lies);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// The nodes, up or down, of an argument that may be left out.
+    async fn choose_listed(&mut self, nodes: Option<&Nodes>) -> Going<Vec<NodeId>> {
+        match nodes {
+            Some(nodes) => self.choose(nodes, Purpose::Install).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Installs a binary. A guest gets it as part of an image.
+    async fn upgrade(
+        &mut self,
+        nodes: &[NodeId],
+        upgrade: Upgrade,
+        image: Option<&Image>,
+        act: &Do,
+        line: u32,
+    ) -> Going {
+        if image.is_some() && nodes.iter().all(|node| self.site.cast().image(*node).is_none()) {
+            return Err(self.impossible(act.verb(), line, Refusal::no_guest()));
+        }
+        for node in nodes {
+            let built = self.site.cast_mut().images.install(*node, image, upgrade);
+            let installed = self.site.install(*node, built.as_ref().map_or(&upgrade, |(_, binary)| binary));
+            installed.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
+            let Some((built, _)) = built else { continue };
+            if Some(&built) != image {
+                let name = self.name(*node);
+                self.remark(&format!("a new binary changes the MR_TD: {name} gets image {}", built.0));
+            }
+            self.machines.images.insert(*node, built.clone());
+            self.change(&[*node], PlatformChange::Boot(built), act, line).await?;
+        }
+        Ok(())
+    }
+
+    /// Changes what nodes run on, or what they judge that of others by.
+    async fn change(&mut self, nodes: &[NodeId], change: PlatformChange, act: &Do, line: u32) -> Going {
+        let changed = self.site.platform(nodes, &change).await;
+        changed.map_err(|refusal| self.impossible(act.verb(), line, refusal))
+    }
+
+    async fn start_nodes(
+        &mut self,
+        nodes: &Nodes,
+        identity: &Identity,
+        state: State,
+        env: &Env,
+        bootstrap: &Bootstrap,
+    ) -> Going {
+        let nodes = self.choose(nodes, Purpose::Start).await?;
+        let hint = match bootstrap {
+            Bootstrap::Default => Hint::Default,
+            Bootstrap::None => Hint::Nobody,
+            Bootstrap::Nodes(nodes) => Hint::Nodes(self.choose(nodes, Purpose::Look).await?),
+        };
+        self.acted.extend(&nodes);
+        for node in nodes {
+            self.let_go(node)?;
+            if self.site.is_up(node) {
+                if *identity != Identity::Same || state == State::Empty || !env.0.is_empty() {
+                    self.remark(&format!("no effect: {} was already running", self.name(node)));
+                }
+                continue;
+            }
+            match identity {
+                Identity::Same => {}
+                Identity::Fresh => self.site.cast_mut().renew_identity(node),
+                Identity::Of(other) => {
+                    let other = self.choose_one(other, Purpose::Look).await?;
+                    self.site.cast_mut().copy_identity(node, other);
+                }
+            }
+            if state == State::Empty {
+                self.wipe_by_step(node)?;
+            }
+            self.set_env(node, env);
+            self.start(node, &hint)?;
+        }
+        Ok(())
+    }
+
+    /// Starts nodes with variables that they do not keep.
+    fn try_start(&mut self, nodes: &[NodeId], env: &Env) -> Going {
+        self.on_trial.extend(nodes);
+        for node in nodes {
+            self.let_go(*node)?;
+            self.site.cast_mut().begin_trial(*node);
+            self.set_env(*node, env);
+            if env.get(zipnet_facts::variable::BOOTSTRAP).is_some() {
+                self.start(*node, &Hint::Default)?;
+            } else {
+                self.start_again(*node)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts a process.
+    pub(super) fn start(&mut self, node: NodeId, hint: &Hint) -> Going {
+        // A fault may have started it meanwhile.
+        if self.site.is_up(node) {
+            return Ok(());
+        }
+        self.take_in()?;
+        self.hints.insert(node, hint.clone());
+        let started = self.site.start(node, hint);
+        let started = started.map_err(|refusal| self.impossible("start", self.line(), refusal))?;
+        let peer = self.site.cast().peer(node);
+        self.witness.started(node, peer, started);
+        Ok(())
+    }
+
+    /// Starts a process as the last one was started.
+    pub(super) fn start_again(&mut self, node: NodeId) -> Going {
+        let hint = self.hints.remove(&node).unwrap_or(Hint::Default);
+        self.start(node, &hint)
+    }
+
+    /// Sends SIGKILL. For a guest this is a power failure, because its page cache is lost with the virtual machine.
+    fn kill(&mut self, node: NodeId) -> Going {
+        let killed = if self.site.is_up(node) && self.site.cast().images.has_booted(node) {
+            self.site.crash(node, DiskFate::Torn)
+        } else {
+            self.site.kill(node)
+        };
+        killed.map_err(|stop| self.stopped(stop))?;
+        self.is_over(node)
+    }
+
+    /// Cuts the power of a machine.
+    pub(super) fn crash(&mut self, node: NodeId, disk: DiskFate) -> Going {
+        self.cover("crash", node);
+        self.site.crash(node, disk).map_err(|stop| self.stopped(stop))?;
+        self.is_over(node)
+    }
+
+    fn is_over(&mut self, node: NodeId) -> Going {
+        // What it still said is said by a process that lived.
+        self.take_in()?;
+        self.witness.ended(node);
+        Ok(())
+    }
+
+    /// Waits for a moment at which power fails: with the same chance between two writes and in the middle of one.
+    async fn fail_power(&mut self, nodes: &[NodeId]) -> Going {
+        let operations = self.step_stream().decide(|step| {
+            step.count(Aspect::Operations, |random| random.range(0, 2 * ARMED_MAX).saturating_sub(ARMED_MAX))
+        });
+        if operations == 0 {
+            return Ok(());
+        }
+        let mut armed = false;
+        for node in nodes {
+            armed |= self.site.arm(*node, operations);
+        }
+        let end = self.now().after(POWER_WAIT);
+        while armed && self.now() < end && !nodes.iter().any(|node| self.site.is_frozen(*node)) {
+            self.pass_for(Duration::from_millis(1)).await?;
+        }
+        Ok(())
+    }
+
+    fn track_refusals(&mut self, servers: &[NodeId], clients: &[NodeId], withdraw: bool) {
+        for client in clients {
+            let pairs = servers.iter().map(|server| (*client, *server));
+            if !withdraw {
+                self.machines.refusals.extend(pairs);
+            } else if pairs.filter(|pair| self.machines.refusals.remove(pair)).count() == 0 {
+                self.remark(&format!("no effect: {} was not refused", self.name(*client)));
+            }
+        }
+    }
+
+    fn wipe_by_step(&mut self, node: NodeId) -> Going {
+        let members = self.servers_up(0).into_iter().find_map(|up| self.witness.of(up).members.as_ref());
+        let lost = members.and_then(|members| self.lost_votes(&members.voters).find(|other| *other != node));
+        if let Some(other) = lost.filter(|_| self.site.cast().get(node).role == Role::Server) {
+            self.remark(&format!("before {} had regained its vote", self.name(other)));
+        }
+        self.wipe(node)
+    }
+
+    fn wipe(&mut self, node: NodeId) -> Going {
+        self.take_in()?;
+        self.site.empty_disk(node).map_err(|stop| self.stopped(stop))?;
+        self.witness.disk_lost(node);
+        self.damaged.remove(&node);
+        Ok(())
+    }
+
+    /// Whether a node has ended because it found the damage that was done to its disk.
+    pub(super) fn has_noticed_damage(&self, node: NodeId) -> bool {
+        let corrupt = ExitCode::Data.number().into();
+        self.damaged.contains(&node) && self.site.exit(node).is_some_and(|ended| ended.is(corrupt))
+    }
+
+    /// Does what operators are told to do about a corrupt state folder.
+    pub(super) fn replace_damaged_disks(&mut self) -> Going {
+        while let Some(node) = self.damaged.iter().copied().find(|node| self.has_noticed_damage(*node)) {
+            self.disks_replaced += 1;
+            self.wipe(node)?;
+            if !self.site.cast().is_kept_down(node) {
+                let others = self.servers_up(self.site.cast().get(node).home);
+                self.start(node, &Hint::Nodes(others))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn set_env(&mut self, node: NodeId, env: &Env) {
+        if env.get("ZIPNET_BOOTSTRAP").is_some() {
+            self.hints.remove(&node);
+        }
+        for (name, setting) in &env.0 {
+            self.site.cast_mut().set_variable(node, name, setting.text());
+        }
+    }
+
+    async fn stop(&mut self, nodes: &[NodeId], signal: Signal, within: Span, line: u32) -> Going {
+        self.acted.extend(nodes);
+        for node in nodes {
+            self.site.cast_mut().keep_down(*node);
+        }
+        for node in nodes {
+            self.let_go(*node)?;
+            self.cover(if signal == Signal::Kill { "kill" } else { "stop" }, *node);
+            match signal {
+                Signal::Term => self.site.terminate(*node),
+                Signal::Kill => self.kill(*node)?,
+            }
+        }
+        let end = self.now().after(within.duration());
+        loop {
+            self.look()?;
+            let slow: Vec<_> = nodes.iter().copied().filter(|node| self.site.is_up(*node)).collect();
+            let Some(first) = slow.first() else { return Ok(()) };
+            if self.now() >= end {
+                let names: Vec<_> = slow.iter().map(|node| self.name(*node)).collect();
+                let detail = format!("{} did not stop within {within}", names.join(", "));
+                return Err(self.failed_on(Verdict::Violated, line, Some(*first), detail));
+            }
+            self.pass(end.min(self.now().after(S::LOOK))).await?;
+        }
+    }
+
+    /// Gives a server an order, as soon as it takes it.
+    async fn order(&mut self, server: NodeId, order: &Order, line: u32) -> Going {
+        let end = self.now().after(START_WAIT);
+        loop {
+            let refusal = self.site.cast().images.refusal(server, &order.path());
+            let is_final = refusal.is_some();
+            let Some(said) = refusal.or_else(|| self.site.order(server, order).err()) else { return Ok(()) };
+            if is_final || self.now() >= end {
+                let detail = format!("{} does not accept the request {order}: {said}", self.name(server));
+                return Err(self.failed_on(Verdict::NotConverged, line, Some(server), detail));
+            }
+            // It has just been started.
+            self.pass_for(S::LOOK).await?;
+        }
+    }
+
+    /// Gives a client a message, as soon as it takes it, and remembers which one it was.
+    async fn publish(&mut self, node: NodeId, payload: &[u8], line: u32) -> Going {
+        let end = self.now().after(START_WAIT);
+        loop {
+            match self.site.publish(node, payload.to_vec()).await {
+                Ok(request) => {
+                    self.requests.insert(node, (self.witness.of(node).process(), request));
+                    return Ok(());
+                }
+                Err(refusal) if self.now() >= end => {
+                    let detail = format!("{} does not {refusal}", self.name(node));
+                    return Err(self.failed_on(Verdict::NotConverged, line, Some(node), detail));
+                }
+                // It has just been started.
+                Err(_) => {}
+            }
+            self.pass_for(S::LOOK).await?;
+        }
+    }
+
+    /// Asks for a retirement as an operator does.
+    async fn retire(&mut self, node: &NodeRef, dead: bool, refused: Option<Reason>, line: u32) -> Going {
+        let target = self.choose_one(node, Purpose::Look).await?;
+        let cast = self.site.cast();
+        let (home, peer) = (cast.get(target).home, cast.peer(target));
+        let mark = self.witness.mark(self.now());
+        let leader = self.leader(home).filter(|leader| *leader != target);
+        let others =
+            self.servers_up(home).into_iter().filter(|node| *node != target && Some(*node) != leader);
+        let mut asked = leader.into_iter().chain(others).collect::<Vec<_>>().into_iter();
+        let (first, since) = (asked.next(), self.now());
+        loop {
+            let (verdict, detail) = match (self.request_retirement(target, first, dead).await?, refused) {
+                (Retired::Agreed, None) => break,
+                (Retired::Agreed, Some(expected)) => {
+                    let detail = format!("the tool accepts, expected a refusal for {expected}");
+                    return Err(self.failed(Verdict::Violated, line, detail));
+                }
+                (Retired::Refused { reason, .. }, Some(expected))
+                    if reason.as_deref() == Some(expected.name()) =>
+                {
+                    return Ok(());
+                }
+                (Retired::Refused { text, .. }, _) => {
+                    (Verdict::Violated, format!("the tool refuses: {text}"))
+                }
+                (Retired::NotAsked(why), _) => (Verdict::NotConverged, why),
+            };
+            // Somebody may be away at the moment, and the operator tries again.
+            if self.has_waited(since) {
+                return Err(self.failed(verdict, line, detail));
+            }
+            self.pass_for(S::LOOK).await?;
+        }
+        // The word of one server counts only after a while. Who has no vote refuses, and so does who knows it already, or cannot
+        // tell because it is cut off: its operator tries again.
+        let mut others: Vec<_> = asked.filter(|_| dead).collect();
+        let (mut again, since) = (self.now(), self.now());
+        while !self.witness.left_since(peer, &mark) {
+            if self.has_waited(since) {
+                let detail = format!("the retirement of {} was not committed to the log", self.name(target));
+                return Err(self.failed(Verdict::NotConverged, line, detail));
+            }
+            if self.now() >= again {
+                again = self.now().after(RETIRE_AGAIN);
+                for other in &others {
+                    self.request_retirement(target, Some(*other), dead).await?;
+                }
+                // From the second time on, all of them: a server that was restarted has forgotten it.
+                others = self.servers_up(home).into_iter().filter(|node| dead && *node != target).collect();
+            }
+            self.pass_for(S::LOOK).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends one request: to the server itself or, if it is dead, to `other`.
+    async fn request_retirement(
+        &mut self,
+        server: NodeId,
+        other: Option<NodeId>,
+        dead: bool,
+    ) -> Going<Retired> {
+        let Some(asked) = (if dead { other } else { Some(server) }) else {
+            return Ok(Retired::NotAsked("no other server is up to take the request".to_owned()));
+        };
+        let answer = self.site.retire(asked, dead.then(|| self.site.cast().peer(server))).await;
+        self.wait_for(answer).await
+    }
+
+    /// Whether a retirement takes too long. A fault that will pass is waited out.
+    fn has_waited(&self, since: Time) -> bool {
+        self.now().since(since.max(self.faults.passing_until)) >= RETIRE_WAIT
+    }
+
+    /// Lets time pass until something is there.
+    pub(super) async fn wait_for<T>(&mut self, later: Later<T>) -> Going<T> {
+        let mut soon = match later {
+            Later::Now(value) => return Ok(value),
+            Later::Soon(soon) => soon,
+        };
+        loop {
+            if let Some(value) = soon() {
+                return Ok(value);
+            }
+            self.pass_for(S::LOOK).await?;
+        }
+    }
+
+    /// The run cannot go on, because what is needed next is not done here.
+    pub(super) fn impossible(&self, verb: &str, line: u32, refusal: Refusal) -> End {
+        let detail = format!("{verb}: {}, so the run ends here", refusal.0);
+        self.failed(Verdict::Inconclusive, line, detail)
+    }
+}

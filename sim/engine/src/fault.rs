@@ -1,0 +1,320 @@
+//! What goes wrong now and then.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use zipnet_core::time::Time;
+use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::node::{NodeRef, Which};
+use zipnet_scenarios_format::scenario::Fault;
+use zipnet_scenarios_format::value::{Span, Spread};
+use zipnet_scenarios_format::verbs::FaultDo;
+use zipnet_scenarios_format::words::{Aspect, DiskFate};
+use zipnet_sim_world::chance::{Chance, Occasion};
+
+use super::firing::{self, Firing};
+use super::{Going, Run};
+use crate::site::cast::NodeId;
+use crate::site::wires::Hindrance;
+use crate::site::{Ailment, Site};
+
+/// How many disk operations a machine may still make after its power began to fail, at most.
+pub(super) const ARMED_MAX: u64 = 24;
+/// How long it may take, at most.
+const ARMED: Duration = Duration::from_millis(600);
+
+/// All faults of a run.
+#[derive(Debug)]
+pub(super) struct Faults {
+    active: Vec<Firing<Trouble>>,
+    /// When a fault that strikes only so many times last had somebody in its hold.
+    pub(super) passing_until: Time,
+}
+
+/// A node that a fault has in its hold.
+type Hold = firing::Hold<Trouble>;
+
+/// What is done to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Trouble {
+    /// Its power is about to fail, at one of its next disk operations, or at this moment at the latest.
+    Dying {
+        /// What the failure leaves of its disk.
+        disk: DiskFate,
+        by: Time,
+    },
+    /// It is down.
+    Down,
+    /// Its paths are cut or bad.
+    Hindered(Hindrance),
+    /// It is frozen.
+    Paused,
+    /// It goes on, and something is the matter with it.
+    Ails(Ailment),
+}
+
+impl Trouble {
+    /// Whether nothing else can be done to the node.
+    const fn stops(self) -> bool {
+        match self {
+            Self::Dying { .. } | Self::Down | Self::Paused => true,
+            Self::Hindered(_) | Self::Ails(_) => false,
+        }
+    }
+}
+
+impl Faults {
+    pub(super) fn new(scenario: &Scenario, chance: &Chance) -> Self {
+        Self {
+            active: scenario.faults.iter().map(|fault| Firing::new(fault, chance)).collect(),
+            passing_until: Time::default(),
+        }
+    }
+
+    /// When something is due.
+    pub(super) fn due(&self) -> Time {
+        let end = |hold: &Hold| match hold.trouble {
+            Trouble::Dying { by, .. } => by.min(hold.ends),
+            Trouble::Down | Trouble::Hindered(_) | Trouble::Paused | Trouble::Ails(_) => hold.ends,
+        };
+        let ends = |active: &Firing<Trouble>| active.holds.iter().map(end).min().unwrap_or(Time::NEVER);
+        self.active.iter().map(|active| active.due().min(ends(active))).min().unwrap_or(Time::NEVER)
+    }
+
+    /// The nodes whose paths are cut or bad.
+    pub(super) fn hindered(&self) -> impl Iterator<Item = (NodeId, Hindrance)> {
+        self.active.iter().flat_map(|active| &active.holds).filter_map(|hold| match hold.trouble {
+            Trouble::Hindered(hindrance) => Some((hold.node, hindrance)),
+            Trouble::Dying { .. } | Trouble::Down | Trouble::Paused | Trouble::Ails(_) => None,
+        })
+    }
+
+    /// How often a fault fired.
+    pub(super) fn fired(&self, id: &str) -> u64 {
+        self.active.iter().find(|active| active.fault.id == id).map_or(0, |active| active.fired)
+    }
+
+    /// How often each fault fired.
+    pub(super) fn counts(&self) -> BTreeMap<String, u64> {
+        self.active.iter().map(|active| (active.fault.id.clone(), active.fired)).collect()
+    }
+
+    /// Nodes that this fault cannot strike: it has them already, or another one has stopped them.
+    fn held_against(&self, place: usize) -> Vec<NodeId> {
+        let mut held = Vec::new();
+        for (other, active) in self.active.iter().enumerate() {
+            let against = active.holds.iter().filter(|hold| other == place || hold.trouble.stops());
+            held.extend(against.map(|hold| hold.node));
+        }
+        held
+    }
+}
+
+impl<S: Site> Run<'_, S> {
+    /// A step begins, or the last one has ended: faults of other steps end, those of this one begin.
+    pub(super) fn turn_faults(&mut self, step: Option<&str>) -> Going {
+        let now = self.now();
+        for place in 0..self.faults.active.len() {
+            // Power that has failed since the last look does not come back by itself.
+            self.cut_power(place)?;
+            for hold in self.faults.active[place].turn(now, step) {
+                self.release(hold)?;
+            }
+        }
+        self.rewire();
+        Ok(())
+    }
+
+    /// Lets go what is over and fires what is due.
+    pub(super) fn drive_faults(&mut self) -> Going {
+        let now = self.now();
+        let mut changed = false;
+        for place in 0..self.faults.active.len() {
+            changed |= self.cut_power(place)?;
+            let active = &mut self.faults.active[place];
+            if active.fault.times.is_some() && !active.holds.is_empty() {
+                self.faults.passing_until = now;
+            }
+            let over = active.over(now);
+            let fires = active.fires(now).map(|at| (at, active.strikes.clone()));
+            changed |= fires.is_some() || !over.is_empty();
+            for hold in over {
+                self.release(hold)?;
+            }
+            if let Some((at, strikes)) = fires {
+                strikes.decide(|strike| {
+                    strike.choose(Aspect::At, |_| Some(at));
+                    self.fire(place, strike)
+                })?;
+                self.faults.active[place].plan(now);
+            }
+        }
+        if changed {
+            self.rewire();
+        }
+        Ok(())
+    }
+
+    fn fire(&mut self, place: usize, strike: &mut Occasion) -> Going {
+        let fault = self.faults.active[place].fault.clone();
+        let (target, _) = fault.act.aim();
+        let held = self.faults.held_against(place);
+        let mut candidates = self.candidates(target);
+        candidates.retain(|node| !held.contains(node));
+        let now = self.now();
+        let Some(node) = self.pick(strike, &candidates) else { return Ok(()) };
+        let mut lasting =
+            |spread: &Spread<Span>| now.after(Duration::from_millis(strike.within(Aspect::For, spread)));
+        let (ends, trouble) = match &fault.act {
+            FaultDo::Crash { down, disk, at_operation: Some(operation), .. } => {
+                let left = self.site.operations(node).map_or(0, |made| operation.get().saturating_sub(made));
+                if left > 0 && self.site.arm(node, left) {
+                    // It has not struck until the disk gets there.
+                    let never = Span::MAX.duration();
+                    let trouble = Trouble::Dying { disk: *disk, by: now.after(never) };
+                    let ends = lasting(down).after(never);
+                    self.faults.active[place].holds.push(Hold { node, ends, trouble });
+                }
+                return Ok(());
+            }
+            FaultDo::Crash { down, disk, .. } => {
+                let ends = lasting(down);
+                // Power fails in the middle of a write as well as between two.
+                let operations = strike.count(Aspect::Operations, |random| random.range(0, ARMED_MAX));
+                let dies = operations > 0 && self.site.arm(node, operations);
+                let by = if dies { now.after(ARMED) } else { now };
+                (ends.after(by.since(now)), Trouble::Dying { disk: *disk, by })
+            }
+            FaultDo::Partition { lasts, one_way, .. } => {
+                (lasting(lasts), Trouble::Hindered(Hindrance::CutOff { one_way: *one_way }))
+            }
+            FaultDo::Slow { lasts, latency, .. } => {
+                (lasting(lasts), Trouble::Hindered(Hindrance::slow(latency)))
+            }
+            FaultDo::Lossy { lasts, loss, .. } => (lasting(lasts), Trouble::Hindered(Hindrance::lossy(loss))),
+            FaultDo::Pause { lasts, .. } => {
+                let ends = lasting(lasts);
+                self.site.pause(node);
+                (ends, Trouble::Paused)
+            }
+            FaultDo::Narrow { lasts, kib, .. } => {
+                (lasting(lasts), Trouble::Hindered(Hindrance::Narrow(kib.get() * 1_024)))
+            }
+            FaultDo::SlowDisk { lasts, takes, .. } => {
+                (lasting(lasts), Trouble::Ails(Ailment::SlowDisk(takes.duration())))
+            }
+            FaultDo::SlowCpu { lasts, takes, .. } => {
+                (lasting(lasts), Trouble::Ails(Ailment::SlowCpu(takes.duration())))
+            }
+            FaultDo::Drift { lasts, permille, .. } => {
+                (lasting(lasts), Trouble::Ails(Ailment::Drift(permille.get())))
+            }
+            FaultDo::Repeat { lasts, .. } => (lasting(lasts), Trouble::Ails(Ailment::Repeats)),
+            FaultDo::Forge { lasts, .. } => (lasting(lasts), Trouble::Ails(Ailment::Forges)),
+            FaultDo::Omit { lasts, .. } => (lasting(lasts), Trouble::Ails(Ailment::Omits)),
+            FaultDo::Reset { .. } => {
+                if self.site.reset(node) {
+                    self.fired(place, node);
+                }
+                return Ok(());
+            }
+            FaultDo::Clock { jump, back, .. } => {
+                let seconds = strike.within(Aspect::For, jump) / 1_000;
+                let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
+                if self.site.set_clock(node, if *back { -seconds } else { seconds }) {
+                    self.fired(place, node);
+                }
+                return Ok(());
+            }
+        };
+        if let Trouble::Ails(ailment) = trouble
+            && !self.site.afflict(node, ailment)
+        {
+            return Ok(());
+        }
+        self.fired(place, node);
+        self.faults.active[place].holds.push(Hold { node, ends, trouble });
+        self.cut_power(place)?;
+        Ok(())
+    }
+
+    fn fired(&mut self, place: usize, node: NodeId) {
+        let active = &mut self.faults.active[place];
+        active.count();
+        let Fault { id, act, .. } = active.fault.clone();
+        // A crash comes a little later.
+        if !matches!(act, FaultDo::Crash { .. }) {
+            self.cover(act.verb(), node);
+        }
+        self.record_fault(format!("fault {id} on {}", self.name(node)));
+    }
+
+    /// Cuts the power of machines whose disk has failed under them, or whose time has come. Says whether it did.
+    fn cut_power(&mut self, place: usize) -> Going<bool> {
+        let now = self.now();
+        let mut cut = false;
+        for held in 0..self.faults.active[place].holds.len() {
+            let hold = self.faults.active[place].holds[held];
+            let Hold { node, ends, trouble: Trouble::Dying { disk, by } } = hold else { continue };
+            if by > now && !self.site.is_frozen(node) {
+                continue;
+            }
+            let early = u64::try_from(by.since(now).as_nanos()).unwrap_or(0);
+            if matches!(self.faults.active[place].fault.act, FaultDo::Crash { at_operation: Some(_), .. }) {
+                self.fired(place, node);
+            }
+            self.crash(node, disk)?;
+            let ends = Time(ends.0.saturating_sub(early));
+            self.faults.active[place].holds[held] = Hold { node, ends, trouble: Trouble::Down };
+            cut = true;
+        }
+        Ok(cut)
+    }
+
+    /// Nodes that a fault may strike: only those that are up.
+    fn candidates(&self, target: &NodeRef) -> Vec<NodeId> {
+        let home = self.site.cast().home(target);
+        match target.which {
+            Which::Number(_) => {
+                let node = self.site.cast().find(target);
+                node.into_iter().filter(|node| self.site.is_up(*node)).collect()
+            }
+            Which::Leader => self.leader(home).into_iter().collect(),
+            Which::Follower => {
+                let leader = self.leader(home);
+                self.servers_up(home).into_iter().filter(|node| Some(*node) != leader).collect()
+            }
+            Which::All | Which::Any | Which::Each | Which::Rest | Which::Target => self.up(home, target.role),
+        }
+    }
+
+    /// A step takes a node into its own hands: it is neither frozen nor about to be stopped or started any more.
+    pub(super) fn let_go(&mut self, node: NodeId) -> Going {
+        let mut taken = Vec::new();
+        for active in &mut self.faults.active {
+            taken.extend(active.holds.extract_if(.., |hold| hold.node == node && hold.trouble.stops()));
+        }
+        for hold in taken {
+            match hold.trouble {
+                // What has failed stays failed.
+                Trouble::Dying { disk, .. } if self.site.is_frozen(node) => self.crash(node, disk)?,
+                Trouble::Dying { .. } => self.site.disarm(node),
+                Trouble::Paused => self.site.resume(node),
+                Trouble::Down | Trouble::Hindered(_) | Trouble::Ails(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn release(&mut self, hold: Hold) -> Going {
+        match hold.trouble {
+            Trouble::Down if self.site.cast().is_kept_down(hold.node) => {}
+            Trouble::Down => self.start_again(hold.node)?,
+            Trouble::Paused => self.site.resume(hold.node),
+            Trouble::Dying { .. } => self.site.disarm(hold.node),
+            Trouble::Ails(ailment) => self.site.cure(hold.node, ailment),
+            Trouble::Hindered(_) => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,728 @@
+//! Generates random operator procedures from a seed (model-based testing).
+//!
+//! `Committee` is the model: it tracks membership and which nodes are up, and so what is allowed and what must hold.
+//! Some actions are always allowed: a process may be stopped, killed, started or cut off at any time, also all of them
+//! together. Those that change the committee need a healthy one, so whatever is down is started before, and rounds go on. In
+//! the end all nodes are up, every vote counts, and rounds go on.
+//!
+//! Steps are generated as scenario text, so that they read like a written procedure and are validated like one.
+
+use core::fmt::Write as _;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::node::Role;
+use zipnet_scenarios_format::scenario::{Place, Step};
+use zipnet_sim_world::random::Random;
+
+use crate::swarm;
+
+mod features;
+mod layout;
+mod mistakes;
+
+use features::{Features, PINNED};
+
+/// The minimum committee size after an action: with two servers, one outage halts progress.
+const SERVERS_MIN: usize = 3;
+
+/// The least number of clients that an action leaves.
+const CLIENTS_MIN: usize = 2;
+
+/// The scenario with the steps that the seed adds to it.
+#[must_use]
+pub fn whole(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
+    match &scenario.generated {
+        None => Cow::Borrowed(scenario),
+        Some(generated) if generated.swarm => Cow::Owned(swarmed(scenario, seed)),
+        Some(_) => Cow::Owned(layout::drawn(with_steps(scenario, seed).into_owned(), seed)),
+    }
+}
+
+/// The same in a size and under faults that the seed decides.
+pub fn swarmed(scenario: &Scenario, seed: u64) -> Scenario {
+    let whole = with_steps(&swarm::resized(scenario, seed), seed).into_owned();
+    swarm::stormy(&layout::drawn(whole, seed), seed)
+}
+
+fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
+    let Some(generated) = &scenario.generated else { return Cow::Borrowed(scenario) };
+    let mut random = Random::new(seed).fork("generated");
+    let actions = generated.actions.0.draw(&mut |bound| random.below(bound)).get();
+    let mut whole = scenario.clone();
+    let features = if generated.features { Features::draw(&mut whole, &random) } else { Features::default() };
+    let mut committee = Committee { features, ..Committee::new(scenario, random) };
+    for left in (0..actions).rev() {
+        // The last action is one, so that every procedure has a mistake.
+        if generated.mistakes && (left == 0 || committee.random.permille(400)) {
+            committee.mistake();
+        } else if !(generated.features && committee.random.permille(400) && committee.use_feature()) {
+            committee.act();
+        }
+    }
+    committee.settle();
+    whole.generated = None;
+    let steps = committee.into_steps(&whole, generated.place);
+    whole.steps.extend(steps);
+    Cow::Owned(whole)
+}
+
+/// What an operator does next. Everything that the model allows is here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action {
+    /// Let time pass.
+    Wait,
+    /// End a process, and start it at once.
+    Restart,
+    /// End a process, in order or not.
+    Stop,
+    /// A machine loses its power.
+    Crash,
+    /// All servers lose their power together.
+    CrashAll,
+    /// Start a node that is down.
+    Start,
+    /// Partition a node from the network.
+    CutOff,
+    /// Heal all partitions.
+    Heal,
+    /// Add a server.
+    Add,
+    /// Remove a server that announces its own leave.
+    Remove,
+    /// Lose a server for good, and declare it dead.
+    Lose,
+    /// Lose a disk, and start its server with an empty one.
+    ReplaceDisk,
+    /// Take another aggregator.
+    ReplaceAggregator,
+    /// Refuse a client on a server.
+    Refuse,
+    /// Let a client in again.
+    Pardon,
+    /// Cut the link between a server and the aggregator.
+    Sever,
+    /// A client goes for good.
+    Quit,
+    /// A new client comes.
+    Join,
+    /// Change the committee secret.
+    Rotate,
+}
+
+impl Action {
+    /// All of them. What is listed twice is done twice as often.
+    const ALL: [Self; 26] = [
+        Self::Wait,
+        Self::Restart,
+        Self::Restart,
+        Self::Stop,
+        Self::Stop,
+        Self::Crash,
+        Self::Crash,
+        Self::CrashAll,
+        Self::Start,
+        Self::Start,
+        Self::Start,
+        Self::CutOff,
+        Self::CutOff,
+        Self::Heal,
+        Self::Add,
+        Self::Remove,
+        Self::Lose,
+        Self::ReplaceDisk,
+        Self::ReplaceAggregator,
+        Self::Refuse,
+        Self::Pardon,
+        Self::Pardon,
+        Self::Sever,
+        Self::Quit,
+        Self::Join,
+        Self::Rotate,
+    ];
+}
+
+/// The operator's model of the deployment.
+struct Committee {
+    random: Random,
+    features: Features,
+    /// The numbers of the nodes that belong to the instance, by role, and whether each is up.
+    up: BTreeMap<(Role, u32), bool>,
+    /// Those that could be added.
+    spare: BTreeSet<(Role, u32)>,
+    /// The client that is refused, and by which server.
+    refused: Option<((Role, u32), (Role, u32))>,
+    /// A node is partitioned.
+    is_cut: bool,
+    /// Nothing has happened since all nodes were up and rounds went on.
+    is_settled: bool,
+    /// The steps so far, as a scenario file has them.
+    text: String,
+    steps: usize,
+    /// The id of the last one.
+    last_step: String,
+    /// Ids that the file has.
+    taken: BTreeSet<String>,
+}
+
+impl Committee {
+    fn new(scenario: &Scenario, random: Random) -> Self {
+        let main = scenario.main();
+        let all =
+            Role::ALL.into_iter().flat_map(|role| (1..=main.count(role)).map(move |number| (role, number)));
+        let (members, spare): (Vec<_>, Vec<_>) = all.partition(|(role, number)| main.starts(*role, *number));
+        Self {
+            random,
+            features: Features::default(),
+            up: members.into_iter().map(|node| (node, true)).collect(),
+            spare: spare.into_iter().collect(),
+            refused: None,
+            is_cut: false,
+            is_settled: false,
+            text: String::new(),
+            steps: 0,
+            last_step: String::new(),
+            taken: scenario.ids().map(str::to_owned).collect(),
+        }
+    }
+
+    /// Does something that is allowed.
+    fn act(&mut self) {
+        loop {
+            let action = *self.random.pick(&Action::ALL).expect("there are some");
+            if self.carry_out(action) {
+                return;
+            }
+        }
+    }
+
+    /// Does this, if it is possible now.
+    fn carry_out(&mut self, action: Action) -> bool {
+        match action {
+            Action::Wait => {
+                let seconds = self.random.range(1, 60);
+                self.step("wait", "Time passes.", &format!("do.wait = {{ for = \"{seconds}s\" }}"));
+                true
+            }
+            Action::Restart => self.one_that_is(true).is_some_and(|node| self.restart(node)),
+            Action::Stop => self.one_that_is(true).is_some_and(|node| self.stop(node)),
+            Action::Crash => self.one_that_is(true).is_some_and(|node| self.crash(node)),
+            Action::CrashAll => self.crash_all(),
+            Action::Start => self.one_that_is(false).is_some_and(|node| self.start(node)),
+            Action::CutOff => self.one_that_is(true).is_some_and(|node| self.cut_off(node)),
+            Action::Heal => self.is_cut && self.heal(),
+            Action::Add => self.add(),
+            Action::Remove => self.remove(),
+            Action::Lose => self.lose(),
+            Action::ReplaceDisk => self.replace_disk(),
+            Action::ReplaceAggregator => self.replace_aggregator(),
+            Action::Refuse => self.refuse(),
+            Action::Pardon => self.pardon(),
+            Action::Sever => self.sever(),
+            Action::Rotate => self.rotate(),
+            Action::Quit => self.quit(),
+            Action::Join => self.a_spare(Role::Client).is_some_and(|node| self.join(node)),
+        }
+    }
+
+    fn restart(&mut self, node: (Role, u32)) -> bool {
+        let (name, signal) = (name(node), self.signal());
+        let down = self.random.range(100, 10_000);
+        self.pausing(
+            "restart",
+            &format!("Restart {name} with {signal}."),
+            &format!("{{ restart = {{ node = \"{name}\", signal = \"{signal}\", down = \"{down}ms\" }} }}"),
+        );
+        true
+    }
+
+    fn stop(&mut self, node: (Role, u32)) -> bool {
+        let (name, signal) = (name(node), self.signal());
+        self.up.insert(node, false);
+        self.pausing(
+            "stop",
+            &format!("Stop {name} with {signal}."),
+            &format!("{{ stop = {{ node = \"{name}\", signal = \"{signal}\" }} }}"),
+        );
+        true
+    }
+
+    fn crash(&mut self, node: (Role, u32)) -> bool {
+        let (name, disk) = (name(node), self.disk());
+        self.up.insert(node, false);
+        let say = format!("{name} loses power.");
+        self.pausing("crash", &say, &format!("{{ crash = {{ node = \"{name}\", disk = \"{disk}\" }} }}"));
+        true
+    }
+
+    fn crash_all(&mut self) -> bool {
+        let servers: Vec<_> = self.servers().into_iter().filter(|node| self.up[node]).collect();
+        if servers.is_empty() {
+            return false;
+        }
+        let disk = self.disk();
+        self.up.extend(servers.iter().map(|node| (*node, false)));
+        self.pausing(
+            "blackout",
+            "All servers lose power.",
+            &format!("{{ crash = {{ node = {}, disk = \"{disk}\" }} }}", names(&servers)),
+        );
+        true
+    }
+
+    fn start(&mut self, node: (Role, u32)) -> bool {
+        let act = format!("{{ {} }}", self.starts(node, ""));
+        self.up.insert(node, true);
+        self.pausing("start", &format!("Start {}.", name(node)), &act);
+        true
+    }
+
+    fn cut_off(&mut self, node: (Role, u32)) -> bool {
+        let (name, one_way) = (name(node), self.random.permille(300));
+        self.is_cut = true;
+        let say =
+            if one_way { format!("Messages from {name} are lost.") } else { format!("{name} is cut off.") };
+        let act = format!("{{ partition = {{ node = \"{name}\", one_way = {one_way} }} }}");
+        self.pausing("cut", &say, &act);
+        true
+    }
+
+    fn heal(&mut self) -> bool {
+        self.is_cut = false;
+        self.pausing("heal", "The network is repaired.", "{ heal = {} }");
+        true
+    }
+
+    fn add(&mut self) -> bool {
+        let Some(node) = self.a_spare(Role::Server) else { return false };
+        self.settle();
+        let servers = self.servers();
+        // The others are still a majority, before and after.
+        if let Some(away) =
+            self.random.pick(&servers).filter(|_| servers.len() >= SERVERS_MIN && self.random.permille(300))
+        {
+            self.crash(*away);
+        }
+        let (name, voters) = (name(node), servers.len() + 1);
+        let start = self.commission(node);
+        let say = format!("Add {name}.");
+        if self.random.permille(500) {
+            // Whatever comes next, comes while it joins.
+            self.pausing("add", &say, &format!("{{ {start} }}"));
+        } else {
+            let until =
+                format!("until.voters = {{ count = {voters}, includes = \"{name}\", within = \"120s\" }}");
+            self.step("add", &say, &format!("do.{start}\n{until}"));
+        }
+        true
+    }
+
+    fn remove(&mut self) -> bool {
+        let Some(node) = self.one_too_many() else { return false };
+        self.settle();
+        self.leave(node);
+        let name = name(node);
+        self.step(
+            "announce",
+            &format!("Announce that {name} leaves for good, one gossip cycle ahead."),
+            &format!("do = [{{ retire = {{ node = \"{name}\" }} }}, {{ wait = {{ for = \"15s\" }} }}]"),
+        );
+        let voters = self.servers().len();
+        self.step(
+            "remove",
+            &format!("Stop {name}: rounds continue without it."),
+            &format!(
+                "do.stop = {{ node = \"{name}\" }}\nuntil.rounds-finalized = {{ count = 2, within = \"180s\" }}"
+            ),
+        );
+        self.step(
+            "removed",
+            &format!("{name} has no vote any more."),
+            &format!("until.voters = {{ count = {voters}, excludes = \"{name}\", within = \"120s\" }}"),
+        );
+        true
+    }
+
+    fn lose(&mut self) -> bool {
+        let Some(node) = self.one_too_many() else { return false };
+        self.settle();
+        self.leave(node);
+        let name = name(node);
+        self.step(
+            "lose",
+            &format!("The machine of {name} is lost."),
+            &format!(
+                "do = [{{ crash = {{ node = \"{name}\" }} }}, {{ wipe = {{ node = \"{name}\" }} }}, {{ wait = {{ for = \"30s\" }} }}]"
+            ),
+        );
+        let voters = self.servers().len();
+        self.step(
+            "bury",
+            &format!("Declare {name} dead: it loses its vote, and rounds continue."),
+            &format!(
+                "do.retire = {{ node = \"{name}\", dead = true }}\n\
+                 until = [\n  {{ voters = {{ count = {voters}, excludes = \"{name}\", within = \"120s\" }} }},\n  \
+                 {{ rounds-finalized = {{ count = 2, within = \"180s\" }} }},\n]"
+            ),
+        );
+        true
+    }
+
+    fn replace_disk(&mut self) -> bool {
+        let servers = self.servers();
+        let Some(node) = self.random.pick(&servers).copied() else { return false };
+        if servers.len() < SERVERS_MIN {
+            return false;
+        }
+        self.settle();
+        self.forgive(node);
+        let name = name(node);
+        self.step(
+            "lose-disk",
+            &format!("{name} loses its disk."),
+            &format!("do = [{{ crash = {{ node = \"{name}\" }} }}, {{ wipe = {{ node = \"{name}\" }} }}]"),
+        );
+        let start = self.starts(node, ", state = \"empty\"");
+        let voters = servers.len();
+        self.step(
+            "new-disk",
+            &format!("Start {name} with an empty disk, and wait until its vote has moved there."),
+            &format!(
+                "do.{start}\nuntil.voters = {{ count = {voters}, includes = \"{name}\", within = \"180s\" }}"
+            ),
+        );
+        true
+    }
+
+    fn replace_aggregator(&mut self) -> bool {
+        let Some(node) = self.a_spare(Role::Aggregator) else { return false };
+        let Some(old) = self.aggregator() else { return false };
+        self.settle();
+        let start = self.commission(node);
+        self.up.remove(&old);
+        self.spare.insert(old);
+        let (old, new, servers) = (name(old), name(node), names(&self.servers()));
+        self.step(
+            "replace",
+            &format!("{old} is lost. Start {new}, approve it, and name it to the servers for their next start."),
+            &format!(
+                "do = [\n  {{ crash = {{ node = \"{old}\" }} }},\n  {{ wipe = {{ node = \"{old}\" }} }},\n  {{ {start} }},\n  \
+                 {{ approve = {{ node = {servers}, aggregator = \"{new}\" }} }},\n  \
+                 {{ set-env = {{ node = \"server:all\", env = {{ ZIPNET_AGGREGATOR = \"{new}\" }} }} }},\n]\n\
+                 until.rounds-finalized = {{ count = 2, within = \"180s\" }}"
+            ),
+        );
+        true
+    }
+
+    fn refuse(&mut self) -> bool {
+        let (servers, clients) = (self.servers(), self.clients());
+        let (Some(server), Some(client)) =
+            (self.random.pick(&servers).copied(), self.random.pick(&clients).copied())
+        else {
+            return false;
+        };
+        if self.refused.is_some() || clients.len() <= CLIENTS_MIN {
+            return false;
+        }
+        self.settle();
+        self.refused = Some((client, server));
+        let (client, server, left) = (name(client), name(server), clients.len() - 1);
+        self.step(
+            "refuse",
+            &format!("{server} refuses {client}, which is out of the registry."),
+            &format!(
+                "do.refuse = {{ node = \"{server}\", client = \"{client}\" }}\n\
+                 until.registered = {{ clients = {left}, within = \"120s\" }}"
+            ),
+        );
+        true
+    }
+
+    fn pardon(&mut self) -> bool {
+        let Some((client, server)) = self.refused else { return false };
+        self.settle();
+        self.refused = None;
+        let (client, server, clients) = (name(client), name(server), self.clients().len());
+        self.step(
+            "pardon",
+            &format!("{server} stops refusing {client}, so it comes back some rounds later."),
+            &format!(
+                "do.refuse = {{ node = \"{server}\", client = \"{client}\", withdraw = true }}\n\
+                 until.registered = {{ clients = {clients}, within = \"300s\" }}"
+            ),
+        );
+        true
+    }
+
+    fn sever(&mut self) -> bool {
+        let servers = self.servers();
+        let Some(server) = self.random.pick(&servers).copied() else { return false };
+        let Some(aggregator) = self.aggregator() else { return false };
+        self.settle();
+        let (server, aggregator) = (name(server), name(aggregator));
+        self.step(
+            "sever",
+            &format!("{server} and {aggregator} cannot reach each other: rounds continue."),
+            &format!(
+                "do.partition = {{ node = \"{server}\", from = \"{aggregator}\" }}\n\
+                 until.rounds-finalized = {{ count = 3, within = \"180s\" }}"
+            ),
+        );
+        self.is_cut = true;
+        true
+    }
+
+    fn rotate(&mut self) -> bool {
+        self.settle();
+        let (servers, label) = (names(&self.servers()), self.steps);
+        self.up.iter_mut().for_each(|((role, _), is_up)| *is_up &= *role != Role::Server);
+        let secret = format!(
+            "{{ node = \"server:all\", env = {{ ZIPNET_COMMITTEE_SECRET = \"secret:committee-{label}\" }} }}"
+        );
+        self.pausing(
+            "rotate",
+            "Stop all servers, and give them a new committee secret.",
+            &format!("{{ stop = {{ node = {servers} }} }}, {{ set-env = {secret} }}"),
+        );
+        self.settle();
+        true
+    }
+
+    fn quit(&mut self) -> bool {
+        let clients = self.clients();
+        let node =
+            self.random.pick(&clients).copied().filter(|node| self.up[node] && clients.len() > CLIENTS_MIN);
+        let Some(node) = node else { return false };
+        self.leave(node);
+        let (name, signal) = (name(node), self.signal());
+        self.pausing(
+            "quit",
+            &format!("{name} leaves permanently."),
+            &format!("{{ stop = {{ node = \"{name}\", signal = \"{signal}\" }} }}"),
+        );
+        true
+    }
+
+    fn join(&mut self, node: (Role, u32)) -> bool {
+        self.settle();
+        let start = self.commission(node);
+        self.pausing("join", &format!("{} is new.", name(node)), &format!("{{ {start} }}"));
+        true
+    }
+
+    /// What a server refused is forgotten with it, or with its disk.
+    fn forgive(&mut self, server: (Role, u32)) {
+        self.refused.take_if(|(_, by)| *by == server);
+    }
+
+    /// Starts all nodes, and waits until the committee is complete and rounds go on.
+    fn settle(&mut self) {
+        if self.is_settled {
+            return;
+        }
+        let down: Vec<_> = self.up.iter().filter(|(_, is_up)| !**is_up).map(|(node, _)| *node).collect();
+        let mut acts = if self.is_cut { vec!["{ heal = {} }".to_owned()] } else { Vec::new() };
+        acts.extend(down.iter().map(|node| format!("{{ {} }}", self.starts(*node, ""))));
+        for node in down {
+            self.up.insert(node, true);
+        }
+        self.is_cut = false;
+        let acts =
+            if acts.is_empty() { String::new() } else { format!("do = [\n  {},\n]\n", acts.join(",\n  ")) };
+        let rounds = "until.rounds-finalized = { count = 2, within = \"240s\" }";
+        self.step("all-up", "Start every node that is down: rounds continue.", &format!("{acts}{rounds}"));
+        let (servers, clients) = (self.servers().len(), self.clients().len());
+        self.step(
+            "whole",
+            "Every server has a vote, and every node is registered.",
+            &format!(
+                "until = [\n  {{ voters = {{ count = {servers}, within = \"120s\" }} }},\n  \
+                 {{ registered = {{ servers = {servers}, clients = {clients}, within = \"120s\" }} }},\n]\ncheck.same-log = {{}}"
+            ),
+        );
+        self.is_settled = true;
+    }
+
+    /// A step that is followed by a pause, or not.
+    fn pausing(&mut self, id: &str, say: &str, act: &str) {
+        let pause = if self.random.permille(300) { 0 } else { self.random.range(0, 30_000) };
+        let acts = if pause == 0 {
+            format!("do = [{act}]")
+        } else {
+            format!("do = [{act}, {{ wait = {{ for = \"{pause}ms\" }} }}]")
+        };
+        self.step(id, say, &acts);
+    }
+
+    fn step(&mut self, id: &str, say: &str, body: &str) {
+        let id = loop {
+            self.steps += 1;
+            let id = format!("{id}-{}", self.steps);
+            if !self.taken.contains(&id) {
+                break id;
+            }
+        };
+        self.is_settled = false;
+        writeln!(self.text, "\n[[step]]\nid = \"{id}\"\nsay = \"{say}\"\n{body}")
+            .expect("writing to a text does not fail");
+        self.last_step = id;
+    }
+
+    /// The verb that starts a node, which finds the committee through those who are in it.
+    fn starts(&self, node: (Role, u32), more: &str) -> String {
+        let others: Vec<_> = self.servers().into_iter().filter(|other| *other != node).collect();
+        format!("start = {{ node = \"{}\"{more}, bootstrap = {} }}", name(node), names(&others))
+    }
+
+    /// Makes a spare node a member, and returns the verb that starts it with a new identity.
+    fn commission(&mut self, node: (Role, u32)) -> String {
+        self.up.insert(node, true);
+        self.spare.remove(&node);
+        self.starts(node, ", identity = \"fresh\", state = \"empty\"")
+    }
+
+    fn leave(&mut self, node: (Role, u32)) {
+        self.up.remove(&node);
+        self.spare.insert(node);
+        self.forgive(node);
+    }
+
+    /// The clients that no server refuses.
+    fn clients(&self) -> Vec<(Role, u32)> {
+        let is_refused = |node: &(Role, u32)| self.refused.is_some_and(|(client, _)| client == *node);
+        self.up.keys().copied().filter(|node| node.0 == Role::Client && !is_refused(node)).collect()
+    }
+
+    fn aggregator(&self) -> Option<(Role, u32)> {
+        self.up.keys().copied().find(|(role, _)| *role == Role::Aggregator)
+    }
+
+    /// The committee.
+    fn servers(&self) -> Vec<(Role, u32)> {
+        self.up.keys().copied().filter(|(role, _)| *role == Role::Server).collect()
+    }
+
+    /// A server without which there are still enough.
+    fn one_too_many(&mut self) -> Option<(Role, u32)> {
+        let servers = self.servers();
+        if servers.len() > SERVERS_MIN {
+            self.random.pick(&servers).copied().filter(|server| !self.features.pins || *server != PINNED)
+        } else {
+            None
+        }
+    }
+
+    /// A random node that is up, or down. Servers are chosen more often.
+    fn one_that_is(&mut self, up: bool) -> Option<(Role, u32)> {
+        let mut nodes: Vec<_> = self.up.iter().filter(|(_, is)| **is == up).map(|(node, _)| *node).collect();
+        if self.random.permille(600) && nodes.iter().any(|(role, _)| *role == Role::Server) {
+            nodes.retain(|(role, _)| *role == Role::Server);
+        }
+        self.random.pick(&nodes).copied()
+    }
+
+    fn a_spare(&mut self, role: Role) -> Option<(Role, u32)> {
+        let spare: Vec<_> = self.spare.iter().copied().filter(|(other, _)| *other == role).collect();
+        self.random.pick(&spare).copied()
+    }
+
+    fn signal(&mut self) -> &'static str {
+        if self.random.permille(700) { "TERM" } else { "KILL" }
+    }
+
+    fn disk(&mut self) -> &'static str {
+        self.random.pick(&["torn", "prefix", "lose-all", "keep-all"]).expect("there are some")
+    }
+
+    /// The steps as the scenario has them. A failure in one of them shows where they are asked for.
+    fn into_steps(self, scenario: &Scenario, place: Place) -> Vec<Step> {
+        let written = scenario.steps.len();
+        let text = format!("{}{}", scenario.to_toml(), self.text);
+        let whole = zipnet_scenarios_format::read("generated", &text).unwrap_or_else(|wrong| {
+            panic!("an invalid procedure was generated: {}\n{text}", wrong[0]);
+        });
+        whole.steps.into_iter().skip(written).map(|step| Step { place, ..step }).collect()
+    }
+}
+
+fn name((role, number): (Role, u32)) -> String {
+    format!("{role}-{number}")
+}
+
+fn names(nodes: &[(Role, u32)]) -> String {
+    let names: Vec<String> = nodes.iter().map(|node| format!("\"{}\"", name(*node))).collect();
+    format!("[{}]", names.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Every node that can be added, and every floor as low as the model assumes.
+    fn any_order() -> Scenario {
+        let file = "faults/any-order.toml";
+        let text = std::fs::read_to_string(format!("{}/../../scenarios/{file}", env!("CARGO_MANIFEST_DIR")));
+        zipnet_scenarios_format::read(file, &text.unwrap()).unwrap_or_else(|wrong| panic!("{}", wrong[0]))
+    }
+
+    #[test]
+    fn every_seed_makes_another_procedure_and_always_the_same_one() {
+        let scenario = any_order();
+        let written: BTreeSet<String> = (0..300).map(|seed| whole(&scenario, seed).to_toml()).collect();
+        assert_eq!(written.len(), 300);
+        assert_eq!(whole(&scenario, 7), whole(&scenario, 7));
+        assert_eq!(whole(&whole(&scenario, 7), 7), whole(&scenario, 7), "it is whole already");
+    }
+
+    #[test]
+    fn steps_of_the_file_keep_their_ids() {
+        let mut scenario = any_order();
+        let baseline = scenario.steps[0].clone();
+        let id = |number: usize| format!("all-up-{number}");
+        scenario.steps.extend((0..30).map(|number| Step { id: id(number), ..baseline.clone() }));
+        let whole = whole(&scenario, 1);
+        let ids: BTreeSet<&str> = whole.ids().collect();
+        assert_eq!(ids.len(), whole.ids().count());
+    }
+
+    #[test]
+    fn everything_that_is_allowed_is_done() {
+        let scenario = any_order();
+        let ids: BTreeSet<String> = (0..300)
+            .flat_map(|seed| whole(&scenario, seed).into_owned().steps)
+            .map(|step| step.id.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-').to_owned())
+            .collect();
+        let kinds = [
+            "wait", "restart", "stop", "crash", "blackout", "start", "cut", "heal", "add", "remove", "bury",
+            "new-disk", "replace", "refuse", "pardon", "sever", "quit", "join", "rotate",
+        ];
+        for kind in kinds {
+            assert!(ids.contains(kind), "{kind} is in none: {ids:?}");
+        }
+    }
+
+    #[test]
+    fn a_swarm_makes_scenarios_of_every_size_and_with_every_fault() {
+        let runbooks = zipnet_scenarios_format::list(
+            concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/runbooks").as_ref(),
+        );
+        let read = |text: String| {
+            zipnet_scenarios_format::read("swarm", &text)
+                .unwrap_or_else(|wrong| panic!("{}\n{text}", wrong[0]))
+        };
+        let runbooks =
+            runbooks.unwrap().into_iter().map(|path| (read(std::fs::read_to_string(path).unwrap()), 10));
+        let (mut servers, mut clients, mut verbs) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for (scenario, seeds) in runbooks.chain([(any_order(), 400)]) {
+            for made in (0..seeds).map(|seed| read(swarmed(&scenario, seed).to_toml())) {
+                servers.extend([made.main().first_voters, made.main().servers]);
+                clients.insert(made.main().clients);
+                verbs.extend(made.faults.iter().map(|fault| fault.act.verb()));
+            }
+        }
+        assert_eq!(servers, (2..=9).collect());
+        assert_eq!((clients.first(), clients.last(), verbs.len()), (Some(&1), Some(&200), 13));
+    }
+}

@@ -1,0 +1,127 @@
+//! Features that each seed turns on or off independently, so that every pair of them meets: attestation, attested clients, pins,
+//! new releases, and Byzantine nodes.
+
+use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::env::Setting;
+use zipnet_scenarios_format::node::{NodeRef, Role, Which};
+use zipnet_scenarios_format::scenario::{Gated, Image};
+use zipnet_sim_world::random::Random;
+
+use super::{Committee, name};
+
+/// The server that clients pin. It never leaves the committee.
+pub(super) const PINNED: (Role, u32) = (Role::Server, 1);
+
+/// What a Byzantine node does for a while. Each of these lets the procedure go on once the node is honest again.
+const DEVIATIONS: [(Role, &str); 8] = [
+    (Role::Aggregator, "exclude-client"),
+    (Role::Aggregator, "single-participant"),
+    (Role::Aggregator, "forge-participants"),
+    (Role::Aggregator, "invent-committee"),
+    (Role::Aggregator, "sign-anything"),
+    (Role::Client, "sign-anything"),
+    (Role::Server, "say-nothing"),
+    (Role::Server, "stale-partial"),
+];
+
+/// What a procedure has.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Features {
+    pub(super) pins: bool,
+    byzantine: bool,
+    /// The roles that run in TDX guests.
+    guests: Vec<Role>,
+    /// The images that the manifest admits; none if there is to be no release.
+    images: Vec<String>,
+}
+
+impl Features {
+    /// Draws them, and sets up the topology for them.
+    pub(super) fn draw(scenario: &mut Scenario, random: &Random) -> Self {
+        let mut random = random.fork("features");
+        let [attests, attests_clients, releases, pins, byzantine] =
+            [650, 500, 600, 500, 500].map(|it| random.permille(it));
+        let main = &mut scenario.deployments[0];
+        let mut features = Self { pins, byzantine, ..Self::default() };
+        if pins {
+            main.client_env.0.insert("ZIPNET_SERVERS", Setting::Fixed(name(PINNED)));
+        }
+        if attests && main.gated.is_none() {
+            features.guests = if attests_clients { Role::ALL.to_vec() } else { vec![Role::Server] };
+            features.images.extend(releases.then(|| "v1".to_owned()));
+            let guests = features.guests.iter().map(|role| NodeRef::new(*role, Which::All)).collect();
+            main.gated = Some(Gated { image: Image("v1".to_owned()), guests, measured: Vec::new() });
+            for env in
+                [&mut main.server_env, &mut main.aggregator_env].into_iter().filter(|_| attests_clients)
+            {
+                env.0.insert("ZIPNET_GATED_CLIENTS", Setting::Fixed("true".to_owned()));
+            }
+        }
+        features
+    }
+}
+
+impl Committee {
+    /// Does what a feature adds to the actions. Returns whether there was such an action.
+    pub(super) fn use_feature(&mut self) -> bool {
+        match (self.features.byzantine, !self.features.images.is_empty()) {
+            (false, false) => return false,
+            (true, releases) if !releases || self.random.permille(500) => self.deviate(),
+            _ => self.release(),
+        }
+        true
+    }
+
+    /// Admits a new image, and moves one guest to it.
+    fn release(&mut self) {
+        self.settle();
+        let guests: Vec<_> =
+            self.up.keys().copied().filter(|(role, _)| self.features.guests.contains(role)).collect();
+        let node = name(*self.random.pick(&guests).expect("servers are guests"));
+        let image = format!("v{}", self.features.images.len() + 1);
+        self.features.images.push(image.clone());
+        let (images, all) = (&self.features.images, ["server:all", "aggregator:all", "client:all"]);
+        let acts = format!(
+            "{{ admit = {{ images = {images:?}, node = {all:?} }} }}, {{ wait = {{ for = \"5s\" }} }}, \
+             {{ upgrade = {{ node = \"{node}\", image = \"{image}\" }} }}, {{ restart = {{ node = \"{node}\" }} }}"
+        );
+        self.pausing("release", &format!("Admit the image {image}, and restart {node} with it."), &acts);
+    }
+
+    /// One node is Byzantine for a while, and is then replaced by an honest process.
+    fn deviate(&mut self) {
+        self.settle();
+        let (role, deviation) = *self.random.pick(&DEVIATIONS).expect("there are some");
+        let nodes: Vec<_> = self.up.keys().copied().filter(|node| node.0 == role).collect();
+        let (node, seconds) =
+            (name(*self.random.pick(&nodes).expect("each role has a node")), self.random.range(3, 40));
+        let lie =
+            |deviation: &str| format!("{{ lie = {{ node = \"{node}\", deviation = \"{deviation}\" }} }}");
+        let acts = format!(
+            "{}, {{ wait = {{ for = \"{seconds}s\" }} }}, {}, {{ restart = {{ node = \"{node}\", signal = \"KILL\" }} }}",
+            lie(deviation),
+            lie("honest")
+        );
+        self.pausing("byzantine", &format!("{node} is Byzantine for {seconds} s: {deviation}."), &acts);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn every_pair_of_features_meets() {
+        let text = include_str!("../../../../scenarios/faults/mixed-features.toml");
+        let scenario =
+            zipnet_scenarios_format::read("mixed", text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
+        let signs = ["image = \"v1\"", "ZIPNET_GATED_CLIENTS", "ZIPNET_SERVERS", "admit = ", "lie = "];
+        let mut pairs = BTreeSet::new();
+        for seed in 0..60 {
+            let text = super::super::whole(&scenario, seed).to_toml();
+            let drawn: Vec<_> = signs.iter().filter(|sign| text.contains(**sign)).collect();
+            pairs.extend(drawn.iter().flat_map(|one| drawn.iter().map(move |other| (*one, *other))));
+        }
+        assert_eq!(pairs.len(), signs.len() * signs.len());
+    }
+}

@@ -1,0 +1,68 @@
+//! The layout that a seed draws for a generated procedure or a swarm.
+
+use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::params::Params;
+use zipnet_scenarios_format::value::{Drawn, Int};
+use zipnet_scenarios_format::verbs::WorkloadDo;
+use zipnet_scenarios_format::words::Layout;
+use zipnet_sim_world::random::Random;
+
+use crate::swarm::needs_its_params;
+
+/// Makes a third of the runs coded, and overloads half of all coded runs so that rounds are repeated.
+///
+/// It has its own random stream, so the seed's other draws stay the same. Pinned seeds keep their run.
+pub(super) fn drawn(mut scenario: Scenario, seed: u64) -> Scenario {
+    if scenario.seeds.contains(&seed) {
+        return scenario;
+    }
+    let mut random = Random::new(seed).fork("layout");
+    let (is_coded, is_overloaded, row_bytes) =
+        (random.permille(333), random.permille(500), random.range(1, 2));
+    let has_room =
+        |params: Params| Params { layout: Layout::Coded, ..params }.payload_len() >= params.payload_len();
+    if is_coded && scenario.layout.is_none() && scenario.deployments.iter().all(|it| has_room(it.params)) {
+        scenario.deployments.iter_mut().for_each(|deployment| deployment.params.layout = Layout::Coded);
+    }
+    if is_overloaded
+        && !needs_its_params(&scenario)
+        && let [main] = scenario.deployments.as_mut_slice()
+        && main.params.layout == Layout::Coded
+    {
+        // Two or three messages fill such a vector.
+        let longest = 300 * row_bytes;
+        (main.params.row_bytes, main.params.max_message_bytes) = (Some(row_bytes), Some(longest));
+        for workload in &mut scenario.workloads {
+            let WorkloadDo::Publish { permille, payload_bytes, .. } = &mut workload.act;
+            permille.0 = Drawn::Fixed(Int::new(750).expect("it is a share"));
+            let length = |bytes| Int::new(bytes).expect("a payload may be that long");
+            payload_bytes.0 = Drawn::Range { min: length(16), max: length(longest) };
+        }
+    }
+    scenario
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn seeds_draw_both_layouts_and_small_rows_unless_the_layout_is_overridden() {
+        let kinds = |tables: &str| {
+            let text = format!("{}{tables}", include_str!("../../../../scenarios/faults/any-order.toml"));
+            let scenario = zipnet_scenarios_format::read("any-order", &text).unwrap();
+            let kind = |seed| {
+                let written = drawn(scenario.clone(), seed).to_toml();
+                let params = zipnet_scenarios_format::read("drawn", &written).unwrap().main().params;
+                (params.layout, params.row_bytes.is_some())
+            };
+            (0..60).map(kind).collect::<BTreeSet<_>>()
+        };
+        let (slots, coded, small) = ((Layout::Slots, false), (Layout::Coded, false), (Layout::Coded, true));
+        assert_eq!(kinds(""), [slots, coded, small].into());
+        assert_eq!(kinds("[override]\nlayout = \"slots\""), [slots].into());
+        assert_eq!(kinds("[override]\nlayout = \"coded\""), [coded, small].into());
+    }
+}

@@ -1,0 +1,220 @@
+//! What a procedure has left inconsistent or unfinished. A failure lists it, because it is often the operator's mistake.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_facts::{duration, variable};
+use zipnet_scenarios_format::node::Role;
+use zipnet_scenarios_format::scenario::Image;
+use zipnet_scenarios_format::words::{Disk, Platform, Word as _};
+
+use super::Run;
+use crate::site::Site;
+use crate::site::cast::NodeId;
+
+/// How many nodes a list names.
+const NAMED_MAX: usize = 3;
+
+/// A deadline below this is suspect once so many rounds in a row were abandoned.
+const DEADLINE_SHORT: Duration = Duration::from_secs(1);
+const ABANDONED_MANY: u64 = 10;
+
+/// Variables that differ between the nodes of a healthy instance.
+const INDIVIDUAL: [&str; 5] =
+    [variable::SECRET, variable::BOOTSTRAP, variable::MESSAGE, variable::CADENCE, variable::RUST_LOG];
+
+/// What steps have done to machines and told their nodes.
+#[derive(Debug, Default)]
+pub(super) struct Machines {
+    pub(super) disks: BTreeMap<NodeId, Disk>,
+    pub(super) platforms: BTreeMap<NodeId, Platform>,
+    pub(super) images: BTreeMap<NodeId, Image>,
+    /// By server: the aggregator that its operator approved last.
+    pub(super) approvals: BTreeMap<NodeId, NodeId>,
+    /// Pairs of a client and a server whose operator refuses it.
+    pub(super) refusals: BTreeSet<(NodeId, NodeId)>,
+    /// The images that the newest manifest admits, and the nodes that were given it.
+    manifest: Option<(Vec<Image>, BTreeSet<NodeId>)>,
+}
+
+impl Machines {
+    pub(super) fn give_manifest(&mut self, images: &[Image], nodes: &[NodeId]) {
+        self.manifest.take_if(|(admitted, _)| admitted != images);
+        self.manifest.get_or_insert_with(|| (images.to_vec(), BTreeSet::new())).1.extend(nodes);
+    }
+}
+
+impl<S: Site> Run<'_, S> {
+    /// Inconsistencies between the nodes in service, a sentence each.
+    pub(super) fn inconsistencies(&self) -> Vec<String> {
+        let cast = self.site.cast();
+        let has_started = |node: NodeId| self.site.is_up(node) || self.site.exit(node).is_some();
+        let all = cast.all().map(|(node, _)| node);
+        let nodes: Vec<_> = all.filter(|node| has_started(*node) && !cast.is_kept_down(*node)).collect();
+        let mut found = Vec::new();
+        for same in grouped(nodes.iter().map(|node| (cast.peer(*node), *node))).values() {
+            if same.len() > 1 {
+                found.push(format!("{} have the same identity (ZIPNET_SECRET)", self.names(same)));
+            }
+        }
+        let disks = self.machines.disks.iter().filter(|(_, it)| **it != Disk::Sound);
+        for (state, nodes) in grouped(disks.map(|(node, it)| (it.name(), *node))) {
+            found.push(format!("the disk of {} was never repaired: it is still {state}", self.names(&nodes)));
+        }
+        let platforms = self.machines.platforms.iter().filter(|(_, it)| **it != Platform::Sound);
+        for (state, nodes) in grouped(platforms.map(|(node, it)| (it.name(), *node))) {
+            found.push(format!("the platform of {} is still in state {state}", self.names(&nodes)));
+        }
+        found.extend(self.ignored_settings());
+        found.extend(self.manifest_mismatches(&nodes));
+        found.extend(self.short_deadlines(&nodes));
+        let role = |node: &NodeId| ((cast.get(*node).home, cast.get(*node).role), *node);
+        for peers in grouped(nodes.iter().map(role)).values() {
+            found.extend(self.differing_settings(peers));
+        }
+        found
+    }
+
+    /// The nodes that steps have left down, or running with outdated settings.
+    pub(super) fn left_undone(&self) -> Vec<String> {
+        let cast = self.site.cast();
+        let has_aggregator = |home| cast.of_role(home, Role::Aggregator).any(|node| self.site.is_up(node));
+        let is_missed = |node: NodeId| match cast.get(node).role {
+            Role::Server => !self.witness.has_left(node),
+            Role::Aggregator => !has_aggregator(cast.get(node).home),
+            Role::Client => true,
+        };
+        let line = |what: &str, applies: &dyn Fn(NodeId) -> bool| {
+            let nodes: Vec<_> = cast.all().map(|(node, _)| node).filter(|node| applies(*node)).collect();
+            (!nodes.is_empty()).then(|| format!("{what}: {}", self.names(&nodes)))
+        };
+        let is_down = |node| cast.is_kept_down(node) && !self.site.is_up(node) && is_missed(node);
+        // A rolling restart may not have reached the node yet.
+        let is_stale = |node| self.each.is_none() && self.has_stale_settings(node);
+        let is_leaving = |node| self.witness.has_left(node) && self.site.is_up(node);
+        let nodes = [
+            line("retired but never stopped", &is_leaving),
+            line("stopped and not started again", &is_down),
+            line("not restarted after set-env", &is_stale),
+        ];
+        let refusals =
+            grouped(self.machines.refusals.iter().copied()).into_iter().map(|(client, servers)| {
+                format!("{} is still refused by {}", self.name(client), self.names(&servers))
+            });
+        nodes
+            .into_iter()
+            .flatten()
+            .chain(self.missing_approvals())
+            .chain(self.temporary_approvals())
+            .chain(refusals)
+            .collect()
+    }
+
+    /// The settings of hosts that had no effect on their guests.
+    pub(super) fn ignored_settings(&self) -> impl Iterator<Item = String> {
+        grouped(self.site.cast().images.ignored()).into_iter().map(|((name, image), nodes)| {
+            format!(
+                "{name} of {} is measured with image {image}, and the host's value is ignored",
+                self.names(&nodes)
+            )
+        })
+    }
+
+    pub(super) fn has_stale_settings(&self, node: NodeId) -> bool {
+        self.site.cast().has_unread_settings(node) && self.site.is_up(node)
+    }
+
+    fn missing_approvals(&self) -> impl Iterator<Item = String> {
+        let approvals = grouped(self.machines.approvals.iter().map(|(server, it)| (*it, *server)));
+        approvals.into_iter().filter_map(|(aggregator, servers)| {
+            let mut others = self.servers_up(self.site.cast().get(aggregator).home);
+            others.retain(|server| !servers.contains(server));
+            let (name, given, missing) = (self.name(aggregator), self.names(&servers), self.names(&others));
+            (!others.is_empty()).then(|| format!("{name} was approved on {given}, but not on {missing}"))
+        })
+    }
+
+    /// An approval lasts only until the next restart, unless the server's settings agree with it.
+    fn temporary_approvals(&self) -> impl Iterator<Item = String> {
+        let outdated = self.machines.approvals.iter().filter_map(|(server, approved)| {
+            let named = self.site.cast().settings(*server).get(variable::AGGREGATOR)?;
+            let is_listed = named.split(',').any(|listed| listed.trim() == self.name(*approved));
+            (!named.is_empty() && !is_listed).then_some(((named, *approved), *server))
+        });
+        grouped(outdated).into_iter().map(|((named, approved), servers)| {
+            let (servers, approved) = (self.names(&servers), self.name(approved));
+            format!("ZIPNET_AGGREGATOR on {servers} still names {named}, not the approved {approved}")
+        })
+    }
+
+    fn short_deadlines(&self, nodes: &[NodeId]) -> impl Iterator<Item = String> {
+        let is_failing = self.witness.last_round().is_some_and(|last| last.abandoned_since >= ABANDONED_MANY);
+        let short = nodes.iter().filter(|_| is_failing).filter_map(|node| {
+            let deadline = self.site.cast().settings(*node).get(variable::ROUND_DEADLINE)?;
+            (duration::parse(deadline).ok()? < DEADLINE_SHORT).then_some((deadline, *node))
+        });
+        grouped(short).into_iter().map(|(deadline, nodes)| {
+            format!(
+                "rounds keep expiring, and ZIPNET_ROUND_DEADLINE is only {deadline} on {}",
+                self.names(&nodes)
+            )
+        })
+    }
+
+    fn manifest_mismatches(&self, nodes: &[NodeId]) -> Vec<String> {
+        let cast = self.site.cast();
+        let guests = || nodes.iter().filter_map(|node| Some((*node, cast.image(*node)?)));
+        let mut found = Vec::new();
+        let unadmitted = guests().filter_map(|(node, first)| {
+            let image = self.machines.images.get(&node).unwrap_or(first);
+            let admitted =
+                self.machines.manifest.as_ref().map_or(image == first, |(all, _)| all.contains(image));
+            (!admitted).then_some((&image.0, node))
+        });
+        for (image, nodes) in grouped(unadmitted) {
+            found.push(format!("the newest manifest does not admit image {image} of {}", self.names(&nodes)));
+        }
+        if let Some((_, given)) = &self.machines.manifest {
+            let others: Vec<_> =
+                guests().map(|(node, _)| node).filter(|node| !given.contains(node)).collect();
+            if !others.is_empty() {
+                found.push(format!("the newest manifest was not given to {}", self.names(&others)));
+            }
+        }
+        found
+    }
+
+    /// The variables on which nodes of one role disagree, with the rarest value first.
+    fn differing_settings(&self, nodes: &[NodeId]) -> Vec<String> {
+        let settings = |node: &NodeId| self.site.cast().settings(*node);
+        let names: BTreeSet<_> = nodes.iter().flat_map(|node| settings(node).keys()).collect();
+        let shared = names.into_iter().filter(|name| !INDIVIDUAL.contains(name));
+        shared
+            .filter_map(|name| {
+                let value = |node| settings(node).get(name).filter(|value| !value.is_empty());
+                let mut values = Vec::from_iter(grouped(nodes.iter().map(|node| (value(node), *node))));
+                values.sort_by_key(|(_, nodes)| nodes.len());
+                let described = values.iter().map(|(value, nodes)| {
+                    format!("{} on {}", value.map_or("the default", String::as_str), self.names(nodes))
+                });
+                (values.len() > 1)
+                    .then(|| format!("{name} differs: {}", Vec::from_iter(described).join("; ")))
+            })
+            .collect()
+    }
+
+    /// The first few names, and how many more there are.
+    pub(super) fn names(&self, nodes: &[NodeId]) -> String {
+        let (first, more) = nodes.split_at(nodes.len().min(NAMED_MAX));
+        let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
+        Vec::from_iter(first.iter().map(|node| self.name(*node))).join(", ") + &more
+    }
+}
+
+fn grouped<K: Ord>(nodes: impl Iterator<Item = (K, NodeId)>) -> BTreeMap<K, Vec<NodeId>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for (key, node) in nodes {
+        groups.entry(key).or_default().push(node);
+    }
+    groups
+}

@@ -1,0 +1,277 @@
+//! The steps of a scenario, in order.
+
+use zipnet_facts::ExitCode;
+use zipnet_reports_format::{Class, Seconds, Step, StepOutcome, Verdict};
+use zipnet_scenarios_format::node::{NodeRef, Which};
+use zipnet_scenarios_format::scenario::{Expectation, ForEach, StepId, Until};
+use zipnet_scenarios_format::verbs::{Check as Examined, Condition};
+
+use super::condition::Wait;
+use super::{End, Found, Going, Pending, Run};
+use crate::site::cast::NodeId;
+use crate::site::{Judged, Site};
+
+impl<S: Site> Run<'_, S> {
+    /// Every step, in order.
+    pub(super) async fn procedure(&mut self) -> Going {
+        let steps = &self.scenario.steps;
+        let mut next = 0;
+        while let Some(step) = steps.get(next) {
+            let Some(for_each) = &step.for_each else {
+                self.carry_out_step(next).await?;
+                next += 1;
+                continue;
+            };
+            let body = steps
+                .iter()
+                .skip(next + 1)
+                .take_while(|other| other.with.as_ref().is_some_and(|with| with.0 == step.id));
+            let end = next + 1 + body.count();
+            for node in self.turns(for_each) {
+                self.each = Some(node);
+                for step in next..end {
+                    self.carry_out_step(step).await?;
+                }
+            }
+            self.each = None;
+            next = end;
+        }
+        self.step = None;
+        Ok(())
+    }
+
+    /// Whose turns a group is done for.
+    fn turns(&self, for_each: &ForEach) -> Vec<NodeId> {
+        match for_each {
+            ForEach::Role(role) => self.up(0, *role),
+            ForEach::Nodes(nodes) => nodes.iter().filter_map(|node| self.site.cast().find(node)).collect(),
+        }
+    }
+
+    async fn carry_out_step(&mut self, place: usize) -> Going {
+        let step = &self.scenario.steps[place];
+        if step.hardened.is_some_and(|hardened| hardened != self.scenario.hardened) {
+            return Ok(());
+        }
+        let turn = self.each.map(|node| format!("[{}]", self.name(node))).unwrap_or_default();
+        self.site.note(&format!("step {}{turn}", step.id));
+        let now = self.now();
+        self.steps.push(Step {
+            id: format!("{}{turn}", step.id),
+            say: step.say.clone(),
+            started_s: Seconds::from_nanos(now.0),
+            ended_s: None,
+            outcome: StepOutcome::Unfinished,
+        });
+        self.step = Some(place);
+        self.mark = self.witness.mark(now);
+        self.acted.clear();
+        self.begun.entry(step.id.clone()).or_insert(now);
+        // Whoever is refused may take its time to give up.
+        self.allowed_exits.retain(|(_, code)| *code == u64::from(ExitCode::Refused.number()));
+        let exits = self.exits_of(place);
+        self.allowed_exits.extend(exits);
+        self.turn_faults(Some(&step.id))?;
+        let done = self.do_and_see(place).await;
+        let now = self.now();
+        if let Some(record) = self.steps.last_mut() {
+            record.outcome = match &done {
+                Ok(()) => StepOutcome::Done,
+                Err(End::Found(found)) if found.property == step.id => StepOutcome::Failed,
+                Err(End::Found(_) | End::Interrupted | End::Broken(_)) => StepOutcome::Unfinished,
+            };
+            if done.is_ok() {
+                record.ended_s = Some(Seconds::from_nanos(now.0));
+            }
+        }
+        done?;
+        let mut groups = Vec::new();
+        for node in 0..self.site.cast().len() {
+            groups.push(self.site.group(node).await);
+        }
+        self.groups.insert(step.id.clone(), groups);
+        // Asking for a status is an event, so it is done only where the answer is needed.
+        let mut checks = self.scenario.steps.iter().flat_map(|later| &later.checks);
+        if checks.any(|check| matches!(&check.verb, Examined::LogId { since, .. } if since.0 == step.id)) {
+            let mut logs = Vec::new();
+            for node in 0..self.site.cast().len() {
+                logs.push(self.log_of(node).await);
+            }
+            self.logs.insert(step.id.clone(), logs);
+        }
+        for expect in 0..self.scenario.expects.len() {
+            self.begin_eventually(expect, Some(&step.id)).await?;
+        }
+        Ok(())
+    }
+
+    async fn do_and_see(&mut self, place: usize) -> Going {
+        let step = &self.scenario.steps[place];
+        let already = if step.acts.is_empty() { Vec::new() } else { self.already(&step.untils).await };
+        for act in &step.acts {
+            self.verb = act.verb.verb();
+            self.record_act(&act.verb);
+            self.act(&act.verb, act.place.line).await?;
+        }
+        // One wait that was already true may be a guard beside one that is not.
+        let mut is_vacuous = already.len() == step.untils.len();
+        for (until, wait) in &already {
+            is_vacuous = is_vacuous && self.is_met(wait, until.place.line).await?;
+        }
+        if let Some((until, _)) = already.first().filter(|_| is_vacuous) {
+            let why = format!(
+                "{} was already true before the `do` of this step and is still true right after it, so \
+                 waiting for it proves nothing; use `check`, or wait for something that the `do` changes",
+                until.condition.verb()
+            );
+            self.not_judged(&step.id, &step.say, until.place.line, why);
+        }
+        for until in &step.untils {
+            self.verb = until.condition.verb();
+            let wait = self.begin_wait(&until.condition, self.mark.clone()).await?;
+            let end = self.now().after(until.within.duration());
+            loop {
+                self.look()?;
+                if self.is_met(&wait, until.place.line).await? {
+                    break;
+                }
+                if self.now() >= end {
+                    let (detail, class) = self.timed_out(&wait, until.within).await;
+                    let found = self.step_failure(
+                        Verdict::NotConverged,
+                        until.place.line,
+                        wait.about(),
+                        String::new(),
+                    );
+                    return Err(Found { detail, class, ..found }.into());
+                }
+                self.pass_for(S::LOOK).await?;
+            }
+        }
+        for check in &step.checks {
+            self.verb = check.verb.verb();
+            self.look()?;
+            match self.examine(&check.verb).await? {
+                Judged::Holds => {}
+                Judged::Fails { node, how } => {
+                    let detail = format!("{}: {how}", check.verb.verb());
+                    return Err(self.failed_on(Verdict::Violated, check.place.line, node, detail));
+                }
+                Judged::Unseen(why) => {
+                    let why = format!("{}: {why}", check.verb.verb());
+                    self.not_judged(&step.id, &step.say, check.place.line, why);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// What a step waits for and what is so before it does anything, as far as that can be told without drawing a node.
+    async fn already<'u>(&mut self, untils: &'u [Until]) -> Vec<(&'u Until, Wait)> {
+        let mut already = Vec::new();
+        for until in untils.iter().filter(|until| is_fixed(&until.condition)) {
+            // Nodes that are yet to be started are not there to be looked at.
+            let Ok(wait) = self.begin_wait(&until.condition, self.mark.clone()).await else { continue };
+            if self.is_met(&wait, until.place.line).await.unwrap_or(false) {
+                already.push((until, wait));
+            }
+        }
+        already
+    }
+
+    /// How processes may end by themselves in a step, as far as it says so.
+    fn exits_of(&self, place: usize) -> Vec<(NodeId, u64)> {
+        let step = &self.scenario.steps[place];
+        let refused = u64::from(ExitCode::Refused.number());
+        let waited = step.untils.iter().filter_map(|until| match &until.condition {
+            Condition::Exited { node, code } => Some((node, code.get())),
+            Condition::Refused { node, .. } => Some((node, refused)),
+            _ => None,
+        });
+        let checked = step.checks.iter().filter_map(|check| match &check.verb {
+            Examined::ExitCode { node: Some(node), equals } => Some((node, equals.get())),
+            Examined::Refused { node, .. } => Some((node, refused)),
+            _ => None,
+        });
+        let mut exits = Vec::new();
+        for (nodes, code) in waited.chain(checked) {
+            exits.extend(nodes.0.iter().flat_map(|node| self.everyone(node)).map(|node| (node, code)));
+        }
+        exits
+    }
+
+    /// Ends the run with a failure of the current step, on the node whose turn it is.
+    pub(super) fn failed(&self, verdict: Verdict, line: u32, detail: String) -> End {
+        self.failed_on(verdict, line, None, detail)
+    }
+
+    /// Ends the run with a failure of the current step, on this node if there is one.
+    pub(super) fn failed_on(&self, verdict: Verdict, line: u32, node: Option<NodeId>, detail: String) -> End {
+        self.step_failure(verdict, line, node, detail + &self.story()).into()
+    }
+
+    fn step_failure(&self, verdict: Verdict, line: u32, node: Option<NodeId>, detail: String) -> Found {
+        let (id, say) = self.current_step().map_or(("procedure", ""), |step| (&step.id, &step.say));
+        let node = node.or(self.each).map(|node| self.name(node).to_owned());
+        Found { line, node, class: Class::of(self.verb), ..Found::new(verdict, id, say, detail) }
+    }
+
+    /// The time of an `eventually` begins if it begins here: at the end of this step, or of the last one.
+    pub(super) async fn begin_eventually(&mut self, expect: usize, step: Option<&str>) -> Going {
+        let Some(expected) = self.scenario.expects.get(expect) else { return Ok(()) };
+        let Expectation::Eventually { condition, within, after } = &expected.what else { return Ok(()) };
+        if after.as_ref().map(|StepId(id)| id.as_str()) != step {
+            return Ok(());
+        }
+        let mark = self.witness.mark(self.now());
+        let wait = self.begin_wait(condition, mark).await?;
+        let until = self.now().after(within.duration());
+        self.pending.retain(|pending| pending.expect != expect);
+        self.pending.push(Pending { expect, wait, until });
+        Ok(())
+    }
+
+    /// Looks at every `eventually` whose time runs.
+    pub(super) async fn check_pending(&mut self) -> Going {
+        let mut open = Vec::new();
+        for pending in core::mem::take(&mut self.pending) {
+            let Some(expected) = self.scenario.expects.get(pending.expect) else { continue };
+            if self.is_met(&pending.wait, expected.place.line).await? {
+                continue;
+            }
+            if self.now() >= pending.until {
+                let Expectation::Eventually { within, .. } = &expected.what else { continue };
+                let (detail, class) = self.timed_out(&pending.wait, *within).await;
+                let node = pending.wait.about().map(|node| self.name(node).to_owned());
+                let found = Found::new(Verdict::NotConverged, &expected.id, &expected.say, detail);
+                return Err(Found { line: expected.place.line, node, class, ..found }.into());
+            }
+            open.push(pending);
+        }
+        self.pending = open;
+        Ok(())
+    }
+}
+
+/// Whether the nodes of a condition are the same before and after something was done.
+fn is_fixed(condition: &Condition) -> bool {
+    let fixed = |node: &NodeRef| match node.which {
+        Which::Number(_) | Which::All | Which::Each => true,
+        Which::Any | Which::Rest | Which::Leader | Which::Follower | Which::Target => false,
+    };
+    match condition {
+        Condition::RoundsFinalized { node, .. }
+        | Condition::LogEvent { node, .. }
+        | Condition::Exited { node, .. }
+        | Condition::Refused { node, .. }
+        | Condition::Metric { node, .. }
+        | Condition::Readiness { node, .. }
+        | Condition::Outcome { node, .. } => node.0.iter().all(fixed),
+        Condition::Status { node, names, .. } => node.0.iter().chain(names).all(fixed),
+        Condition::Voters { includes, excludes, .. } => {
+            let nodes = [includes, excludes].into_iter().flatten();
+            nodes.flat_map(|nodes| &nodes.0).all(fixed)
+        }
+        Condition::Leader {} | Condition::Registered { .. } | Condition::Stalled { .. } => true,
+    }
+}

@@ -1,0 +1,594 @@
+//! The backend that runs a scenario's procedure: simulated machines, or real processes on this host.
+//!
+//! The engine is the same for both. It identifies nodes by their index in the [`Cast`], controls them through a [`Site`],
+//! and collects their events. A site names whatever it cannot control or observe; nothing is skipped silently.
+
+pub mod cast;
+pub(crate) mod images;
+pub mod platforms;
+pub mod tuning;
+pub mod wires;
+
+use core::fmt;
+use core::time::Duration;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Deserialize;
+use zipnet_core::id::{Digest, GroupId, PeerId};
+use zipnet_core::machine::RequestId;
+use zipnet_core::params::RoundParams;
+use zipnet_core::time::Time;
+use zipnet_facts::Fact;
+use zipnet_node::status::Status;
+use zipnet_properties::{Named, Violation, sentence};
+use zipnet_reports_format::delivery::{Delivery, Verdicts};
+use zipnet_reports_format::{Checkpoint, Counts, Related};
+use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::scenario::{Deployment, Expectation, Image};
+use zipnet_scenarios_format::verbs::Always;
+use zipnet_scenarios_format::words::{self, Deviation, DiskFate, Update};
+
+use self::cast::{Cast, Hint, NodeId};
+pub use self::images::Upgrade;
+use self::wires::Paths;
+
+/// The backend that runs a procedure.
+///
+/// Calls that are not async take no time that the run could observe.
+#[expect(async_fn_in_trait, reason = "a run is one thread, so its futures need not be `Send`")]
+pub trait Site {
+    /// The longest polling interval.
+    const LOOK: Duration;
+    /// How long some runs go on after the procedure.
+    const LINGERS: Duration;
+
+    /// All nodes.
+    fn cast(&self) -> &Cast;
+
+    /// All nodes, for changing their variables and secrets.
+    fn cast_mut(&mut self) -> &mut Cast;
+
+    /// The time since the run began.
+    fn now(&self) -> Time;
+
+    /// Lets time pass: this much, or less if something happened that ends the run.
+    async fn sleep(&mut self, wait: Duration);
+
+    /// Drains the events since the last call, in order.
+    ///
+    /// # Errors
+    /// Why the run does not go on.
+    fn hear(&mut self) -> Result<Vec<Heard>, Stop>;
+
+    /// Runs the final checks, after all events from before the end of the run have been collected.
+    ///
+    /// # Errors
+    /// Why the run ends in another way.
+    fn conclude(&mut self) -> Result<(), Stop>;
+
+    /// Whether more events are expected before [`Site::conclude`], for a few seconds at most.
+    fn is_awaited(&mut self) -> bool;
+
+    /// The number of events so far; a run has a limit.
+    fn events(&self) -> u64;
+
+    /// Writes something into the record of the run.
+    fn note(&self, text: &str);
+
+    /// Injects a defect.
+    ///
+    /// # Errors
+    /// If that is not possible here.
+    fn plant(&mut self, defect: &str) -> Result<(), Refusal>;
+
+    // Node control and fault injection.
+
+    /// Whether the node's process is running.
+    fn is_up(&self, node: NodeId) -> bool;
+
+    /// How the latest process ended, if it ended by itself.
+    fn exit(&self, node: NodeId) -> Option<&Ended>;
+
+    /// Starts a process. A process that is already running is left alone.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn start(&mut self, node: NodeId, hint: &Hint) -> Result<Started, Refusal>;
+
+    /// Requests a graceful shutdown; [`Site::hear`] reports the exit.
+    fn terminate(&mut self, node: NodeId);
+
+    /// Kills a process; what it wrote is kept.
+    ///
+    /// # Errors
+    /// If the host fails to do it.
+    fn kill(&mut self, node: NodeId) -> Result<(), Stop>;
+
+    /// Schedules a disk failure at one of the next operations. Returns whether that is supported.
+    fn arm(&mut self, node: NodeId, operations: u64) -> bool;
+
+    /// How many operations the disk of a node has made, if that is known.
+    fn operations(&self, node: NodeId) -> Option<u64>;
+
+    /// Cancels a scheduled disk failure.
+    fn disarm(&mut self, node: NodeId);
+
+    /// Whether the disk has failed.
+    fn is_frozen(&self, node: NodeId) -> bool;
+
+    /// Cuts the power of a machine.
+    ///
+    /// # Errors
+    /// If the host fails to do it.
+    fn crash(&mut self, node: NodeId, disk: DiskFate) -> Result<(), Stop>;
+
+    /// Freezes a process.
+    fn pause(&mut self, node: NodeId);
+
+    /// Lets a frozen process go on.
+    fn resume(&mut self, node: NodeId);
+
+    /// Injects a machine fault that persists across processes. Returns false if it is not supported here.
+    fn afflict(&mut self, node: NodeId, ailment: Ailment) -> bool;
+
+    /// Removes that fault.
+    fn cure(&mut self, node: NodeId, ailment: Ailment);
+
+    /// Resets the connections of a node. Returns whether that is supported.
+    fn reset(&mut self, node: NodeId) -> bool;
+
+    /// Damages so many pages on the disk of a machine.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn damage(&mut self, node: NodeId, how: words::Damage, pages: u64) -> Result<(), Refusal>;
+
+    /// Changes the fault state of a machine's disk.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn change_disk(&mut self, node: NodeId, state: words::Disk) -> Result<(), Refusal>;
+
+    /// Steps the clock of a machine forward or back. Returns whether that is supported.
+    fn set_clock(&mut self, node: NodeId, seconds: i64) -> bool;
+
+    /// Deletes the state folder of a machine on which nothing runs.
+    ///
+    /// # Errors
+    /// If the host fails to do it.
+    fn empty_disk(&mut self, node: NodeId) -> Result<(), Stop>;
+
+    /// Installs another binary, which the next process runs.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn install(&mut self, node: NodeId, upgrade: &Upgrade) -> Result<(), Refusal>;
+
+    /// Changes the nodes' TDX platforms or their attestation policy.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    async fn platform(&mut self, nodes: &[NodeId], change: &PlatformChange) -> Result<(), Refusal>;
+
+    /// Sets a node's Byzantine behaviour. Returns whether its reports can no longer be trusted.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn deviate(&mut self, node: NodeId, deviation: Deviation) -> Result<bool, Refusal>;
+
+    /// Stops checking this property.
+    fn waive(&mut self, property: &str);
+
+    /// Applies these network conditions.
+    fn wire(&mut self, paths: Paths);
+
+    /// Records everything ever written to the disk of a machine, for [`Site::scan_for_keys`].
+    fn keep_history(&mut self, node: NodeId);
+
+    // Requests to nodes.
+
+    /// The longest payload that the binary of a node takes, in bytes.
+    fn payload_bytes(&self, node: NodeId) -> usize;
+
+    /// Submits a payload to a client and returns its request ID.
+    ///
+    /// # Errors
+    /// What the client failed to do.
+    async fn publish(&mut self, node: NodeId, payload: Vec<u8>) -> Result<RequestId, String>;
+
+    /// Submits a payload without waiting for the result. A client that is down, still starting or overloaded drops it.
+    fn chat(&mut self, node: NodeId, payload: Vec<u8>);
+
+    /// Sends an operator command to a server.
+    ///
+    /// # Errors
+    /// The server's error response.
+    fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String>;
+
+    /// Signs the next statement of the operator whose first server is `operator`, and publishes it like
+    /// `zipnet descriptor publish`. The error says why no node took it.
+    fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId]) -> Later<Result<(), String>>;
+
+    /// Replaces a node's file of allowed clients.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop>;
+
+    /// Asks the server `asked` to retire itself, or to declare another one dead, with the tool's own checks before it.
+    async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired>;
+
+    /// The status of a node. None if it does not respond.
+    async fn status(&self, node: NodeId) -> Option<Status>;
+
+    /// Whether a node reports that it is ready, and the accompanying text.
+    ///
+    /// # Errors
+    /// The node's error response.
+    async fn readiness(&self, node: NodeId) -> Result<(bool, String), String>;
+
+    /// A server's prediction of the effect of a step.
+    ///
+    /// # Errors
+    /// The server's error response.
+    async fn plan(&self, node: NodeId, step: words::Plan, server: PeerId) -> Result<Foreseen, String>;
+
+    /// The group of a server, as text.
+    async fn group(&self, node: NodeId) -> Option<String>;
+
+    /// A metric in thousandths, summed over its labels.
+    fn metric(&self, node: NodeId, name: &str) -> Option<u64>;
+
+    /// What is left in the state folder of a node, if anything is.
+    ///
+    /// # Errors
+    /// If that cannot be determined.
+    fn left_on_disk(&self, node: NodeId) -> Result<Option<String>, String>;
+
+    /// Scans the current and past disk contents of a machine for round keys.
+    fn scan_for_keys(&self, node: NodeId) -> Later<Judged>;
+
+    /// Whether writes that were not synced were ever lost.
+    fn writes_were_lost(&self) -> bool;
+
+    // Results.
+
+    /// The simulation-only actions that were skipped here.
+    fn left_out(&self) -> Vec<String>;
+
+    /// Why a property cannot be checked, if it cannot.
+    fn cannot_tell(&self, always: &Always) -> Option<&'static str>;
+
+    /// Where to find more diagnostics than the node's last log lines.
+    fn more(&self) -> Option<String>;
+
+    /// How often things happened so far, beside rounds and elections, and how many messages of each kind nodes have sent.
+    fn counted(&self) -> (Counts, BTreeMap<String, u64>);
+
+    /// Whether the round with this header is known to be a repeat. Only a simulation sees headers.
+    fn is_repeat(&self, _: &Digest) -> bool {
+        false
+    }
+
+    /// The results of the run other than its counters.
+    fn outcome(&self) -> Outcome;
+
+    /// Adds the nodes' memory use, where it can be measured. This ends the nodes, so it must be the last call.
+    async fn weigh(&mut self, _: &mut Counts) {}
+}
+
+/// A fault that degrades a node without stopping it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ailment {
+    /// Work with its disk takes up to this long.
+    SlowDisk(Duration),
+    /// It takes this long each time that a task wakes up.
+    SlowCpu(Duration),
+    /// Its monotonic clock counts so many milliseconds in a second.
+    Drift(u64),
+    /// It also replays earlier messages.
+    Repeats,
+    /// It also sends forged messages.
+    Forges,
+    /// It drops some of its outgoing messages.
+    Omits,
+}
+
+/// An event collected from a node.
+#[expect(clippy::large_enum_variant, reason = "nearly all of them are told")]
+#[derive(Debug)]
+pub enum Heard {
+    /// A node reported something.
+    Told {
+        /// The reporting node.
+        node: NodeId,
+        /// The time of the report.
+        at: Time,
+        /// The report.
+        told: Told,
+    },
+    /// A process ended by itself.
+    Ended {
+        /// The node that it ran on.
+        node: NodeId,
+        /// A graceful shutdown had been requested.
+        asked: bool,
+    },
+}
+
+/// A node's report.
+#[derive(Clone, Debug)]
+pub enum Told {
+    /// A fact.
+    Fact(Fact),
+    /// A raw log line.
+    Line {
+        /// The name of what happened, if it is one of the node's own lines.
+        event: Option<String>,
+        /// The text that people read.
+        text: String,
+        /// What happened, if this build knows it.
+        fact: Option<Fact>,
+    },
+}
+
+impl Told {
+    /// The stable name of what happened.
+    pub(crate) fn name(&self) -> Option<Cow<'static, str>> {
+        match self {
+            Self::Fact(fact) => Some(Cow::Borrowed(fact.name())),
+            Self::Line { event, .. } => event.clone().map(Cow::Owned),
+        }
+    }
+
+    /// What happened.
+    pub const fn fact(&self) -> Option<&Fact> {
+        match self {
+            Self::Fact(fact) => Some(fact),
+            Self::Line { fact, .. } => fact.as_ref(),
+        }
+    }
+
+    /// The text that people read.
+    pub(crate) fn text(&self) -> String {
+        match self {
+            Self::Fact(fact) => fact.text(),
+            Self::Line { text, .. } => text.clone(),
+        }
+    }
+}
+
+/// How a process ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ended {
+    /// The exit code; none if it was ended by a signal.
+    pub code: Option<u8>,
+    /// A phrase that completes "ended with".
+    pub how: String,
+}
+
+impl Ended {
+    /// Whether it ended with this code.
+    pub(crate) fn is(&self, code: u64) -> bool {
+        self.code.is_some_and(|own| u64::from(own) == code)
+    }
+}
+
+/// Describes a process that has just started.
+#[derive(Clone, Copy, Debug)]
+pub struct Started {
+    /// Its expected group, derived from its variables and its build; servers only.
+    pub group: Option<GroupId>,
+    /// It is Byzantine.
+    pub liar: bool,
+}
+
+/// A change to TDX platforms or to the attestation policy.
+#[derive(Clone, Debug)]
+pub enum PlatformChange {
+    /// The next process of a node boots another image.
+    Boot(Image),
+    /// Nodes get a release manifest.
+    Admit {
+        /// The images that it admits.
+        images: Vec<Image>,
+        /// Defaults to the previous manifest's number plus one.
+        number: Option<u64>,
+    },
+    /// The platform state of the machines changes.
+    State(words::Platform),
+    /// A TCB recovery: platforms that were up to date become out of date.
+    RaiseBar(Update),
+    /// The keys of the machines are revoked.
+    Revoke,
+    /// Nodes get the currently published collateral.
+    FetchCollateral,
+    /// Days pass in which nothing happens.
+    SkipDays(u64),
+}
+
+/// An operator command to a server.
+#[derive(Clone, Copy, Debug)]
+pub enum Order {
+    /// Approve an aggregator.
+    Approve(PeerId),
+    /// Refuse a client, or do so no more.
+    Refuse {
+        /// The client.
+        client: PeerId,
+        /// Whether an earlier refusal is withdrawn.
+        withdraw: bool,
+    },
+}
+
+impl Order {
+    /// The admin route that takes it.
+    pub fn path(&self) -> String {
+        match self {
+            Self::Approve(aggregator) => format!("/approve/{aggregator}"),
+            Self::Refuse { client, withdraw: false } => format!("/refuse/{client}"),
+            Self::Refuse { client, withdraw: true } => format!("/unrefuse/{client}"),
+        }
+    }
+}
+
+impl fmt::Display for Order {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Approve(peer) => write!(f, "to approve {}", peer.short()),
+            Self::Refuse { client, withdraw: false } => write!(f, "to refuse {}", client.short()),
+            Self::Refuse { client, withdraw: true } => write!(f, "to refuse {} no more", client.short()),
+        }
+    }
+}
+
+/// The tool's response to a retirement request.
+#[derive(Clone, Debug)]
+pub enum Retired {
+    /// The retirement was proposed to the log.
+    Agreed,
+    /// It refuses.
+    Refused {
+        /// The name of the reason, if it has one.
+        reason: Option<String>,
+        /// In words.
+        text: String,
+    },
+    /// No server could be asked, for this reason.
+    NotAsked(String),
+}
+
+/// A server's prediction of the effect of a step.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Foreseen {
+    /// What would become of rounds.
+    pub rounds: String,
+    /// The other effects, as sentences.
+    pub consequences: Vec<String>,
+}
+
+/// A result that may arrive later, while the run continues.
+#[expect(missing_debug_implementations, reason = "it may hold a closure")]
+pub enum Later<T> {
+    /// Available immediately.
+    Now(T),
+    /// Pending: poll this until it returns a value.
+    Soon(Box<dyn FnMut() -> Option<T>>),
+}
+
+/// The result of a check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Judged {
+    /// The check passed.
+    Holds,
+    /// The check failed.
+    Fails {
+        /// Where, if it is one node.
+        node: Option<NodeId>,
+        /// What was observed instead.
+        how: String,
+    },
+    /// The check could not be made, for this reason.
+    Unseen(String),
+}
+
+impl From<Result<(), String>> for Judged {
+    fn from(verdict: Result<(), String>) -> Self {
+        verdict.map_or_else(|how| Self::Fails { node: None, how }, |()| Self::Holds)
+    }
+}
+
+/// An operation that this site does not support, which makes the run inconclusive.
+#[derive(Clone, Debug)]
+pub struct Refusal(pub String);
+
+impl Refusal {
+    /// An action for guests names other nodes only.
+    pub(crate) fn no_guest() -> Self {
+        Self("none of these nodes runs in a TDX guest".to_owned())
+    }
+}
+
+/// Why a run does not go on.
+#[derive(Clone, Debug)]
+pub enum Stop {
+    /// A property is broken.
+    Breach(Box<Breach>),
+    /// The run was interrupted from outside.
+    Interrupted,
+    /// The host failed; this implies nothing about the nodes.
+    Broken(String),
+}
+
+/// A property was broken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Breach {
+    /// The name of the property.
+    pub property: &'static str,
+    /// The one-sentence statement of the property.
+    pub sentence: &'static str,
+    /// The node at which it was noticed.
+    pub node: String,
+    /// How, as a sentence fragment that fits behind "violated: ".
+    pub detail: String,
+    /// The number and the time of the event at which it was noticed, where events are numbered.
+    pub place: Option<(u64, Time)>,
+    /// In which way it is broken.
+    pub rule: String,
+    /// The events that it is about, where these are known.
+    pub events: Vec<Related>,
+}
+
+impl Breach {
+    /// One of the properties is broken at a node.
+    pub fn of(Violation { property, detail, rule }: Violation, node: &str) -> Self {
+        let sentence = sentence(property).unwrap_or_default();
+        Self { property, sentence, node: node.to_owned(), detail, place: None, rule, events: Vec::new() }
+    }
+}
+
+/// The results of a run other than its counters.
+#[derive(Clone, Debug, Default)]
+pub struct Outcome {
+    /// Whether the nodes were real processes.
+    pub live: bool,
+    /// In hexadecimal; empty where events are not chained.
+    pub chain: String,
+    /// The number of events.
+    pub events: u64,
+    /// Intermediate values of the chain.
+    pub checkpoints: Vec<Checkpoint>,
+    /// The number of finalized rounds for each anonymity set size.
+    pub crowds: Vec<(u64, u64)>,
+    /// The verdicts of coded rounds.
+    pub verdicts: Verdicts,
+    /// Only if a threshold needs it.
+    pub delivery: Option<Delivery>,
+    /// How many cases each property has checked.
+    pub checked: BTreeMap<String, u64>,
+    /// Messages that a client was to write and did not, so that the run can be compared with one in which it does.
+    pub held_back: u64,
+    /// Each node's status at the requested event, as `zipnet status` prints it.
+    pub statuses: BTreeMap<String, String>,
+}
+
+/// The round parameters that the nodes of a deployment start with.
+pub fn round_params(deployment: &Deployment) -> RoundParams {
+    deployment.params.round().expect("scenarios are checked when they are read")
+}
+
+/// The properties that a scenario asks for beyond those that are always on.
+pub fn named(scenario: &Scenario) -> Named {
+    let mut named = Named::default();
+    for expect in &scenario.expects {
+        match &expect.what {
+            Expectation::Always(Always::NoMixedGroups {}) => named.no_mixed_groups = true,
+            Expectation::Always(Always::NeverUnblinded { below }) => {
+                named.never_unblinded_below = u32::try_from(below.get()).ok();
+            }
+            _ => {}
+        }
+    }
+    named
+}

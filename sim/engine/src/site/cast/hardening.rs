@@ -1,0 +1,193 @@
+//! The hardened configuration: a descriptor, floors, named aggregators and allow-lists.
+//!
+//! Each server that an instance starts with has its own operator. Every process gets the original descriptor, so it has
+//! later statements only from its disk or its peers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::checks::Strict;
+use zipnet_core::descriptor::{Declaration, Operators, Statement};
+use zipnet_core::id::{PeerId, UniqueId};
+use zipnet_core::instance::Instance;
+use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::params::RoundParams;
+use zipnet_facts::Variable;
+use zipnet_facts::variable::{
+    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MIN_PARTICIPANTS, SERVERS, UNIVERSE,
+};
+use zipnet_node::descriptor::Descriptor;
+use zipnet_scenarios_format::node::Role;
+
+use super::{Cast, NodeId, instance_of, peer_of};
+
+/// The participant floor, unless the scenario sets one on its servers.
+const FLOOR: u32 = 2;
+
+/// What the operators of a hardened scenario have prepared.
+#[derive(Debug, Default)]
+pub(super) struct Hardening {
+    /// The servers and aggregators that the descriptors name, with their original identities.
+    founders: BTreeMap<NodeId, PeerId>,
+    /// How many statements each operator has signed since, by its first server.
+    signed: BTreeMap<NodeId, u64>,
+    /// The identities that the allow-lists start with: each node's own, and a spare for its next `identity = "fresh"`.
+    prepared: Vec<(Role, PeerId)>,
+    /// The client allow-lists that steps have replaced, by the node that has the file.
+    lists: BTreeMap<NodeId, BTreeSet<PeerId>>,
+}
+
+impl Cast {
+    /// Gives every node the hardened settings that the scenario leaves open.
+    pub(super) fn harden(&mut self) {
+        let mut hardening = Hardening::default();
+        for (node, member) in self.all() {
+            let deployment = self.deployment(node);
+            let is_cold = !self.of_role(member.home, member.role).any(|other| self.starts(other));
+            let founds = if is_cold { member.number <= deployment.first_voters } else { self.starts(node) };
+            if founds && member.role != Role::Client && !self.is_relay(node) {
+                hardening.founders.insert(node, member.peer);
+            }
+            if !self.reads(node) {
+                let spare = peer_of(&self.fresh_secret(node, 1));
+                hardening.prepared.extend([(member.role, member.peer), (member.role, spare)]);
+            }
+        }
+        for node in 0..self.len() {
+            let aggregators =
+                self.of_role(self.get(node).home, Role::Aggregator).filter(|it| !self.is_relay(*it));
+            let aggregators = Vec::from_iter(aggregators.map(|it| self.name(it))).join(",");
+            let member = self.get_mut(node);
+            match member.role {
+                Role::Server => {
+                    member.env.entry(AGGREGATOR).or_insert(aggregators);
+                    member.env.entry(MIN_PARTICIPANTS).or_insert_with(|| FLOOR.to_string());
+                }
+                Role::Client => drop(member.env.remove(SERVERS)),
+                Role::Aggregator => {}
+            }
+        }
+        self.hardening = Some(hardening);
+    }
+
+    /// Whether the scenario has `[hardened]`.
+    pub(crate) const fn is_hardened(&self) -> bool {
+        self.hardening.is_some()
+    }
+
+    /// The default of `ZIPNET_ALLOWED_SERVERS`.
+    pub(super) fn allow_servers(&self, env: &mut BTreeMap<String, String>) {
+        if let Some(hardening) = &self.hardening {
+            let listed = Vec::from_iter(hardening.identities(Role::Server).map(|peer| peer.to_string()));
+            env.entry(ALLOWED_SERVERS.to_owned()).or_insert_with(|| listed.join(","));
+        }
+    }
+
+    /// The files that a process with these variables and round parameters is given, each with the variable that names it.
+    pub fn files(
+        &self,
+        node: NodeId,
+        env: &BTreeMap<String, String>,
+        params: RoundParams,
+        address: &dyn Fn(NodeId) -> String,
+    ) -> Vec<(&'static str, String)> {
+        let Some(hardening) = &self.hardening else { return Vec::new() };
+        // A node that moves to another instance takes that one's descriptor.
+        let is_joined = |deployment| env.get(INSTANCE) == Some(&instance_of(deployment));
+        let home = self.deployments.iter().position(is_joined).unwrap_or(self.get(node).home);
+        let mut files = vec![(DESCRIPTOR, self.descriptor(home, params, address).text())];
+        if self.get(node).role != Role::Client {
+            let original = || hardening.identities(Role::Client).collect();
+            files.push((
+                ALLOWED_CLIENTS,
+                list_text(&hardening.lists.get(&node).cloned().unwrap_or_else(original)),
+            ));
+        }
+        files
+    }
+
+    /// The original descriptor of a deployment. A build with other round parameters comes with a descriptor that has them.
+    pub(crate) fn descriptor(
+        &self,
+        home: usize,
+        params: RoundParams,
+        address: &dyn Fn(NodeId) -> String,
+    ) -> Descriptor {
+        let deployment = &self.deployments[home];
+        let statement = |(server, peer)| self.statement(server, 1, &[(server, peer)], address);
+        let statements: Vec<_> = self.founders(home, Role::Server).map(statement).collect();
+        let majority = u32::try_from(statements.len() / 2 + 1).ok();
+        let instance = Instance::new(&instance_of(deployment)).expect("a hardened instance has a valid name");
+        let env = deployment.env_of(Role::Server);
+        let universe = env.get(UNIVERSE).or_else(|| Variable::named(UNIVERSE)?.default());
+        Descriptor {
+            operators: Operators::new(instance, statements, majority, &Strict)
+                .expect("each operator signed once"),
+            universe: universe.unwrap_or_default().to_owned(),
+            params,
+            min_participants: env.get(MIN_PARTICIPANTS).and_then(|floor| floor.parse().ok()).unwrap_or(FLOOR),
+            min_servers: majority,
+            attestation: None,
+            archives: Vec::new(),
+        }
+    }
+
+    /// Whether this server has an operator in the descriptor.
+    pub(crate) fn has_operator(&self, server: NodeId) -> bool {
+        self.founders(self.get(server).home, Role::Server).any(|(node, _)| node == server)
+    }
+
+    /// The next statement of the operator whose first server is `operator`.
+    pub fn sign_statement(
+        &mut self,
+        operator: NodeId,
+        servers: &[NodeId],
+        address: &dyn Fn(NodeId) -> String,
+    ) -> Statement {
+        let signed = self.hardening.as_mut().expect("only then is there an operator").signed.entry(operator);
+        let sequence = *signed.and_modify(|count| *count += 1).or_insert(1) + 1;
+        let servers = Vec::from_iter(servers.iter().map(|server| (*server, self.peer(*server))));
+        self.statement(operator, sequence, &servers, address)
+    }
+
+    /// Replaces the client allow-list of a node, and returns it.
+    pub(crate) fn allow_clients(&mut self, node: NodeId, clients: &[NodeId]) -> BTreeSet<PeerId> {
+        let list: BTreeSet<_> = clients.iter().map(|client| self.peer(*client)).collect();
+        self.hardening.as_mut().expect("only then is there a list").lists.insert(node, list.clone());
+        list
+    }
+
+    fn founders(&self, home: usize, role: Role) -> impl Iterator<Item = (NodeId, PeerId)> {
+        self.of_role(home, role)
+            .filter_map(|node| Some((node, *self.hardening.as_ref()?.founders.get(&node)?)))
+    }
+
+    fn statement(
+        &self,
+        operator: NodeId,
+        sequence: u64,
+        servers: &[(NodeId, PeerId)],
+        address: &dyn Fn(NodeId) -> String,
+    ) -> Statement {
+        let hinted = self.founders(self.get(operator).home, Role::Aggregator).chain(servers.iter().copied());
+        let declaration = Declaration {
+            instance: instance_of(self.deployment(operator)),
+            sequence,
+            servers: servers.iter().map(|(_, peer)| *peer).collect(),
+            addresses: hinted.map(|(node, peer)| (peer, address(node))).collect(),
+            ended_logs: BTreeMap::new(),
+        };
+        let secret = UniqueId::from_text(&self.secret(&format!("operator of {}", self.name(operator))));
+        declaration.sign(&Identity::from_secret(&NodeSecret::from_bytes(secret.0)))
+    }
+}
+
+impl Hardening {
+    fn identities(&self, role: Role) -> impl Iterator<Item = PeerId> {
+        self.prepared.iter().filter(move |(of, _)| *of == role).map(|(_, peer)| *peer)
+    }
+}
+
+/// The file of an allow-list.
+pub fn list_text(clients: &BTreeSet<PeerId>) -> String {
+    clients.iter().map(|client| format!("{client}\n")).collect()
+}

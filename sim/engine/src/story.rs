@@ -1,0 +1,233 @@
+//! The explanation of a failure: the last good round, what was done to the nodes, and the stall causes that they report.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::time::Time;
+use zipnet_facts::{Refusal, variable};
+use zipnet_node::status::Matter;
+use zipnet_reports_format::words::{counted, counted_len, shortened_at_word, with_names};
+use zipnet_reports_format::{Class, Seconds};
+use zipnet_scenarios_format::node::Role;
+use zipnet_scenarios_format::scenario::{Bootstrap, Identity};
+use zipnet_scenarios_format::value::Span;
+use zipnet_scenarios_format::verbs::Do;
+use zipnet_scenarios_format::words::State;
+
+use super::Run;
+use super::condition::Wait;
+use super::witness::LastRound;
+use crate::site::Site;
+use crate::site::cast::NodeId;
+
+/// How many actions are listed from before the last finalized round, and from after it.
+const EARLIER_MAX: usize = 4;
+const SINCE_MAX: usize = 8;
+
+/// How many clients are asked for their status.
+const CLIENTS_MAX: usize = 8;
+
+/// Letters of a cause that are shown, and of the first one. `replay --inspect` shows all of them.
+const LETTERS: usize = 150;
+const LETTERS_OF_FIRST: usize = 260;
+
+/// Causes that usually follow from another one. They are listed last.
+const SYMPTOMS: [&str; 13] = [
+    "aggregator-away",
+    "aggregator-unreachable",
+    "another-aggregator",
+    "connect-timeout",
+    "evidence-refused",
+    "no-aggregator",
+    "no-aggregator-known",
+    "no-quorum",
+    "no-server",
+    "nobody-linked",
+    "not-enrolled",
+    "not-registered",
+    "too-few-envelopes",
+];
+
+/// How the name of a refused connection begins. These causes are the most specific, and are listed first.
+const REFUSED: &str = "refused-";
+
+/// Causes that only point to another node, or that hold while rounds go on.
+const UNSPECIFIC: [&str; 4] = ["no-anonymity", "no-broadcast", "no-header", "no-rounds"];
+
+/// Notes of a status that can explain a stall.
+const NOTES: [&str; 2] = ["clients-decline", "another-aggregator"];
+
+/// Something that a step or a fault did.
+#[derive(Debug)]
+pub(super) struct Action {
+    at: Time,
+    text: String,
+    effect: Effect,
+    /// A step did it, and not a fault.
+    is_step: bool,
+}
+
+/// How long the effect of an action lasts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Effect {
+    /// Later rounds show that it is over, or the state at the end of the run shows that it is not.
+    Passing,
+    /// It outlasts later rounds, like that of a new setting.
+    Lasting,
+    /// It lasts until a step heals the network.
+    Partition,
+}
+
+impl<S: Site> Run<'_, S> {
+    /// Records that a step does something.
+    pub(super) fn record_act(&mut self, act: &Do) {
+        let effect = match act {
+            Do::Wait { .. } => return,
+            Do::Start {
+                env,
+                identity: Identity::Same,
+                state: State::Keep,
+                bootstrap: Bootstrap::Default,
+                ..
+            } if env.0.is_empty() => Effect::Passing,
+            Do::Stop { .. } | Do::Crash { .. } | Do::Restart { .. } | Do::TryStart { .. } => Effect::Passing,
+            Do::Pause { .. } | Do::Publish { .. } => Effect::Passing,
+            Do::Partition { .. } => Effect::Partition,
+            Do::Heal {} => {
+                let partitions = self.actions.iter_mut().filter(|it| it.effect == Effect::Partition);
+                partitions.for_each(|it| it.effect = Effect::Passing);
+                Effect::Passing
+            }
+            _ => Effect::Lasting,
+        };
+        let turn = self.each.map(|node| format!(" (for {})", self.name(node))).unwrap_or_default();
+        let text = format!("{act}{turn}");
+        self.site.note(&format!("do {text}"));
+        if matches!(act, Do::SetEnv { env, .. } if env.0.keys().eq([&variable::RUST_LOG])) {
+            return;
+        }
+        self.actions.push(Action { at: self.now(), text, effect, is_step: true });
+    }
+
+    /// Records that a fault strikes.
+    pub(super) fn record_fault(&mut self, text: String) {
+        self.site.note(&text);
+        self.actions.push(Action { at: self.now(), text, effect: Effect::Passing, is_step: false });
+    }
+
+    /// Adds a remark to the action that is being carried out.
+    pub(super) fn remark(&mut self, remark: &str) {
+        if let Some(action) = self.actions.iter_mut().rfind(|action| action.is_step) {
+            action.text.push_str(&format!(" ({remark})"));
+            action.effect = Effect::Lasting;
+        }
+    }
+
+    /// Inconsistencies, then the last finalized round and the actions around it. Each line has a line end before it.
+    pub(super) fn story(&self) -> String {
+        notes(self.inconsistencies()) + &self.timeline()
+    }
+
+    fn timeline(&self) -> String {
+        let last = self.witness.last_round();
+        let (before, since) =
+            self.actions.split_at(last.map_or(0, |last| self.actions.partition_point(|it| it.at < last.at)));
+        let line = |at: Time, text: &str| format!("\n{:>8} s  {text}", Seconds::from_nanos(at.0).to_string());
+        let listed = |action: &Action| {
+            let remark = if action.effect == Effect::Partition { " (never healed)" } else { "" };
+            line(action.at, &format!("{}{remark}", action.text))
+        };
+        let lasting = before.iter().rev().filter(|it| it.effect != Effect::Passing);
+        let earlier: Vec<_> = lasting.take(EARLIER_MAX).collect();
+        let mut story: String = earlier.into_iter().rev().map(listed).collect();
+        if let Some(LastRound { round, at, participants, abandoned_since }) = last {
+            let clients = counted(participants.into(), "client");
+            story.push_str(&line(at, &format!("the last round is finalized: {round}, with {clients}")));
+            if abandoned_since > 0 {
+                story.push_str(&format!("; {} abandoned since", counted(abandoned_since, "round")));
+            }
+        }
+        // Lasting actions matter most. Of the others, the first have stopped the rounds, and the last have not helped.
+        let mut shown = Vec::from_iter(0..since.len());
+        shown.sort_by_key(|at| (since[*at].effect == Effect::Passing, (*at).min(since.len() - 1 - at)));
+        let left_out = shown.split_off(shown.len().min(SINCE_MAX)).len();
+        shown.sort_unstable();
+        story.extend(shown.into_iter().map(|at| listed(&since[at])));
+        if left_out > 0 {
+            story.push_str(&format!("\n{:12}and {}", "", counted_len(left_out, "other action")));
+        }
+        story
+    }
+
+    /// The detail and the class of a wait that has timed out.
+    pub(super) async fn timed_out(&self, wait: &Wait, within: Span) -> (String, Class) {
+        let (goal, told, undone) = (wait.goal(), self.told(wait).await, notes(self.left_undone()));
+        let mut detail =
+            format!("timed out after {within} waiting for {goal}: {told}{undone}{}", self.story());
+        let mut class = Class::of(wait.verb());
+        let mut causes = Vec::from_iter(self.causes().await);
+        causes.sort_by_key(|(cause, _)| (!cause.starts_with(REFUSED), SYMPTOMS.contains(&cause.as_str())));
+        for (cause, (nodes, text)) in causes {
+            let letters = if class.causes.is_empty() { LETTERS_OF_FIRST } else { LETTERS };
+            let (nodes, text) = (self.names(&nodes), shortened_at_word(&self.named(&text), letters));
+            detail.push_str(&format!("\n{cause} on {nodes}: {text}"));
+            class.causes.insert(cause);
+        }
+        class.causes.extend(self.states(wait));
+        // A wrong setting and a setting that never took effect are different mistakes.
+        if self.site.cast().all().any(|(node, _)| self.has_stale_settings(node)) {
+            class.causes.insert("not-restarted".to_owned());
+        }
+        (detail, class)
+    }
+
+    /// By the name of each cause: the nodes that report it, and how the first of them puts it.
+    async fn causes(&self) -> BTreeMap<String, (Vec<NodeId>, String)> {
+        let mut causes: BTreeMap<String, (Vec<NodeId>, String)> = BTreeMap::new();
+        let mut clients = 0;
+        for (node, member) in self.site.cast().all().filter(|(node, _)| self.site.is_up(*node)) {
+            clients += usize::from(member.role == Role::Client);
+            if member.role == Role::Client && clients > CLIENTS_MAX {
+                continue;
+            }
+            let mut matters: Vec<_> = match self.site.status(node).await {
+                None => vec![("no-answer".to_owned(), "the node does not answer".to_owned())],
+                Some(status) => {
+                    let notes = status.notes.into_iter().filter(|note| NOTES.contains(&&*note.name));
+                    let causes =
+                        status.causes.into_iter().filter(|cause| !UNSPECIFIC.contains(&&*cause.name));
+                    causes.chain(notes).map(|Matter { name, text, .. }| (name.into_owned(), text)).collect()
+                }
+            };
+            matters.extend(self.witness.refusals(node).map(|(peer, reason)| {
+                let flaw =
+                    self.witness.rejected_evidence.get(&peer).filter(|_| reason == Refusal::Attestation);
+                let why =
+                    flaw.map_or_else(|| reason.to_string(), |it| format!("its evidence is rejected: {it}"));
+                (format!("{REFUSED}{}", reason.name()), format!("no link with {}: {why}", peer.short()))
+            }));
+            let mut named = BTreeSet::new();
+            for (name, text) in matters.into_iter().filter(|(name, _)| named.insert(name.clone())) {
+                causes.entry(name).or_insert((Vec::new(), text)).0.push(node);
+            }
+        }
+        causes
+    }
+
+    /// A text with the scenario's names in place of peer ids.
+    pub(super) fn named(&self, text: &str) -> String {
+        let members = || self.site.cast().all().map(|(_, member)| member);
+        let current = members().map(|member| (member.peer, member.name.clone()));
+        let former = members().flat_map(|member| {
+            member.former_peers.iter().map(|peer| (*peer, format!("{} (old identity)", member.name)))
+        });
+        let mut names = BTreeMap::new();
+        for (peer, name) in current.chain(former) {
+            names.entry(peer.short()).or_insert(name);
+        }
+        with_names(text, |word| names.get(word).map(String::as_str))
+    }
+}
+
+fn notes(sentences: Vec<String>) -> String {
+    sentences.into_iter().flat_map(|sentence| ["\nnote: ".to_owned(), sentence]).collect()
+}

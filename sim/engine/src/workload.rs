@@ -1,0 +1,62 @@
+//! What clients do all the time.
+
+use std::collections::BTreeMap;
+
+use zipnet_scenarios_format::node::{Role, Which};
+use zipnet_scenarios_format::verbs::WorkloadDo;
+use zipnet_scenarios_format::words::{Aspect, Concern};
+use zipnet_sim_world::random::Random;
+
+use super::Run;
+use crate::site::Site;
+use crate::site::cast::NodeId;
+
+impl<S: Site> Run<'_, S> {
+    /// For each round other than a repeat that has opened since the last look, hands payloads to some clients of its deployment.
+    pub(super) fn drive_workloads(&mut self) {
+        let opened = self.witness.opened_from(self.answered);
+        if opened.is_empty() {
+            return;
+        }
+        let mut rounds: BTreeMap<usize, usize> = BTreeMap::new();
+        for round in opened.iter().filter(|round| !self.site.is_repeat(&round.header)) {
+            *rounds.entry(round.home).or_default() += 1;
+        }
+        self.answered += opened.len();
+        let step = self.step_id();
+        for workload in &self.scenario.workloads {
+            let during = &workload.during;
+            let on = match step {
+                Some(step) => during.is_empty() || during.iter().any(|id| id.0 == step),
+                None => during.is_empty() && self.counted.is_some(),
+            };
+            if !on {
+                continue;
+            }
+            let WorkloadDo::Publish { node, permille, payload_bytes } = &workload.act;
+            let share = u32::try_from(permille.get().get()).unwrap_or(1_000);
+            let draw = |random: &mut Random| {
+                random.permille(share).then(|| payload_bytes.draw(&mut |bound| random.below(bound)).get())
+            };
+            for reference in &node.0 {
+                let home = self.site.cast().home(reference);
+                let clients: Vec<NodeId> = match reference.which {
+                    Which::Number(_) => self.site.cast().find(reference).into_iter().collect(),
+                    _ => self.site.cast().of_role(home, Role::Client).collect(),
+                };
+                for _ in 0..rounds.get(&home).copied().unwrap_or(0) {
+                    for client in &clients {
+                        let subject = format!("{} {}", workload.id, self.name(*client));
+                        self.chance.stream(Concern::Workload, &subject).decide(|round| {
+                            let Some(len) = round.choose(Aspect::Bytes, draw) else { return };
+                            let longest = self.site.payload_bytes(*client);
+                            let mut payload = vec![0; usize::try_from(len).unwrap_or(longest).min(longest)];
+                            round.fill(&mut payload);
+                            self.site.chat(*client, payload);
+                        });
+                    }
+                }
+            }
+        }
+    }
+}

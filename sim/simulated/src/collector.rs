@@ -1,0 +1,362 @@
+//! Collects the events of simulated nodes as they occur.
+//!
+//! Every event goes immediately to the property checkers and to the node's metrics. The resulting facts are buffered
+//! until the engine drains them.
+
+use core::future::poll_fn;
+use core::task::{Poll, Waker};
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use zipnet_core::committee::Transition;
+use zipnet_core::id::{GroupId, PeerId};
+use zipnet_core::key::PublicKey;
+use zipnet_core::machine::Report;
+use zipnet_core::time::Time;
+use zipnet_facts::Fact;
+use zipnet_node::event::Event;
+use zipnet_node::members::ServerState;
+use zipnet_node::metrics::{BuildInfo, Metrics};
+use zipnet_node::status;
+use zipnet_properties::history::History;
+use zipnet_properties::{self as properties, Named, Seen, Subject, Watch};
+use zipnet_reports_format::effect::{Effect, Unlogged};
+use zipnet_scenarios_format::words::{Property, Word as _};
+use zipnet_sim_engine::site::Breach;
+use zipnet_sim_engine::site::cast::NodeId;
+use zipnet_sim_world::chain::{Kind, NodeIndex, Recorder, View};
+use zipnet_sim_world::runtime::{current_node, now};
+use zipnet_sim_world::util::count;
+use zipnet_sim_world::util::lock;
+
+use super::ledger::Ledger;
+use super::remains::Remains;
+
+/// The event collector. Clones share the same state.
+#[derive(Clone, Debug)]
+pub(super) struct Collector(Arc<Mutex<State>>);
+
+/// What is known of one node.
+#[derive(Debug)]
+struct Known {
+    subject: Subject,
+    /// The group of the latest process; servers only.
+    group: Option<GroupId>,
+    metrics: Option<Metrics>,
+    /// The faults that currently affect it.
+    hindrances: BTreeSet<String>,
+    remains: Remains,
+}
+
+#[derive(Debug)]
+struct State {
+    recorder: Recorder,
+    watch: Watch,
+    history: History,
+    ledger: Ledger,
+    /// Whether durable state is read from the disks. Only the `model` property needs it.
+    reads_disks: bool,
+    nodes: Vec<Known>,
+    told: Vec<(NodeId, Time, Fact)>,
+    /// The round keys that were generated, by owner.
+    announced: BTreeMap<PeerId, BTreeSet<PublicKey>>,
+    breach: Option<Breach>,
+    waker: Option<Waker>,
+}
+
+/// How a process begins.
+#[derive(Debug)]
+pub(super) struct Start<'a> {
+    pub(super) instance: &'a str,
+    pub(super) build: BuildInfo,
+    pub(super) floor: Option<u32>,
+    pub(super) group: Option<GroupId>,
+    pub(super) key_age_max: Duration,
+    pub(super) reads: bool,
+    pub(super) server_floor: Option<usize>,
+}
+
+impl Collector {
+    pub(super) fn new(recorder: Recorder, named: Named) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            recorder,
+            watch: Watch::new(named),
+            history: History::default(),
+            ledger: Ledger::default(),
+            reads_disks: true,
+            nodes: Vec::new(),
+            told: Vec::new(),
+            announced: BTreeMap::new(),
+            breach: None,
+            waker: None,
+        })))
+    }
+
+    /// Registers a node. Called in index order.
+    pub(super) fn enrol(&self, subject: Subject, remains: Remains) {
+        self.state().nodes.push(Known {
+            subject,
+            group: None,
+            metrics: None,
+            hindrances: BTreeSet::new(),
+            remains,
+        });
+    }
+
+    /// A process of a node begins.
+    pub(super) fn started(&self, node: NodeId, now: Time, peer: PeerId, start: Start<'_>) {
+        let mut state = self.state();
+        let Some(known) = state.nodes.get_mut(node) else { return };
+        known.subject.peer = peer;
+        known.group = start.group;
+        known.metrics = Some(Metrics::new(now, start.instance, peer, &start.build, start.floor));
+        let Start { group, key_age_max, reads, server_floor, .. } = start;
+        let start = properties::Start { group, key_age_max: Some(key_age_max), server_floor, reads };
+        state.judge(node, now, Seen::Started(start));
+    }
+
+    /// A process was ended from outside.
+    pub(super) fn killed(&self, node: NodeId, now: Time) {
+        self.state().judge(node, now, Seen::Killed);
+    }
+
+    /// The node whose task is running has panicked.
+    pub(super) fn panicked(&self, said: &str) {
+        let mut state = self.state();
+        let node = current_node().expect("only tasks of nodes are contained");
+        let known = usize::try_from(node.0).ok().and_then(|node| state.nodes.get(node));
+        let name = known.expect("every node is enrolled").subject.name.clone();
+        let (place, detail) = ((state.recorder.events(), now()), format!("{name} panicked at {said}"));
+        let effect = Effect::Unlogged(Unlogged::Panicked { text: detail.clone() });
+        state.recorder.note(now(), node, Kind::Effect, &effect.to_json());
+        let sentence = "No node panics, whatever it is sent and whatever happens to it.";
+        state.report(Breach {
+            property: "panic",
+            sentence,
+            node: name,
+            detail,
+            place: Some(place),
+            // Where in the source.
+            rule: said.split_whitespace().next().unwrap_or_default().to_owned(),
+            events: Vec::new(),
+        });
+    }
+
+    /// A disk was emptied.
+    pub(super) fn disk_lost(&self, node: NodeId, now: Time) {
+        self.state().judge(node, now, Seen::DiskLost);
+    }
+
+    /// Something hinders a node, or does no longer.
+    pub(super) fn hindered(&self, node: NodeId, now: Time, what: &str, over: bool) {
+        let mut state = self.state();
+        let Some(known) = state.nodes.get_mut(node) else { return };
+        if over {
+            known.hindrances.remove(what);
+        } else {
+            known.hindrances.insert(what.to_owned());
+        }
+        let over = known.hindrances.is_empty();
+        state.judge(node, now, Seen::Hindered { over });
+    }
+
+    /// Stops checking this property.
+    pub(super) fn waive(&self, property: &str) {
+        let mut state = self.state();
+        state.watch.waive(property);
+        state.reads_disks &= property != Property::Model.name();
+    }
+
+    /// Marks the node as Byzantine, or as honest again.
+    pub(super) fn lies(&self, node: NodeId, now: Time, liar: bool) {
+        let mut state = self.state();
+        if let Some(known) = state.nodes.get_mut(node) {
+            known.subject.liar = liar;
+        }
+        if liar {
+            state.judge(node, now, Seen::Deviates);
+        }
+    }
+
+    /// Something that a node reports.
+    pub(super) fn observe(&self, node: NodeIndex, now: Time, event: &Event) {
+        let Ok(node) = usize::try_from(node.0) else { return };
+        self.state().observe(node, now, event);
+    }
+
+    /// What a node's keyring does.
+    pub(super) fn look(&self, node: NodeId, now: Time, seen: Seen<'_>) {
+        let mut state = self.state();
+        if let (Seen::Drawn(key), Some(peer)) = (seen, state.nodes.get(node).map(|known| known.subject.peer))
+        {
+            state.announced.entry(peer).or_default().insert(*key);
+        }
+        state.judge(node, now, seen);
+    }
+
+    /// Compares a server's gauges with the state that it reports.
+    pub(super) fn holds(&self, node: NodeId, now: Time, view: &status::View) {
+        let serves = |state: &&ServerState| matches!(state, ServerState::Registered | ServerState::Leaving);
+        let held = [
+            ("zipnet_client_registry_size", view.clients.into()),
+            ("mosaik_groups_leader_is_local", (view.leader == Some(view.me)).into()),
+        ];
+        // A server leaves an earlier process of its own out of its status.
+        let is_whole = view.servers.contains_key(&view.me);
+        let servers = ("zipnet_server_registry_size", count(view.servers.values().filter(serves).count()));
+        for (name, held) in held.into_iter().chain(is_whole.then_some(servers)) {
+            let Some(shown) = self.metrics(node, |metrics| metrics.total(name)) else { return };
+            self.look(node, now, Seen::Gauge { name, shown, held });
+        }
+    }
+
+    /// The number of finalized rounds for each anonymity set size.
+    pub(super) fn crowds(&self) -> BTreeMap<u64, u64> {
+        self.state().watch.crowds()
+    }
+
+    /// How many cases each property has checked.
+    pub(super) fn cases(&self) -> BTreeMap<String, u64> {
+        self.state().watch.cases()
+    }
+
+    /// Why a property cannot be checked, if it cannot.
+    pub(super) fn cannot_tell(&self, property: &str) -> Option<&'static str> {
+        self.state().watch.cannot_tell(property)
+    }
+
+    /// Drains the facts reported since the last call.
+    ///
+    /// # Errors
+    /// The first breach, if there was one.
+    pub(super) fn take(&self) -> Result<Vec<(NodeId, Time, Fact)>, Box<Breach>> {
+        let mut state = self.state();
+        match &state.breach {
+            Some(breach) => Err(Box::new(breach.clone())),
+            None => Ok(core::mem::take(&mut state.told)),
+        }
+    }
+
+    /// Resolves when a property is broken.
+    pub(super) async fn broken(&self) {
+        poll_fn(|context| {
+            let mut state = self.state();
+            if state.breach.is_some() {
+                return Poll::Ready(());
+            }
+            state.waker = Some(context.waker().clone());
+            Poll::Pending
+        })
+        .await;
+    }
+
+    /// The group of a node's latest process.
+    pub(super) fn group(&self, node: NodeId) -> Option<GroupId> {
+        self.state().nodes.get(node)?.group
+    }
+
+    /// Reads the metrics of a node's latest process.
+    pub(super) fn metrics<T>(&self, node: NodeId, read: impl FnOnce(&Metrics) -> T) -> Option<T> {
+        self.state().nodes.get(node)?.metrics.as_ref().map(read)
+    }
+
+    /// Reads or updates the ledger.
+    pub(super) fn ledger<T>(&self, with: impl FnOnce(&mut Ledger) -> T) -> T {
+        with(&mut self.state().ledger)
+    }
+
+    /// The round keys that a peer has drawn.
+    pub(super) fn announced(&self, peer: PeerId) -> BTreeSet<PublicKey> {
+        self.state().announced.get(&peer).cloned().unwrap_or_default()
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.0)
+    }
+}
+
+impl State {
+    fn observe(&mut self, node: NodeId, now: Time, event: &Event) {
+        let Some(known) = self.nodes.get_mut(node) else { return };
+        if let Some(metrics) = &mut known.metrics {
+            metrics.observe(now, event);
+            // An external observer scrapes the metrics once per round.
+            let is_read = matches!(
+                event,
+                Event::Core(
+                    Report::Sealed { .. } | Report::AggregateForwarded { .. } | Report::PartialMade { .. }
+                )
+            );
+            if is_read && self.recorder.view() == View::Outside {
+                let page = metrics.render(now);
+                let values: Vec<_> = page.lines().filter(|line| !line.starts_with('#')).collect();
+                let effect = Effect::Unlogged(Unlogged::Metrics { text: values.join(" ") });
+                self.recorder.note(
+                    now,
+                    current_node().unwrap_or(NodeIndex::NOBODY),
+                    Kind::Effect,
+                    &effect.to_json(),
+                );
+            }
+        }
+        let fact = event.fact();
+        for seen in
+            opened_repeat(event).into_iter().chain(fact.iter().map(Seen::Fact)).chain(beyond_facts(event))
+        {
+            self.judge(node, now, seen);
+        }
+        self.told.extend(fact.map(|fact| (node, now, fact)));
+        if let Event::Core(report) | Event::Past(report) | Event::Finished { report, .. } = event {
+            self.ledger.see(node, report);
+        }
+    }
+
+    fn judge(&mut self, node: NodeId, now: Time, seen: Seen<'_>) {
+        if self.breach.is_some() {
+            return;
+        }
+        let Some(known) = self.nodes.get_mut(node) else { return };
+        let stored = if self.reads_disks { known.remains.after(seen) } else { None };
+        // The event itself was recorded before it was shown.
+        let event = self.recorder.events().saturating_sub(1);
+        self.history.add(event, now, &known.subject, seen);
+        let mut all = [seen].into_iter().chain(stored.iter().map(Seen::Stored));
+        if let Err(violation) = all.try_for_each(|seen| self.watch.see(now, &known.subject, seen)) {
+            let events =
+                self.history.behind(|| self.watch.fresh(violation.property), node, &violation.detail);
+            let breach = Breach::of(violation, &known.subject.name);
+            self.report(Breach { place: Some((event, now)), events, ..breach });
+        }
+    }
+
+    /// Keeps the first breach, and wakes the engine.
+    fn report(&mut self, breach: Breach) {
+        self.breach.get_or_insert(breach);
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
+    }
+}
+
+/// No fact says whether a round is a repeat.
+fn opened_repeat(event: &Event) -> Option<Seen<'_>> {
+    let (Event::Core(report) | Event::Past(report)) = event else { return None };
+    let Report::Applied(Transition::RoundOpened { header, .. }) = report else { return None };
+    header.repeat.map(|_| Seen::OpensRepeat(header.round))
+}
+
+/// The part of an event that no fact covers.
+fn beyond_facts(event: &Event) -> Option<Seen<'_>> {
+    match event {
+        Event::Finished { report: Report::Applied(Transition::RoundFinalized { record, .. }), .. }
+        | Event::Past(Report::Applied(Transition::RoundFinalized { record, .. }))
+        | Event::Core(Report::RecordSeen { record, .. }) => Some(Seen::Record(record)),
+        Event::Core(Report::Sealed { header, request: Some(request), .. }) => {
+            Some(Seen::Sealed { request: *request, header: *header })
+        }
+        Event::FileFailed(_) => Some(Seen::FileFailed),
+        Event::Exiting { code, .. } => Some(Seen::Exited { code: code.number() }),
+        _ => None,
+    }
+}

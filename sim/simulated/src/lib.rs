@@ -1,0 +1,1083 @@
+//! The machines of a simulation, handled as an operator handles them.
+//!
+//! Processes are started with the documented variables, stopped with signals, and end with exit codes. Their events go
+//! to a `Collector`, which checks them immediately.
+//!
+//! - `collector`: the nodes' events
+//! - `ledger`: the verdicts of coded rounds, and the fate of messages
+//! - `platforms`: attestation evidence and its verification
+//! - `paths`: network partitions and degraded paths
+//! - `ailments`: faults that degrade a running node
+//! - `impostor`: what can be guessed without the memory of a client
+//! - `inspector`, `remains`: what a server acknowledges as durable, and what is on its disk
+//! - `key_scan`: round keys that can be recovered from a disk
+//! - `submissions`: the messages of workloads
+#![forbid(unsafe_code)]
+
+use core::ops::Range;
+use core::time::Duration;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::BufWriter;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+use futures_channel::oneshot;
+use futures_util::future::{Either, join_all, select};
+use openraft_rt::AsyncRuntime;
+use zipnet_core::checks::Check;
+use zipnet_core::committee::{self, MACHINE_VERSION};
+use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::machine::RequestId;
+use zipnet_core::time::Time;
+use zipnet_core::wire::WIRE_VERSION;
+use zipnet_facts::ExitCode;
+use zipnet_node::config::{Build, Config, Part, content_key};
+use zipnet_node::event::{Event, Observer};
+use zipnet_node::metrics::BuildInfo;
+use zipnet_node::node::{self, Exit, Handle};
+use zipnet_node::plan::{Plan, Step};
+use zipnet_node::status::{self, Status};
+use zipnet_node::tuning::{ROUND_DEADLINE, Tuning};
+use zipnet_node::world::Address;
+use zipnet_properties::Seen;
+use zipnet_reports_format::{Checkpoint, Counts, RunResult};
+use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::node::Role;
+use zipnet_scenarios_format::scenario::{Deployment, Resolved};
+use zipnet_scenarios_format::value::Span;
+use zipnet_scenarios_format::verbs::{Always, Do, FaultDo};
+use zipnet_scenarios_format::words::{self, Apply, Deviation, DiskFate, Metric, Word as _};
+use zipnet_sim_adversary::{self as adversary, Hearsay, Liar, Overheard, Ring, Shown};
+use zipnet_sim_engine as engine;
+use zipnet_sim_engine::site::cast::{Cast, Hint, NodeId};
+use zipnet_sim_engine::site::platforms::Platforms;
+use zipnet_sim_engine::site::tuning;
+use zipnet_sim_engine::site::wires::{self, Paths};
+use zipnet_sim_engine::site::{
+    Ailment, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired, Site,
+    Started, Stop, Told, Upgrade, named, round_params,
+};
+use zipnet_sim_node::defect::{Defect, Defects, Leaking, Onlooker, Planted};
+use zipnet_sim_world::chain::{Log, NodeIndex, Recorder, View};
+use zipnet_sim_world::chance::Chance;
+use zipnet_sim_world::disk::{Crash, Platter, Trouble};
+use zipnet_sim_world::network::{NetworkConfig, Tap};
+use zipnet_sim_world::random::{Branch, Random, enter_branch};
+use zipnet_sim_world::runtime::{SimRuntime, now};
+use zipnet_sim_world::util::lock;
+use zipnet_sim_world::{Host, Process, Simulation, WALL_CLOCK_START, decodings, heap, panics, simulate};
+
+mod ailments;
+mod collector;
+mod impostor;
+mod inspector;
+mod key_scan;
+mod ledger;
+mod paths;
+mod platforms;
+mod remains;
+mod submissions;
+
+use collector::{Collector, Start};
+use impostor::Impostor;
+use inspector::Inspector;
+use ledger::Ledger;
+use remains::Remains;
+use submissions::Submissions;
+
+/// The timeout of a status request.
+const VIEW_WAIT: Duration = Duration::from_secs(1);
+
+/// How often gauges are compared with what servers hold.
+const GAUGED_EVERY: Duration = Duration::from_secs(5);
+
+/// How long the tool waits for a server.
+const TOOL_WAIT: Duration = Duration::from_secs(60);
+
+/// The time after which all links to a crashed server have timed out, as for a real one.
+const DEAD_AFTER: Duration = Duration::from_secs(14);
+
+/// The options of a run besides its scenario and seed. Only `defect`, `branch` and `until` change what happens.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// The defect to plant, by name; none in an ordinary run.
+    pub defect: Option<String>,
+    /// The events to return in words.
+    pub window: Option<Range<u64>>,
+    /// To record only what shows from outside, with or without what clients write.
+    pub outside: Option<Speech>,
+    /// Where to write every event in words.
+    pub event_log: Option<PathBuf>,
+    /// The point from which randomness is reseeded.
+    pub branch: Option<Branch>,
+    /// The event after which every node is asked for its status.
+    pub until: Option<u64>,
+    /// Whether the result lists the choices of the run.
+    pub choices: bool,
+}
+
+/// Whether clients write what a scenario has them write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Speech {
+    /// They do.
+    All,
+    /// They send cover traffic instead.
+    Nobody,
+}
+
+/// Runs a scenario with a seed.
+///
+/// What the run came to is in the result, which lacks what only the caller knows: the name of the file, the command that
+/// shows the run again, and measured times.
+///
+/// # Errors
+/// If a defect is asked for that does not exist, or the event log cannot be written.
+pub fn run(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResult, String> {
+    if !borrows_messages(scenario, options) {
+        return run_once(scenario, seed, options);
+    }
+    let writes = Options { outside: Some(Speech::All), window: None, event_log: None, ..options.clone() };
+    let (written, results) = decodings::starting_with(Vec::new(), || run_once(scenario, seed, &writes));
+    written?;
+    decodings::starting_with(results, || run_once(scenario, seed, options)).0
+}
+
+/// Whether the run's records hold messages that its clients do not write: see [`decodings`].
+fn borrows_messages(scenario: &Scenario, options: &Options) -> bool {
+    options.outside == Some(Speech::Nobody)
+        && scenario.deployments.iter().any(|deployment| deployment.params.layout == words::Layout::Coded)
+}
+
+fn run_once(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResult, String> {
+    let defect = match &options.defect {
+        None => None,
+        Some(name) => Some(Defect::named(name).ok_or_else(|| {
+            let known: Vec<_> = Defect::names().collect();
+            format!("plant the defect {name}: expected one of {}", known.join(", "))
+        })?),
+    };
+    // A run before this one may have left another.
+    enter_branch(0);
+    let resolved = resolve(scenario, seed);
+    let mut scenario = Cow::Borrowed(resolved.scenario());
+    if let Some(ends) = options.branch.and_then(|branch| Span::from_millis(branch.ends)) {
+        let limit = &mut scenario.to_mut().limits.time_limit;
+        *limit = ends.min(*limit);
+    }
+    let scenario = &*scenario;
+    let log = match (&options.event_log, &options.window) {
+        (Some(path), _) => {
+            let file = File::create(path).map_err(|reason| format!("write {}: {reason}", path.display()))?;
+            Log::To(Box::new(BufWriter::new(file)))
+        }
+        (None, Some(window)) => Log::Window(window.clone()),
+        (None, None) => Log::Off,
+    };
+    let disturbance = defect.map(|(defect, _)| disturbance(defect)).unwrap_or_default();
+    let recorder = match defect {
+        Some((Defect::Tampered(tamper), _)) => Recorder::with_tamper(log, tamper),
+        Some(_) | None if options.outside.is_some() => Recorder::with_view(log, View::Outside),
+        Some(_) | None => Recorder::new(log),
+    };
+    if let Some(branch) = options.branch {
+        recorder.branch(branch);
+    }
+    if let Some(event) = options.until {
+        recorder.stop_at(event);
+    }
+    let collector = Collector::new(recorder.clone(), named(scenario));
+    if borrows_messages(scenario, options) {
+        // Both compare records with envelopes, and have held in the run in which clients write.
+        collector.waive(words::Property::Validity.name());
+        collector.waive(words::Property::Model.name());
+    }
+    let sink = collector.clone();
+    let config = NetworkConfig { model: wires::model(scenario), ..NetworkConfig::default() };
+    let chance = Chance::new(seed, scenario.choices.as_deref());
+    if options.choices {
+        chance.record();
+    }
+    if scenario.thresholds.iter().any(|threshold| threshold.metric.is_of_delivery()) {
+        collector.ledger(Ledger::follow_messages);
+    }
+    let witness = collector.clone();
+    let run = || {
+        simulate(
+            chance.clone(),
+            config,
+            recorder.clone(),
+            Arc::new(move |node, now, event| sink.observe(node, now, event)),
+            async |simulation| {
+                disturbance.iter().for_each(|word| simulation.note(word));
+                let mut machines = Machines::new(simulation, collector, scenario);
+                if let Some((defect, marker)) = defect {
+                    machines.plant(scenario, defect, marker);
+                }
+                machines.silent = options.outside == Some(Speech::Nobody);
+                engine::carry_out(scenario, machines, &chance).await
+            },
+        )
+    };
+    let ended = panics::witnessed(move |said| witness.panicked(&said), run);
+    recorder.finish().map_err(|reason| format!("write the event log: {reason}"))?;
+    let mut result = ended?.expect("nobody interrupts a simulation");
+    result.seed = seed;
+    result.window = if options.window.is_some() { recorder.lines() } else { Vec::new() };
+    Ok(result)
+}
+
+/// Resolves every choice that the seed makes before the run, including the nodes' tuning.
+pub fn resolve(scenario: &Scenario, seed: u64) -> Resolved {
+    // With the title, so that the few seeds of a suite give each scenario other tunings.
+    engine::resolve(scenario, seed)
+        .tuned(|| tuning::draw(&mut Random::new(seed).fork("tuning").fork(&scenario.title)))
+}
+
+/// The defects of the simulator itself: text that depends on more than scenario and seed. Within a simulation, the clock
+/// and hash maps are the runtime's and are deterministic, so these use sources outside it.
+fn disturbance(defect: Defect) -> Vec<String> {
+    match defect {
+        Defect::WallClock => {
+            #[expect(
+                clippy::disallowed_methods,
+                clippy::disallowed_types,
+                reason = "the defect that is planted"
+            )]
+            let read = std::time::SystemTime::now();
+            vec![format!("{read:?}")]
+        }
+        Defect::MapOrder => {
+            #[expect(clippy::disallowed_types, reason = "the defect that is planted")]
+            let map: std::collections::HashMap<usize, ()> = (0..16).map(|number| (number, ())).collect();
+            map.into_keys().map(|number| number.to_string()).collect()
+        }
+        Defect::Without(_) | Defect::Historic(_) | Defect::Leaks(_) | Defect::Tampered(_) => Vec::new(),
+    }
+}
+
+/// A machine and what is installed on it.
+#[derive(Debug)]
+struct Machine {
+    host: Host,
+    build: Build,
+    /// The binary applies commands differently from what its signature declares.
+    drifted: bool,
+    handle: Option<Handle>,
+    process: Option<Process<Exit>>,
+    /// How the latest process ended, if it ended by itself.
+    exit: Option<Ended>,
+    /// The clients that its operator refuses.
+    refused: BTreeSet<PeerId>,
+    /// An orderly stop was asked for.
+    told_to_stop: bool,
+    liar: Liar,
+}
+
+/// All machines.
+#[derive(Debug)]
+struct Machines {
+    simulation: Simulation,
+    collector: Collector,
+    cast: Cast,
+    tuning: Tuning,
+    machines: Vec<Machine>,
+    /// What they run on, if they run in TDX guests.
+    platforms: Option<Platforms>,
+    planted: Planted,
+    /// When gauges were last compared with what servers hold.
+    gauged_at: Time,
+    /// The paths last applied to the network.
+    paths: Paths,
+    /// The nodes that count as faulty because of these paths.
+    struck: BTreeSet<NodeId>,
+    last_request: u64,
+    submissions: Submissions,
+    /// Clients write nothing by themselves.
+    silent: bool,
+    /// How many messages they have not written.
+    held_back: u64,
+    /// Each node's status at the requested event.
+    statuses: BTreeMap<String, String>,
+    /// Processes started.
+    starts: u64,
+    /// Machines that lost their power.
+    crashes: u64,
+}
+
+impl Machines {
+    /// Every node of a scenario, none of them running.
+    fn new(simulation: Simulation, collector: Collector, scenario: &Scenario) -> Self {
+        let cast = Cast::new(scenario, simulation.random("secrets"));
+        let acts = scenario.steps.iter().flat_map(|step| &step.acts);
+        let deviations = acts.filter_map(|act| match &act.verb {
+            Do::Lie { deviation, .. } => Some(*deviation),
+            _ => None,
+        });
+        let deviations: Vec<_> = deviations.collect();
+        let listens = deviations.iter().copied().any(adversary::concerns_log);
+        let overheard: Vec<_> = cast
+            .deployments()
+            .iter()
+            .map(|_| if listens { Overheard::listening() } else { Overheard::default() })
+            .collect();
+        let remembers = scenario.faults.iter().any(|fault| matches!(fault.act, FaultDo::Repeat { .. }));
+        // Shared among unregistered peers.
+        let hearsay = Hearsay::default();
+        let ring = Ring::default();
+        let borrows = |one: &Deviation| matches!(one, Deviation::ReplayEvidence | Deviation::ReflectEvidence);
+        let replays = deviations.iter().any(borrows);
+        let shown = if replays { Shown::noted() } else { Shown::default() };
+        let mut machines = Vec::new();
+        // On such a network every node delays the others, even without a fault.
+        let slow = wires::model(scenario);
+        let slow = slow.bandwidth.is_some() || slow.latency.median() > Duration::from_millis(300);
+        for (node, member) in cast.all() {
+            let mut host =
+                simulation.host(&member.name, Address(format!("{}:7000", member.name)), member.peer);
+            let heard = overheard.get(member.home).cloned().unwrap_or_default();
+            let follower = collector.clone();
+            host.set_follower(Arc::new(move |step| follower.look(node, now(), Seen::Step(step))));
+            collector.enrol(cast.subject(node), Remains::new(host.platter().clone()));
+            if slow {
+                collector.hindered(node, simulation.now(), "a slow network", false);
+            }
+            machines.push(Machine {
+                host,
+                build: build_of(cast.deployment(node)),
+                drifted: false,
+                handle: None,
+                process: None,
+                exit: None,
+                refused: BTreeSet::new(),
+                told_to_stop: false,
+                liar: Liar::new(heard, hearsay.clone(), shown.clone(), ring.clone(), remembers),
+            });
+        }
+        Self {
+            platforms: Platforms::new(scenario, &cast, &simulation.random("platforms"), WALL_CLOCK_START),
+            simulation,
+            collector,
+            cast,
+            tuning: scenario.tuning.as_ref().map(tuning::of).unwrap_or_default(),
+            machines,
+            planted: Planted::default(),
+            gauged_at: Time::default(),
+            paths: Paths::default(),
+            struck: BTreeSet::new(),
+            last_request: 0,
+            submissions: Submissions::default(),
+            silent: false,
+            held_back: 0,
+            statuses: BTreeMap::new(),
+            starts: 0,
+            crashes: 0,
+        }
+    }
+
+    /// Injects a defect at the nodes that the scenario names.
+    fn plant(&mut self, scenario: &Scenario, defect: Defect, marker: &str) {
+        if matches!(defect, Defect::Tampered(_)) {
+            // A note in the event chain would itself change the chain.
+            return;
+        }
+        self.simulation.note(marker);
+        // The model check catches most defects at once, but they are injected to see which property detects the harm.
+        let model = words::Property::Model;
+        let expects_model = scenario.canary.as_ref().is_some_and(|canary| canary.property == model);
+        if !expects_model && !scenario.judged_by.iter().flatten().any(|named| *named == model) {
+            self.collector.waive(model.name());
+        }
+        let name = Defect::name(marker);
+        let canary = scenario.canary.as_ref().map(|canary| (canary.defect, &canary.nodes));
+        let control = scenario.control.as_ref().map(|control| (control.guard, &control.nodes));
+        let here = [canary, control].into_iter().flatten().find(|(guard, _)| guard.name() == name);
+        let nodes = here.and_then(|(_, nodes)| nodes.as_ref()).map(|nodes| {
+            let meant = nodes.0.iter().flat_map(|reference| self.cast.matching(reference));
+            meant.map(|node| self.index(node)).collect()
+        });
+        self.planted = Planted { defect: Some(defect), nodes };
+    }
+
+    fn get(&self, node: NodeId) -> &Machine {
+        self.machines.get(node).expect("machines are never taken away")
+    }
+
+    fn get_mut(&mut self, node: NodeId) -> &mut Machine {
+        self.machines.get_mut(node).expect("machines are never taken away")
+    }
+
+    /// The node's index on the network.
+    fn index(&self, node: NodeId) -> NodeIndex {
+        self.get(node).host.index()
+    }
+
+    /// Where a node listens.
+    fn address(&self, node: NodeId) -> String {
+        self.get(node).host.address().to_string()
+    }
+
+    /// A fresh request ID.
+    fn next_request(&mut self) -> RequestId {
+        self.last_request += 1;
+        RequestId(self.last_request)
+    }
+
+    /// Enters a message that a client is given into the ledger.
+    fn offer(&self, node: NodeId, request: RequestId, payload: &[u8]) {
+        let machine = self.get(node);
+        self.collector.ledger(|ledger| {
+            ledger.offer(node, request, &machine.build.params, payload);
+            if machine.told_to_stop {
+                ledger.interrupt(node);
+            }
+        });
+    }
+
+    /// Which rules a node enforces.
+    fn checks(&self, node: NodeId) -> Defects {
+        let machine = self.get(node);
+        let planted = self.planted.on(machine.host.index()).with_switch(machine.liar.switch());
+        let planted = planted.announcing(machine.liar.announced()).opening_with(machine.liar.openings());
+        // A record that no other server makes of the same log: the plainest way to apply differently.
+        if machine.drifted { planted.without(Check::ChainRecords) } else { planted }
+    }
+
+    /// The keyring observer for a new process. All clients run the same code, so one impostor is enough.
+    fn onlooker(&self, node: NodeId, config: Option<&Config>, leaking: Option<Arc<Leaking>>) -> Onlooker {
+        let collector = self.collector.clone();
+        let judges = Onlooker::new(move |seen| collector.look(node, now(), seen));
+        let first = config.filter(|_| self.cast.of_role(0, Role::Client).next() == Some(node));
+        let impostor = first.and_then(|config| {
+            let (stolen, announces) =
+                ((config.secret.as_deref()?, config.instance.id()), self.get(node).liar.announced());
+            let random = self.simulation.random(&format!("impostor {}", self.starts));
+            Some(Mutex::new(Impostor::new(self.checks(node), announces, stolen, random, judges.clone())))
+        });
+        Onlooker::new(move |seen| {
+            judges.show(seen);
+            if let Some(impostor) = &impostor {
+                lock(impostor).follow(seen);
+            }
+            if let Some(leaking) = &leaking {
+                leaking.follow(seen);
+            }
+        })
+    }
+
+    /// The message interceptor between a new process and the network.
+    fn tap(&self, node: NodeId, leaking: Option<Arc<Leaking>>) -> Arc<dyn Tap> {
+        let behind = self.planted.tap(self.index(node), self.get(node).liar.tap());
+        match (leaking, self.cast.get(node).role) {
+            (Some(leaking), _) => leaking,
+            (None, Role::Server) => Arc::new(Inspector::new(self.collector.clone(), node, behind)),
+            (None, Role::Client | Role::Aggregator) => behind,
+        }
+    }
+
+    /// Periodically compares every server's gauges with its actual state.
+    fn read_gauges(&mut self) {
+        if self.now() < self.gauged_at.after(GAUGED_EVERY) {
+            return;
+        }
+        self.gauged_at = self.now();
+        for node in self.cast.of_role(0, Role::Server) {
+            let (Some(handle), collector) = (self.get(node).handle.clone(), self.collector.clone()) else {
+                continue;
+            };
+            madsim::task::spawn(async move {
+                handle.view().await.inspect(|view| collector.holds(node, now(), view));
+            });
+        }
+    }
+
+    fn cut_off(&mut self, node: NodeId, disk: Crash) {
+        let now = self.simulation.now();
+        let machine = self.get_mut(node);
+        machine.host.resume();
+        machine.host.kill(disk);
+        machine.handle = None;
+        machine.process = None;
+        machine.exit = None;
+        self.collector.killed(node, now);
+        self.collector.ledger(|ledger| ledger.interrupt(node));
+    }
+
+    /// A node's view of its state. None if it does not respond.
+    async fn view(&self, node: NodeId, patience: Duration) -> Option<status::View> {
+        let handle = self.get(node).handle.clone()?;
+        SimRuntime::timeout(patience, handle.view()).await.ok()?
+    }
+}
+
+impl Site for Machines {
+    const LOOK: Duration = Duration::from_millis(100);
+    const LINGERS: Duration = Duration::from_secs(120);
+
+    fn cast(&self) -> &Cast {
+        &self.cast
+    }
+
+    fn cast_mut(&mut self) -> &mut Cast {
+        &mut self.cast
+    }
+
+    fn now(&self) -> Time {
+        self.simulation.now()
+    }
+
+    async fn sleep(&mut self, wait: Duration) {
+        self.read_gauges();
+        let broken = std::pin::pin!(self.collector.broken());
+        let sleep = std::pin::pin!(SimRuntime::sleep(wait));
+        let recorder = self.simulation.recorder().clone();
+        let reached = std::pin::pin!(recorder.reached());
+        if let Either::Left(_) = select(reached, select(broken, sleep)).await {
+            let statuses = self.cast.all().map(async |(node, member)| {
+                let status = self.status(node).await.map(|status| status.to_string());
+                (member.name.clone(), status.unwrap_or_else(|| "does not answer".to_owned()))
+            });
+            self.statuses = join_all(statuses).await.into_iter().collect();
+        }
+    }
+
+    fn hear(&mut self) -> Result<Vec<Heard>, Stop> {
+        let told = self.collector.take().map_err(Stop::Breach)?.into_iter();
+        let mut heard: Vec<_> =
+            told.map(|(node, at, fact)| Heard::Told { node, at, told: Told::Fact(fact) }).collect();
+        for (node, machine) in self.machines.iter_mut().enumerate() {
+            let Some(Exit { code, reason }) = machine.process.as_ref().and_then(Process::take) else {
+                continue;
+            };
+            let code = code.number();
+            machine.process = None;
+            machine.handle = None;
+            machine.exit = Some(Ended { code: Some(code), how: format!("code {code}: {reason}") });
+            heard.push(Heard::Ended { node, asked: machine.told_to_stop });
+        }
+        Ok(heard)
+    }
+
+    fn conclude(&mut self) -> Result<(), Stop> {
+        Ok(())
+    }
+
+    fn is_awaited(&mut self) -> bool {
+        false
+    }
+
+    fn events(&self) -> u64 {
+        self.simulation.recorder().events()
+    }
+
+    fn note(&self, text: &str) {
+        self.simulation.note(text);
+    }
+
+    /// It was planted before the run began.
+    fn plant(&mut self, _: &str) -> Result<(), Refusal> {
+        Ok(())
+    }
+
+    fn is_up(&self, node: NodeId) -> bool {
+        self.get(node).process.is_some()
+    }
+
+    fn exit(&self, node: NodeId) -> Option<&Ended> {
+        self.get(node).exit.as_ref()
+    }
+
+    fn start(&mut self, node: NodeId, hint: &Hint) -> Result<Started, Refusal> {
+        let mut env = self.cast.variables(node, hint, &|node| self.address(node));
+        self.cast.images.boot(node, &mut env);
+        env.insert("ZIPNET_LISTEN".to_owned(), self.address(node));
+        let params = self.get(node).build.params;
+        for (variable, text) in self.cast.files(node, &env, params, &|node| self.address(node)) {
+            env.insert(variable.to_owned(), format!("./{}", variable.to_lowercase()));
+            env.insert(content_key(variable), text);
+        }
+        // The configuration would require a guest's manifest and collateral files. Here the node gets the values directly.
+        let is_guest = self.platforms.as_ref().is_some_and(|platforms| platforms.is_guest(node));
+        let gates_clients = is_guest && env.remove("ZIPNET_GATED_CLIENTS").is_some_and(|said| said == "true");
+        let requires =
+            is_guest && env.remove("ZIPNET_REQUIRE_COUNTERSIGNATURES").is_some_and(|said| said == "true");
+        let now = self.simulation.now();
+        self.starts += 1;
+        self.cast.begins(node, &env);
+        let (peer, role) = (self.cast.peer(node), self.cast.get(node).role);
+        let machine = self.machines.get_mut(node).expect("machines are never taken away");
+        machine.host.set_peer(peer);
+        machine.liar.is_called(env.get("ZIPNET_SECRET").map_or("", String::as_str));
+        machine.exit = None;
+        machine.told_to_stop = false;
+        let build = machine.build;
+        let mut configured = if self.cast.reads(node) {
+            Config::reader_from_env(&env, build)
+        } else {
+            Config::from_env(role, &env, build)
+        };
+        let group = configured.as_ref().ok().and_then(|(config, _)| config.group());
+        if let (Ok((config, _)), Some(group)) = (&configured, group) {
+            let instance = config.instance.id();
+            machine.liar.serves(&committee::Config { instance, group, params: build.params });
+        }
+        let tuning = self.tuning;
+        let info = BuildInfo {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            wire_version: build.wire_version,
+            machine_version: build.machine_version,
+            role,
+        };
+        let (floor, deadline) = match configured.as_ref().map(|(config, _)| &config.part) {
+            Ok(Part::Server(part)) => (Some(part.floors.participants), part.round_deadline),
+            Ok(Part::Aggregator(_) | Part::Client(_) | Part::Reader(_)) | Err(_) => (None, ROUND_DEADLINE),
+        };
+        let key_age_max = tuning.key_age_max(deadline);
+        let instance = configured.as_ref().map_or("", |(config, _)| config.instance.name());
+        let liar = machine.liar.is_lying() || machine.drifted;
+        self.collector.lies(node, self.simulation.now(), liar);
+        let reads = self.cast.reads(node);
+        let server_floor = configured.as_ref().ok().and_then(|(config, _)| config.server_floor());
+        let start = Start { instance, build: info, floor, group, key_age_max, reads, server_floor };
+        self.collector.started(node, now, peer, start);
+        let leaking = match (self.planted.defect, role) {
+            (Some(Defect::Leaks(leak)), Role::Client) => {
+                Some(Arc::new(Leaking::new(leak, self.get(node).host.processor().clone())))
+            }
+            _ => None,
+        };
+        let config = configured.as_ref().ok().map(|(config, _)| config);
+        match config.map(|config| &config.part) {
+            Some(Part::Client(part)) => {
+                self.collector.look(node, now, Seen::Insists { pins: &part.pins, cadence: part.cadence })
+            }
+            Some(Part::Server(part)) => {
+                self.collector.look(node, now, Seen::Paces { period: part.round_period, deadline })
+            }
+            Some(Part::Aggregator(_) | Part::Reader(_)) | None => {}
+        }
+        if config.is_some_and(|config| {
+            usize::try_from(config.strangers_max).is_ok_and(|most| most < self.cast.len())
+        }) {
+            self.collector.look(node, now, Seen::Cramped);
+        }
+        let tap = self.tap(node, leaking.clone());
+        let checks = self.checks(node).watched_by(self.onlooker(node, config, leaking.clone()));
+        let attestation = self.attestation(node, gates_clients);
+        if let Ok((config, _)) = &mut configured {
+            config.attestation = attestation;
+            if let Part::Client(part) = &mut config.part {
+                part.requires_countersignatures = requires;
+            }
+        }
+        let machine = self.machines.get_mut(node).expect("machines are never taken away");
+        let (handle, controls) = node::control();
+        if !machine.refused.is_empty() {
+            handle.refuse(machine.refused.clone());
+        }
+        machine.handle = Some(handle);
+        machine.host.set_tap(Some(tap));
+        machine.process = Some(machine.host.start(async move |world| match configured {
+            Ok((config, warnings)) => {
+                leaking.inspect(|leaking| leaking.enter(&world));
+                for warning in warnings {
+                    world.observe(Event::Warned(warning.to_string()));
+                }
+                zipnet_sim_node::run(world, checks, Config { tuning, ..config }, controls).await
+            }
+            Err(mistakes) => {
+                let reason = mistakes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
+                let exit = Exit { code: ExitCode::Config, reason };
+                world.observe(Event::Exiting { code: exit.code, reason: exit.reason.clone() });
+                exit
+            }
+        }));
+        Ok(Started { group, liar })
+    }
+
+    fn terminate(&mut self, node: NodeId) {
+        self.collector.ledger(|ledger| ledger.interrupt(node));
+        let machine = self.get_mut(node);
+        machine.told_to_stop = true;
+        if let Some(handle) = &machine.handle {
+            handle.stop();
+        }
+    }
+
+    fn kill(&mut self, node: NodeId) -> Result<(), Stop> {
+        self.cut_off(node, Crash::KeepAll);
+        Ok(())
+    }
+
+    fn arm(&mut self, node: NodeId, operations: u64) -> bool {
+        self.get(node).host.platter().arm(operations);
+        true
+    }
+
+    fn operations(&self, node: NodeId) -> Option<u64> {
+        let counts = self.get(node).host.platter().counts();
+        Some(counts.writes + counts.syncs)
+    }
+
+    fn disarm(&mut self, node: NodeId) {
+        self.get(node).host.platter().disarm();
+    }
+
+    fn is_frozen(&self, node: NodeId) -> bool {
+        self.get(node).host.is_frozen()
+    }
+
+    fn crash(&mut self, node: NodeId, disk: DiskFate) -> Result<(), Stop> {
+        self.crashes += 1;
+        let crash = match disk {
+            DiskFate::Torn => Crash::Torn,
+            DiskFate::Prefix => Crash::Prefix,
+            DiskFate::LoseAll => Crash::LoseAll,
+            DiskFate::KeepAll => Crash::KeepAll,
+        };
+        self.cut_off(node, crash);
+        Ok(())
+    }
+
+    fn pause(&mut self, node: NodeId) {
+        self.collector.hindered(node, self.simulation.now(), "a pause", false);
+        self.get_mut(node).host.pause();
+    }
+
+    fn resume(&mut self, node: NodeId) {
+        self.collector.hindered(node, self.simulation.now(), "a pause", true);
+        self.get_mut(node).host.resume();
+    }
+
+    fn afflict(&mut self, node: NodeId, ailment: Ailment) -> bool {
+        self.ail(node, ailment, true);
+        true
+    }
+
+    fn cure(&mut self, node: NodeId, ailment: Ailment) {
+        self.ail(node, ailment, false);
+    }
+
+    fn reset(&mut self, node: NodeId) -> bool {
+        self.break_connections(node);
+        true
+    }
+
+    fn damage(&mut self, node: NodeId, how: words::Damage, pages: u64) -> Result<(), Refusal> {
+        self.get(node).host.platter().damage(how, pages);
+        Ok(())
+    }
+
+    fn change_disk(&mut self, node: NodeId, state: words::Disk) -> Result<(), Refusal> {
+        self.collector.hindered(node, self.simulation.now(), "a bad disk", state == words::Disk::Sound);
+        self.get(node).host.platter().lie_about_syncs(state == words::Disk::Forgetful);
+        self.get(node).host.platter().set_trouble(match state {
+            words::Disk::Sound | words::Disk::Forgetful => None,
+            words::Disk::Dead => Some(Trouble::Dead),
+            words::Disk::Full => Some(Trouble::Full),
+            words::Disk::Failing => Some(Trouble::Failing),
+        });
+        Ok(())
+    }
+
+    fn set_clock(&mut self, node: NodeId, seconds: i64) -> bool {
+        self.collector.hindered(node, self.simulation.now(), "another time", true);
+        self.get(node).host.clock().jump(seconds);
+        true
+    }
+
+    fn empty_disk(&mut self, node: NodeId) -> Result<(), Stop> {
+        self.collector.hindered(node, self.simulation.now(), "a bad disk", true);
+        let machine = self.get_mut(node);
+        machine.refused.clear();
+        machine.host.platter().replace();
+        self.collector.disk_lost(node, self.simulation.now());
+        Ok(())
+    }
+
+    fn install(&mut self, node: NodeId, upgrade: &Upgrade) -> Result<(), Refusal> {
+        let small = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
+        let mut build = build_of(self.cast.deployment(node));
+        if let Some(version) = upgrade.wire_version {
+            build.wire_version = u8::try_from(version).unwrap_or(u8::MAX);
+        }
+        build.machine_version = upgrade.machine_version.map_or(build.machine_version, small);
+        build.params = upgrade
+            .params(self.cast.deployment(node).params)
+            .round()
+            .map_err(|_| Refusal("the binary would have invalid round parameters".to_owned()))?;
+        let machine = self.get_mut(node);
+        machine.build = build;
+        machine.drifted = upgrade.apply == Apply::Drifted;
+        Ok(())
+    }
+
+    async fn platform(&mut self, nodes: &[NodeId], change: &PlatformChange) -> Result<(), Refusal> {
+        self.change_platforms(nodes, change).await
+    }
+
+    /// A key is copied from the first honest node of its role that is not itself.
+    fn deviate(&mut self, node: NodeId, deviation: Deviation) -> Result<bool, Refusal> {
+        let member = self.cast.get(node);
+        let mut others = self.cast.of_role(member.home, member.role).filter(|other| *other != node);
+        let other = others.find(|other| !self.get(*other).liar.is_lying());
+        let random = self.simulation.random(&format!("lies {node}"));
+        self.get(node).liar.deviate(deviation, other.map(|other| &self.get(other).liar), &random);
+        let lies = self.get(node).liar.is_lying();
+        self.collector.lies(node, self.simulation.now(), lies);
+        Ok(lies)
+    }
+
+    fn waive(&mut self, property: &str) {
+        self.collector.waive(property);
+    }
+
+    fn wire(&mut self, paths: Paths) {
+        self.rewire(paths);
+    }
+
+    fn keep_history(&mut self, node: NodeId) {
+        self.get(node).host.platter().keep_history();
+    }
+
+    fn payload_bytes(&self, node: NodeId) -> usize {
+        self.get(node).build.params.payload_bytes()
+    }
+
+    async fn publish(&mut self, node: NodeId, payload: Vec<u8>) -> Result<RequestId, String> {
+        let Some(handle) = self.get(node).handle.clone() else {
+            return Err("take a message, because it is down".to_owned());
+        };
+        let request = self.next_request();
+        self.offer(node, request, &payload);
+        match SimRuntime::timeout(VIEW_WAIT, handle.submit(request, payload)).await.ok().flatten() {
+            Some(Err(error)) => Err(format!("take the message: {error}")),
+            // A frozen client accepts it when it resumes.
+            Some(Ok(_)) | None => Ok(request),
+        }
+    }
+
+    fn chat(&mut self, node: NodeId, payload: Vec<u8>) {
+        let Some(handle) = self.get(node).handle.clone() else { return };
+        let request = self.next_request();
+        if self.silent {
+            // Wake the client as a submission would. Clients ignore this command.
+            handle.refuse(BTreeSet::new());
+            self.held_back += 1;
+        } else {
+            self.offer(node, request, &payload);
+            self.submissions.submit(handle, request, payload);
+        }
+    }
+
+    /// A server's refused clients persist, as they would in its file, even while it is down.
+    fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String> {
+        let machine = self.get_mut(server);
+        match *order {
+            Order::Approve(aggregator) => {
+                let handle = machine.handle.as_ref().ok_or("it is down")?;
+                handle.approve(aggregator);
+            }
+            Order::Refuse { client, withdraw } => {
+                if withdraw {
+                    machine.refused.remove(&client);
+                } else {
+                    machine.refused.insert(client);
+                }
+                if let Some(handle) = &machine.handle {
+                    handle.refuse(machine.refused.clone());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The command links with the aggregators and one server. The others get the statement from these.
+    fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId]) -> Later<Result<(), String>> {
+        let machines = &self.machines;
+        let statement =
+            self.cast.sign_statement(operator, servers, &|node| machines[node].host.address().to_string());
+        let running = |role| {
+            self.cast
+                .of_role(self.cast.get(operator).home, role)
+                .filter_map(|node| self.get(node).handle.clone())
+        };
+        let handles: Vec<_> = running(Role::Server).take(1).chain(running(Role::Aggregator)).collect();
+        let (tell, mut told) = oneshot::channel();
+        madsim::task::spawn(async move {
+            let offers = handles
+                .iter()
+                .map(|it| SimRuntime::timeout(TOOL_WAIT, it.offer_statement(statement.clone())));
+            let is_taken = join_all(offers).await.iter().any(|answer| matches!(answer, Ok(Some(Ok(_)))));
+            drop(tell.send(is_taken.then_some(()).ok_or_else(|| "no node took the statement".to_owned())));
+        });
+        Later::Soon(Box::new(move || told.try_recv().ok().flatten()))
+    }
+
+    fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
+        if let Some(handle) = &self.get(node).handle {
+            handle.allow_clients(clients);
+        }
+        Ok(())
+    }
+
+    async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired> {
+        let silent = Retired::NotAsked(format!("{} does not answer", self.cast.name(asked)));
+        let Some(handle) = self.get(asked).handle.clone() else { return Later::Now(silent) };
+        let checks = self.checks(asked);
+        let (tell, mut told) = oneshot::channel();
+        madsim::task::spawn(async move {
+            let answer = handle.retire(dead, SimRuntime::sleep(DEAD_AFTER), &checks);
+            let answer = SimRuntime::timeout(TOOL_WAIT, answer).await.ok().flatten();
+            drop(tell.send(match answer {
+                Some(Ok(_)) => Retired::Agreed,
+                Some(Err(refusal)) => Retired::Refused {
+                    reason: Some(refusal.why.name().to_owned()),
+                    text: refusal.to_string(),
+                },
+                None => silent,
+            }));
+        });
+        Later::Soon(Box::new(move || told.try_recv().ok().flatten()))
+    }
+
+    async fn status(&self, node: NodeId) -> Option<Status> {
+        self.view(node, VIEW_WAIT).await.as_ref().map(Status::of)
+    }
+
+    async fn readiness(&self, node: NodeId) -> Result<(bool, String), String> {
+        let status = self.status(node).await.ok_or("does not answer")?;
+        let why: Vec<_> = status.causes.iter().map(ToString::to_string).collect();
+        Ok((status.ready, why.join("; ")))
+    }
+
+    async fn plan(&self, node: NodeId, step: words::Plan, server: PeerId) -> Result<Foreseen, String> {
+        let step = match step {
+            words::Plan::Stop => Step::Stop(server),
+            words::Plan::ReplaceDisk => Step::ReplaceDisk(server),
+            words::Plan::Remove => Step::Remove(server),
+            words::Plan::Add => Step::Add,
+        };
+        let view = self.view(node, VIEW_WAIT).await.ok_or("does not answer")?;
+        let plan = Plan::of(&view, step);
+        let rounds = serde_json::to_value(plan.rounds).ok().and_then(|said| said.as_str().map(str::to_owned));
+        let consequences = plan.consequences.iter().map(ToString::to_string).collect();
+        Ok(Foreseen { rounds: rounds.unwrap_or_default(), consequences })
+    }
+
+    async fn group(&self, node: NodeId) -> Option<String> {
+        self.collector.group(node).map(|group| group.to_string())
+    }
+
+    fn metric(&self, node: NodeId, name: &str) -> Option<u64> {
+        let now = self.simulation.now();
+        self.collector.metrics(node, |metrics| {
+            if name == Metric::RoundStalled.name() {
+                u64::try_from(metrics.stalled(now).as_millis()).unwrap_or(u64::MAX)
+            } else {
+                metrics.total(name).saturating_mul(1_000)
+            }
+        })
+    }
+
+    fn left_on_disk(&self, node: NodeId) -> Result<Option<String>, String> {
+        let left = self.get(node).host.platter().names();
+        Ok(Some(left.join(", ")).filter(|_| !left.is_empty()))
+    }
+
+    fn scan_for_keys(&self, node: NodeId) -> Later<Judged> {
+        let host = &self.get(node).host;
+        let found = key_scan::scan(host, &self.collector.announced(host.peer()));
+        Later::Now(match found {
+            Ok(()) => Judged::Holds,
+            Err(how) => Judged::Fails { node: Some(node), how: format!("{} {how}", self.cast.name(node)) },
+        })
+    }
+
+    fn writes_were_lost(&self) -> bool {
+        self.machines.iter().any(|machine| machine.host.platter().counts().lost > 0)
+    }
+
+    fn left_out(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn cannot_tell(&self, always: &Always) -> Option<&'static str> {
+        // Without messages there are fewer cases to check, which must not distinguish the two runs.
+        self.collector.cannot_tell(always.verb()).filter(|_| !self.silent)
+    }
+
+    fn more(&self) -> Option<String> {
+        None
+    }
+
+    fn counted(&self) -> (Counts, BTreeMap<String, u64>) {
+        let network = self.simulation.network().counts();
+        let disks = || self.machines.iter().map(|machine| machine.host.platter());
+        let counts = Counts {
+            syncs: disks().map(|disk| disk.counts().syncs).sum(),
+            written_bytes: disks().map(|disk| disk.counts().bytes).sum(),
+            kept_bytes: disks().map(Platter::kept_bytes).sum(),
+            sent_bytes: network.sent_bytes,
+            dials: network.connected + network.unreachable,
+            messages: network.delivered,
+            drops: network.dropped,
+            duplicates: network.duplicated,
+            crashes: self.crashes,
+            starts: self.starts,
+            ..Counts::default()
+        };
+        (counts, self.simulation.network().sent())
+    }
+
+    /// Measures the memory of a process as the amount that ending it frees.
+    async fn weigh(&mut self, counts: &mut Counts) {
+        let settle = || SimRuntime::sleep(Duration::from_millis(1));
+        self.machines.iter().for_each(|machine| machine.host.pause());
+        self.machines.iter().for_each(|machine| machine.host.unplug());
+        settle().await;
+        let Counts { server_kib, aggregator_kib, client_kib, .. } = counts;
+        for (role, kib) in
+            [(Role::Server, server_kib), (Role::Aggregator, aggregator_kib), (Role::Client, client_kib)]
+        {
+            let end = async {
+                self.cast.of_role(0, role).for_each(|node| self.get(node).host.end_tasks());
+                settle().await;
+            };
+            *kib = heap::freed_kib(end).await;
+        }
+    }
+
+    fn is_repeat(&self, header: &Digest) -> bool {
+        self.collector.ledger(|ledger| ledger.is_repeat(header))
+    }
+
+    fn outcome(&self) -> Outcome {
+        let recorder = self.simulation.recorder();
+        recorder.seal();
+        let hex = |chain: [u8; 32]| blake3::Hash::from_bytes(chain).to_hex().to_string();
+        let checkpoints = recorder.checkpoints().into_iter().map(|checkpoint| Checkpoint {
+            events: checkpoint.events,
+            at_ns: checkpoint.time.0,
+            chain: hex(checkpoint.chain),
+        });
+        Outcome {
+            live: false,
+            chain: hex(recorder.chain()),
+            events: recorder.events(),
+            checkpoints: checkpoints.collect(),
+            crowds: self.collector.crowds().into_iter().collect(),
+            verdicts: self.collector.ledger(|ledger| ledger.verdicts()),
+            delivery: self.collector.ledger(|ledger| ledger.delivery()),
+            checked: self.collector.cases(),
+            held_back: self.held_back,
+            statuses: self.statuses.clone(),
+        }
+    }
+}
+
+/// What the binaries of a deployment are built as.
+fn build_of(deployment: &Deployment) -> Build {
+    Build { params: round_params(deployment), wire_version: WIRE_VERSION, machine_version: MACHINE_VERSION }
+}

@@ -1,0 +1,53 @@
+//! Which crates may depend on which. The compiler enforces the layers within these limits.
+
+use std::collections::BTreeSet;
+
+use crate::support::{cargo, root};
+
+/// The names in the output of `cargo tree`, without dev-dependencies.
+fn tree(arguments: &[&str]) -> BTreeSet<String> {
+    let output = cargo(&[&["tree", "--locked", "--edges=normal,build", "--prefix=none"], arguments].concat());
+    output.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
+}
+
+#[test]
+fn the_core_depends_on_nothing_above_it() {
+    let metadata = cargo(&["metadata", "--no-deps", "--locked", "--format-version=1"]);
+    let metadata: serde_json::Value = serde_json::from_str(&metadata).unwrap();
+    let core = root().join("core");
+    let is_in_core = |path: &str| std::path::Path::new(path).starts_with(&core);
+    let mut checked = 0;
+    for package in metadata["packages"].as_array().unwrap() {
+        if is_in_core(package["manifest_path"].as_str().unwrap()) {
+            for path in
+                package["dependencies"].as_array().unwrap().iter().filter_map(|it| it["path"].as_str())
+            {
+                assert!(is_in_core(path), "{} depends on {path}", package["name"]);
+                checked += 1;
+            }
+        }
+    }
+    assert!(checked > 4, "only {checked} dependencies were found");
+}
+
+#[test]
+fn the_library_depends_on_no_consensus_database_or_gossip() {
+    let names = tree(&["--package=zipnet"]);
+    assert!(names.contains("quinn"), "{names:?}");
+    assert!(!["openraft", "redb", "foca"].iter().any(|name| names.contains(*name)), "{names:?}");
+}
+
+#[test]
+fn nodes_use_only_the_formats_of_reports() {
+    let names = tree(&["--package=zipnet-process"]);
+    assert!(names.contains("zipnet-reports-format"), "{names:?}");
+    assert!(!names.contains("zipnet-reports") && !names.contains("zipnet-properties"), "{names:?}");
+}
+
+#[test]
+fn a_commit_or_a_scenario_edit_recompiles_only_the_top_of_the_simulator() {
+    for embedding in ["zipnet-scenarios", "zipnet-build"] {
+        let dependents = tree(&["--package=zipnet-sim", "--invert", embedding]);
+        assert_eq!(dependents, [embedding, "zipnet-sim"].map(str::to_owned).into());
+    }
+}
