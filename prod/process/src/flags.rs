@@ -145,7 +145,7 @@ pub fn switch(name: &'static str) -> Arg {
     Arg::new(name).long(name).action(ArgAction::SetTrue)
 }
 
-/// `--name TIME`, parsed by [`duration`].
+/// `--name TIME`, parsed by `duration`.
 pub fn duration_option(name: &'static str) -> Arg {
     option(name, "TIME").value_parser(duration)
 }

@@ -263,7 +263,7 @@ mod tests {
     use zipnet_facts::Fact;
 
     use super::*;
-    use crate::sample::{entry, header, identity, signing};
+    use crate::sample::{entry, identity, signing};
 
     fn read(bytes: &[u8]) -> (Vec<Entry>, Reader<&[u8]>) {
         let mut reader = Reader::open(bytes).unwrap().unwrap();

@@ -99,6 +99,7 @@ pub struct Decoded {
 }
 
 impl Milestone {
+    /// The milestone that the detail of an effect stands for, if any.
     pub fn of(detail: &str) -> Option<Self> {
         if name(detail).is_some_and(|name| name == "round-decoded") {
             return serde_json::from_str(detail).ok().map(Self::Decoded);

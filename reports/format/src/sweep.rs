@@ -351,7 +351,7 @@ mod tests {
     #[test]
     fn each_line_says_what_it_is_and_reads_back() {
         let lines = [
-            Line::Run(Box::new(crate::sample::run())),
+            Line::Run(Box::new(sample::run())),
             Line::Scenario(Box::new(sample::scenario())),
             Line::Sweep(Box::new(sample::sweep())),
         ];

@@ -35,12 +35,14 @@ pub const PENDING: &str = "pending";
 pub struct Published {
     /// The name of an [`Outcome`], or [`PENDING`].
     pub outcome: String,
+    /// The round that the outcome refers to.
     pub round: Option<u64>,
     /// Of that round, if the message is in its record.
     pub participants: Option<u32>,
 }
 
 impl Published {
+    /// An outcome without a round.
     pub fn named(outcome: &str) -> Self {
         Self { outcome: outcome.to_owned(), round: None, participants: None }
     }

@@ -139,6 +139,7 @@ impl Cast {
     }
 
     /// How many nodes there are.
+    #[expect(clippy::len_without_is_empty, reason = "a scenario always has nodes")]
     pub const fn len(&self) -> usize {
         self.members.len()
     }
