@@ -60,6 +60,7 @@ fn tail_resumes_from_an_archive_and_fetches_only_whole_files() {
     let resumed_at = size();
     until("the archive grows again", || (size() > resumed_at).then_some(()));
     instance.servers[0].wait_rounds(12);
+    instance.servers[0].wait_archived(&folder, instance.servers[0].round());
 
     // The servers keep only eight records.
     instance.aggregator.process_mut().kill();

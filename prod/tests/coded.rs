@@ -180,6 +180,8 @@ impl Run {
         // The servers keep only eight records.
         self.instance.wait_rounds(10);
         let expected = self.record(round);
+        self.instance.servers[0]
+            .wait_archived(&self.instance.folder().join("archive"), round.as_u64().unwrap());
         self.tail.stop();
         self.instance.aggregator.stop();
         let (round, archive) = (round.to_string(), self.path("archive"));

@@ -249,8 +249,15 @@ async fn rounds(syncs: Syncs, count: u64, middle: Middle) -> Court {
     wait(&[0, 1, 2], count).await;
     match middle {
         Middle::Election => {
-            let leader =
-                tasks[0].handle.view().await.and_then(|view| view.leader).expect("rounds have a leader");
+            // A stalled leader may have caused an election since the last round.
+            let end = Instant::now() + PATIENCE;
+            let leader = loop {
+                if let Some(leader) = tasks[0].handle.view().await.expect("the server runs").leader {
+                    break leader;
+                }
+                assert!(Instant::now() < end, "after {PATIENCE:?}: there is no leader");
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            };
             let number = tasks.iter().position(|task| task.peer.starts_with(&leader.to_string()));
             let number = number.expect("it is one of the servers");
             let others: Vec<_> = (0..3).filter(|other| *other != number).collect();

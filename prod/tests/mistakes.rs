@@ -50,6 +50,8 @@ fn a_majority_takes_its_log_back_after_a_wrong_secret_and_after_new_log() {
         }
         instance.wait_rounds(2);
         assert!(instance.servers.iter().all(|server| server.data("/status")["log"] == log), "{name}");
+        // The note lasts until the two servers link again, and rounds need only the links to the leader.
+        instance.wait_linked();
         assert!(!instance.servers[0].data("/status")["notes"].to_string().contains("a different log"));
     }
 }

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::support::{
     Ended, Instance, NAME, Node, Process, binary, command, concurrently, exchange, patient, reserved_address,
-    run, send_signal, until, variables, zipnet,
+    run, send_signal, until, until_fits, variables, zipnet,
 };
 
 /// Runs the tool for a node, and returns its JSON output.
@@ -162,11 +162,11 @@ fn watch(server: &Node, instance: &Instance) {
     let timed_out = server.tool(&["wait", "rounds", "--count", "100000", "--within", "300ms"]);
     refused(&timed_out, "timed out after 300 ms waiting for rounds: ");
 
-    let status = data(server, &["status"]);
+    // A stalled leader causes an election, during which a server has no leader and is not ready.
+    let status = until_fits("readiness", || data(server, &["status"]), |status| status["ready"] == true);
     assert_eq!(status["instance"], NAME);
     assert_eq!(status["peer"], server.id());
     assert_eq!(status["role"], "server");
-    assert_eq!(status["ready"], true);
     assert_eq!(status["causes"], serde_json::json!([]));
     assert_eq!((&status["clients"], &status["min_participants"]), (&2.into(), &2.into()));
     assert!(
@@ -177,7 +177,10 @@ fn watch(server: &Node, instance: &Instance) {
     assert_eq!(status["aggregator"].as_str().map(|peer| &peer[..10]), Some(&instance.aggregator.id()[..10]));
     server.tool(&["status"]).assert_code(0).assert_stdout(NAME);
 
-    let members = data(server, &["members"]);
+    let has_one_leader = |members: &Value| {
+        members.as_array().unwrap().iter().filter(|member| member["leader"] == true).count() == 1
+    };
+    let members = until_fits("one leader", || data(server, &["members"]), has_one_leader);
     let members = members.as_array().unwrap();
     assert_eq!(members.len(), 3);
     for member in members {
@@ -185,9 +188,11 @@ fn watch(server: &Node, instance: &Instance) {
         assert_eq!((&member["vote"], &member["standing"]), (&"voter".into(), &"registered".into()));
         assert_eq!((&member["linked"], &member["in_roster"]), (&true.into(), &true.into()));
     }
-    assert_eq!(members.iter().filter(|member| member["leader"] == true).count(), 1);
-    let table = server.tool(&["members"]);
-    assert_eq!(table.stdout.lines().filter(|line| line.ends_with("leads")).count(), 1, "{}", table.stdout);
+    until_fits(
+        "one leader in the table",
+        || server.tool(&["members"]),
+        |table| table.stdout.lines().filter(|line| line.ends_with("leads")).count() == 1,
+    );
 
     let rounds = data(server, &["rounds"]);
     let rounds = rounds.as_array().unwrap();
@@ -240,9 +245,10 @@ fn pages(address: SocketAddr, server: &Node) {
         exchange(&mut stream, path).unwrap_or_else(|| panic!("{path} is no page"))
     };
     assert_eq!(get("/livez"), (200, "ok\n".to_owned()));
-    assert_eq!(get("/readyz"), (200, "ready\n".to_owned()));
-    let (code, text) = get("/readyz?verbose");
-    assert!(code == 200 && text.starts_with("ready\n") && !text.contains("cause: "), "{text}");
+    // A server is not ready during an election.
+    until_fits("readiness", || get("/readyz"), |(code, text)| *code == 200 && text == "ready\n");
+    let (_, text) = until_fits("readiness", || get("/readyz?verbose"), |(code, _)| *code == 200);
+    assert!(text.starts_with("ready\n") && !text.contains("cause: "), "{text}");
     let (code, text) = get("/status");
     let status: Value = serde_json::from_str(&text).unwrap();
     assert_eq!((code, &status["peer"]), (200, &server.id().into()));
@@ -383,6 +389,8 @@ fn retire(instance: &mut Instance) {
     added.start();
     added.wait_rounds(1);
     until("three voters", || (instance.servers[1].voters().len() == 3).then_some(()));
+    // The new voter may have linked only with the leader so far.
+    until_fits("a safe removal", || instance.servers[1].tool(&["plan", "remove"]), |plan| plan.code == 0);
 
     // In order: announced, then stopped.
     instance.servers[1]
@@ -634,9 +642,12 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
         registered(other, 2);
     }
     instance.clients[2].process().wait_event("client-barred");
-    instance.clients[2]
-        .tool(&["status"])
-        .assert_stdout("not ready: refused: this client is not on the allow-list");
+    // A header from before the removal still lists the client, and clears this cause until the next refusal.
+    until_fits(
+        "the refusal in the client's status",
+        || instance.clients[2].tool(&["status"]),
+        |status| status.stdout.contains("not ready: refused: this client is not on the allow-list"),
+    );
     instance.wait_rounds(2);
     server.tool(&["refuse", &client]).assert_code(0).assert_stderr("was on the list");
     let listed = serde_json::json!([{ "client": client, "refused": true, "registered": false }]);

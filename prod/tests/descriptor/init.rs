@@ -7,7 +7,9 @@ use std::path::Path;
 use std::process::Command;
 
 use super::{Operator, assert_lands, wait_accepted};
-use crate::support::{Ended, NAME, Process, binary, reserved_address, run, secret_of, variables, zipnet};
+use crate::support::{
+    Ended, NAME, Process, binary, reserved_address, run, secret_of, until_fits, variables, zipnet,
+};
 
 fn init(folder: &Path, servers: &str, aggregators: &str, more: &[&str]) -> Ended {
     let nodes = ["--servers", servers, "--aggregators", aggregators, "--clients", "2"];
@@ -99,6 +101,12 @@ fn a_deployment_starts_from_its_files_and_rotates_a_server_without_client_restar
         .assert_stderr(&format!("+ server {}", &new[..10]));
     operator.ok("publish ./2 --descriptor ./descriptor.json");
     clients.iter().for_each(|client| wait_accepted(client, "2"));
+    // The new voter may have linked only with the leader so far.
+    until_fits(
+        "a safe removal",
+        || tool("server-3", &["plan", "remove"]),
+        |plan| plan.code == 0 && plan.stdout.contains("3 servers have a vote afterwards"),
+    );
     tool("server-3", &["leave", "--wait"]).assert_code(0);
     servers[0].assert_exits(0);
 

@@ -23,7 +23,7 @@ use super::{counted, finalized, wait_counted};
 use crate::support::attacker::{Attacker, address, identity, say};
 use crate::support::disk::{Syncs, TestDisk, lock};
 use crate::support::world::{Task, Watch};
-use crate::support::{Instance, NAME, Node, Process, until, variables, zipnet};
+use crate::support::{Instance, NAME, Node, Process, until, until_fits, variables, zipnet};
 
 /// Runs `node` within this process, in a new state folder, with `watch` on the messages that it sends.
 fn start_watched(instance: &Instance, role: Role, node: &Node, folder: &str, watch: Watch) -> Task {
@@ -69,7 +69,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
     wait_counted(&instance.aggregator, "envelope", "equivocation", 3);
     let opened = finalized(&instance.servers[0]);
     instance.wait_rounds(2);
-    assert!(finalized(&instance.servers[0]) > opened);
+    until_fits("a higher count of rounds", || finalized(&instance.servers[0]), |count| *count > opened);
     mute.store(true, Ordering::Relaxed);
     // The message of an honest client has landed all the same.
     instance.clients[0].process().wait_for(0, "its message to land", |line| {

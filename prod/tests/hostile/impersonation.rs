@@ -20,7 +20,7 @@ use super::{finalized, wait_counted};
 use crate::support::attacker::{Attacker, address, hear, say};
 use crate::support::disk::{Syncs, TestDisk};
 use crate::support::world::{Task, Watch};
-use crate::support::{Instance, until};
+use crate::support::{Instance, until, until_fits};
 
 /// Connects to the aggregator as a server until `stop` is set. Each time it claims that the committee has another log,
 /// and that a round far ahead is live.
@@ -114,7 +114,7 @@ fn strangers_who_call_themselves_servers_do_not_move_the_aggregator() {
     }
     let before = finalized(&instance.servers[1]);
     instance.wait_rounds(2);
-    assert!(finalized(&instance.servers[1]) > before);
+    until_fits("a higher count of rounds", || finalized(&instance.servers[1]), |count| *count > before);
 }
 
 /// Accepts clients as a false aggregator, and counts their welcomes and envelopes.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
+use std::fmt::Debug;
 use std::io::{BufRead as _, BufReader, Read};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::net::UnixStream;
@@ -16,7 +17,10 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
-use zipnet_core::id::UniqueId;
+use zipnet_core::archive::{File, file_of};
+use zipnet_core::id::{LogId, PeerId, Round, UniqueId};
+use zipnet_core::params::RoundParams;
+use zipnet_node::config::parse_peer;
 
 use super::machine::{own_host, reserved_address};
 
@@ -77,6 +81,20 @@ pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
             return found;
         }
         assert!(Instant::now() < end, "waited {PATIENCE:?} in vain: {what}");
+        sleep(LOOK);
+    }
+}
+
+/// Repeats a read-only `look` until its result fits, and returns that result. A failure shows the last one.
+#[track_caller]
+pub(crate) fn until_fits<T: Debug>(what: &str, mut look: impl FnMut() -> T, fits: impl Fn(&T) -> bool) -> T {
+    let end = Instant::now() + PATIENCE;
+    loop {
+        let last = look();
+        if fits(&last) {
+            return last;
+        }
+        assert!(Instant::now() < end, "waited {PATIENCE:?} in vain: {what}; the last result was {last:?}");
         sleep(LOOK);
     }
 }
@@ -526,6 +544,21 @@ impl Node {
     /// The newest round that a server holds.
     pub(crate) fn round(&self) -> u64 {
         self.data("/status")["finalized_round"].as_u64().unwrap_or(0)
+    }
+
+    /// Waits until the archive in `folder` has a confirmed record of this round of this server's log.
+    pub(crate) fn wait_archived(&self, folder: &Path, round: u64) {
+        let (status, round) = (self.data("/status"), Round(round));
+        let params: RoundParams = serde_json::from_value(status["parameters"].clone()).unwrap();
+        let log = status["log"].as_str().expect("it has a log");
+        let PeerId(id) = parse_peer(log).expect("a log id has the format of a peer id");
+        let number = file_of(round);
+        let path = folder.join(log).join(format!("{number:08}.partial"));
+        let archived = || -> Vec<Round> {
+            let file = File::parse(std::fs::read(&path).unwrap_or_default(), LogId(id), number, &params);
+            file.entries().iter().filter(|entry| entry.confirmed).map(|entry| entry.round).collect()
+        };
+        until_fits(&format!("{round} in the archive"), archived, |rounds| rounds.contains(&round));
     }
 
     /// Waits until this server has finalized so many rounds more, counted by what it says itself.
