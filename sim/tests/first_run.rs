@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use regex_lite::Regex;
 
 use crate::folder::Folder;
-use crate::support::{SIM, Said, has, json_lines, json_runs, shipped};
+use crate::support::{Said, has, json_lines, json_runs, on_terminal, shipped};
 
 #[test]
 fn builtin_scenarios_are_selected_by_suite_or_name() {
@@ -172,22 +172,17 @@ $",
 #[test]
 fn a_terminal_gets_a_bar_that_fits_and_colour_unless_that_is_turned_off() {
     let here = Folder::temporary();
-    let on_terminal = |no_color: &str, arguments: &str| {
-        let spawn = "import pty, signal, sys; signal.alarm(600); pty.spawn(sys.argv[1:])";
-        let script = format!("stty rows 24 cols 50; exec \"$0\" {arguments}");
-        let mut python = Command::new("python3");
-        python.args(["-c", spawn, "sh", "-c", &script, SIM]).current_dir(&here.0);
-        python.env("TERM", "xterm").env("NO_COLOR", no_color).env_remove("GITHUB_STEP_SUMMARY");
-        Said::of(&mut python).exits(0).out
+    let run = |no_color: &str, arguments: &str| {
+        on_terminal(&here.0, &format!("stty rows 24 cols 50; export NO_COLOR={no_color}"), arguments, "")
     };
-    let screen = on_terminal("", "run --builtin all-return --seeds 2 --jobs 1");
+    let screen = run("", "run --builtin all-return --seeds 2 --jobs 1").exits(0).out;
     matches(&screen, r"\[[=> ]+\] 1/2 runs, ETA \d");
     has(&screen, "\x1b[32m");
     for line in console::strip_ansi_codes(&screen).split(['\r', '\n']) {
         assert!(line.chars().count() <= 50, "{line:?}");
     }
     let short = "run --builtin all-return --wall-budget 300ms";
-    for plain in [on_terminal("1", short), on_terminal("", &format!("{short} --color never"))] {
+    for plain in [run("1", short).all(), run("", &format!("{short} --color never")).all()] {
         has(&plain, "Running [");
         assert!(!Regex::new(r"\x1b\[[0-9;]*m").unwrap().is_match(&plain), "{plain:?}");
     }

@@ -1,7 +1,7 @@
 //! Paths, processes and assertions that the tests share.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::Mutex;
@@ -44,6 +44,24 @@ pub(crate) fn simulator() -> Command {
     let mut command = Command::new(SIM);
     command.env_clear();
     command
+}
+
+/// Runs the simulator in a folder on a pseudoterminal, after the shell commands `setup`, and types the keys.
+/// Everything that the terminal received is in [`Said::out`].
+pub(crate) fn on_terminal(folder: &Path, setup: &str, arguments: &str, keys: &str) -> Said {
+    let spawn = "import os, pty, signal, sys; signal.alarm(600); \
+                 sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))";
+    let script = format!("{setup}; exec \"$0\" {arguments}");
+    let files = tempfile::tempdir().unwrap();
+    let (input, screen) = (files.path().join("input"), files.path().join("screen"));
+    fs::write(&input, keys).unwrap();
+    let mut python = Command::new("python3");
+    python.args(["-c", spawn, "sh", "-c", &script, SIM]).current_dir(folder);
+    python.env("TERM", "xterm").env_remove("GITHUB_STEP_SUMMARY");
+    // `pty.spawn` drops the end of the output if a pipe is full when the child exits. A file is never full.
+    python.stdin(File::open(input).unwrap()).stdout(File::create(&screen).unwrap());
+    let said = Said::of(&mut python);
+    Said { out: fs::read_to_string(screen).unwrap(), ..said }
 }
 
 /// Whether tests that search many cases run all of them, as in `.ci/nightly`, instead of a sample.

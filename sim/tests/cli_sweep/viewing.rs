@@ -1,8 +1,7 @@
 //! Looking into real runs: the page, `export`, `query` and `explore`.
 
 use std::fs::{self, File};
-use std::io::{Read as _, Write as _};
-use std::process::{Command, Stdio};
+use std::io::Write as _;
 use std::sync::LazyLock;
 
 use zipnet_reports::events::Events;
@@ -11,7 +10,7 @@ use zipnet_reports::trace::{Trace, Writer};
 
 use super::sweep;
 use crate::folder::Folder;
-use crate::support::{SIM, Said, has, has_all, json_lines};
+use crate::support::{Said, has, has_all, json_lines, on_terminal};
 
 const FAILING: &str = "traces/runbooks-01-cold-start-seed-0.trace";
 
@@ -128,21 +127,11 @@ fn a_damaged_trace_is_used_and_proves_nothing() {
 
 #[test]
 fn the_explorer_shows_the_state_that_a_replay_does_and_gives_the_terminal_back() {
-    let on_terminal = "import pty, signal, sys; signal.alarm(120); sys.exit(pty.spawn(sys.argv[1:]) != 0)";
-    let mut explorer = Command::new("python3")
-        .args(["-c", on_terminal, "sh", "-c", "stty rows 200 cols 300; exec \"$0\" explore \"$1\""])
-        .arg(SIM)
-        .arg(folder().0.join(FAILING))
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    explorer.stdin.as_mut().unwrap().write_all(b":2000\nsq").unwrap();
-    let mut screens = String::new();
-    explorer.stdout.take().unwrap().read_to_string(&mut screens).unwrap();
-    assert!(explorer.wait().unwrap().success() && screens.ends_with("\x1b[?1049l"));
-    let replayed = folder().run(&format!("replay {FAILING} --until 2000")).all();
-    let (_, status) = replayed.split_once("\nserver-1\n").unwrap();
+    let explore = format!("explore {FAILING}");
+    let screens = on_terminal(&folder().0, "stty rows 200 cols 300", &explore, ":2000\nsq").exits(0).out;
+    assert!(screens.ends_with("\x1b[?1049l"), "the last line is {:?}", screens.rsplit("\x1b[2K").next());
+    let replayed = folder().exits(&format!("replay {FAILING} --until 2000"), 0).all();
+    let (_, status) = replayed.split_once("\nserver-1\n").expect(&replayed);
     has_all(&screens, &status.lines().take(5).collect::<Vec<_>>());
 }
 
