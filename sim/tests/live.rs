@@ -220,9 +220,11 @@ fn faults_of_the_network_fire() {
     });
     let steps = "[[step]]\nid = \"cut\"\nsay = \"It is alone.\"\ndo.partition = { node = \"server-1\" }\n\
                  [[step]]\nid = \"heal\"\nsay = \"It is not.\"\ndo.heal = {}\n\
-                 [[step]]\nid = \"wait\"\nsay = \"Time passes.\"\ndo.wait = { for = \"2s\" }\n";
-    let result =
-        Stage::new("network", Cast::default(), &format!("{}{steps}", faults.collect::<String>())).result(0);
+                 [[step]]\nid = \"wait\"\nsay = \"Time passes.\"\n";
+    // A stalled process could miss all of one long wait. Each short one fires the faults that are due.
+    let waits = ["{ wait = { for = \"100ms\" } }"; 20].join(", ");
+    let scenario = format!("{}{steps}do = [{waits}]\n", faults.collect::<String>());
+    let result = Stage::new("network", Cast::default(), &scenario).result(0);
     assert!(
         result.faults.len() == 3 && result.faults.values().all(|fired| *fired > 0),
         "{:?}",

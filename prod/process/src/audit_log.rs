@@ -300,6 +300,14 @@ mod tests {
         files
     }
 
+    /// Closes a log. If that timed out, as it may on a busy machine, also waits for the writer.
+    fn close(log: &AuditLog) {
+        let begun = Instant::now();
+        log.close();
+        let patience = if begun.elapsed() < CLOSE_MAX { Duration::ZERO } else { Duration::from_secs(120) };
+        assert_eq!(log.writer.lock().unwrap().recv_timeout(patience), Err(RecvTimeoutError::Disconnected));
+    }
+
     #[test]
     fn what_is_told_is_there_when_the_process_ends() {
         let folder = tempfile::tempdir().unwrap();
@@ -308,7 +316,7 @@ mod tests {
         for index in 0..100 {
             log.tell(&Fact::SnapshotTaken { index });
         }
-        log.close();
+        close(&log);
         log.tell(&Fact::Departing);
         let [file] = &files(&folder)[..] else { panic!("one file") };
         let mut read = audit_log::Reader::open(io::Cursor::new(fs::read(file).unwrap())).unwrap().unwrap();
@@ -329,7 +337,7 @@ mod tests {
         });
         log.tell(&Fact::Departing);
         log.tell(&Fact::Departing);
-        log.close();
+        close(&log);
         let warned = warned.lock().unwrap();
         assert!(warned.len() == 1 && warned[0].contains("the node keeps running"), "{warned:?}");
     }

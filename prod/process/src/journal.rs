@@ -308,6 +308,17 @@ mod tests {
 
     use super::*;
 
+    /// Closes a journal and waits for its writer, which a busy machine may not run within [`STUCK_AFTER`].
+    fn close(journal: &Journal) {
+        let begun = Instant::now();
+        assert!(journal.close() || begun.elapsed() >= STUCK_AFTER, "the writer was given up early");
+        // The writer holds the other reference.
+        while Arc::strong_count(&journal.0.written) > 1 {
+            assert!(begun.elapsed() < Duration::from_secs(120), "the writer does not end");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+
     #[test]
     fn lines_have_one_shape() {
         let fact = Fact::AggregateForwarded { round: Round(7), participants: 3 };
@@ -334,7 +345,7 @@ mod tests {
     fn each_process_has_a_name_of_its_own() {
         let names = [(); 2].map(|()| {
             let journal = Journal::start(Format::Json, "off").unwrap();
-            assert!(journal.close());
+            close(&journal);
             journal.0.process.clone()
         });
         assert!(names[0] != names[1] && names.iter().all(|name| name.len() == 16), "{names:?}");
@@ -343,7 +354,7 @@ mod tests {
     #[test]
     fn filters_are_those_of_the_documents() {
         let journal = Journal::start(Format::Human, "info,zipnet_node=info,mosaik=warn").unwrap();
-        assert!(journal.close());
+        close(&journal);
         let refused = Journal::start(Format::Human, "info,zipnet=loud").expect_err("no such level");
         assert!(refused.starts_with("RUST_LOG=info,zipnet=loud is invalid: expected "), "{refused}");
     }
@@ -356,7 +367,7 @@ mod tests {
         {
             let journal = Journal::start(Format::Human, filter).unwrap();
             assert_eq!(journal.wants(&fact), wanted, "{filter}");
-            assert!(journal.close());
+            close(&journal);
         }
     }
 

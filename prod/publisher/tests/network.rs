@@ -323,7 +323,10 @@ async fn a_program_learns_of_risks_deadlines_anonymity_sets_and_stalls() {
 
     first.close().await.unwrap();
     second.close().await.unwrap();
-    assert!(warned("stalled").await.contains("no broadcast was received"));
+    // On a slow machine, warnings about earlier stalls are still queued.
+    while !warned("stalled").await.contains("no broadcast was received")
+        || reader.status().await.unwrap().causes().is_empty()
+    {}
     assert_eq!(reader.status().await.unwrap().causes()[0].name(), "no-broadcast");
     reader.close().await.unwrap();
     network.stop().await;

@@ -52,6 +52,8 @@ fn follow(page: &str) -> String {
         let (command, shown) = example.split_at(end.unwrap_or(example.len()));
         // Cargo has built the binary already.
         let command = command.replace("cargo run --bin zipnet-sim --", "zipnet-sim");
+        // The pages show complete results, for which the default budget is too short on a busy machine.
+        let command = command.replace("zipnet-sim explain ", "zipnet-sim explain --wall-budget 1h ");
         let mut shell = Command::new("sh");
         shell.current_dir(&folder.0).env_remove("GITHUB_ACTIONS").env_remove("GITHUB_STEP_SUMMARY");
         shell.arg("-c").arg(format!("PATH=\"$0:$PATH\"; {command}")).arg(binaries);

@@ -355,6 +355,9 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(120);
 
     fn network(base: Model) -> (Relay, Vec<UdpSocket>) {
+        // A starting relay briefly binds the ports at which the nodes of another test are about to listen.
+        static STARTING: Mutex<()> = Mutex::new(());
+        let _starting = lock(&STARTING);
         let relay = Relay::start(3, base, &Random::new(1)).expect("loopback has addresses");
         let listen = |node| {
             let socket = UdpSocket::bind(relay.listens(node)).expect("it is free");
