@@ -49,7 +49,7 @@ mark_waiting() {
 run_stages() {
   local name
   mkdir -p "$logs"
-  for name in "${plan[@]}"; do rm -f "$logs/$name.txt"; done
+  for name in "${plan[@]}"; do rm -f "$logs/$name".{txt,times}; done
   trap 'conclude $?' EXIT
   trap 'exit 129' HUP
   trap 'exit 130' INT
@@ -87,6 +87,7 @@ start() {
   set -m
   (
     renice "$(($(nice) + niceness[${queue_of[$name]}]))" -p "$BASHPID" >/dev/null
+    trap 'times >"$logs/$name.times"' EXIT
     if is_streamed; then "stage_${name//-/_}" 2>&1 | tee "$log"; else "stage_${name//-/_}" >"$log" 2>&1; fi
   ) </dev/null &
   pid[$name]=$! began[$name]=$SECONDS state[$name]=running
@@ -109,15 +110,16 @@ conclude() {
   set +e
   trap '' HUP INT TERM PIPE
   stop_stages
-  printf '\n%-14s%7s%7s  %s\n' stage start time result
+  printf '\n%-14s%7s%7s%7s  %s\n' stage start time CPU result
   for name in "${plan[@]}"; do
     if [ "${state[$name]}" = waiting ]; then
-      printf '%-14s%14s  not run\n' "$name" ''
+      printf '%-14s%21s  not run\n' "$name" ''
     else
-      printf '%-14s%7s%7s  %s\n' "$name" "$(clock "${began[$name]}")" "$(clock "${took[$name]}")" "${state[$name]}"
+      printf '%-14s%7s%7s%7s  %s\n' "$name" "$(clock "${began[$name]}")" "$(clock "${took[$name]}")" \
+        "$(cpu_time "$name")" "${state[$name]}"
     fi
   done
-  printf '%-14s%14s\n\n' total "$(clock "$SECONDS")"
+  printf '%-14s%14s%7s\n\n' total "$(clock "$SECONDS")" "$(cpu_time "${plan[@]}")"
   if [ "$code" -eq 0 ]; then count_runs; else echo "error: not all stages passed; their logs are in $logs" >&2; fi
   exit "$code"
 }
@@ -141,6 +143,13 @@ stop_stages() {
     echo "waiting for apt to finish"
     wait "${pid[debian]}"
   fi
+}
+
+# The CPU time of the given stages and their child processes. `times` prints values such as 1m2.345s.
+cpu_time() {
+  local name
+  clock "$(for name in "$@"; do cat "$logs/$name.times" 2>/dev/null; done |
+    awk -F '[ms]' '{ sum += 60 * ($1 + $3) + $2 + $4 } END { printf "%d", sum }')"
 }
 
 # Adds up the last lines of all sweeps and procedure checks.
