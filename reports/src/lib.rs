@@ -10,6 +10,8 @@
 #![forbid(unsafe_code)]
 
 pub mod audit;
+pub mod effect;
+pub mod events;
 mod render;
 #[cfg(test)]
 #[path = "../format/src/sample.rs"]
@@ -22,5 +24,5 @@ pub use zipnet_properties::{self as properties, remembered};
 pub use zipnet_reports_format::{
     Build, Checkpoint, Class, Counts, Exit, Failure, Finding, Hunt, Line, LineError, Measured, Plan, Related,
     RunResult, ScenarioResult, Seconds, SecondsError, Seen, Step, StepOutcome, SweepResult, Verdict,
-    audit_log, baseline, broadcast, coverage, delivery, effect, events, input, trace, words,
+    audit_log, baseline, broadcast, coverage, delivery, input, trace, words,
 };

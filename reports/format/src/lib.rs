@@ -1,6 +1,8 @@
 //! The files and lines that runs and nodes produce, with their readers and writers.
 //!
 //! This is the only part of `zipnet-reports` that a running node uses. Start with [`RunResult`], the record of one run.
+//!
+//! The large parsers are generic or `#[inline]`, so they are compiled in their callers, which the dev profile does not optimize.
 #![forbid(unsafe_code)]
 
 pub mod audit_log;
@@ -10,7 +12,6 @@ pub mod broadcast;
 pub mod coverage;
 pub mod delivery;
 pub mod effect;
-pub mod events;
 pub(crate) mod exit;
 pub mod input;
 pub mod run;

@@ -334,6 +334,7 @@ impl RunResult {
     ///
     /// # Errors
     /// If the text is anything but exactly one complete line.
+    #[inline]
     pub fn from_line(text: &str) -> Result<Self, LineError> {
         let (line, rest) = text.split_once('\n').ok_or(LineError::Missing)?;
         if !rest.is_empty() {

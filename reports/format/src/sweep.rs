@@ -276,6 +276,7 @@ impl Line {
     ///
     /// # Errors
     /// If it is no line of a kind and version that are known.
+    #[inline]
     pub fn read(text: &str) -> Result<Self, LineError> {
         let invalid = |reason| LineError::Invalid { reason };
         let Label { kind, schema } = serde_json::from_str(text).map_err(invalid)?;

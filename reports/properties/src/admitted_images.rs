@@ -1,8 +1,9 @@
 //! Whoever asks for evidence is linked, and takes part, with admitted images only.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::id::{PeerId, Role};
 use zipnet_core::time::Time;
@@ -25,8 +26,8 @@ const SILENCE: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub struct AdmittedImages {
     /// By who it is: the image of the latest process; `None` if it runs none that its evidence could prove.
-    runs: BTreeMap<PeerId, Option<String>>,
-    judges: BTreeMap<PeerId, Judge>,
+    runs: LiteMap<PeerId, Option<String>>,
+    judges: LiteMap<PeerId, Judge>,
     cases: u64,
 }
 
@@ -37,9 +38,9 @@ struct Judge {
     /// Clients have to show evidence as well.
     clients: bool,
     /// How long each link has been one that must not be.
-    links: BTreeMap<PeerId, Duration>,
+    links: LiteMap<PeerId, Duration>,
     /// In how many rounds in a row it took part with each one that it must not.
-    rounds: BTreeMap<PeerId, u32>,
+    rounds: LiteMap<PeerId, u32>,
     told: Time,
 }
 
@@ -48,7 +49,7 @@ impl AdmittedImages {
     fn ends(&mut self, peer: PeerId) {
         self.runs.remove(&peer);
         self.judges.remove(&peer);
-        for judge in self.judges.values_mut() {
+        for (_, judge) in &mut self.judges {
             judge.links.remove(&peer);
             judge.rounds.remove(&peer);
         }

@@ -9,6 +9,7 @@ mod tests;
 use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::id::{Digest, PeerId, Role, Round};
 use zipnet_core::machine::RequestId;
@@ -57,10 +58,10 @@ pub struct Anonymity {
     unjudged: BTreeSet<Place>,
     /// Who has deviated on purpose, ever.
     liars: BTreeSet<PeerId>,
-    names: BTreeMap<PeerId, String>,
+    names: LiteMap<PeerId, String>,
     /// By client and request: the header under which it was sealed last, after the earlier ones of that series.
     sealed: BTreeMap<(PeerId, RequestId), Vec<Digest>>,
-    writers: BTreeMap<PeerId, Writer>,
+    writers: LiteMap<PeerId, Writer>,
     /// How many finalized rounds had a crowd of each size: the honest participants in the smallest sum that a coalition
     /// against one honest server of the roster has to be content with.
     crowds: BTreeMap<u64, u64>,

@@ -1,8 +1,9 @@
 //! A node names another one as what rounds wait for only if something was the matter with that one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use zipnet_core::id::{PeerId, Round};
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
@@ -38,11 +39,11 @@ const DAZED: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub struct Blame {
     /// Since when each node runs; `None` once something has happened to it.
-    well: BTreeMap<PeerId, Option<Time>>,
+    well: LiteMap<PeerId, Option<Time>>,
     /// Pairs of nodes whose settings have kept them from linking, as the first has reported.
     mismatched: BTreeSet<(PeerId, PeerId)>,
     /// The last round that each server has finalized.
-    finalized: BTreeMap<PeerId, Round>,
+    finalized: LiteMap<PeerId, Round>,
     faults: Faults,
     cases: u64,
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::id::{Digest, LogId, Round};
 use zipnet_core::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
@@ -17,15 +18,15 @@ use super::{Property, Seen, Subject};
 #[derive(Debug, Default)]
 pub struct ChainOfRecords {
     /// By log: the digest of each record that was told of.
-    known: BTreeMap<LogId, BTreeMap<Round, Digest>>,
+    known: LiteMap<LogId, BTreeMap<Round, Digest>>,
     /// By record: the one before it, as it was told first.
     links: Recent<Digest, Digest>,
     /// By node: the log and, if its process has told of one and nothing is missing since, the round of its last record.
-    told: BTreeMap<usize, (LogId, Round)>,
+    told: LiteMap<usize, (LogId, Round)>,
     /// Nodes whose processes were started by whoever watches.
     started: BTreeSet<usize>,
     /// By reader: the rounds whose records it has shown, in the log of the last one.
-    shown: BTreeMap<usize, (LogId, BTreeSet<Round>)>,
+    shown: LiteMap<usize, (LogId, BTreeSet<Round>)>,
     /// Something was not told: it was lost, or the process was there before the watch.
     missing: bool,
     cases: u64,
@@ -137,7 +138,7 @@ impl Property for ChainOfRecords {
 
     fn forget(&mut self) {
         self.links.forget();
-        for known in self.known.values_mut() {
+        for (_, known) in &mut self.known {
             let newest = known.last_key_value().map(|(round, _)| *round);
             known.retain(|round, record| Some(*round) == newest || self.links.contains(record));
         }

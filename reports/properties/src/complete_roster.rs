@@ -1,7 +1,8 @@
 //! A finished round has the signature and the partial of every server of its roster, and they sign its record.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::id::{Digest, PeerId, Role, Round};
 use zipnet_core::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
@@ -14,11 +15,11 @@ use super::{Property, Seen, Subject};
 #[derive(Debug, Default)]
 pub struct CompleteRoster {
     /// By server: its open round.
-    open: BTreeMap<usize, Open>,
+    open: LiteMap<usize, Open>,
     /// By server: records that lack signatures.
-    unsigned: BTreeMap<usize, Vec<Unsigned>>,
+    unsigned: LiteMap<usize, Vec<Unsigned>>,
     /// When each server was last interrupted, if whoever starts it shows when: a log alone may begin late.
-    interrupted: BTreeMap<PeerId, Time>,
+    interrupted: LiteMap<PeerId, Time>,
     faults: Faults,
     liars: bool,
     cases: u64,
@@ -123,7 +124,7 @@ impl CompleteRoster {
             self.interrupted.insert(subject.peer, now);
         }
         self.unsigned.remove(&subject.node);
-        for unsigned in self.unsigned.values_mut() {
+        for (_, unsigned) in &mut self.unsigned {
             unsigned.retain(|record| !record.servers.contains(&subject.peer));
         }
     }

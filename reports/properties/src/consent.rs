@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::machine::{Effect, Job};
@@ -16,7 +17,7 @@ use super::{Property, Seen, Subject};
 /// farewell. It also seals in rising rounds only, and writes only where its cadence says.
 #[derive(Debug, Default)]
 pub struct Consent {
-    clients: BTreeMap<usize, Client>,
+    clients: LiteMap<usize, Client>,
     signed: BTreeSet<(Digest, PeerId)>,
     /// Whoever deviates may sign without saying so.
     liars: BTreeSet<PeerId>,
@@ -34,7 +35,7 @@ struct Client {
     cadence: u32,
     /// The last roster that it has sealed for.
     roster: BTreeSet<PeerId>,
-    sealed: BTreeMap<LogId, Round>,
+    sealed: LiteMap<LogId, Round>,
 }
 
 impl Consent {

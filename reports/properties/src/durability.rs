@@ -1,7 +1,8 @@
 //! What a server has acknowledged survives its crash.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::id::{PeerId, StoreId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
@@ -11,11 +12,11 @@ use super::{Property, Seen, Subject};
 /// A server whose disk was not lost comes back with every log entry that it has acknowledged, and with its last vote.
 #[derive(Debug, Default)]
 pub struct Durability {
-    store: BTreeMap<PeerId, StoreId>,
+    store: LiteMap<PeerId, StoreId>,
     /// The last entry that each has acknowledged. Entries are counted from zero, so none is not the same as zero.
-    acknowledged: BTreeMap<(PeerId, StoreId), Option<u64>>,
+    acknowledged: LiteMap<(PeerId, StoreId), Option<u64>>,
     /// The last term in which each has voted.
-    voted: BTreeMap<(PeerId, StoreId), u64>,
+    voted: LiteMap<(PeerId, StoreId), u64>,
     /// What stood on disks that are gone: whoever comes back under such a name has forgotten what it voted.
     lost: BTreeSet<(PeerId, StoreId)>,
     /// Entries were acknowledged.

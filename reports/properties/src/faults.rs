@@ -1,8 +1,8 @@
 //! Which faults are active, for the properties that judge only what happens without them.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use zipnet_core::id::{PeerId, Role};
 use zipnet_core::time::Time;
 
@@ -16,9 +16,9 @@ pub(super) struct Faults {
     /// Some node is or was Byzantine.
     pub(super) byzantine: bool,
     /// The nodes that a fault affects now.
-    active: BTreeMap<usize, (PeerId, Role)>,
+    active: LiteMap<usize, (PeerId, Role)>,
     /// When a fault last began or ended at each node.
-    changed: BTreeMap<usize, Time>,
+    changed: LiteMap<usize, Time>,
 }
 
 impl Faults {

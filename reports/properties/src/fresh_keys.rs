@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use zipnet_core::checks::Mixed;
 use zipnet_core::key::PublicKey;
 use zipnet_core::time::Time;
@@ -20,9 +21,9 @@ pub struct FreshKeys {
     /// Who drew each.
     drawn: BTreeMap<PublicKey, String>,
     /// When the present key of each node was drawn, and how long it may be used.
-    ages: BTreeMap<usize, (Time, Option<Duration>)>,
+    ages: LiteMap<usize, (Time, Option<Duration>)>,
     /// Whose clock has drifted since then, and whether that is over.
-    drifting: BTreeMap<usize, bool>,
+    drifting: LiteMap<usize, bool>,
     /// What the pads of the last vector began with.
     pads: Vec<[u8; Mixed::HEAD]>,
 }

@@ -1,7 +1,6 @@
 //! The gauges of a server show what it holds.
 
-use std::collections::BTreeMap;
-
+use litemap::LiteMap;
 use zipnet_core::time::Time;
 
 use super::{Property, Seen, Subject};
@@ -13,7 +12,7 @@ const LAG_S: u64 = 8;
 #[derive(Debug, Default)]
 pub struct Gauges {
     /// What each gauge showed and should have shown when it was read last, and since when.
-    read: BTreeMap<(usize, &'static str), ([u64; 2], Time)>,
+    read: LiteMap<(usize, &'static str), ([u64; 2], Time)>,
     cases: u64,
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::time::Time;
@@ -17,7 +18,7 @@ use super::{Property, Seen, Subject};
 #[derive(Debug, Default)]
 pub struct KeystreamOnce {
     /// By client: the headers under which its process has sealed.
-    sealed: BTreeMap<usize, BTreeSet<Digest>>,
+    sealed: LiteMap<usize, BTreeSet<Digest>>,
     /// By client and header: the hash of the first vector.
     vectors: BTreeMap<(PeerId, Digest), [u8; 32]>,
     /// By server and header: the first aggregate.

@@ -2,8 +2,9 @@
 //! within their instance, and servers only within their committee.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::id::{GroupId, LogId, PeerId, Round};
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
@@ -35,26 +36,26 @@ const BACKLOG: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub struct Manners {
     /// Who each peer is, and whether it deviates on purpose or repeats what is old.
-    peers: BTreeMap<PeerId, (String, bool)>,
+    peers: LiteMap<PeerId, (String, bool)>,
     /// The logs that were started. In a simulation these are all.
     logs: BTreeSet<LogId>,
     faults: Faults,
     /// Every instance that each peer has run in, and every committee of a server. A link may be reported after a restart.
-    instances: BTreeMap<PeerId, BTreeSet<(String, String)>>,
-    groups: BTreeMap<PeerId, BTreeSet<GroupId>>,
+    instances: LiteMap<PeerId, BTreeSet<(String, String)>>,
+    groups: LiteMap<PeerId, BTreeSet<GroupId>>,
     /// Nodes whose present process was given too little room for strangers.
     cramped: BTreeSet<PeerId>,
     /// The last round that each server has declined for its past.
-    declined: BTreeMap<PeerId, Round>,
+    declined: LiteMap<PeerId, Round>,
     /// How often one server has found that another contradicts it.
-    contradictions: BTreeMap<(PeerId, PeerId), u32>,
+    contradictions: LiteMap<(PeerId, PeerId), u32>,
     cases: u64,
 }
 
 impl Manners {
     /// Judges the handshake by its result.
     fn linked(&mut self, subject: &Subject, peer: &PeerId) -> Result<(), String> {
-        fn differ<T: Ord>(known: &BTreeMap<PeerId, BTreeSet<T>>, pair: [&PeerId; 2]) -> bool {
+        fn differ<T: Ord>(known: &LiteMap<PeerId, BTreeSet<T>>, pair: [&PeerId; 2]) -> bool {
             let [one, other] = pair.map(|peer| known.get(peer).filter(|all| !all.is_empty()));
             one.zip(other).is_some_and(|(one, other)| one.is_disjoint(other))
         }

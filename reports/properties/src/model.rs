@@ -24,8 +24,9 @@ mod server;
 mod turn;
 mod words;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::id::Round;
 use zipnet_core::server::Input::Committed;
 use zipnet_core::step::{Input, Step};
@@ -45,8 +46,8 @@ use super::{Property, Seen, Subject};
 /// The models of all nodes.
 #[derive(Debug, Default)]
 pub struct Model {
-    machines: BTreeMap<usize, Machine>,
-    disks: BTreeMap<usize, Disk>,
+    machines: LiteMap<usize, Machine>,
+    disks: LiteMap<usize, Disk>,
     snapshots: Snapshots,
     /// Those whose process has broken a rule on purpose.
     excused: BTreeSet<usize>,

@@ -1,7 +1,6 @@
 //! No record is made of contributions of two groups or logs.
 
-use std::collections::BTreeMap;
-
+use litemap::LiteMap;
 use zipnet_core::id::{GroupId, LogId, PeerId};
 use zipnet_core::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
@@ -14,7 +13,7 @@ use super::{Property, Seen, Start, Subject};
 /// Judged by those who had their part in the round: of a past one it is not known who was in which group then.
 #[derive(Debug, Default)]
 pub struct NoMixedGroups {
-    members: BTreeMap<PeerId, Member>,
+    members: LiteMap<PeerId, Member>,
     cases: u64,
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use zipnet_core::id::{Digest, LogId, PeerId, RaftId, StoreId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
@@ -16,9 +17,9 @@ pub struct OneLeader {
     leaders: BTreeMap<(LogId, u64), RaftId>,
     commands: Recent<(LogId, u64), (u64, Digest)>,
     votes: BTreeMap<(PeerId, StoreId, u64), RaftId>,
-    servers: BTreeMap<PeerId, Server>,
+    servers: LiteMap<PeerId, Server>,
     /// What earlier processes of a server knew, by their disks: a server may take back a log that it had set aside.
-    earlier: BTreeMap<(PeerId, StoreId), Server>,
+    earlier: LiteMap<(PeerId, StoreId), Server>,
     /// A leader was told of.
     told: bool,
     cases: u64,

@@ -1,8 +1,8 @@
 //! A round gets its time, and does not wait for what is there.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use zipnet_core::id::{Digest, PeerId, Role, Round};
 use zipnet_core::machine::Abandonment;
 use zipnet_core::time::Time;
@@ -21,12 +21,12 @@ const SLACK: Duration = Duration::from_millis(10);
 /// its election, and a signature or a partial that was lost on the way to the log is sent again.
 #[derive(Debug, Default)]
 pub struct Pace {
-    servers: BTreeMap<PeerId, Server>,
+    servers: LiteMap<PeerId, Server>,
     /// When something last happened to a server or between two.
     troubled_at: Time,
     faults: Faults,
     /// Until when the clock of a server was wrong.
-    drifted: BTreeMap<usize, Time>,
+    drifted: LiteMap<usize, Time>,
     cases: u64,
 }
 

@@ -1,8 +1,7 @@
 //! No honest server unblinds a round with fewer participants than its own floor, and no honest client seals for fewer servers
 //! than its own.
 
-use std::collections::BTreeMap;
-
+use litemap::LiteMap;
 use zipnet_core::id::Digest;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
@@ -15,7 +14,7 @@ use super::{Property, Seen, Subject};
 pub struct ParticipantFloor {
     cases: u64,
     /// How many servers each client wants.
-    clients: BTreeMap<usize, usize>,
+    clients: LiteMap<usize, usize>,
     /// By header: the floor that its whole roster has signed.
     floors: Recent<Digest, u32>,
 }

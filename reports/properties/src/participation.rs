@@ -1,8 +1,9 @@
 //! A node that is well takes part in rounds.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use zipnet_core::id::{LogId, PeerId, Role, Round};
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
@@ -26,11 +27,11 @@ const ROUNDS_LEFT_OUT: u64 = 16;
 /// Only simulations know all that happens to a node.
 #[derive(Debug, Default)]
 pub struct Participation {
-    nodes: BTreeMap<PeerId, Node>,
+    nodes: LiteMap<PeerId, Node>,
     /// The newest rounds that somebody has finished.
-    finished: BTreeMap<LogId, Round>,
+    finished: LiteMap<LogId, Round>,
     /// By server: the last repeat that it saw opened. A repeat takes no new node, so it does not count.
-    repeating: BTreeMap<PeerId, Round>,
+    repeating: LiteMap<PeerId, Round>,
     /// The clients that were there when a repeat was abandoned.
     absentees: BTreeSet<PeerId>,
     faults: Faults,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::client::ATTEMPTS_MAX;
 use zipnet_core::id::{Digest, PeerId, Role, Round};
@@ -22,7 +23,7 @@ const TOLD_AFTER: u64 = 40;
 /// records hold, the word is compared with that, as long as no server deviates: then there is one record of a round.
 #[derive(Debug, Default)]
 pub struct Receipts {
-    clients: BTreeMap<usize, Client>,
+    clients: LiteMap<usize, Client>,
     /// Headers under which a message was sealed.
     headers: Newest<Sealed>,
     /// Who has disclaimed a header. A client may seal under it later.

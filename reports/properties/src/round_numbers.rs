@@ -1,7 +1,6 @@
 //! Round numbers never repeat and never go back.
 
-use std::collections::BTreeMap;
-
+use litemap::LiteMap;
 use zipnet_core::id::{Digest, LogId, Round};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
@@ -15,7 +14,7 @@ pub struct RoundNumbers {
     /// By log and number: the header, and the entry that holds it.
     headers: Recent<(LogId, Round), (Digest, u64)>,
     /// By node: the last number of each log that its process has seen.
-    last: BTreeMap<(usize, LogId), Round>,
+    last: LiteMap<(usize, LogId), Round>,
     cases: u64,
 }
 

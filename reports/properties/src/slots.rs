@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::coded::Entry;
 use zipnet_core::id::{Digest, PeerId};
@@ -39,7 +40,7 @@ pub struct Slots {
     lots: BTreeMap<Digest, BTreeMap<PeerId, u32>>,
     /// How many slots the rounds have. Habits among another number of them say nothing.
     of: u32,
-    clients: BTreeMap<PeerId, Habit>,
+    clients: LiteMap<PeerId, Habit>,
     /// By two clients: how far apart they were.
     pairs: BTreeMap<(PeerId, PeerId), Series>,
     /// By header: whose slot somebody has guessed, and as which.

@@ -1,7 +1,8 @@
 //! A server has one vote, and keeps it until it leaves for good.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::id::{Digest, LogId, PeerId, Role, StoreId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
@@ -14,14 +15,14 @@ use super::{Property, Seen, Subject, hash};
 /// whoever leads.
 #[derive(Debug, Default)]
 pub struct Votes {
-    servers: BTreeMap<usize, Applied>,
+    servers: LiteMap<usize, Applied>,
     /// The disk of each server, and how far the log on each disk has ever reached.
-    disks: BTreeMap<PeerId, StoreId>,
-    kept: BTreeMap<(PeerId, StoreId), u64>,
+    disks: LiteMap<PeerId, StoreId>,
+    kept: LiteMap<(PeerId, StoreId), u64>,
     /// By the log, place and digest of a command: which entry had made the members for the first server that applied it.
     members: Recent<(LogId, u64, Digest), u64>,
     /// Which one has for each server.
-    members_of: BTreeMap<usize, u64>,
+    members_of: LiteMap<usize, u64>,
     /// Every server that has had a vote.
     ever: BTreeSet<PeerId>,
     faults: Faults,
@@ -42,13 +43,13 @@ struct Applied {
     /// Who votes.
     voters: BTreeSet<PeerId>,
     /// Who takes part and has not announced that it leaves for good, and since which entry.
-    staying: BTreeMap<PeerId, u64>,
+    staying: LiteMap<PeerId, u64>,
     /// With which disks.
     stores: BTreeSet<(PeerId, StoreId)>,
     /// Who was retired.
     retired: BTreeSet<PeerId>,
     /// Who said of whom that it is dead, since that one registered.
-    testified: BTreeMap<PeerId, BTreeSet<PeerId>>,
+    testified: LiteMap<PeerId, BTreeSet<PeerId>>,
     /// The last entry.
     last: u64,
     /// The one with which the change began that is under way.

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::events::Events;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use zipnet_reports_format::events::Events;
 use zipnet_reports_format::sweep::{Line, Measured, ScenarioResult, Seen, SweepResult};
 use zipnet_reports_format::trace::Trace;
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_reports_format::effect::{Decoded, Milestone};
-use zipnet_reports_format::events::{Event, Events};
+use crate::effect::{Decoded, Milestone};
+use crate::events::{Event, Events};
 
 use crate::words::printable;
 

@@ -22,7 +22,6 @@
 //! - [`schema`]: the JSON Schema for editors.
 
 pub mod builtin_path;
-pub mod choice;
 pub mod diagnostic;
 pub mod env;
 pub mod folder;
@@ -31,9 +30,7 @@ pub mod params;
 pub mod scenario;
 pub mod schema;
 pub mod tuning;
-pub mod value;
 pub mod verbs;
-pub mod words;
 
 mod argument;
 mod body;
@@ -47,3 +44,4 @@ pub use folder::list;
 pub use read::read;
 pub use scenario::{Resolved, Scenario};
 pub use zipnet_facts::duration;
+pub use zipnet_scenarios_values::{choice, value, words};

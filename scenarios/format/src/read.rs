@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use toml::de::DeTable;
 
+use crate::argument::text;
 use crate::body::{Argument as _, Body};
-use crate::choice::Choice;
+use crate::choice::{Choice, EXAMPLE};
 use crate::diagnostic::{Diagnostic, Kind};
 use crate::reader::{Place, Reader};
 use crate::runbook::RUNBOOKS;
@@ -51,7 +52,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let tags = body.take::<Option<Vec<String>>>("tags", None);
     let judged_by = body.take::<Option<Vec<Property>>>("judged_by", None);
     let seeds = body.take::<Option<Vec<Int<0, { u64::MAX }>>>>("seeds", None);
-    let choices = Choice::read_all(&mut body);
+    let choices = choices(&mut body);
     let limits = one_or_defaults(&mut body, "limits", limits);
     let mut deployments = topology::deployments(&mut body);
     let layout = one(&mut body, "override", |body| body.take("layout", None));
@@ -353,4 +354,27 @@ fn threshold(body: &mut Body<'_, '_, '_>, place: Place) -> Option<Threshold> {
         return None;
     }
     Some(Threshold { id: id?, say: say?, place, metric: metric?, stat: stat?, min: min?, max: max? })
+}
+
+/// Reads `choices`, a list that may be missing or empty. `None` after an error.
+fn choices(body: &mut Body<'_, '_, '_>) -> Option<Option<Vec<Choice>>> {
+    let Some(value) = body.value("choices") else { return Some(None) };
+    let Some(items) = value.get_ref().as_array() else {
+        body.reader.wrong_type(value, format!("a list, each {EXAMPLE}"));
+        return None;
+    };
+    let mut seen = BTreeSet::new();
+    let read = items.iter().map(|item| {
+        let line = text(body.reader, item, || EXAMPLE.to_owned())?;
+        let (kind, expected) = match line.parse::<Choice>() {
+            Ok(one) if seen.insert((one.concern, one.subject.clone(), one.index)) => return Some(one),
+            Ok(_) => (Kind::DuplicateId, "one choice for each decision point".to_owned()),
+            Err(expected) => (Kind::UnknownWord, expected),
+        };
+        body.reader.error(kind, item.span(), expected, format!("\"{}\"", line.escape_debug()));
+        None
+    });
+    // Every item is read, so that every item's error is seen.
+    let read: Vec<_> = read.collect();
+    read.into_iter().collect::<Option<_>>().map(Some)
 }

@@ -5,9 +5,10 @@
 //! between servers.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
+use litemap::LiteMap;
 use openraft::entry::RaftEntry;
 use zipnet_core::id::{PeerId, RaftId};
 use zipnet_core::key::{Identity, Signature};
@@ -45,12 +46,12 @@ pub(super) struct ByzantineLeader {
     me: Option<RaftId>,
     requests: u64,
     /// When it last sent each peer a request as an unelected leader.
-    spoken: BTreeMap<PeerId, Time>,
+    spoken: LiteMap<PeerId, Time>,
     captive: Option<Captive>,
     /// When the last isolated follower was released.
     released: Option<Time>,
     /// Messages queued for each peer, sent at the next opportunity.
-    words: BTreeMap<PeerId, VecDeque<(Channel, Bytes)>>,
+    words: LiteMap<PeerId, VecDeque<(Channel, Bytes)>>,
 }
 
 /// A follower that is isolated from the real log.

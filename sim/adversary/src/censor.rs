@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use zipnet_core::id::PeerId;
 use zipnet_sim_world::random::Random;
 
@@ -11,13 +12,13 @@ use super::replayer::kind;
 pub(super) struct Censor {
     random: Random,
     /// By kind: the permille of peers for which it is dropped.
-    kinds: BTreeMap<(u8, u8), u32>,
+    kinds: LiteMap<(u8, u8), u32>,
     lost: BTreeMap<((u8, u8), PeerId), bool>,
 }
 
 impl Censor {
     pub(super) const fn new(random: Random) -> Self {
-        Self { random, kinds: BTreeMap::new(), lost: BTreeMap::new() }
+        Self { random, kinds: LiteMap::new(), lost: BTreeMap::new() }
     }
 
     /// Whether a protocol message to or from this peer is dropped. Most kinds pass, or no round would get far.

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use litemap::LiteMap;
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::broadcast::Contents;
 use zipnet_core::id::{Counter, Digest, Epoch, LogId, PeerId, Round};
@@ -51,7 +52,7 @@ const SCENES: [Scene; 11] = {
 pub(super) struct ForgedRounds {
     random: Random,
     ring: Ring,
-    plays: BTreeMap<PeerId, Play>,
+    plays: LiteMap<PeerId, Play>,
 }
 
 /// The forged history of one client. All lists are ordered newest first.
@@ -77,7 +78,7 @@ struct Play {
 
 impl ForgedRounds {
     pub(super) const fn new(random: Random, ring: Ring) -> Self {
-        Self { random, ring, plays: BTreeMap::new() }
+        Self { random, ring, plays: LiteMap::new() }
     }
 
     /// Whether a message of the protocol gets through to the real aggregator.

@@ -32,7 +32,7 @@ use zipnet_core::message::{Aggregate, Command, Header, Message, Partial, RecordS
 use zipnet_core::wire;
 use zipnet_node::consensus::codec::{decode_frame, encode_frame};
 use zipnet_node::world::Channel;
-use zipnet_scenarios_format::words::Deviation;
+use zipnet_scenarios_values::words::Deviation;
 use zipnet_sim_node::defect::{Announced, Openings, Switch};
 use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::random::Random;

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use litemap::LiteMap;
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::coded::{Code, Decoded, LotRange};
@@ -73,7 +74,7 @@ pub(super) struct Opened {
     aggregate: Option<(u64, Aggregate)>,
     /// The snapshot from before the first partial.
     pub(super) blinded: Option<Bytes>,
-    pub(super) partials: BTreeMap<PeerId, Partial>,
+    pub(super) partials: LiteMap<PeerId, Partial>,
 }
 
 impl Overheard {
@@ -238,7 +239,7 @@ impl Heard {
                     unfolded: None,
                     aggregate: None,
                     blinded: None,
-                    partials: BTreeMap::new(),
+                    partials: LiteMap::new(),
                 });
             }
             (Command::SubmitAggregate(aggregate), before) => {

@@ -1,8 +1,7 @@
 //! An adversary that replays old messages, regardless of their original sender and recipient.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
+use litemap::LiteMap;
 use zipnet_core::id::PeerId;
 use zipnet_core::message::{Command, Message};
 use zipnet_core::wire;
@@ -33,9 +32,9 @@ pub(super) struct Replayer {
     remembers: bool,
     pub(super) speaks: bool,
     /// By kind: the number of messages seen, and a sample of them.
-    heard: BTreeMap<(u8, u8), (u64, Vec<Bytes>)>,
+    heard: LiteMap<(u8, u8), (u64, Vec<Bytes>)>,
     /// The latest messages sent to each peer, newest first.
-    lately: BTreeMap<PeerId, Vec<Bytes>>,
+    lately: LiteMap<PeerId, Vec<Bytes>>,
 }
 
 impl Replayer {
@@ -45,8 +44,8 @@ impl Replayer {
             random: Random::new(0),
             remembers,
             speaks: false,
-            heard: BTreeMap::new(),
-            lately: BTreeMap::new(),
+            heard: LiteMap::new(),
+            lately: LiteMap::new(),
         }
     }
 

@@ -7,7 +7,7 @@ use zipnet_core::message::{Envelope, Header, LiveHeader, Message, Proof};
 use zipnet_core::series::Repeat;
 use zipnet_core::signed::Signed as _;
 use zipnet_core::wire;
-use zipnet_scenarios_format::words::Deviation;
+use zipnet_scenarios_values::words::Deviation;
 use zipnet_sim_world::random::Random;
 
 use super::parts::{remember, seeded_by};

@@ -2,9 +2,8 @@
 //!
 //! A forgery fails signature verification, so it never reaches the validation behind that check. These messages do.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
+use litemap::LiteMap;
 use zipnet_core::id::{Counter, Epoch, PeerId, Role};
 use zipnet_core::key::Signature;
 use zipnet_core::message::{
@@ -32,8 +31,8 @@ pub(super) struct SignedMutator {
     mutator: Mutator,
     /// From the log: the newest header, the newest bundle and counter of each peer, and the counter of the client registry.
     header: Option<Header>,
-    bundles: BTreeMap<PeerId, Bundle>,
-    counters: BTreeMap<PeerId, Counter>,
+    bundles: LiteMap<PeerId, Bundle>,
+    counters: LiteMap<PeerId, Counter>,
     batches: Counter,
     /// The commands that it fabricated. The log also contains rejected commands.
     invented: Vec<Command>,

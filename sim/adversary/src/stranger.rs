@@ -3,10 +3,10 @@
 //! Each runs a real node that keeps dialling its configured peers. Every message that the node sends is an opportunity to
 //! replace it or inject others. Refusals that would make the node exit are dropped before they reach it.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use litemap::LiteMap;
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::id::{
     Counter, Digest, Epoch, LogId, PeerId, RaftId, RegistryVersion, Role, Round, StoreId, UniqueId,
@@ -21,7 +21,7 @@ use zipnet_node::consensus::codec::{self, Reply};
 use zipnet_node::frame::{Farewell, Frame, Hello, Refusal};
 use zipnet_node::gossip::book::{ENTRIES_LEN_MAX, PeerEntry};
 use zipnet_node::world::{Address, Channel};
-use zipnet_scenarios_format::words::Deviation;
+use zipnet_scenarios_values::words::Deviation;
 use zipnet_sim_world::random::Random;
 use zipnet_sim_world::util::lock;
 
@@ -79,7 +79,7 @@ pub(super) struct Stranger {
     identity: Option<Identity>,
     random: Random,
     /// The role that each peer claimed in its last hello.
-    roles: BTreeMap<PeerId, Role>,
+    roles: LiteMap<PeerId, Role>,
     /// The instance id from this node's own hello.
     instance: UniqueId,
     role: Role,
@@ -95,7 +95,7 @@ impl Stranger {
             hearsay,
             identity: None,
             random: Random::new(0),
-            roles: BTreeMap::new(),
+            roles: LiteMap::new(),
             instance: UniqueId([0; 32]),
             role: Role::Client,
             heard: Vec::new(),

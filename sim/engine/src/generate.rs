@@ -9,8 +9,9 @@
 
 use core::fmt::Write as _;
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::{Place, Step};
@@ -148,7 +149,7 @@ struct Committee {
     random: Random,
     features: Features,
     /// The numbers of the nodes that belong to the instance, by role, and whether each is up.
-    up: BTreeMap<(Role, u32), bool>,
+    up: LiteMap<(Role, u32), bool>,
     /// Those that could be added.
     spare: BTreeSet<(Role, u32)>,
     /// The client that is refused, and by which server.

@@ -21,6 +21,7 @@ use core::iter;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
 use zipnet_facts::ExitCode;
@@ -193,17 +194,17 @@ struct Run<'a, S> {
     /// How processes may end in the step that is carried out.
     allowed_exits: Vec<(NodeId, u64)>,
     /// Whom a step has told each node to start from. A restart changes nothing about that.
-    hints: BTreeMap<NodeId, Hint>,
+    hints: LiteMap<NodeId, Hint>,
     /// Whose disks are damaged, and how many such disks were replaced.
     damaged: BTreeSet<NodeId>,
     disks_replaced: u64,
     /// The last message that a step gave to each client: to which process, and its number there.
-    requests: BTreeMap<NodeId, (u64, RequestId)>,
+    requests: LiteMap<NodeId, (u64, RequestId)>,
     /// What is waited for without holding up the procedure.
     pending: Vec<Pending>,
     sometimes: BTreeMap<String, bool>,
     situations: BTreeSet<String>,
-    samples: BTreeMap<Metric, u64>,
+    samples: LiteMap<Metric, u64>,
     sampled_at: Time,
     steps: Vec<Step>,
     actions: Vec<Action>,
@@ -245,14 +246,14 @@ impl<'a, S: Site> Run<'a, S> {
             logs: BTreeMap::new(),
             on_trial: BTreeSet::new(),
             allowed_exits: Vec::new(),
-            hints: BTreeMap::new(),
+            hints: LiteMap::new(),
             damaged: BTreeSet::new(),
             disks_replaced: 0,
-            requests: BTreeMap::new(),
+            requests: LiteMap::new(),
             pending: Vec::new(),
             sometimes: BTreeMap::new(),
             situations: BTreeSet::new(),
-            samples: BTreeMap::new(),
+            samples: LiteMap::new(),
             sampled_at: Time::default(),
             steps: Vec::new(),
             actions: Vec::new(),

@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_facts::{duration, variable};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Image;
@@ -26,11 +27,11 @@ const INDIVIDUAL: [&str; 5] =
 /// What steps have done to machines and told their nodes.
 #[derive(Debug, Default)]
 pub(super) struct Machines {
-    pub(super) disks: BTreeMap<NodeId, Disk>,
-    pub(super) platforms: BTreeMap<NodeId, Platform>,
-    pub(super) images: BTreeMap<NodeId, Image>,
+    pub(super) disks: LiteMap<NodeId, Disk>,
+    pub(super) platforms: LiteMap<NodeId, Platform>,
+    pub(super) images: LiteMap<NodeId, Image>,
     /// By server: the aggregator that its operator approved last.
-    pub(super) approvals: BTreeMap<NodeId, NodeId>,
+    pub(super) approvals: LiteMap<NodeId, NodeId>,
     /// Pairs of a client and a server whose operator refuses it.
     pub(super) refusals: BTreeSet<(NodeId, NodeId)>,
     /// The images that the newest manifest admits, and the nodes that were given it.

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use litemap::LiteMap;
 use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Round, StoreId};
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_core::refused::Refused;
@@ -128,27 +129,27 @@ pub(super) struct Witness {
     headers: BTreeMap<Digest, usize>,
     live: BTreeSet<Digest>,
     /// By deployment: the roster of the last header that became live.
-    rosters: BTreeMap<usize, Vec<PeerId>>,
+    rosters: LiteMap<usize, Vec<PeerId>>,
     finalized: BTreeSet<(LogId, Round)>,
     /// By deployment: when rounds were finalized, oldest first.
-    finalized_at: BTreeMap<usize, Vec<Time>>,
+    finalized_at: LiteMap<usize, Vec<Time>>,
     /// The newest of them.
     last_round: Option<LastRound>,
     abandoned: BTreeSet<Digest>,
     abandoned_last: u64,
     elections: BTreeSet<(usize, Option<GroupId>, u64)>,
     /// By deployment: who became leader last.
-    leaders: BTreeMap<usize, PeerId>,
+    leaders: LiteMap<usize, PeerId>,
     leader_changed: u64,
     refused: Vec<Rejection>,
     /// Why a node has last refused a peer, or was refused by it, unless the two have linked since.
-    unlinked: BTreeMap<(NodeId, PeerId), Refusal>,
+    unlinked: LiteMap<(NodeId, PeerId), Refusal>,
     /// Why a peer's attestation evidence was last rejected.
-    pub(super) rejected_evidence: BTreeMap<PeerId, String>,
+    pub(super) rejected_evidence: LiteMap<PeerId, String>,
     /// When each peer was last heard to depart, as a value of `seq`.
-    goodbyes: BTreeMap<PeerId, u64>,
+    goodbyes: LiteMap<PeerId, u64>,
     /// The servers that have announced their retirement or were retired.
-    left: BTreeMap<PeerId, Retirement>,
+    left: LiteMap<PeerId, Retirement>,
 }
 
 impl Witness {

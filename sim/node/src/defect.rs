@@ -369,7 +369,7 @@ mod keys;
 
 #[cfg(test)]
 mod tests {
-    use zipnet_scenarios_format::words::{Guard, Word as _};
+    use zipnet_scenarios_values::words::{Guard, Word as _};
 
     use super::*;
 

@@ -10,9 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use zipnet_scenarios_format::choice::Choice;
-use zipnet_scenarios_format::value::{Scalar, Spread};
-use zipnet_scenarios_format::words::{Aspect, Concern};
+use zipnet_scenarios_values::choice::Choice;
+use zipnet_scenarios_values::value::{Scalar, Spread};
+use zipnet_scenarios_values::words::{Aspect, Concern};
 
 use crate::random::{self, Random};
 use crate::util::lock;

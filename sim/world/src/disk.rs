@@ -10,7 +10,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use zipnet_node::world::Disk;
-use zipnet_scenarios_format::words::{Aspect, Concern, Damage};
+use zipnet_scenarios_values::words::{Aspect, Concern, Damage};
 
 use crate::chain::{Kind, NodeIndex, Recorder, Tamper};
 use crate::chance::{Chance, Occasion, Stream};

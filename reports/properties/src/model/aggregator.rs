@@ -6,6 +6,7 @@ mod series;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::aggregator::{Config, STAND_BY};
 use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::machine::{Done, Input, Job};
@@ -29,13 +30,13 @@ const ROUNDS_KEPT: u64 = 32;
 pub(super) struct Aggregator {
     config: Config,
     /// Linked servers, and whether each has spoken of the log.
-    servers: BTreeMap<PeerId, bool>,
+    servers: LiteMap<PeerId, bool>,
     /// Those that have told it to stand by.
     standby_of: BTreeSet<PeerId>,
-    clients: BTreeMap<PeerId, Client>,
+    clients: LiteMap<PeerId, Client>,
     relays: Relays,
     allowed: Option<BTreeSet<PeerId>>,
-    newest: BTreeMap<LogId, Round>,
+    newest: LiteMap<LogId, Round>,
     log: Log,
     absentees: Absentees,
     stopped: bool,
@@ -55,7 +56,7 @@ struct Log {
     /// Who is registered or linked has changed.
     is_stirred: bool,
     /// Since when registered clients are not linked, and whether a linked one is not registered.
-    absent: BTreeMap<PeerId, Time>,
+    absent: LiteMap<PeerId, Time>,
     lacks_client: bool,
     /// A registered client is not on the allow-list.
     has_unlisted: bool,
@@ -81,7 +82,7 @@ struct Fold {
     /// The relay or aggregator through which each client takes part in this series, as far as that has shown.
     paths: BTreeMap<u32, PeerId>,
     /// The clients that each relay was told to fold in this round.
-    assigned: BTreeMap<PeerId, BTreeSet<u32>>,
+    assigned: LiteMap<PeerId, BTreeSet<u32>>,
     /// How many envelopes it needs.
     floor: usize,
     /// Clients that have missed a repeat, as long as the floor does not need them.
@@ -125,7 +126,7 @@ impl Aggregator {
     pub(super) fn serve(&mut self, id: Option<LogId>, registry: Option<&ClientRegistry>) {
         if self.log.id != id {
             self.log = Log { id, ..Log::default() };
-            self.servers.values_mut().for_each(|speaks| *speaks = false);
+            self.servers.iter_mut().for_each(|(_, speaks)| *speaks = false);
         }
         let known = &mut self.log.registries;
         if known.last() != registry {
@@ -148,7 +149,7 @@ impl Aggregator {
                 self.log.is_stirred |= self.clients.remove(peer).is_some();
             }
             (Some(Input::Done(Done::BundleMade(_))), _) => {
-                self.servers.values_mut().for_each(|speaks| *speaks = false)
+                self.servers.iter_mut().for_each(|(_, speaks)| *speaks = false)
             }
             (Some(Input::Done(Done::AggregateSigned(_))), _) => {
                 if let Some(fold) = &mut self.log.fold {
@@ -361,7 +362,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
             refused,
             heard: BTreeSet::new(),
             paths: BTreeMap::new(),
-            assigned: BTreeMap::new(),
+            assigned: LiteMap::new(),
             floor: header.min_participants.max(1) as usize,
             left_out: BTreeSet::new(),
             is_late: false,
@@ -380,7 +381,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         }
         if !is_own {
             need(log.registries.is_empty(), "keeps its registry as a standby")?;
-            (log.followed, log.absent) = (Some(digest), BTreeMap::new());
+            (log.followed, log.absent) = (Some(digest), LiteMap::new());
         }
         let last = header.previous.round;
         let has_last = last <= oldest

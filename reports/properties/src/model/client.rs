@@ -5,6 +5,7 @@ mod series;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use litemap::LiteMap;
 use zipnet_core::broadcast;
 use zipnet_core::client::{Config, Input};
 use zipnet_core::countersign::{Exchange, Kind};
@@ -54,11 +55,11 @@ struct Told {
     suspended: bool,
     aggregators: BTreeSet<PeerId>,
     /// The last one of each linked relay.
-    delegations: BTreeMap<PeerId, Delegation>,
+    delegations: LiteMap<PeerId, Delegation>,
     /// Who showed the header that is held or considered.
     shown_by: PeerId,
     farewells: BTreeSet<(LogId, PeerId)>,
-    verdicts: BTreeMap<End, bool>,
+    verdicts: LiteMap<End, bool>,
     signatures: Shown,
     /// Set if it requires countersignatures.
     required: Option<Required>,
@@ -77,7 +78,7 @@ struct Own {
     key_drawn: Time,
     awaits_bundle: bool,
     enrolled: bool,
-    sealed: BTreeMap<LogId, Round>,
+    sealed: LiteMap<LogId, Round>,
     largest: Vec<PeerId>,
     current: Option<Envelope>,
     /// Whether its round may still need it, and whether it has to be sent in this step.

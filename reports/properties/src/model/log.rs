@@ -5,6 +5,7 @@ mod series;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use litemap::LiteMap;
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::committee::{Config, Transition};
 use zipnet_core::id::{Counter, Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
@@ -28,17 +29,17 @@ const CANDIDATES_MAX: usize = 8;
 pub(super) struct Log {
     pub(super) id: Option<LogId>,
     pub(super) voters: BTreeSet<PeerId>,
-    pub(super) servers: BTreeMap<PeerId, Member>,
+    pub(super) servers: LiteMap<PeerId, Member>,
     pub(super) retired: BTreeSet<PeerId>,
     pub(super) farewell: Option<Announcement>,
     pub(super) aggregator: Option<PeerId>,
     /// Of all that were the aggregator.
-    epochs: BTreeMap<PeerId, Epoch>,
+    epochs: LiteMap<PeerId, Epoch>,
     /// Those since the last aggregator was chosen.
     approvals: Vec<Approval>,
     pub(super) clients: ClientRegistry,
     /// By server and client: whether it is still refused, and until when it stays out otherwise.
-    bars: BTreeMap<(PeerId, PeerId), (bool, Round)>,
+    bars: LiteMap<(PeerId, PeerId), (bool, Round)>,
     pub(super) opened: Round,
     pub(super) open: Option<Open>,
     pub(super) records: VecDeque<Kept>,

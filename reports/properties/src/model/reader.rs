@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::broadcast::Contents;
 use zipnet_core::descriptor::Pins;
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
@@ -20,7 +21,7 @@ pub(super) struct Reader {
     /// The records that it had a reason to believe, and their rosters.
     credible: BTreeSet<Digest>,
     rosters: BTreeSet<Vec<PeerId>>,
-    shown: BTreeMap<LogId, BTreeMap<Round, Digest>>,
+    shown: LiteMap<LogId, BTreeMap<Round, Digest>>,
     /// The rounds before which it has reported a gap.
     gaps: BTreeSet<(LogId, Round)>,
 }

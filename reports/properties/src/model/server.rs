@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use litemap::LiteMap;
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::id::{Digest, PeerId, Role, Round};
 use zipnet_core::machine::{self, Done, Effect, Job, Report};
@@ -49,19 +50,19 @@ pub(super) struct Server {
 /// What a process has heard from its operator, its links and consensus.
 #[derive(Debug, Default)]
 struct Told {
-    links: BTreeMap<PeerId, Role>,
-    failures: BTreeMap<PeerId, u32>,
+    links: LiteMap<PeerId, Role>,
+    failures: LiteMap<PeerId, u32>,
     leads: bool,
     caught_up: bool,
     retire: bool,
     stop: Option<Time>,
     unwanted: BTreeSet<PeerId>,
     allowed: Option<BTreeSet<PeerId>>,
-    verdicts: BTreeMap<End, bool>,
+    verdicts: LiteMap<End, bool>,
     /// Whom its operator calls dead, and whom other servers do, since when.
     dead: BTreeSet<PeerId>,
-    reported: BTreeMap<PeerId, Time>,
-    entrusted: BTreeMap<PeerId, Announcement>,
+    reported: LiteMap<PeerId, Time>,
+    entrusted: LiteMap<PeerId, Announcement>,
     /// Those that have offered themselves while the log had no other aggregator.
     first_come: BTreeSet<PeerId>,
     /// The aggregator that was in use when its operator named another one, until a round of that one opens.
@@ -94,7 +95,7 @@ struct Own {
     disclaimed: Option<Digest>,
     /// The record that the aggregator has from it, and whether with all signatures.
     published: Option<(Digest, bool)>,
-    tried: BTreeMap<Deed, Time>,
+    tried: LiteMap<Deed, Time>,
     handed_over: bool,
     stopped: bool,
 }

@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::events::{Events, Fate, Message};
 use maud::{Markup, html};
-use zipnet_reports_format::events::{Events, Fate, Message};
 
 use crate::Seconds;
 use crate::render::timeline::{self, Span, Track};
@@ -333,7 +333,7 @@ fn latest<T>(all: &[T], most: usize) -> &[T] {
 
 #[cfg(test)]
 mod tests {
-    use crate::sample::EVENTS as SAMPLE;
+    use crate::events::SAMPLE;
 
     use super::*;
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_facts::variable;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::{Deployment, Image, Params};
@@ -88,7 +89,7 @@ impl Upgrade {
 #[derive(Debug, Default)]
 pub struct Images {
     built: Vec<Built>,
-    guests: BTreeMap<usize, Guest>,
+    guests: LiteMap<usize, Guest>,
     /// The hosts' settings that had no effect: the variable, the image that measures it, and the node.
     ignored: BTreeSet<(&'static str, String, usize)>,
 }
@@ -101,7 +102,7 @@ struct Built {
     home: Option<usize>,
     binary: Upgrade,
     /// By role, since the first boot. A variable without a value is measured as unset.
-    settings: BTreeMap<Role, BTreeMap<&'static str, Option<String>>>,
+    settings: LiteMap<Role, BTreeMap<&'static str, Option<String>>>,
 }
 
 #[derive(Debug)]
@@ -134,7 +135,7 @@ impl Images {
     }
 
     fn build(&mut self, name: Image, home: Option<usize>, binary: Upgrade) -> usize {
-        self.built.push(Built { name, home, binary, settings: BTreeMap::new() });
+        self.built.push(Built { name, home, binary, settings: LiteMap::new() });
         self.built.len() - 1
     }
 

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
+use litemap::LiteMap;
 use zipnet_core::attestation::Gate;
 use zipnet_core::time::Time;
 use zipnet_scenarios_format::Scenario;
@@ -54,7 +55,7 @@ pub struct Platforms {
     manifests: BTreeMap<u64, Admitted>,
     /// The collateral returned by each fetch.
     fetched: Vec<Fetched>,
-    hosts: BTreeMap<NodeId, Host>,
+    hosts: LiteMap<NodeId, Host>,
     /// The newest quote issued to any guest, for Byzantine nodes to reuse.
     stolen_quote: StolenQuote,
 }
@@ -151,7 +152,7 @@ impl Platforms {
             release: ReleaseSecret::from_seed(&random.fork("release key").bytes()),
             manifests: BTreeMap::new(),
             fetched: Vec::new(),
-            hosts: BTreeMap::new(),
+            hosts: LiteMap::new(),
             stolen_quote: StolenQuote::default(),
         };
         let collateral = platforms.fetch(Time::default());

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, LazyLock, Mutex};
 
-use zipnet_scenarios_format::words::Damage;
+use zipnet_scenarios_values::words::Damage;
 
 use super::Crash;
 use super::pages::{PAGE, Page, shared};

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use zipnet_core::id::PeerId;
 use zipnet_core::time::Time;
 use zipnet_node::world::{Address, Channel, LinkError};
-use zipnet_scenarios_format::words::{Aspect, Concern};
+use zipnet_scenarios_values::words::{Aspect, Concern};
 
 use super::Delivery;
 use super::kinds::{GOSSIP, Kinds, fields, name};

@@ -1,7 +1,8 @@
 //! Which clients an aggregator assigns to its relays, and which sums it folds.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::id::PeerId;
 use zipnet_core::machine::{Input, Report};
 use zipnet_core::message::Bundle;
@@ -17,7 +18,7 @@ pub(super) struct Relays {
     pub(super) is_used: bool,
     pub(super) linked: BTreeSet<PeerId>,
     /// The relay that last reported each client, and the client's bundle if that was accepted.
-    clients: BTreeMap<PeerId, (PeerId, Option<Bundle>)>,
+    clients: LiteMap<PeerId, (PeerId, Option<Bundle>)>,
     /// The clients that were behind a relay at some time in this series.
     served: BTreeSet<PeerId>,
 }

@@ -1,8 +1,9 @@
 //! When a server that lists standbys may approve one, and what it owes them.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::aggregator::STAND_BY;
 use zipnet_core::id::PeerId;
 use zipnet_core::machine;
@@ -29,7 +30,7 @@ pub(super) struct Failover {
     preferred: Option<PeerId>,
     has_leader: bool,
     /// The first and the last sign of life of each listed aggregator.
-    heard: BTreeMap<PeerId, (Time, Time)>,
+    heard: LiteMap<PeerId, (Time, Time)>,
     /// Those whose bundle it has answered as a standby's, on the present link.
     standbys: BTreeSet<PeerId>,
     /// Live rounds that were abandoned since the last aggregate.

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::checks::Strict;
 use zipnet_core::descriptor::{Declaration, Operators, Statement};
 use zipnet_core::id::{PeerId, UniqueId};
@@ -27,13 +28,13 @@ const FLOOR: u32 = 2;
 #[derive(Debug, Default)]
 pub(super) struct Hardening {
     /// The servers and aggregators that the descriptors name, with their original identities.
-    founders: BTreeMap<NodeId, PeerId>,
+    founders: LiteMap<NodeId, PeerId>,
     /// How many statements each operator has signed since, by its first server.
-    signed: BTreeMap<NodeId, u64>,
+    signed: LiteMap<NodeId, u64>,
     /// The identities that the allow-lists start with: each node's own, and a spare for its next `identity = "fresh"`.
     prepared: Vec<(Role, PeerId)>,
     /// The client allow-lists that steps have replaced, by the node that has the file.
-    lists: BTreeMap<NodeId, BTreeSet<PeerId>>,
+    lists: LiteMap<NodeId, BTreeSet<PeerId>>,
 }
 
 impl Cast {

@@ -3,7 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 
-use crate::duration::{self, Invalid};
+use zipnet_facts::duration::{self, Invalid};
 
 /// A length of time in milliseconds, written `"500ms"`, `"2.5s"`, `"1m30s"` or `"1h"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,11 +2,7 @@
 
 use core::fmt;
 use core::str::FromStr;
-use std::collections::BTreeSet;
 
-use crate::argument::text;
-use crate::body::Body;
-use crate::diagnostic::Kind;
 use crate::words::{Aspect, Concern, Word};
 
 /// What was decided on one occasion. What it does not name is plain, as each [`Aspect`] says.
@@ -28,32 +24,10 @@ impl Choice {
     pub fn value(&self, aspect: Aspect) -> Option<u64> {
         self.values.iter().find(|(other, _)| *other == aspect).map(|(_, value)| *value)
     }
-
-    /// Reads `choices`, a list that may be missing or empty. `None` after an error.
-    pub(crate) fn read_all(body: &mut Body<'_, '_, '_>) -> Option<Option<Vec<Self>>> {
-        let Some(value) = body.value("choices") else { return Some(None) };
-        let Some(items) = value.get_ref().as_array() else {
-            body.reader.wrong_type(value, format!("a list, each {EXAMPLE}"));
-            return None;
-        };
-        let mut seen = BTreeSet::new();
-        let read = items.iter().map(|item| {
-            let line = text(body.reader, item, || EXAMPLE.to_owned())?;
-            let (kind, expected) = match line.parse::<Self>() {
-                Ok(one) if seen.insert((one.concern, one.subject.clone(), one.index)) => return Some(one),
-                Ok(_) => (Kind::DuplicateId, "one choice for each decision point".to_owned()),
-                Err(expected) => (Kind::UnknownWord, expected),
-            };
-            body.reader.error(kind, item.span(), expected, format!("\"{}\"", line.escape_debug()));
-            None
-        });
-        // Every item is read, so that every item's error is seen.
-        let read: Vec<_> = read.collect();
-        read.into_iter().collect::<Option<_>>().map(Some)
-    }
 }
 
-const EXAMPLE: &str = "a choice such as \"fault cut #0 at_ms=4120 node=2\"";
+/// What error messages give as the expected value.
+pub const EXAMPLE: &str = "a choice such as \"fault cut #0 at_ms=4120 node=2\"";
 
 impl Concern {
     /// What is decided on such an occasion.

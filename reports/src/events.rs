@@ -382,9 +382,30 @@ fn messages<'a>(all: &[Event<'a>]) -> Vec<Message<'a>> {
 }
 
 #[cfg(test)]
+pub(crate) const SAMPLE: &str = "\
+0 0 n0 note start server-1 1 #00
+1 0 n1 note start aggregator-1 1 #00
+2 0 n2 note start client-1 1 #00
+3 100 n2 effect Spawning { role: Client, peer: PeerId(b23d30c051) } #00
+4 1000000 - note step baseline #00
+5 2100000 n0 timer  #00
+6 2100100 n0 effect Opened { of: PeerId(b23d30c051) } #00
+7 2100200 n0 sent c7 n1 Protocol live 900 bytes #00
+8 2100300 n0 sent c7 n1 Protocol record 20 bytes #00
+9 2500000 n2 timer  #00
+10 3000000 n1 delivered c7 n0 Protocol live 900 bytes #00
+11 3000100 n1 sent c9 n2 Protocol live-for 950 bytes #00
+12 3000200 n1 delivered c7 n0 Protocol record 20 bytes #00
+13 4000000 n2 delivered c9 n1 Protocol live-for 950 bytes #00
+14 4000100 n1 disk-write log.redb write 0+4096 #00
+15 5000200 n2 timer  #00
+16 5000300 n2 effect Sealed #00
+17 9000000 n2 timer  #00
+";
+
+#[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sample::EVENTS as SAMPLE;
 
     #[test]
     fn a_message_is_in_flight_until_it_arrives_or_its_connection_ends() {
