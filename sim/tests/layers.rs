@@ -51,3 +51,26 @@ fn a_commit_or_a_scenario_edit_recompiles_only_the_top_of_the_simulator() {
         assert_eq!(dependents, [embedding, "zipnet-sim"].map(str::to_owned).into());
     }
 }
+
+/// The node would call their unoptimized copies of generic functions; see docs/internals/building.md.
+#[test]
+fn the_simulated_node_depends_on_no_unoptimized_crate() {
+    // The second package selects the features that a real build has.
+    let packages = ["--package=zipnet-sim-node", "--package=zipnet-sim"];
+    let flags = ["tree", "--locked", "--edges=normal,no-proc-macro", "--prefix=none", "--no-dedupe"];
+    let trees = cargo(&[&flags[..], &packages].concat());
+    let node = trees.split("\n\n").find(|tree| tree.starts_with("zipnet-sim-node ")).unwrap();
+
+    let manifest = std::fs::read_to_string(root().join("Cargo.toml")).unwrap();
+    let unoptimized: Vec<_> =
+        manifest.lines().filter_map(|line| Some(line.split_once(" = { opt-level = 0")?.0)).collect();
+    assert!(unoptimized.contains(&"zipnet-sim-cli"), "{unoptimized:?}");
+    for package in unoptimized {
+        // Only a name with a version is quoted.
+        let prefix = match package.trim_matches('"').split_once('@') {
+            Some((name, version)) => format!("{name} v{version}."),
+            None => format!("{package} v"),
+        };
+        assert!(!node.lines().any(|line| line.starts_with(&prefix)), "the node depends on {package}");
+    }
+}

@@ -64,7 +64,7 @@ impl ShownHeader {
         let message = Message::LiveFor { live: Box::new(live.clone()), place: None };
         let mut bytes = to_bytes(&message, message_body(&message));
         let none = bytes.pop();
-        debug_assert_eq!(none, Some(0), "the place comes last");
+        assert_eq!(none, Some(0), "the place comes last");
         Self(bytes)
     }
 

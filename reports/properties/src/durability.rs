@@ -74,7 +74,9 @@ impl Property for Durability {
                 }
             }
             Some(Fact::VoteSynced { term, .. }) => {
-                self.voted.extend(self.store.get(&peer).map(|store| ((peer, *store), *term)))
+                if let Some(store) = self.store.get(&peer) {
+                    self.voted.insert((peer, *store), *term);
+                }
             }
             Some(Fact::Appended { index, .. }) => {
                 self.told = true;

@@ -55,7 +55,9 @@ impl Property for FreshKeys {
                 }
             }
             // The age of a key is told by that clock.
-            Seen::Drifts { over } => self.drifting.extend([(subject.node, over)]),
+            Seen::Drifts { over } => {
+                self.drifting.insert(subject.node, over);
+            }
             Seen::PadsGuessed(guess) if guess.pads.iter().any(|(_, pad)| self.pads.contains(pad)) => {
                 return Err(format!("a pad of {} can be computed without its round key", subject.name));
             }

@@ -139,7 +139,7 @@ impl Property for Pace {
                 self.troubled_at = now;
             }
             Seen::Drifts { over } => {
-                self.drifted.extend([(subject.node, if over { now } else { Time::NEVER })])
+                self.drifted.insert(subject.node, if over { now } else { Time::NEVER });
             }
             Seen::Hindered { .. } => self.troubled_at = now,
             Seen::OpensRepeat(round) => {

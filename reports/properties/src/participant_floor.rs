@@ -31,7 +31,9 @@ impl Property for ParticipantFloor {
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         if let Seen::Started(start) = seen {
             self.clients.remove(&subject.node);
-            self.clients.extend(start.server_floor.map(|floor| (subject.node, floor)));
+            if let Some(floor) = start.server_floor {
+                self.clients.insert(subject.node, floor);
+            }
         }
         if let Some(Fact::Sealed { round, servers, .. }) = seen.fact()
             && let Some(floor) = self.clients.get(&subject.node)

@@ -58,7 +58,9 @@ impl SignedMutator {
                 }
                 Command::ChangeClients(batch) => {
                     self.batches = batch.counter;
-                    self.bundles.extend(batch.register.into_iter().map(|bundle| (bundle.peer, bundle)));
+                    for bundle in batch.register {
+                        self.bundles.insert(bundle.peer, bundle);
+                    }
                 }
                 _ => {}
             }

@@ -112,8 +112,10 @@ impl<C: Checks> Server<C> {
                 }
                 self.parts.finalized(record.round);
                 // Auditors would find out, and simulations find out before them.
-                debug_assert!(
-                    self.parts.make(record) || !self.checks.enforce(Check::ChainRecords),
+                assert!(
+                    !cfg!(self_checks)
+                        || self.parts.make(record)
+                        || !self.checks.enforce(Check::ChainRecords),
                     "the entries of a round make its record"
                 );
                 self.promises.finalized();

@@ -275,7 +275,9 @@ impl Aggregator {
             Message::RegistryChanged { batch, .. } => Some(batch.log),
             _ => None,
         };
-        self.servers.extend(spoken.map(|_| (from, spoken == self.log.id && turn.refusal().is_none())));
+        if spoken.is_some() {
+            self.servers.insert(from, spoken == self.log.id && turn.refusal().is_none());
+        }
         match (message, turn.refusal()) {
             (Message::Live(live), None) => self.open(from, live, turn)?,
             (Message::BundleRefused { reason: STAND_BY, .. }, None) => _ = self.standby_of.insert(from),

@@ -265,8 +265,9 @@ impl Server {
                 let is_server = is_server && !log.retired.contains(from);
                 let is_valid = || log.allows(&self.config.committee, command).is_ok();
                 if let Command::DepartServer(said) | Command::RetireServer(said) = command {
-                    told.entrusted
-                        .extend((is_server && said.server == *from && is_valid()).then_some((*from, *said)));
+                    if is_server && said.server == *from && is_valid() {
+                        told.entrusted.insert(*from, *said);
+                    }
                 }
                 let may = match command {
                     Command::StartLog { .. } | Command::OpenRound(_) => false,
