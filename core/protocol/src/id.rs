@@ -251,8 +251,8 @@ impl UniqueId {
 /// The lexicographic order of the bytes, without a call of `memcmp`. Most maps have identifiers as keys.
 #[inline]
 fn compare(left: &[u8; 32], right: &[u8; 32]) -> Ordering {
-    let word = |bytes: &[u8; 8]| u64::from_be_bytes(*bytes);
-    left.as_chunks().0.iter().map(word).cmp(right.as_chunks().0.iter().map(word))
+    let half = |bytes: &[u8; 32], index: usize| u128::from_be_bytes(bytes.as_chunks().0[index]);
+    half(left, 0).cmp(&half(right, 0)).then_with(|| half(left, 1).cmp(&half(right, 1)))
 }
 
 /// Writes 64 hexadecimal digits with one call, which is much faster than formatting each byte.
