@@ -264,10 +264,12 @@ impl Server {
             Message::Propose(command) => {
                 let is_server = is_server && !log.retired.contains(from);
                 let is_valid = || log.allows(&self.config.committee, command).is_ok();
-                if let Command::DepartServer(said) | Command::RetireServer(said) = command {
-                    if is_server && said.server == *from && is_valid() {
-                        told.entrusted.insert(*from, *said);
-                    }
+                if let Command::DepartServer(said) | Command::RetireServer(said) = command
+                    && is_server
+                    && said.server == *from
+                    && is_valid()
+                {
+                    told.entrusted.insert(*from, *said);
                 }
                 let may = match command {
                     Command::StartLog { .. } | Command::OpenRound(_) => false,
