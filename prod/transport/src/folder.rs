@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use zipnet_link::host::Files;
 
+use crate::file_lock::FileLock;
+
 /// The file with this node's `peer@address`, in the format of `--bootstrap`.
 pub const OWN: &str = "address";
 /// The file with the port that the OS assigned.
@@ -26,8 +28,7 @@ pub struct StateFolder(Arc<Held>);
 #[derive(Debug)]
 struct Held {
     path: PathBuf,
-    /// Locked as long as it is open.
-    lock: File,
+    lock: FileLock,
 }
 
 /// Why a state folder cannot be used. Each message completes "failed to".
@@ -67,7 +68,7 @@ impl StateFolder {
         let unusable = |reason| FolderError::Unusable { path: path.to_owned(), reason };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(unusable)?;
         let lock = writable().create(true).open(path.join(LOCK)).map_err(unusable)?;
-        locked(path, lock.try_lock())?;
+        let lock = locked(path, FileLock::exclusive(lock))?;
         Ok(Self(Arc::new(Held { path: path.to_owned(), lock })))
     }
 
@@ -76,14 +77,14 @@ impl StateFolder {
     /// # Errors
     /// If the folder is locked, or the lock cannot be tested.
     pub fn check_free(path: &Path) -> Result<(), FolderError> {
-        File::open(path.join(LOCK)).map_or(Ok(()), |lock| locked(path, lock.try_lock_shared()))
+        File::open(path.join(LOCK)).map_or(Ok(()), |lock| locked(path, FileLock::shared(lock)).map(drop))
     }
 
     /// Whether the folder still exists at its path. Once it is deleted, writes to its open files are lost.
     #[must_use]
     pub fn is_in_place(&self) -> bool {
         let id = |file: io::Result<fs::Metadata>| file.ok().map(|file| (file.dev(), file.ino()));
-        id(fs::metadata(self.0.path.join(LOCK))) == id(self.0.lock.metadata())
+        id(fs::metadata(self.0.path.join(LOCK))) == id(self.0.lock.file().metadata())
     }
 
     /// The folder's path.
@@ -154,7 +155,7 @@ fn writable() -> OpenOptions {
     options
 }
 
-fn locked(path: &Path, attempt: Result<(), TryLockError>) -> Result<(), FolderError> {
+fn locked(path: &Path, attempt: Result<FileLock, TryLockError>) -> Result<FileLock, FolderError> {
     attempt.map_err(|error| match error {
         TryLockError::WouldBlock => FolderError::Taken { path: path.to_owned() },
         TryLockError::Error(reason) => FolderError::Unusable { path: path.to_owned(), reason },

@@ -15,6 +15,7 @@ pub mod attestation;
 pub mod client;
 pub mod derivation;
 pub mod environment;
+mod file_lock;
 pub mod folder;
 pub mod http;
 pub mod network;

@@ -14,6 +14,7 @@ use zipnet_core::id::{Digest, LogId};
 use zipnet_core::params::RoundParams;
 
 use super::{INDEX, PARTIAL, SEALED, file_name};
+use crate::file_lock::FileLock;
 
 const LOCK: &str = ".lock";
 const TEMPORARY: &str = ".new";
@@ -36,7 +37,7 @@ pub struct Writer {
     /// The logs in order, with the numbers of their files.
     logs: Vec<(LogId, BTreeSet<u64>)>,
     open: Option<Open>,
-    _lock: fs::File,
+    _lock: FileLock,
 }
 
 /// The file that received the last record.
@@ -65,7 +66,7 @@ impl Writer {
             return Err(io::Error::other("it has other files, which would be published with the archive"));
         }
         let lock = OpenOptions::new().append(true).create(true).open(folder.join(LOCK))?;
-        lock.try_lock().map_err(|reason| match reason {
+        let lock = FileLock::exclusive(lock).map_err(|reason| match reason {
             TryLockError::WouldBlock => io::Error::other("another process is writing to it"),
             TryLockError::Error(reason) => reason,
         })?;
