@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::events::Events;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use zipnet_reports_format::sweep::{Line, Measured, ScenarioResult, Seen, SweepResult};
 use zipnet_reports_format::trace::Trace;
 
+use crate::events::Events;
 use crate::render::cluster::{Alike, Clusters, Example};
 use crate::words::{amount, counted_len, markdown, markdown_code, one_line, printable};
 pub use crate::words::{counted, time};

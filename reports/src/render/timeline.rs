@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::effect::{Decoded, Milestone};
 use crate::events::{Event, Events};
-
 use crate::words::printable;
 
 /// Something that lasts from one event to another.

@@ -263,7 +263,9 @@ impl Committee {
             return false;
         }
         let disk = self.disk();
-        self.up.extend(servers.iter().map(|node| (*node, false)));
+        for node in &servers {
+            self.up.insert(*node, false);
+        }
         self.pausing(
             "blackout",
             "All servers lose power.",

@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::events::{Events, Fate, Message};
 use maud::{Markup, html};
 
 use crate::Seconds;
+use crate::events::{Events, Fate, Message};
 use crate::render::timeline::{self, Span, Track};
 use crate::words::{shortened, time};
 
