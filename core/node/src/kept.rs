@@ -4,6 +4,9 @@
 //! So it moves the old files into a folder and lists that folder in [`FILE`]. Taking them back is as safe for Raft as a
 //! restart: the store id returns together with every vote and entry that was written under it.
 //!
+//! The list also names the log that `ZIPNET_NEW_LOG` started, until a start without that variable. A server that crashes
+//! during a recovery therefore continues this log, instead of leaving the servers that have joined it for another one.
+//!
 //! The file with the store id is moved out first and back last, so a store id never stands beside an incomplete log. The
 //! list names a move before it begins, and `Kept::open` completes one that a crash has interrupted.
 
@@ -49,6 +52,8 @@ pub struct Kept {
     used: BTreeSet<GroupId>,
     /// The log whose files are being moved.
     moving: Option<(GroupId, StoreId)>,
+    /// The log that `ZIPNET_NEW_LOG` started, if every start since has had that variable.
+    forced: Option<(GroupId, StoreId)>,
 }
 
 /// The path of a kept file, relative to the state folder.
@@ -69,6 +74,7 @@ impl Kept {
             match (kind, reason, group, store) {
                 (Some("used"), _, Some(group), _) => _ = kept.used.insert(group),
                 (Some("moving"), _, Some(group), Some(store)) => kept.moving = Some((group, store)),
+                (Some("forced"), _, Some(group), Some(store)) => kept.forced = Some((group, store)),
                 (_, Some(reason), Some(group), Some(store)) => _ = kept.logs.insert((group, reason), store),
                 _ => {}
             }
@@ -81,7 +87,8 @@ impl Kept {
             self.logs.iter().map(|((group, why), store)| format!("{} {group} {}\n", why.name(), store.0));
         let used = self.used.iter().map(|group| format!("used {group}\n"));
         let moving = self.moving.map(|(group, store)| format!("moving {group} {}\n", store.0));
-        logs.chain(used).chain(moving).collect()
+        let forced = self.forced.map(|(group, store)| format!("forced {group} {}\n", store.0));
+        logs.chain(used).chain(moving).chain(forced).collect()
     }
 
     /// Whether the list has such a log.
@@ -93,6 +100,16 @@ impl Kept {
     /// Whether this folder has held a log of the group before.
     pub(crate) fn was_used(&self, group: GroupId) -> bool {
         self.used.contains(&group)
+    }
+
+    /// Whether `ZIPNET_NEW_LOG` started this log, and has been set ever since.
+    pub(crate) fn is_forced(&self, log: (GroupId, StoreId)) -> bool {
+        self.forced == Some(log)
+    }
+
+    /// Records the log of a start with `ZIPNET_NEW_LOG`, or `None` for any other start.
+    pub(crate) fn set_forced(&mut self, disk: &impl Disk, log: Option<(GroupId, StoreId)>) -> io::Result<()> {
+        if core::mem::replace(&mut self.forced, log) == log { Ok(()) } else { disk.write(FILE, &self.text()) }
     }
 
     /// Reads the list of a state folder, and completes a move that was interrupted.
@@ -179,6 +196,7 @@ mod tests {
                 .into(),
             used: [one, other].into(),
             moving: Some((one, StoreId(7))),
+            forced: Some((other, StoreId(8))),
         };
         assert_eq!(Kept::from_text(&kept.text()), kept);
         assert_eq!(

@@ -73,6 +73,8 @@ pub(super) struct Settled {
     pub(super) moved: Option<Result<(), String>>,
     /// A log that an earlier start had set aside was restored.
     pub(super) taken_back: bool,
+    /// `ZIPNET_NEW_LOG` is still set, and the log that it started continues.
+    pub(super) is_still_forced: bool,
 }
 
 /// The files of a log and its founding record, in the order in which they are set aside. The store id goes before the log,
@@ -157,12 +159,15 @@ pub fn owner(database: &Database) -> Result<Option<(PeerId, GroupId)>, OpenError
 }
 
 /// Sets the log aside for `ZIPNET_NEW_LOG`. If `undoable`, a start without that variable restores it, as long as no other
-/// server has joined the new log.
+/// server has joined the new log. The log that the variable has started itself stays.
 fn replace_on(disk: &impl Disk, me: PeerId, group: GroupId, undoable: bool) -> Result<(), StoreError> {
     let mut kept = Kept::open(disk)?;
     // A folder that is unreadable or belongs to another peer is set aside too.
     let identify =
         || disk.exists(FILE).unwrap_or(false).then(|| read_owner(disk, me).ok().flatten()).flatten();
+    if identify().is_some_and(|log| log.0 == group && kept.is_forced(log)) {
+        return Ok(());
+    }
     let is_shared = || recording::was_never_joined(disk).is_ok_and(|alone| !alone);
     if let Some((other, store)) = identify().filter(|(other, _)| *other != group && is_shared()) {
         kept.keep(disk, other, store, Reason::OtherGroup)?;
@@ -261,6 +266,8 @@ fn settle_on(
         Some((_, store)) => store,
         None => create(&open(disk)?, me, group, fresh).map_err(failed)?,
     };
+    let is_still_forced = new_log && kept.is_forced((group, store));
+    kept.set_forced(disk, new_log.then_some((group, store)))?;
     let mut former = former.filter(|former| former.group == group);
     if let Some(former) = &mut former
         && !former.taken
@@ -272,7 +279,7 @@ fn settle_on(
     }
     let taken = |former: &Former| former.taken || former.store_of(&me) != Some(store);
     assert!(former.as_ref().is_none_or(taken), "a place would be taken twice");
-    Ok(Settled { store, former, moved, taken_back })
+    Ok(Settled { store, former, moved, taken_back, is_still_forced })
 }
 
 /// The error for a state folder that belongs to another peer. It reads as a continuation of "failed to".
@@ -498,6 +505,17 @@ mod tests {
         let (folder, ..) = used();
         let store = new_log(&folder, false, 8).unwrap();
         assert_eq!(settled(&folder, group(1), 9).unwrap().store, store);
+    }
+
+    #[test]
+    fn new_log_starts_one_log_until_a_start_without_it() {
+        let (folder, _, voters) = used();
+        let store = new_log(&folder, true, 8).unwrap();
+        write_log(&folder, RaftId { peer: ME, store }, &voters);
+        assert_eq!(new_log(&folder, true, 9).unwrap(), store);
+        assert_eq!(recording::voters(&folder).unwrap(), Voters::Known(voters));
+        assert_eq!(settled(&folder, group(1), 10).unwrap().store, store);
+        assert_ne!(new_log(&folder, true, 11).unwrap(), store);
     }
 
     #[test]

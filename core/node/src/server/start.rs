@@ -162,7 +162,11 @@ async fn settle<W: Observer, C: Checks>(
         entropy = me.0;
     }
     let settled = identity::settle(&host.world, me, committee, entropy, new_log).await?;
-    if settled.taken_back {
+    if settled.is_still_forced {
+        let text = "ZIPNET_NEW_LOG has already started this log, so it continues. To start another one, first start \
+             this server once without the variable";
+        host.observe(Event::Warned(text.to_owned()));
+    } else if settled.taken_back {
         let text = "restored the log that was set aside by an earlier start with different settings";
         host.observe(Event::Warned(text.to_owned()));
     } else if let Some(read) = &settled.moved {
