@@ -110,7 +110,7 @@ pub(super) fn notes(view: &View) -> Vec<Matter> {
         note("no-pins", &[], Warning::NoPins.to_string());
     }
     if view.new_log {
-        let text = "ZIPNET_NEW_LOG is set: remove it before this server restarts, or it will set this log aside as well";
+        let text = "ZIPNET_NEW_LOG is set: remove it once the others have joined, or this server will start another log if it loses its state";
         note("new-log-set", &[], text.to_owned());
     }
     // While rounds stall, a cause says the same.
