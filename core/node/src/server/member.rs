@@ -216,11 +216,11 @@ impl<H: Host> Machine for Member<H> {
         let restored = restored.map(|step| self.host.follow(step));
         self.drain();
         self.report_state();
-        restored.map_err(corrupt)
+        restored.map_err(|reason| corrupt(&self.server, snapshot, reason))
     }
 
     fn examine(&self, snapshot: &[u8]) -> Result<(), CorruptSnapshot> {
-        self.server.examine(snapshot).map_err(corrupt)
+        self.server.examine(snapshot).map_err(|reason| corrupt(&self.server, snapshot, reason))
     }
 
     fn followed(&self) -> Option<u64> {
@@ -233,6 +233,9 @@ impl<H: Host> Machine for Member<H> {
     }
 }
 
-fn corrupt(reason: BadSnapshot) -> CorruptSnapshot {
-    CorruptSnapshot(format!("failed to {reason}"))
+/// The error for a snapshot that this server refuses, with the flaw of an inconsistent one.
+fn corrupt(server: &Server<impl Checks>, snapshot: &[u8], reason: BadSnapshot) -> CorruptSnapshot {
+    let flaw = (reason == BadSnapshot::Inconsistent).then(|| server.committee().flaw_in(snapshot));
+    let flaw = flaw.flatten().map(|flaw| format!(": it has {flaw}")).unwrap_or_default();
+    CorruptSnapshot(format!("failed to {reason}{flaw}"))
 }

@@ -105,6 +105,16 @@ impl<C: Checks> Committee<C> {
         Ok(())
     }
 
+    /// What makes [`Self::restore`] refuse a snapshot as inconsistent, in words.
+    #[must_use]
+    pub fn flaw_in(&self, snapshot: &[u8]) -> Option<&'static str> {
+        match self.read(snapshot) {
+            Ok(state) => state.flaw(&self.checks),
+            Err(BadSnapshot::Inconsistent) => Some("a round or a series that does not fit the parameters"),
+            Err(_) => None,
+        }
+    }
+
     /// What a peer's snapshot would make of this machine, as the server `me` sees it.
     ///
     /// # Errors
