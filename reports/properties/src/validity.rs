@@ -1,16 +1,21 @@
 //! Every message of a broadcast was submitted, and none is lost without a collision or a full vector.
 
+mod pads;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::broadcast::{Contents, Verdict};
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::coded::{Code, ENTRIES_MAX, TAG_BYTES};
 use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::machine::{self, Done};
 use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
+use zipnet_core::step::{Input, Step};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
+use self::pads::Pads;
 use super::{Property, Seen, Subject};
 
 /// A system of at most so many pieces has several solutions in far fewer than one of 10^12 rounds.
@@ -23,6 +28,8 @@ pub struct Validity {
     params: BTreeMap<Digest, RoundParams>,
     /// What each client sealed under each header; `None` is cover traffic.
     sealed: BTreeMap<Digest, BTreeMap<PeerId, Option<Vec<u8>>>>,
+    /// The vectors of each header, until its record is judged.
+    pads: BTreeMap<Digest, Pads>,
     /// Headers whose record was judged; that there is one record of a round is for `agreement` to judge.
     judged: BTreeSet<Digest>,
     liars: bool,
@@ -100,7 +107,18 @@ impl Property for Validity {
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         self.liars |= subject.liar;
         match seen {
-            Seen::Mixed(Mixed { header, digest, what, .. }) => {
+            Seen::Step(Step::Took {
+                input: Input::Common(machine::Input::Done(Done::AggregateSigned(aggregate))),
+                ..
+            }) => {
+                if let Some(pads) = self.pads.get_mut(&aggregate.header) {
+                    pads.folded(aggregate);
+                }
+            }
+            Seen::Mixed(mixed @ Mixed { header, digest, what, .. }) => {
+                if !self.liars && !self.judged.contains(digest) {
+                    self.pads.entry(*digest).or_default().mixed(mixed);
+                }
                 self.params.entry(*digest).or_insert(header.params);
                 if let Mixture::Envelope { payload } = what {
                     let sealed = self.sealed.entry(*digest).or_default();
@@ -111,17 +129,25 @@ impl Property for Validity {
                 if let Some(params) = self.params.get(&record.header)
                     && self.judged.insert(record.header)
                 {
-                    self.judge(record, params)?;
+                    let pads = self.pads.remove(&record.header).unwrap_or_default();
+                    self.judge(record, params).map_err(|wrong| {
+                        [vec![wrong], pads.uncancelled(&record.aggregate)].concat().join("; ")
+                    })?;
                     self.sealed.remove(&record.header);
                 }
             }
             _ => {
                 if let Some(Fact::RoundAbandoned { header, .. }) = seen.fact() {
                     self.sealed.remove(header);
+                    self.pads.remove(header);
                 }
             }
         }
         Ok(())
+    }
+
+    fn follows_steps(&self) -> bool {
+        true
     }
 
     fn cases(&self) -> u64 {

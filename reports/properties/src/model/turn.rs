@@ -31,9 +31,10 @@ impl Broken {
         Self { what: format!("{words} {}", self.what), ..self }
     }
 
-    /// Like `log.rs:120`.
+    /// Like `model/log/series.rs:120`: the path below the `src` folder of this crate, and the line.
     pub(super) fn rule(&self) -> String {
-        format!("{}:{}", self.place.file().rsplit('/').next().unwrap_or_default(), self.place.line())
+        let file = self.place.file();
+        format!("{}:{}", file.rsplit_once("src/").map_or(file, |(_, path)| path), self.place.line())
     }
 }
 
