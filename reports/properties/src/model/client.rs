@@ -111,11 +111,13 @@ struct Letter {
     attempts: u32,
     envelope: Option<Envelope>,
     is_in_series: bool,
+    /// Its deadline has passed. The envelope or series that holds it goes on, but it gets no other, and no second outcome.
+    is_expired: bool,
 }
 
 impl Letter {
     const fn is_waiting(&self) -> bool {
-        self.envelope.is_none() && !self.is_in_series
+        self.envelope.is_none() && !self.is_in_series && !self.is_expired
     }
 }
 
@@ -160,6 +162,9 @@ impl Client {
                 "acts when it is given a message",
             );
         }
+        if let Input::Expire { request } = input {
+            return self.judge_expiry(*request, turn);
+        }
         match (shown.and_then(|(live, place)| self.consider(live, place, turn)), seals) {
             (Ok(envelope), Some(job)) => self.seal(envelope, job)?,
             (Ok(_), None) => return Err(Broken::from("fails to seal under a header that it has to trust")),
@@ -198,6 +203,7 @@ impl Client {
                     attempts: 0,
                     envelope: None,
                     is_in_series: false,
+                    is_expired: false,
                 });
             }
             Input::ParticipantFloor(floor) => told.participant_floor = *floor,
@@ -285,8 +291,9 @@ impl Client {
             }
             (Done::Sealed { slot, .. }, Some(current)) if own.is_needed => {
                 (current.slot, own.is_asked_for) = (Some(*slot), true);
-                for letter in self.letters.iter_mut().filter(|letter| Some(letter.request) == current.message)
-                {
+                let is_sealed =
+                    |letter: &&mut Letter| Some(letter.request) == current.message && !letter.is_expired;
+                for letter in self.letters.iter_mut().filter(is_sealed) {
                     (letter.attempts, letter.envelope) = (letter.attempts + 1, Some(current.clone()));
                 }
             }
@@ -573,7 +580,34 @@ impl Client {
         need(sent.eq(due), "sends its aggregator an envelope other than that of the open round")
     }
 
+    /// At its deadline, a message that is in no envelope is dropped, and the outcome of any other is unknown.
+    fn judge_expiry(&mut self, request: RequestId, turn: &Turn<'_>) -> Verdict {
+        need(turn.sent.is_empty() && turn.jobs().next().is_none(), "acts at the deadline of a message")?;
+        let is_sealing = self.own.is_needed
+            && self.own.current.as_ref().is_some_and(|it| it.message == Some(request) && it.slot.is_none());
+        let letter = self.letters.iter_mut().find(|letter| letter.request == request && !letter.is_expired);
+        let due = letter.map(|letter| {
+            let is_queued = letter.is_waiting() && !is_sealing;
+            (letter.is_expired, letter.envelope) = (true, None);
+            (request, if is_queued { Outcome::Dropped } else { Outcome::Unknown })
+        });
+        let reported = turn.reports().filter_map(|report| match *report {
+            Report::Published { request, outcome, .. } => Some((request, outcome)),
+            _ => None,
+        });
+        need(reported.eq(due), "fails to report the right outcome at the deadline of a message")
+    }
+
+    /// Drops the outcomes of expired messages, and forgets those that no envelope or series holds.
+    fn forget_expired(&mut self) {
+        let Self { letters, outcomes, own, series, .. } = self;
+        outcomes.retain(|(request, _)| !letters.iter().any(|it| it.request == *request && it.is_expired));
+        let held = || own.current.iter().chain(series.iter().map(|series| &series.first));
+        letters.retain(|it| !it.is_expired || held().any(|envelope| envelope.message == Some(it.request)));
+    }
+
     fn judge_outcomes(&mut self, turn: &Turn<'_>) -> Verdict {
+        self.forget_expired();
         for report in turn.reports() {
             let Report::Published { request, outcome, .. } = *report else { continue };
             let letter = self.letters.extract_if(.., |letter| letter.request == request).next();

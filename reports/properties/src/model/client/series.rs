@@ -17,7 +17,7 @@ const REPEAT_WAITED: u32 = 60;
 /// A series whose first round the client has sealed, with a message or under cover.
 #[derive(Debug)]
 pub(super) struct Series {
-    first: Envelope,
+    pub(super) first: Envelope,
     entry: Entry,
     text: Vec<u8>,
     /// The envelopes whose fate is not known yet.
