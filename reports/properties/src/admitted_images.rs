@@ -28,6 +28,8 @@ pub struct AdmittedImages {
     /// By who it is: the image of the latest process; `None` if it runs none that its evidence could prove.
     runs: LiteMap<PeerId, Option<String>>,
     judges: LiteMap<PeerId, Judge>,
+    /// The processes that only read.
+    readers: BTreeSet<PeerId>,
     cases: u64,
 }
 
@@ -37,6 +39,8 @@ struct Judge {
     images: BTreeSet<String>,
     /// Clients have to show evidence as well.
     clients: bool,
+    /// Readers do not.
+    exempts_readers: bool,
     /// How long each link has been one that must not be.
     links: LiteMap<PeerId, Duration>,
     /// In how many rounds in a row it took part with each one that it must not.
@@ -48,6 +52,7 @@ impl AdmittedImages {
     /// A process is over, or another one begins.
     fn ends(&mut self, peer: PeerId) {
         self.runs.remove(&peer);
+        self.readers.remove(&peer);
         self.judges.remove(&peer);
         for (_, judge) in &mut self.judges {
             judge.links.remove(&peer);
@@ -86,6 +91,8 @@ impl AdmittedImages {
     fn judge(&mut self, now: Time, subject: &Subject, fact: &Fact) -> Result<(), String> {
         let Some(judge) = self.judges.get_mut(&subject.peer) else { return Ok(()) };
         match fact {
+            Fact::Linked { peer, role: Role::Client }
+                if judge.exempts_readers && self.readers.contains(peer) => {}
             Fact::Linked { peer, role: Role::Server } => drop(judge.links.insert(*peer, Duration::ZERO)),
             Fact::Linked { peer, role: Role::Client } if judge.clients => {
                 judge.links.insert(*peer, Duration::ZERO);
@@ -130,7 +137,12 @@ impl Property for AdmittedImages {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         match seen {
-            Seen::Started(_) | Seen::Exited { .. } | Seen::Killed => self.ends(subject.peer),
+            Seen::Started(start) => {
+                self.ends(subject.peer);
+                self.readers.extend(start.reads.then_some(subject.peer));
+            }
+            Seen::Exited { .. } | Seen::Killed => self.ends(subject.peer),
+            Seen::ExemptsReaders => self.judges.entry(subject.peer).or_default().exempts_readers = true,
             Seen::Runs { image } => drop(self.runs.insert(subject.peer, image.map(str::to_owned))),
             Seen::Admits { images, clients } => {
                 let judge = self.judges.entry(subject.peer).or_default();

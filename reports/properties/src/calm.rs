@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use zipnet_core::id::{Role, Round};
-use zipnet_core::machine::{Abandonment, Outcome};
+use zipnet_core::machine::{Abandonment, Outcome, RequestId};
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 
@@ -32,6 +32,8 @@ pub struct Calm {
     opened: Option<(Round, Time)>,
     /// The newest one that was opened while something was the matter. Clients wait long for what became of it.
     troubled: Round,
+    /// The messages whose deadlines have passed, by node.
+    expired: BTreeSet<(usize, RequestId)>,
     cases: u64,
 }
 
@@ -56,6 +58,7 @@ impl Property for Calm {
                 self.since = now;
             }
             Seen::Hindered { .. } | Seen::DiskLost | Seen::Deviates | Seen::Admits { .. } => self.since = now,
+            Seen::Expires(request) => _ = self.expired.insert((subject.node, request)),
             Seen::Fact(fact) => match fact {
                 Fact::ServerDeparted { .. }
                 | Fact::ServerLeaving { .. }
@@ -102,8 +105,10 @@ impl Property for Calm {
                         subject.name
                     ));
                 }
-                Fact::Published { outcome: Outcome::Unknown | Outcome::Dropped, round, .. }
-                    if subject.role == Role::Client && *round > self.troubled =>
+                Fact::Published { outcome: Outcome::Unknown | Outcome::Dropped, round, request }
+                    if subject.role == Role::Client
+                        && *round > self.troubled
+                        && !self.expired.contains(&(subject.node, *request)) =>
                 {
                     return Err(format!(
                         "{} lost a message in {round} without any fault",

@@ -155,6 +155,10 @@ pub enum Seen<'a> {
     },
     /// The node's `ZIPNET_STRANGERS_MAX` has no room for all nodes of the scenario.
     Cramped,
+    /// A process that has just begun lets peers without attestation evidence read.
+    ExemptsReaders,
+    /// The publisher's deadline for this message has passed.
+    Expires(RequestId),
     /// Something was done with the node's machine.
     Step(Step<'a>),
     /// A server gives its vote, or follows a leader.
@@ -257,6 +261,8 @@ impl<'a> Seen<'a> {
             | Self::Drifts { .. }
             | Self::Paces { .. }
             | Self::Cramped
+            | Self::ExemptsReaders
+            | Self::Expires(_)
             | Self::Step(_)
             | Self::Acknowledges { .. }
             | Self::Vouches { .. }

@@ -40,6 +40,8 @@ struct Client {
     /// Its start was seen, and nothing is missing since.
     whole: bool,
     outcomes: BTreeSet<RequestId>,
+    /// The messages whose deadlines have passed.
+    expired: BTreeSet<RequestId>,
     /// Of which rounds it has a record that the whole roster has signed, as it says.
     confirmed: BTreeMap<Round, Digest>,
     /// Under which first header each message was sealed last, and under how many.
@@ -111,6 +113,10 @@ impl Receipts {
     fn sealed(&mut self, subject: &Subject, request: RequestId, header: Digest) -> Result<(), String> {
         let sealed = |header: &Digest| self.headers.get(header);
         let client = self.clients.entry(subject.node).or_default();
+        // A deadline may pass while the envelope is made, or between two repeats. No further outcome is due then.
+        if client.expired.contains(&request) && client.outcomes.contains(&request) {
+            return Ok(());
+        }
         if sealed(&header).is_some_and(|sealed| sealed.header.repeat.is_some()) {
             client.repeats.entry(request).or_default().push(header);
             return Ok(());
@@ -259,6 +265,9 @@ impl Property for Receipts {
             Seen::Record(record) => self.record(record),
             Seen::Signed(record) => {
                 self.signed.get_or_make(*record, BTreeSet::new).insert(subject.peer);
+            }
+            Seen::Expires(request) => {
+                _ = self.clients.entry(subject.node).or_default().expired.insert(request)
             }
             Seen::Sealed { request, header } => {
                 return self.sealed(subject, request, header);

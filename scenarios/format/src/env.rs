@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use toml::de::DeValue;
-use zipnet_facts::variable::{GATED_READERS, Holds};
+use zipnet_facts::variable::Holds;
 use zipnet_facts::{VARIABLES, Variable};
 
 use crate::argument::{node, quoted};
@@ -14,11 +14,7 @@ use crate::value::Span;
 
 /// Whether the engine sets a variable for each node, so that no scenario does: where a node lives, what it runs on, and how it
 /// speaks.
-pub(crate) fn is_set_by_engine(variable: &Variable) -> bool {
-    // The property `admitted-images` allows no link with an unattested reader if clients are gated.
-    if variable.name == GATED_READERS {
-        return true;
-    }
+pub(crate) const fn is_set_by_engine(variable: &Variable) -> bool {
     match variable.holds {
         Holds::SecretFile
         | Holds::File
@@ -197,7 +193,6 @@ fn text_fits(reader: &mut Reader<'_>, variable: &Variable, text: &str, value: &V
     let name = variable.name;
     let is_label = |label: &str| !label.is_empty() && label.len() <= 32;
     let (kind, expected) = match variable.holds {
-        _ if name == GATED_READERS => (Kind::UnknownVariable, format!("nothing: {name} is not simulated")),
         Holds::Layout | Holds::Size => {
             (Kind::UnknownVariable, format!("nothing: instead of {name}, set `params` in the topology"))
         }

@@ -202,12 +202,14 @@ fn network(body: &mut Body<'_, '_, '_>) -> Option<Network> {
     let duplicate = body.take("duplicate", Some(NONE));
     let reorder = body.take("reorder", Some(NONE));
     let bandwidth = body.take("bandwidth_kib", Some("0"));
+    let compact_records = body.take("compact_records", Some("false"));
     Some(Network {
         latency: latency?,
         loss: loss?,
         duplicate: duplicate?,
         reorder: reorder?,
         bandwidth_kib: bandwidth?,
+        compact_records: compact_records?,
     })
 }
 

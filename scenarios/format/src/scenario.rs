@@ -213,6 +213,8 @@ pub struct Network {
     pub reorder: Share,
     /// How many KiB pass from one node to another in a second; further ones queue. 0: any number.
     pub bandwidth_kib: Draw<Int<0, BANDWIDTH_KIB_MAX>>,
+    /// Whether clients and readers of the slot layout ask for compact records, as they do on real links.
+    pub compact_records: bool,
 }
 
 /// Something that clients do all the time.

@@ -80,6 +80,7 @@ fn schema() -> Json {
                 ("duplicate", Shape::Share.schema(), false),
                 ("reorder", Shape::Share.schema(), false),
                 ("bandwidth_kib", Draw::<Int<0, BANDWIDTH_KIB_MAX>>::shape().schema(), false),
+                ("compact_records", bool::shape().schema(), false),
             ]),
             "tuning": object(&TUNING.map(|(name, min, max)| (name, integer(min, max), false))),
             "generated": object(&[

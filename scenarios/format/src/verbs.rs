@@ -283,6 +283,13 @@ verbs! {
             node: Nodes,
             /// The text.
             payload: String,
+            /// The deadline of the message. If omitted, it has none.
+            deadline: Option<Draw<Span>>,
+        }
+        /// Asks the leader to hand over to another voter, and does not wait for the election.
+        TransferLeadership = "transfer-leadership" {
+            /// The next leader. If omitted, the leader chooses.
+            to: Option<NodeRef>,
         }
         /// Partitions the network until `heal`.
         Partition = "partition" {
@@ -918,6 +925,8 @@ verbs! {
             permille: Draw<Permille>,
             /// The payload length, chosen again for each message.
             payload_bytes: Spread<Int<1, 65536>> = "{ min = 1, max = 200 }",
+            /// The deadline, chosen again for each message. If omitted, messages have none.
+            deadline: Option<Spread<Span>>,
         }
     }
 }

@@ -140,6 +140,7 @@ fn written(scenario: &Scenario) -> String {
     page.key("duplicate", scenario.network.duplicate.write());
     page.key("reorder", scenario.network.reorder.write());
     page.key("bandwidth_kib", scenario.network.bandwidth_kib.write());
+    page.key("compact_records", scenario.network.compact_records.write());
 
     if let Some(tuning) = &scenario.tuning {
         page.table("[tuning]");

@@ -80,7 +80,7 @@ words! {
         At = "at_ms",
         /// The number of the node. Plain: the first one that is possible.
         Node = "node",
-        /// How long a fault lasts, or how far a clock jumps. Plain: the least that the fault allows.
+        /// How long a fault lasts, how far a clock jumps, or the deadline of a message. Plain: the least that is allowed.
         For = "for_ms",
         /// How many operations a disk still makes before its power fails. Plain: it fails at once.
         Operations = "operations",
@@ -550,6 +550,8 @@ words! {
         Landed = "landed",
         /// Its round was abandoned: the adversary may have read it, and it may never be published.
         Unknown = "unknown",
+        /// It cannot have been read, and is not sent again: its deadline passed in the queue, or its attempts are used up.
+        Dropped = "dropped",
     }
 }
 

@@ -63,6 +63,7 @@ use self::byzantine_leader::{ByzantineLeader, Plot, Way};
 use self::censor::Censor;
 use self::forged_rounds::ForgedRounds;
 use self::forger::Forger;
+use self::mutation::Mutator;
 use self::parts::protocol;
 use self::replayer::Replayer;
 use self::series::{AlteringLeader, SeriesAttack};
@@ -117,6 +118,7 @@ struct Shared {
     forger: Option<Forger>,
     censor: Option<Censor>,
     signed_mutator: Option<SignedMutator>,
+    spares_broadcasts: bool,
     forged_rounds: Option<ForgedRounds>,
     series_attack: Option<SeriesAttack>,
 }
@@ -138,6 +140,7 @@ impl Liar {
             forger: None,
             censor: None,
             signed_mutator: None,
+            spares_broadcasts: false,
             forged_rounds: None,
             series_attack: None,
         };
@@ -153,8 +156,9 @@ impl Liar {
                 self.ring.clone()
             };
             let own = shared.identity.as_ref().map(Identity::peer).unwrap_or_default();
+            let mutator = Mutator::new(shared.spares_broadcasts);
             shared.signed_mutator = (deviation == Deviation::SignAnything)
-                .then(|| SignedMutator::new(random.fork("perjurer"), own, ring()));
+                .then(|| SignedMutator::new(random.fork("perjurer"), own, ring(), mutator));
             shared.forged_rounds = (deviation == Deviation::StageRounds)
                 .then(|| ForgedRounds::new(random.fork("theatre"), ring()));
             shared.series_attack = SeriesAttack::new(deviation, &self.ring);
@@ -177,6 +181,12 @@ impl Liar {
         self.left_out.store(left_out, Ordering::SeqCst);
         let copies = matches!(deviation, Deviation::CopyServerKey | Deviation::CopyClientKey);
         self.announced.copy(other.filter(|_| copies).map(Self::announced));
+    }
+
+    /// Keeps `sign-anything` from mutating the messages of a round, in runs that are compared with a silent one. The effect
+    /// of such a mutation depends on the public broadcast: clearing it alters a record only if the record has messages.
+    pub fn spare_broadcasts(&self) {
+        self.with(|shared| shared.spares_broadcasts = true);
     }
 
     /// Whether it deviates. A guest whose host leaks its key does not, so all properties still apply to it.

@@ -13,11 +13,22 @@ use super::parts::remember;
 /// How many values of each field are remembered.
 const VALUES_MAX: usize = 8;
 
-/// Past values of fields, by field name.
+/// The fields of records and their signatures that hold the messages of a round, or count them.
+const BROADCAST_FIELDS: [&str; 2] = ["broadcast", "messages"];
+
 #[derive(Default)]
-pub(super) struct Mutator(BTreeMap<String, Vec<Value>>);
+pub(super) struct Mutator {
+    /// Past values of fields, by field name.
+    known: BTreeMap<String, Vec<Value>>,
+    /// Whether it leaves the [`BROADCAST_FIELDS`] alone.
+    spares_broadcasts: bool,
+}
 
 impl Mutator {
+    pub(super) const fn new(spares_broadcasts: bool) -> Self {
+        Self { known: BTreeMap::new(), spares_broadcasts }
+    }
+
     /// Changes one field, unless the result is not a valid value of this type.
     pub(super) fn mutate<T: Serialize + DeserializeOwned>(&mut self, thing: &mut T, random: &mut Random) {
         let Ok(mut whole) = serde_json::to_value(&*thing) else { return };
@@ -28,7 +39,10 @@ impl Mutator {
     }
 
     fn change(&mut self, name: &str, value: &mut Value, random: &mut Random) {
-        let known = self.0.entry(name.to_owned()).or_default();
+        if self.spares_broadcasts && BROADCAST_FIELDS.contains(&name) {
+            return;
+        }
+        let known = self.known.entry(name.to_owned()).or_default();
         let other =
             random.pick(known).filter(|_| random.permille(if value.is_object() { 50 } else { 300 })).cloned();
         remember(known, value.clone(), VALUES_MAX);

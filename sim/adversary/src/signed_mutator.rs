@@ -39,8 +39,8 @@ pub(super) struct SignedMutator {
 }
 
 impl SignedMutator {
-    pub(super) fn new(random: Random, own: PeerId, ring: Ring) -> Self {
-        let (mutator, header, bundles, counters, batches, invented) = Default::default();
+    pub(super) fn new(random: Random, own: PeerId, ring: Ring, mutator: Mutator) -> Self {
+        let (header, bundles, counters, batches, invented) = Default::default();
         Self { random, own, ring, mutator, header, bundles, counters, batches, invented }
     }
 

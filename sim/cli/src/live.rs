@@ -39,7 +39,7 @@ use zipnet_sim_engine::site::cast::{self, Cast, Hint, NodeId, instance_of, list_
 use zipnet_sim_engine::site::wires::{self, Paths};
 use zipnet_sim_engine::site::{
     Ailment, Breach, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired,
-    Site, Started, Stop, Told, Upgrade, named, round_params,
+    Site, Started, Stop, Submission, Told, Upgrade, named, round_params,
 };
 use zipnet_sim_world::chance::Chance;
 use zipnet_sim_world::random::Random;
@@ -296,7 +296,11 @@ impl<'a> Machines<'a> {
     }
 
     /// Submits a payload to a client and returns its request ID.
-    fn hand_over(&mut self, node: NodeId, payload: &[u8]) -> Result<RequestId, String> {
+    fn hand_over(&mut self, node: NodeId, message: &Submission) -> Result<RequestId, String> {
+        if message.deadline.is_some() {
+            self.leave_out("the deadline of a message".to_owned());
+        }
+        let payload = message.payload.as_slice();
         self.discretion.keep_private(payload);
         self.broadcasts.give(payload);
         match self.ask(node, "/publish", Some(payload)) {
@@ -578,6 +582,9 @@ impl Site for Machines<'_> {
         if self.guests.is_some() {
             drop(self.show(node, Seen::Runs { image: image.as_deref() }));
         }
+        if env.get(zipnet_facts::variable::GATED_READERS).is_some_and(|said| said == "false") {
+            drop(self.show(node, Seen::ExemptsReaders));
+        }
         Ok(Started { group, liar: false })
     }
 
@@ -717,15 +724,15 @@ impl Site for Machines<'_> {
         self.get(node).params.payload_bytes()
     }
 
-    async fn publish(&mut self, node: NodeId, payload: Vec<u8>) -> Result<RequestId, String> {
-        self.hand_over(node, &payload)
+    async fn publish(&mut self, node: NodeId, message: Submission) -> Result<RequestId, String> {
+        self.hand_over(node, &message)
     }
 
-    fn chat(&mut self, node: NodeId, payload: Vec<u8>) {
-        drop(self.hand_over(node, &payload));
+    fn chat(&mut self, node: NodeId, message: Submission) {
+        drop(self.hand_over(node, &message));
     }
 
-    fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String> {
+    async fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String> {
         match self.ask(server, &order.path(), Some(&[])) {
             Some(Answer { status: 200, .. }) => Ok(()),
             Some(Answer { status, body }) => Err(format!("{status} {}", body.trim())),

@@ -6,17 +6,17 @@ use zipnet_core::time::Time;
 use zipnet_facts::ExitCode;
 use zipnet_reports_format::Verdict;
 use zipnet_scenarios_format::env::Env;
-use zipnet_scenarios_format::node::{NodeRef, Nodes, Role};
+use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
 use zipnet_scenarios_format::scenario::{Bootstrap, Identity, Image};
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::verbs::Do;
 use zipnet_scenarios_format::words::{Aspect, Disk, DiskFate, Reason, Signal, State, Word as _};
 
-use super::fault::ARMED_MAX;
+use super::fault::{ARMED_MAX, Faults};
 use super::select::Purpose;
 use super::{End, Going, Run};
 use crate::site::cast::{Hint, NodeId};
-use crate::site::{Later, Order, PlatformChange, Refusal, Retired, Site, Upgrade};
+use crate::site::{Later, Order, PlatformChange, Refusal, Retired, Site, Submission, Upgrade};
 
 /// How long the power may hold on until a disk operation at which it can fail.
 const POWER_WAIT: Duration = Duration::from_secs(5);
@@ -163,11 +163,19 @@ impl<S: Site> Run<'_, S> {
                 }
                 Ok(())
             }
-            Do::Publish { node, payload } => {
+            Do::Publish { node, payload, deadline } => {
+                let deadline = deadline.as_ref().map(|deadline| deadline.get().duration());
+                let message = Submission { payload: payload.as_bytes().to_vec(), deadline };
                 for node in self.choose(node, Purpose::Act).await? {
-                    self.publish(node, payload.as_bytes(), line).await?;
+                    self.publish(node, &message, line).await?;
                 }
                 Ok(())
+            }
+            Do::TransferLeadership { to } => {
+                let leader =
+                    self.choose_one(&NodeRef::new(Role::Server, Which::Leader), Purpose::Look).await?;
+                let to = self.choose_optional(to.as_ref()).await?;
+                self.order(leader, &Order::Transfer(to.map(|to| self.site.cast().peer(to))), line).await
             }
             Do::Partition { node, from, one_way } => {
                 let some = self.choose(node, Purpose::Install).await?;
@@ -496,7 +504,7 @@ impl<S: Site> Run<'_, S> {
                 Signal::Kill => self.kill(*node)?,
             }
         }
-        let end = self.now().after(within.duration());
+        let mut end = self.now().after(within.duration());
         loop {
             self.look()?;
             let slow: Vec<_> = nodes.iter().copied().filter(|node| self.site.is_up(*node)).collect();
@@ -506,7 +514,13 @@ impl<S: Site> Run<'_, S> {
                 let detail = format!("{} did not stop within {within}", names.join(", "));
                 return Err(self.failed_on(Verdict::Violated, line, Some(*first), detail));
             }
-            self.pass(end.min(self.now().after(S::LOOK))).await?;
+            // Only the time in which a process can run counts against it.
+            let is_suspended = |faults: &Faults| slow.iter().any(|node| faults.suspends(*node));
+            let (since, was_suspended) = (self.now(), is_suspended(&self.faults));
+            self.pass(end.min(since.after(S::LOOK))).await?;
+            if was_suspended || is_suspended(&self.faults) {
+                end = end.after(self.now().since(since));
+            }
         }
     }
 
@@ -516,7 +530,11 @@ impl<S: Site> Run<'_, S> {
         loop {
             let refusal = self.site.cast().images.refusal(server, &order.path());
             let is_final = refusal.is_some();
-            let Some(said) = refusal.or_else(|| self.site.order(server, order).err()) else { return Ok(()) };
+            let answer = match refusal {
+                Some(refusal) => Err(refusal),
+                None => self.site.order(server, order).await,
+            };
+            let Err(said) = answer else { return Ok(()) };
             if is_final || self.now() >= end {
                 let detail = format!("{} does not accept the request {order}: {said}", self.name(server));
                 return Err(self.failed_on(Verdict::NotConverged, line, Some(server), detail));
@@ -527,10 +545,10 @@ impl<S: Site> Run<'_, S> {
     }
 
     /// Gives a client a message, as soon as it takes it, and remembers which one it was.
-    async fn publish(&mut self, node: NodeId, payload: &[u8], line: u32) -> Going {
+    async fn publish(&mut self, node: NodeId, message: &Submission, line: u32) -> Going {
         let end = self.now().after(START_WAIT);
         loop {
-            match self.site.publish(node, payload.to_vec()).await {
+            match self.site.publish(node, message.clone()).await {
                 Ok(request) => {
                     self.requests.insert(node, (self.witness.of(node).process(), request));
                     return Ok(());

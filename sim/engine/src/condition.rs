@@ -320,9 +320,10 @@ impl<S: Site> Run<'_, S> {
             Some(Fate::Landed) => ("landed", "reports that it landed"),
             Some(Fate::Unknown) => ("unknown", "does not know what became of its message"),
             Some(Fate::Collided) => ("collided", "reports a collision"),
-            Some(Fate::Dropped) => {
-                ("dropped", "dropped its message, because rounds ended without its envelope")
-            }
+            Some(Fate::Dropped) => (
+                "dropped",
+                "dropped its message, because rounds ended without its envelope or its deadline passed",
+            ),
             None if self.requests.contains_key(&node) => ("pending", "has not reported an outcome"),
             None => ("missing", "was never given a message"),
         }
@@ -402,7 +403,8 @@ impl<S: Site> Run<'_, S> {
         match self.fate(node)? {
             Fate::Landed => Some(Outcome::Landed),
             Fate::Unknown => Some(Outcome::Unknown),
-            Fate::Collided | Fate::Dropped => None,
+            Fate::Dropped => Some(Outcome::Dropped),
+            Fate::Collided => None,
         }
     }
 

@@ -89,6 +89,14 @@ impl Faults {
         })
     }
 
+    /// Whether a fault has frozen a node, or holds back its timers.
+    pub(super) fn suspends(&self, node: NodeId) -> bool {
+        self.active.iter().flat_map(|active| &active.holds).any(|hold| {
+            hold.node == node
+                && matches!(hold.trouble, Trouble::Paused | Trouble::Ails(Ailment::Drift(..1_000)))
+        })
+    }
+
     /// How often a fault fired.
     pub(super) fn fired(&self, id: &str) -> u64 {
         self.active.iter().find(|active| active.fault.id == id).map_or(0, |active| active.fired)

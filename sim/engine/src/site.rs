@@ -191,20 +191,20 @@ pub trait Site {
     /// The longest payload that the binary of a node takes, in bytes.
     fn payload_bytes(&self, node: NodeId) -> usize;
 
-    /// Submits a payload to a client and returns its request ID.
+    /// Submits a message to a client and returns its request ID.
     ///
     /// # Errors
     /// What the client failed to do.
-    async fn publish(&mut self, node: NodeId, payload: Vec<u8>) -> Result<RequestId, String>;
+    async fn publish(&mut self, node: NodeId, message: Submission) -> Result<RequestId, String>;
 
-    /// Submits a payload without waiting for the result. A client that is down, still starting or overloaded drops it.
-    fn chat(&mut self, node: NodeId, payload: Vec<u8>);
+    /// Submits a message without waiting for the result. A client that is down, still starting or overloaded drops it.
+    fn chat(&mut self, node: NodeId, message: Submission);
 
     /// Sends an operator command to a server.
     ///
     /// # Errors
     /// The server's error response.
-    fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String>;
+    async fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String>;
 
     /// Signs the next statement of the operator whose first server is `operator`, and publishes it like
     /// `zipnet descriptor publish`. The error says why no node took it.
@@ -408,6 +408,15 @@ pub enum PlatformChange {
     SkipDays(u64),
 }
 
+/// A message for a client to publish.
+#[derive(Clone, Debug)]
+pub struct Submission {
+    /// Its content.
+    pub payload: Vec<u8>,
+    /// How long the publisher waits for its outcome, if not indefinitely.
+    pub deadline: Option<Duration>,
+}
+
 /// An operator command to a server.
 #[derive(Clone, Copy, Debug)]
 pub enum Order {
@@ -420,6 +429,8 @@ pub enum Order {
         /// Whether an earlier refusal is withdrawn.
         withdraw: bool,
     },
+    /// Hand the leadership to this voter, or to any.
+    Transfer(Option<PeerId>),
 }
 
 impl Order {
@@ -429,6 +440,8 @@ impl Order {
             Self::Approve(aggregator) => format!("/approve/{aggregator}"),
             Self::Refuse { client, withdraw: false } => format!("/refuse/{client}"),
             Self::Refuse { client, withdraw: true } => format!("/unrefuse/{client}"),
+            Self::Transfer(None) => "/transfer-leadership".to_owned(),
+            Self::Transfer(Some(voter)) => format!("/transfer-leadership/{voter}"),
         }
     }
 }
@@ -439,6 +452,8 @@ impl fmt::Display for Order {
             Self::Approve(peer) => write!(f, "to approve {}", peer.short()),
             Self::Refuse { client, withdraw: false } => write!(f, "to refuse {}", client.short()),
             Self::Refuse { client, withdraw: true } => write!(f, "to refuse {} no more", client.short()),
+            Self::Transfer(None) => f.write_str("to transfer leadership"),
+            Self::Transfer(Some(voter)) => write!(f, "to transfer leadership to {}", voter.short()),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What clients do all the time.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use zipnet_scenarios_format::node::{Role, Which};
@@ -8,8 +9,8 @@ use zipnet_scenarios_format::words::{Aspect, Concern};
 use zipnet_sim_world::random::Random;
 
 use super::Run;
-use crate::site::Site;
 use crate::site::cast::NodeId;
+use crate::site::{Site, Submission};
 
 impl<S: Site> Run<'_, S> {
     /// For each round other than a repeat that has opened since the last look, hands payloads to some clients of its deployment.
@@ -33,7 +34,7 @@ impl<S: Site> Run<'_, S> {
             if !on {
                 continue;
             }
-            let WorkloadDo::Publish { node, permille, payload_bytes } = &workload.act;
+            let WorkloadDo::Publish { node, permille, payload_bytes, deadline } = &workload.act;
             let share = u32::try_from(permille.get().get()).unwrap_or(1_000);
             let draw = |random: &mut Random| {
                 random.permille(share).then(|| payload_bytes.draw(&mut |bound| random.below(bound)).get())
@@ -52,7 +53,9 @@ impl<S: Site> Run<'_, S> {
                             let longest = self.site.payload_bytes(*client);
                             let mut payload = vec![0; usize::try_from(len).unwrap_or(longest).min(longest)];
                             round.fill(&mut payload);
-                            self.site.chat(*client, payload);
+                            let deadline = deadline.as_ref().map(|it| round.within(Aspect::For, it));
+                            let deadline = deadline.map(Duration::from_millis);
+                            self.site.chat(*client, Submission { payload, deadline });
                         });
                     }
                 }

@@ -12,6 +12,8 @@
 //! - `inspector`, `remains`: what a server acknowledges as durable, and what is on its disk
 //! - `key_scan`: round keys that can be recovered from a disk
 //! - `submissions`: the messages of workloads
+//! - `answers`: what clients tell the steps that publish, which a silent run replays
+//! - `expanding`: compact records, for adversaries
 #![forbid(unsafe_code)]
 
 use core::ops::Range;
@@ -57,7 +59,7 @@ use zipnet_sim_engine::site::tuning;
 use zipnet_sim_engine::site::wires::{self, Paths};
 use zipnet_sim_engine::site::{
     Ailment, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired, Site,
-    Started, Stop, Told, Upgrade, named, round_params,
+    Started, Stop, Submission, Told, Upgrade, named, round_params,
 };
 use zipnet_sim_node::defect::{Defect, Defects, Leaking, Onlooker, Planted};
 use zipnet_sim_world::chain::{Log, NodeIndex, Recorder, View};
@@ -70,7 +72,9 @@ use zipnet_sim_world::util::lock;
 use zipnet_sim_world::{Host, Process, Simulation, WALL_CLOCK_START, decodings, heap, panics, simulate};
 
 mod ailments;
+mod answers;
 mod collector;
+mod expanding;
 mod impostor;
 mod inspector;
 mod key_scan;
@@ -80,7 +84,9 @@ mod platforms;
 mod remains;
 mod submissions;
 
+use answers::Answers;
 use collector::{Collector, Start};
+use expanding::Expanding;
 use impostor::Impostor;
 use inspector::Inspector;
 use ledger::Ledger;
@@ -135,13 +141,18 @@ pub enum Speech {
 /// # Errors
 /// If a defect is asked for that does not exist, or the event log cannot be written.
 pub fn run(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResult, String> {
-    if !borrows_messages(scenario, options) {
-        return run_once(scenario, seed, options);
+    let mut acts = scenario.steps.iter().flat_map(|step| &step.acts);
+    let borrows_answers =
+        options.outside == Some(Speech::Nobody) && acts.any(|act| matches!(act.verb, Do::Publish { .. }));
+    if !borrows_answers && !borrows_messages(scenario, options) {
+        return run_once(scenario, seed, options, None);
     }
     let writes = Options { outside: Some(Speech::All), window: None, event_log: None, ..options.clone() };
-    let (written, results) = decodings::starting_with(Vec::new(), || run_once(scenario, seed, &writes));
+    let answers = Answers::default();
+    let run = |options| run_once(scenario, seed, options, Some(answers.clone()));
+    let (written, results) = decodings::starting_with(Vec::new(), || run(&writes));
     written?;
-    decodings::starting_with(results, || run_once(scenario, seed, options)).0
+    decodings::starting_with(results, || run(options)).0
 }
 
 /// Whether the run's records hold messages that its clients do not write: see [`decodings`].
@@ -150,7 +161,13 @@ fn borrows_messages(scenario: &Scenario, options: &Options) -> bool {
         && scenario.deployments.iter().any(|deployment| deployment.params.layout == words::Layout::Coded)
 }
 
-fn run_once(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResult, String> {
+/// A silent run replays the `answers`, and any other run records them.
+fn run_once(
+    scenario: &Scenario,
+    seed: u64,
+    options: &Options,
+    answers: Option<Answers>,
+) -> Result<RunResult, String> {
     let defect = match &options.defect {
         None => None,
         Some(name) => Some(Defect::named(name).ok_or_else(|| {
@@ -194,7 +211,8 @@ fn run_once(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResu
         collector.waive(words::Property::Model.name());
     }
     let sink = collector.clone();
-    let config = NetworkConfig { model: wires::model(scenario), ..NetworkConfig::default() };
+    let compact_records = scenario.network.compact_records;
+    let config = NetworkConfig { model: wires::model(scenario), compact_records, ..NetworkConfig::default() };
     let chance = Chance::new(seed, scenario.choices.as_deref());
     if options.choices {
         chance.record();
@@ -216,6 +234,7 @@ fn run_once(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResu
                     machines.plant(scenario, defect, marker);
                 }
                 machines.silent = options.outside == Some(Speech::Nobody);
+                machines.answers = answers;
                 engine::carry_out(scenario, machines, &chance).await
             },
         )
@@ -298,6 +317,9 @@ struct Machines {
     silent: bool,
     /// How many messages they have not written.
     held_back: u64,
+    /// Set for a silent run and the run that it follows.
+    answers: Option<Answers>,
+    compact_records: bool,
     /// Each node's status at the requested event.
     statuses: BTreeMap<String, String>,
     /// Processes started.
@@ -355,6 +377,9 @@ impl Machines {
                 liar: Liar::new(heard, hearsay.clone(), shown.clone(), ring.clone(), remembers),
             });
         }
+        if simulation.recorder().view() == View::Outside {
+            machines.iter().for_each(|machine| machine.liar.spare_broadcasts());
+        }
         Self {
             platforms: Platforms::new(scenario, &cast, &simulation.random("platforms"), WALL_CLOCK_START),
             simulation,
@@ -370,6 +395,8 @@ impl Machines {
             submissions: Submissions::default(),
             silent: false,
             held_back: 0,
+            answers: None,
+            compact_records: scenario.network.compact_records,
             statuses: BTreeMap::new(),
             starts: 0,
             crashes: 0,
@@ -435,6 +462,21 @@ impl Machines {
         });
     }
 
+    /// Ends the wait for a message at its deadline, as the library does. A silent run only wakes the client then.
+    fn expire_after(&self, node: NodeId, handle: &Handle, request: RequestId, deadline: Option<Duration>) {
+        let Some(deadline) = deadline else { return };
+        let (handle, collector, silent) = (handle.clone(), self.collector.clone(), self.silent);
+        madsim::task::spawn(async move {
+            SimRuntime::sleep(deadline).await;
+            if silent {
+                wake(&handle);
+            } else {
+                collector.look(node, now(), Seen::Expires(request));
+                handle.expire(request);
+            }
+        });
+    }
+
     /// Which rules a node enforces.
     fn checks(&self, node: NodeId) -> Defects {
         let machine = self.get(node);
@@ -469,6 +511,9 @@ impl Machines {
     /// The message interceptor between a new process and the network.
     fn tap(&self, node: NodeId, leaking: Option<Arc<Leaking>>) -> Arc<dyn Tap> {
         let behind = self.planted.tap(self.index(node), self.get(node).liar.tap());
+        let params = self.get(node).build.params;
+        let behind: Arc<dyn Tap> =
+            if self.compact_records { Arc::new(Expanding { params, inner: behind }) } else { behind };
         match (leaking, self.cast.get(node).role) {
             (Some(leaking), _) => leaking,
             (None, Role::Server) => Arc::new(Inspector::new(self.collector.clone(), node, behind)),
@@ -543,9 +588,16 @@ impl Site for Machines {
     }
 
     fn hear(&mut self) -> Result<Vec<Heard>, Stop> {
-        let told = self.collector.take().map_err(Stop::Breach)?.into_iter();
-        let mut heard: Vec<_> =
-            told.map(|(node, at, fact)| Heard::Told { node, at, told: Told::Fact(fact) }).collect();
+        let mut told = self.collector.take().map_err(Stop::Breach)?;
+        match &self.answers {
+            Some(answers) if self.silent => told.extend(answers.replay_outcomes(self.now())),
+            Some(answers) => answers.record_outcomes(self.now(), &told),
+            None => {}
+        }
+        let mut heard: Vec<_> = told
+            .into_iter()
+            .map(|(node, at, fact)| Heard::Told { node, at, told: Told::Fact(fact) })
+            .collect();
         for (node, machine) in self.machines.iter_mut().enumerate() {
             let Some(Exit { code, reason }) = machine.process.as_ref().and_then(Process::take) else {
                 continue;
@@ -600,6 +652,9 @@ impl Site for Machines {
         // The configuration would require a guest's manifest and collateral files. Here the node gets the values directly.
         let is_guest = self.platforms.as_ref().is_some_and(|platforms| platforms.is_guest(node));
         let gates_clients = is_guest && env.remove("ZIPNET_GATED_CLIENTS").is_some_and(|said| said == "true");
+        let exempts_readers = is_guest
+            && env.remove("ZIPNET_GATED_READERS").is_some_and(|said| said == "false")
+            && gates_clients;
         let requires =
             is_guest && env.remove("ZIPNET_REQUIRE_COUNTERSIGNATURES").is_some_and(|said| said == "true");
         let now = self.simulation.now();
@@ -665,8 +720,12 @@ impl Site for Machines {
         let tap = self.tap(node, leaking.clone());
         let checks = self.checks(node).watched_by(self.onlooker(node, config, leaking.clone()));
         let attestation = self.attestation(node, gates_clients);
+        if exempts_readers {
+            self.collector.look(node, now, Seen::ExemptsReaders);
+        }
         if let Ok((config, _)) = &mut configured {
             config.attestation = attestation;
+            config.attestation.exempts_readers = exempts_readers;
             if let Part::Client(part) = &mut config.part {
                 part.requires_countersignatures = requires;
             }
@@ -845,25 +904,39 @@ impl Site for Machines {
         self.get(node).build.params.payload_bytes()
     }
 
-    async fn publish(&mut self, node: NodeId, payload: Vec<u8>) -> Result<RequestId, String> {
+    async fn publish(&mut self, node: NodeId, message: Submission) -> Result<RequestId, String> {
         let Some(handle) = self.get(node).handle.clone() else {
             return Err("take a message, because it is down".to_owned());
         };
         let request = self.next_request();
-        self.offer(node, request, &payload);
-        match SimRuntime::timeout(VIEW_WAIT, handle.submit(request, payload)).await.ok().flatten() {
-            Some(Err(error)) => Err(format!("take the message: {error}")),
+        let refusal = if self.silent {
+            // A query wakes the client and then the engine, as a submission would.
+            drop(SimRuntime::timeout(VIEW_WAIT, handle.clients(String::new())).await);
+            self.held_back += 1;
+            self.answers.as_ref().and_then(Answers::replay_refusal)
+        } else {
+            self.offer(node, request, &message.payload);
+            let answer = SimRuntime::timeout(VIEW_WAIT, handle.submit(request, message.payload)).await;
             // A frozen client accepts it when it resumes.
-            Some(Ok(_)) | None => Ok(request),
+            let refusal = answer.ok().flatten().and_then(Result::err).map(|error| error.to_string());
+            if let Some(answers) = &self.answers {
+                answers.record_refusal(refusal.clone());
+            }
+            refusal
+        };
+        if let Some(error) = refusal {
+            return Err(format!("take the message: {error}"));
         }
+        self.expire_after(node, &handle, request, message.deadline);
+        Ok(request)
     }
 
-    fn chat(&mut self, node: NodeId, payload: Vec<u8>) {
+    fn chat(&mut self, node: NodeId, Submission { payload, deadline }: Submission) {
         let Some(handle) = self.get(node).handle.clone() else { return };
         let request = self.next_request();
+        self.expire_after(node, &handle, request, deadline);
         if self.silent {
-            // Wake the client as a submission would. Clients ignore this command.
-            handle.refuse(BTreeSet::new());
+            wake(&handle);
             self.held_back += 1;
         } else {
             self.offer(node, request, &payload);
@@ -872,7 +945,7 @@ impl Site for Machines {
     }
 
     /// A server's refused clients persist, as they would in its file, even while it is down.
-    fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String> {
+    async fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String> {
         let machine = self.get_mut(server);
         match *order {
             Order::Approve(aggregator) => {
@@ -888,6 +961,15 @@ impl Site for Machines {
                 if let Some(handle) = &machine.handle {
                     handle.refuse(machine.refused.clone());
                 }
+            }
+            Order::Transfer(to) => {
+                let handle = machine.handle.clone().ok_or("it is down")?;
+                let answer = SimRuntime::timeout(VIEW_WAIT, handle.transfer_leadership(to)).await;
+                answer
+                    .ok()
+                    .flatten()
+                    .ok_or("it does not answer")?
+                    .map_err(|why| format!("failed to {why}"))?;
             }
         }
         Ok(())
@@ -1075,6 +1157,11 @@ impl Site for Machines {
             statuses: self.statuses.clone(),
         }
     }
+}
+
+/// Wakes a client as a submission or a deadline would. Clients ignore this command.
+fn wake(client: &Handle) {
+    client.refuse(BTreeSet::new());
 }
 
 /// What the binaries of a deployment are built as.

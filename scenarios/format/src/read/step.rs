@@ -331,6 +331,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
             }
         }
         Do::Suspect { node, by } => expect_role(Role::Server, &[node.clone(), by.clone()]),
+        Do::TransferLeadership { to } => expect_role(Role::Server, to.as_slice()),
         Do::Publish { node, .. } => expect_role(Role::Client, &node.0),
         Do::Start { .. }
         | Do::Stop { .. }

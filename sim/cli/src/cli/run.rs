@@ -62,7 +62,7 @@ pub(super) struct RunFlags {
     #[command(flatten)]
     extra: one::Extra,
     /// Check unlinkability: repeat each run with no client publishing, and require the same traffic pattern and logs. Applies to
-    /// scenarios with a workload in which no step publishes.
+    /// scenarios with a workload or a `publish` step.
     #[arg(long, conflicts_with = "live")]
     unlink: bool,
     /// Plant this defect in every run, to see whether the checks detect it.

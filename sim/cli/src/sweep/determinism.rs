@@ -16,6 +16,9 @@ use crate::sweep::choice::Permille;
 /// The name under which a run that diverges is reported.
 const PROPERTY: &str = "determinism";
 
+/// The name under which a run is reported that differs from its silent run.
+const UNLINKABLE: &str = "unlinkable";
+
 /// How often a pair is rerun to capture the differing events as text. A nondeterministic pair can
 /// differ earlier than the pair before, outside the window that was asked for.
 const ATTEMPTS: u32 = 4;
@@ -34,6 +37,11 @@ pub(crate) fn is_selected(scenario: &str, seed: u64, share: Permille) -> bool {
     let digest = hasher.finalize();
     let bytes = digest.as_bytes().first_chunk().expect("a digest has 32 bytes");
     u64::from_le_bytes(*bytes) % 1_000 < u64::from(share.0)
+}
+
+/// Whether a failure comes from comparing two runs.
+pub(crate) fn is_comparison(failure: &Failure) -> bool {
+    [PROPERTY, UNLINKABLE].contains(&failure.property.as_str())
 }
 
 /// Whether two runs did the same.
@@ -76,8 +84,7 @@ pub(crate) fn told_apart<E>(
     let sentence = "An outside observer cannot tell whether a client publishes.";
     let summary = "the observable behavior depends on what clients publish";
     let parting = parting(["writes", "silent"], (&writes, silent), pair)?;
-    let failure =
-        parting.into_failure(&run, "unlinkable", sentence, summary, format!("{reproduce} --unlink"));
+    let failure = parting.into_failure(&run, UNLINKABLE, sentence, summary, format!("{reproduce} --unlink"));
     Ok(RunResult { verdict: Verdict::Violated, failure: Some(failure), ..run })
 }
 

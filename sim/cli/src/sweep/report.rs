@@ -21,7 +21,7 @@ use zipnet_sim_world::util::count;
 
 use super::judge::{Judgement, judge};
 use super::process::{self, Fence, Job, Outcome, Part};
-use super::task::{Task, trace_path};
+use super::task::{Task, written_trace};
 use super::{INTERRUPTED, Options};
 use crate::about;
 use crate::stopwatch::Stopwatch;
@@ -177,7 +177,7 @@ impl<'o> Reporter<'o> {
         if result.verdict == Verdict::Held {
             return;
         }
-        if let Some(link) = self.link(&task.scenario.name, result.seed) {
+        if let Some(link) = self.link(&task.scenario.name, result) {
             self.page.add_trace(&task.scenario.path, result.seed, &link);
         }
         let shown = self.shown.entry(index).or_default();
@@ -189,8 +189,7 @@ impl<'o> Reporter<'o> {
             let lead = self.layout.paint(result.exit(), &format!("{:>7} {}", "---", result.verdict)) + " ";
             let title = format!("{} seed {}", task.scenario.name, result.seed);
             let mut lines = vec![terminal::wrap_to(self.layout.width, &lead, &title), describe(result)];
-            if let Some(traces) = &self.options.traces {
-                let trace = trace_path(traces, &task.scenario.name, result.seed);
+            if let Some(trace) = written_trace(self.options, &task.scenario.name, result) {
                 lines.push(verbatim(&format!(
                     "zipnet-sim show {}",
                     one::quoted(&trace.display().to_string())
@@ -205,8 +204,8 @@ impl<'o> Reporter<'o> {
     }
 
     /// The trace of a run, relative to the folder of the report.
-    fn link(&self, scenario: &str, seed: u64) -> Option<String> {
-        let trace = trace_path(self.options.traces.as_ref()?, scenario, seed).canonicalize().ok()?;
+    fn link(&self, scenario: &str, result: &RunResult) -> Option<String> {
+        let trace = written_trace(self.options, scenario, result)?.canonicalize().ok()?;
         let folder =
             std::path::absolute(self.options.report.as_ref()?).ok()?.parent()?.canonicalize().ok()?;
         let (up, rest) =
@@ -402,11 +401,8 @@ impl<'o> Reporter<'o> {
             prose.push(format!("{}, {time} {passed}, {cpu} of CPU time", counted_len(seeds(task), "seed")));
             prose.push(sums.to_string());
         }
-        if self.options.unlink && !task.scenario.only_chats {
-            prose.push(
-                "not compared: --unlink needs a workload, and no `publish` or `sign-anything` step"
-                    .to_owned(),
-            );
+        if self.options.unlink && !task.scenario.has_messages {
+            prose.push("not compared: --unlink needs a workload or a `publish` step".to_owned());
         }
         if task.until_saturated {
             prose.push(coverage.to_string());

@@ -10,7 +10,6 @@ use zipnet_reports::{Exit, input};
 use zipnet_scenarios_format::builtin_path;
 use zipnet_scenarios_format::scenario::{Amount, Expectation, Threshold};
 use zipnet_scenarios_format::verbs::Do;
-use zipnet_scenarios_format::words::Deviation;
 use zipnet_scenarios_format::words::Word as _;
 use zipnet_scenarios_format::{Diagnostic, Scenario, folder};
 
@@ -37,8 +36,8 @@ pub(crate) struct Selected {
     pub(crate) tags: Vec<String>,
     /// The seeds that every sweep has.
     pub(crate) seeds: Vec<u64>,
-    /// Whether clients write, and no step waits for what becomes of a message.
-    pub(crate) only_chats: bool,
+    /// Whether a workload or a step gives clients messages.
+    pub(crate) has_messages: bool,
     /// The defect it must find, if it is a canary.
     pub(crate) canary: Option<Planted>,
     /// How many seeds that is recorded to take.
@@ -218,10 +217,7 @@ impl Selected {
             Expectation::Always(_) | Expectation::Eventually { .. } => false,
         });
         let mut acts = scenario.steps.iter().flat_map(|step| &step.acts);
-        // What such a liar makes of a record depends on the broadcast.
-        let depends_on_messages = acts.any(|act| {
-            matches!(act.verb, Do::Publish { .. } | Do::Lie { deviation: Deviation::SignAnything, .. })
-        });
+        let publishes = acts.any(|act| matches!(act.verb, Do::Publish { .. }));
         Self {
             path: path.display().to_string(),
             text,
@@ -229,7 +225,7 @@ impl Selected {
             title: scenario.title.clone(),
             tags: scenario.tags.clone(),
             seeds: scenario.seeds.clone(),
-            only_chats: !scenario.workloads.is_empty() && !depends_on_messages,
+            has_messages: publishes || !scenario.workloads.is_empty(),
             canary: scenario.canary.as_ref().map(|canary| Planted {
                 defect: canary.defect.name().to_owned(),
                 property: Some(canary.property.name().to_owned()),

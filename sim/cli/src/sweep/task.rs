@@ -251,7 +251,7 @@ impl Task {
         let trace = traces.map(|traces| trace_path(traces, &self.scenario.name, seed));
         let (scenario, live) = (PathBuf::from(&self.scenario.path), self.live.clone());
         let text = Arc::clone(&self.scenario.text);
-        let (extra, unlink) = (self.extra, (self.unlink || repeat) && self.scenario.only_chats);
+        let (extra, unlink) = (self.extra, (self.unlink || repeat) && self.scenario.has_messages);
         let trace_all = self.trace_all;
         let alone = Job::alone(scenario, text, seed, defect);
         Job { task, part, live, extra, repeat, unlink, out, trace, trace_all, ..alone }
@@ -309,6 +309,15 @@ fn pinned(scenario: &Selected, swept: Seeds, options: &Options) -> BTreeSet<u64>
 /// The trace of a run among others.
 pub(crate) fn trace_path(folder: &Path, scenario: &str, seed: u64) -> PathBuf {
     folder.join(format!("{}-seed-{seed}.trace", scenario.replace('/', "-")))
+}
+
+/// The trace that this sweep wrote of a run, if there is one. A file of that name may be left from an earlier sweep.
+pub(crate) fn written_trace(options: &Options, scenario: &str, result: &RunResult) -> Option<PathBuf> {
+    // A run that fails only in comparison with another one holds by itself.
+    let is_compared = result.failure.as_ref().is_some_and(determinism::is_comparison);
+    let is_written = options.trace_all || result.verdict != Verdict::Held && !is_compared;
+    let path = trace_path(options.traces.as_ref()?, scenario, result.seed);
+    (is_written && path.is_file()).then_some(path)
 }
 
 impl Sweep {

@@ -38,7 +38,7 @@ pub(crate) fn plain() -> Selected {
         title: "Sample".into(),
         tags: Vec::new(),
         seeds: Vec::new(),
-        only_chats: true,
+        has_messages: true,
         canary: None,
         median_seeds: None,
         control: None,

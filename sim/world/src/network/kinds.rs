@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use zipnet_core::message::Message;
-use zipnet_core::wire;
 use zipnet_core::wire::relay::RelayMessage;
+use zipnet_core::{compact, wire};
 use zipnet_node::consensus::codec;
 use zipnet_node::frame::Frame;
 use zipnet_node::world::{Channel, LinkVersion};
@@ -65,6 +65,8 @@ pub(super) fn name(channel: Channel, message: &[u8]) -> &'static str {
             Frame::decode_on(LinkVersion::V2, message).ok().flatten().map(|frame| frame.name())
         }
         Channel::Consensus | Channel::Bulk => codec::decode_frame(message).ok().map(|frame| frame.name()),
+        // The content decides the form of a record, and must not decide its delay.
+        Channel::Protocol if compact::is_compact(message) => Some("record"),
         Channel::Protocol => match RelayMessage::decode(message) {
             Some(message) => message.ok().map(|message| message.name()),
             None => wire::decode(message).ok().map(|message| wire::name(&message)),

@@ -149,6 +149,10 @@ impl Connection for SimConnection {
         LinkVersion::V2
     }
 
+    fn allows_compression(&self) -> bool {
+        self.0.network.lock().config.compact_records
+    }
+
     fn send(&self, channel: Channel, message: Bytes) -> Result<(), LinkError> {
         let Handle { network, id, side, peer, tap, .. } = &*self.0;
         let send = |(channel, message)| {

@@ -89,6 +89,8 @@ pub struct NetworkConfig {
     pub datagram_bytes_max: usize,
     /// How many connections may wait to be accepted.
     pub backlog_max: usize,
+    /// Whether nodes may ask for compact records.
+    pub compact_records: bool,
 }
 
 impl Default for NetworkConfig {
@@ -101,6 +103,7 @@ impl Default for NetworkConfig {
             message_bytes_max: 80 << 20,
             datagram_bytes_max: zipnet_node::gossip::DATAGRAM_BYTES_MAX,
             backlog_max: 1_024,
+            compact_records: false,
         }
     }
 }

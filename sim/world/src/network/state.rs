@@ -6,6 +6,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use bytes::Bytes;
+use zipnet_core::compact;
 use zipnet_core::id::PeerId;
 use zipnet_core::time::Time;
 use zipnet_node::world::{Address, Channel, LinkError};
@@ -520,9 +521,10 @@ impl State {
         self.counts.sent_bytes += len(&message);
         let kind = self.kinds.count(channel, &message);
         self.message(Kind::Sent, from, to, id, channel, &message);
+        let bytes = self.visible(channel, &message).len();
         match stream {
             Some(channel) => {
-                let delay = self.reliable_delay(from, to, kind, message.len());
+                let delay = self.reliable_delay(from, to, kind, bytes);
                 let connection = self.connections.get_mut(&id).expect("found above");
                 let stream = &mut connection.end_mut(side).streams[channel];
                 stream.last = stream.last.max(now().after(delay));
@@ -960,19 +962,30 @@ impl State {
         let is_read =
             kind == Kind::Sent && channel == Channel::Protocol && self.recorder.view() == View::Outside;
         let fields = if is_read { fields(message) } else { String::new() };
+        let visible = self.visible(channel, message);
         self.recorder.record(
             now(),
             node,
             kind,
-            &[about.as_flattened(), fields.as_bytes(), &tag, message],
+            &[about.as_flattened(), fields.as_bytes(), &tag, visible],
             || {
                 format!(
                     "c{id} {other} {channel:?} {} {} bytes{fields}",
                     name(channel, message),
-                    message.len()
+                    visible.len()
                 )
             },
         );
+    }
+
+    /// The bytes of a message that are recorded and take up bandwidth. The size of a compact record shows the number of its
+    /// messages, which is public, so the outside view leaves it out.
+    fn visible<'a>(&self, channel: Channel, message: &'a [u8]) -> &'a [u8] {
+        let is_exempt = self.config.compact_records
+            && self.recorder.view() == View::Outside
+            && channel == Channel::Protocol
+            && (compact::is_record(message) || compact::is_compact(message));
+        if is_exempt { &[] } else { message }
     }
 }
 

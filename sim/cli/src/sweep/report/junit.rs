@@ -7,7 +7,7 @@ use super::failure;
 use crate::sweep::Options;
 use crate::sweep::judge::Judgement;
 use crate::sweep::process::Broken;
-use crate::sweep::task::{Task, trace_path};
+use crate::sweep::task::{Task, written_trace};
 
 /// The test suite of a scenario.
 pub(super) fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Suite {
@@ -73,10 +73,7 @@ fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Opt
     if result.live {
         properties.push(("not_controlled".to_owned(), result.not_controlled.join(", ")));
     }
-    // A trace of a run that holds may be left from an earlier sweep.
-    let traces = options.traces.as_ref().filter(|_| options.trace_all || result.verdict != Verdict::Held);
-    let trace =
-        traces.map(|traces| trace_path(traces, &task.scenario.name, seed)).filter(|trace| trace.is_file());
+    let trace = written_trace(options, &task.scenario.name, result);
     let attachment = trace.map(|trace| trace.display().to_string());
     Case { name, outcome, wall: result.wall_s, properties, attachment }
 }
