@@ -14,7 +14,7 @@ use zipnet_core::pad::End;
 use zipnet_core::step::Step;
 use zipnet_core::time::Time;
 
-use self::relays::{Route, SILENCE, by_preference};
+use self::relays::{Reach, Routing, SILENCE, by_preference};
 use crate::admit::ConnectionId;
 use crate::admit::evidence::process;
 use crate::config::{ClientPart, Config};
@@ -66,11 +66,11 @@ pub async fn run<H: Host>(
         outcomes: Vec::new(),
         warnings: Warnings::new(endpoint.started),
         output,
-        route: None,
+        routing: None,
     };
     if !part.relays.is_empty() {
         endpoint.uplinks = by_preference(&part.relays, &endpoint.own.peer);
-        driver.route = Some(Route::Searching(endpoint.started));
+        driver.routing = Some(Routing::new(endpoint.started, endpoint.uplinks.len()));
         driver.runner.step(host, client::Input::Relays(part.relays.iter().map(|relay| relay.peer).collect()));
         endpoint.run_effects(&mut driver);
     }
@@ -102,7 +102,7 @@ struct ClientDriver<H: Host> {
     warnings: Warnings,
     output: Output,
     /// `None` without `ZIPNET_RELAYS`.
-    route: Option<Route>,
+    routing: Option<Routing>,
 }
 
 impl<H: Host> ClientDriver<H> {
@@ -114,7 +114,7 @@ impl<H: Host> ClientDriver<H> {
 
     /// The relay in use.
     fn relay(&self, endpoint: &Endpoint<H>) -> Option<PeerId> {
-        let Route::Relay(rank) = self.route? else { return None };
+        let rank = self.routing.as_ref()?.in_use()?;
         endpoint.uplinks.get(rank).map(|relay| relay.peer)
     }
 }
@@ -198,33 +198,46 @@ impl<H: Host> Handshake<H> for ClientDriver<H> {
         if found { endpoint.links.of_role(Role::Server) } else { Vec::new() }
     }
 
-    /// A client that has a usable relay needs no other link, except to relays that it prefers. It keeps its links during a
-    /// series, whose repeats take the path of the first round.
+    /// A client that has a usable relay needs no other link, except to relays that it prefers. One that has fallen back
+    /// needs none to a relay that it avoids. It keeps its links during a series, whose repeats take the path of the first
+    /// round.
     fn unused_links(&mut self, endpoint: &Endpoint<H>, now: Time) -> Vec<ConnectionId> {
-        let (Some(route), client) = (&mut self.route, &self.runner.machine) else { return Vec::new() };
+        let (Some(routing), client) = (&mut self.routing, &self.runner.machine) else { return Vec::new() };
         let is_silent =
             now.since(client.header_at().max(endpoint.started)) > self.runner.rounds.patience(SILENCE);
-        let best = endpoint.uplinks.iter().position(|relay| !is_silent && client.can_use_relay(&relay.peer));
-        route.update(now, best);
-        let Some(kept) =
-            best.and_then(|rank| endpoint.uplinks.get(..=rank)).filter(|_| !client.is_in_series())
-        else {
+        let relays = endpoint.uplinks.iter().map(|relay| {
+            if !endpoint.links.is_linked(&relay.peer) {
+                Reach::Unlinked
+            } else if !is_silent && client.can_use_relay(&relay.peer) {
+                Reach::Usable
+            } else {
+                Reach::Unusable
+            }
+        });
+        let is_direct = client.named_aggregator().is_some_and(|named| endpoint.links.is_linked(&named));
+        routing.update(now, &Vec::from_iter(relays), is_direct);
+        if client.is_in_series() {
             return Vec::new();
-        };
+        }
         let links = endpoint.links.linked_entries();
         links
-            .filter(|link| kept.iter().all(|relay| relay.peer != link.entry.peer))
+            .filter(|link| !routing.keeps(now, rank(endpoint, &link.entry.peer)))
             .map(|link| link.id)
             .collect()
     }
 }
 
+/// A relay's place in the client's order of preference.
+fn rank<H: Host>(endpoint: &Endpoint<H>, peer: &PeerId) -> Option<usize> {
+    endpoint.uplinks.iter().position(|relay| relay.peer == *peer)
+}
+
 impl<H: Host> Peers<H> for ClientDriver<H> {
     fn dial_targets(&self, endpoint: &Endpoint<H>) -> DialTargets {
         let is_found = finds_aggregator(endpoint, self.runner.machine.wanted_aggregator());
-        match self.route {
+        match &self.routing {
             None => dial_targets(endpoint, self, !is_found),
-            Some(route) if route.falls_back(endpoint.host.now()) => {
+            Some(routing) if routing.falls_back(endpoint.host.now()) => {
                 // A relay has the role of an aggregator, but may not know where one is.
                 let is_relay = |peer| endpoint.uplinks.iter().any(|relay| relay.peer == peer);
                 dial_targets(
@@ -238,7 +251,12 @@ impl<H: Host> Peers<H> for ClientDriver<H> {
     }
 
     fn uplinks_to_dial(&self, now: Time) -> usize {
-        self.route.map_or(0, |route| route.relays_to_dial(now))
+        self.routing.as_ref().map_or(0, |routing| routing.relays_to_dial(now))
+    }
+
+    fn avoids_uplink(&self, endpoint: &Endpoint<H>, peer: &PeerId) -> bool {
+        let ranked = self.routing.as_ref().zip(rank(endpoint, peer));
+        ranked.is_some_and(|(routing, rank)| routing.avoids(endpoint.host.now(), rank))
     }
 }
 
@@ -297,7 +315,8 @@ impl<H: Host> Status<H> for ClientDriver<H> {
         view.enrolled = client.is_enrolled();
         view.aggregator = client.named_aggregator().or(view.aggregator);
         view.relay = self.relay(endpoint);
-        view.has_relays = self.route.is_some();
+        view.has_relays = self.routing.is_some();
+        view.has_tried_aggregator = self.routing.as_ref().is_some_and(|it| it.has_tried_aggregator(now));
         view.barred = client.is_barred();
         view.roster = client.last_roster().to_vec();
         view.min_participants = client.round_floor().unwrap_or(view.min_participants);

@@ -149,6 +149,11 @@ pub trait Peers<H: Host> {
         usize::MAX
     }
 
+    /// Whether to skip this uplink, although it is among those to dial.
+    fn avoids_uplink(&self, _: &Endpoint<H>, _: &PeerId) -> bool {
+        false
+    }
+
     /// Dialling a peer has failed this many times in a row.
     fn dial_failed(&mut self, _: PeerId, _failures: u32) {}
 

@@ -39,7 +39,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::{AbortHandle, Either, join_all, select};
 use openraft_rt::AsyncRuntime;
-use zipnet_core::id::PeerId;
+use zipnet_core::id::{PeerId, Role};
 use zipnet_core::key::Identity;
 use zipnet_core::keyring::{Begun, Keyring, Worked};
 use zipnet_core::machine::{Done, Effect, Input, Job};
@@ -136,7 +136,7 @@ pub struct Endpoint<H: Host> {
     /// Limits each peer's requests.
     pub rate_limiter: RateLimiter,
     /// The bootstrap peers and members that refuse this node: why, and when they last did.
-    refusals: BTreeMap<PeerId, (Refusal, Time)>,
+    refusals: BTreeMap<PeerId, (Refusal, Option<Role>, Time)>,
     /// The round parameters of refused peers, with the time of the last warning about each.
     other_params: BTreeMap<RoundParams, Time>,
 
@@ -378,7 +378,7 @@ impl<H: Host> Endpoint<H> {
             self.announce();
             self.book.expire(now);
             driver.announced(self, now);
-            self.refusals.retain(|_, (_, at)| now.since(*at) < REFUSAL_SHOWN);
+            self.refusals.retain(|_, (.., at)| now.since(*at) < REFUSAL_SHOWN);
             let frame: Bytes = Frame::PeersWanted { have: self.book.digest() }.encode().into();
             for (peer, _) in self.links.listeners() {
                 self.links.send_to(peer, Channel::Control, frame.clone());

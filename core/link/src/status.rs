@@ -3,11 +3,12 @@
 //! [`Status::of`] is a pure function of a [`View`], which the node fills in.
 //!
 //! - `view`: the node's state
-//! - `cause`: why rounds do not finish; `notes`: other warnings
+//! - `cause`: why rounds do not finish; `evidence`: which of that is due to attestation; `notes`: other warnings
 //! - `table`: the text rendering
 //! - `nodes`: the table of all nodes
 
 mod cause;
+mod evidence;
 mod nodes;
 mod notes;
 mod table;

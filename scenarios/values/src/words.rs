@@ -477,6 +477,8 @@ words! {
         NotCountersigned = "not-countersigned",
         /// A relay has no aggregator to work for.
         RelayUnused = "relay-unused",
+        /// A client can use none of its relays, and is not linked with the aggregator.
+        NoUsableRelay = "no-usable-relay",
     }
 }
 

@@ -31,7 +31,7 @@ const LETTERS: usize = 150;
 const LETTERS_OF_FIRST: usize = 260;
 
 /// Causes that usually follow from another one. They are listed last.
-const SYMPTOMS: [&str; 13] = [
+const SYMPTOMS: [&str; 14] = [
     "aggregator-away",
     "aggregator-unreachable",
     "another-aggregator",
@@ -41,6 +41,7 @@ const SYMPTOMS: [&str; 13] = [
     "no-aggregator-known",
     "no-quorum",
     "no-server",
+    "no-usable-relay",
     "nobody-linked",
     "not-enrolled",
     "not-registered",

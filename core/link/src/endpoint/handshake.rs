@@ -210,8 +210,13 @@ impl<H: Host> Endpoint<H> {
                 self.exit(code, explanation);
             }
         }
-        if self.is_bootstrap_peer(&peer) || self.members.contains(&peer) {
-            self.refusals.insert(peer, (reason, self.host.now()));
+        let role = self.links.get(id).and_then(|entry| entry.role());
+        // A client may know its aggregator only from a server.
+        let is_own_aggregator = (self.own.role, role, reason)
+            == (Role::Client, Some(Role::Aggregator), Refusal::Attestation)
+            && self.is_introduced(&peer, Role::Aggregator);
+        if self.is_bootstrap_peer(&peer) || self.members.contains(&peer) || is_own_aggregator {
+            self.refusals.insert(peer, (reason, role, self.host.now()));
         }
         self.closed(driver, id, None);
     }

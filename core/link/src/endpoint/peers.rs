@@ -234,6 +234,7 @@ impl<H: Host> Endpoint<H> {
         let mut wanted: BTreeSet<(PeerId, Address)> = BTreeSet::new();
         let targets = driver.dial_targets(self);
         let uplinks = self.uplink_addresses().take(driver.uplinks_to_dial(now));
+        let uplinks = uplinks.filter(|(peer, _)| !driver.avoids_uplink(self, peer));
         wanted.extend(uplinks.map(|(peer, address)| (peer, address.clone())));
         if targets.servers {
             wanted.extend(self.initial_addresses().map(|(peer, address)| (peer, address.clone())));

@@ -1,6 +1,7 @@
 //! The part of the status page that all roles share, and the log lines about stalled rounds.
 
 use zipnet_core::id::Role;
+use zipnet_core::server::LATE;
 
 use super::Endpoint;
 use super::evidence::NOTHING_SHOWN;
@@ -57,7 +58,11 @@ impl<H: Host> Endpoint<H> {
         let known = self.links.linked().filter(|(_, hello)| hello.role != Role::Client);
         view.linked = known.map(|(peer, _)| *peer).collect();
         view.aggregator = self.links.peers(Role::Aggregator).next();
+        view.uplinks = self.uplinks.iter().map(|uplink| uplink.peer).collect();
         driver.describe(self, self.host.now(), &mut view);
+        let link = self.links.linked_entries().find(|link| Some(link.entry.peer) == view.aggregator);
+        view.aggregator_just_linked =
+            link.is_some_and(|link| self.host.now().since(link.entry.opened) < LATE);
         if matches!(self.config.attestation.shows, Shows::Nothing) {
             view.warnings.push(NOTHING_SHOWN.to_owned());
         }
@@ -66,13 +71,15 @@ impl<H: Host> Endpoint<H> {
         let refusing = |why: Refusal| {
             self.refusals
                 .iter()
-                .filter(move |(_, (reason, _))| *reason == why)
+                .filter(move |(_, (reason, ..))| *reason == why)
                 .map(|(peer, _)| *peer)
                 .collect()
         };
         view.unfit_for = refusing(Refusal::Attestation);
+        let aggregators = self.refusals.iter().filter(|(_, (_, role, _))| *role == Some(Role::Aggregator));
+        view.refusing_aggregators = aggregators.map(|(peer, _)| *peer).collect();
         view.unlisted_by = refusing(Refusal::NotListed);
-        for (peer, (reason, _)) in &self.refusals {
+        for (peer, (reason, ..)) in &self.refusals {
             view.warnings.push(format!("{} refuses this node; its reason: {reason}", peer.short()));
         }
         view

@@ -3,12 +3,14 @@
 //! [`causes`] is a pure function of a [`View`], so status, readiness, metrics and log report the same causes.
 
 use core::fmt;
+use std::collections::BTreeMap;
 
 use zipnet_core::id::{PeerId, Role, Round};
 use zipnet_core::message::Turnout;
 use zipnet_core::refused::Refused;
 use zipnet_core::server::LATE;
 
+use super::evidence::attribute_to_evidence;
 use super::notes::{count, names};
 use super::{Awaits, CONNECT_TIMEOUT, OpenRound, View, connect_timeout};
 use crate::founding::{MAJORITY_LOST, Step, explain};
@@ -148,6 +150,8 @@ pub enum Cause {
         refused: Vec<PeerId>,
         /// The peers that reject this node's evidence.
         by: Vec<PeerId>,
+        /// The roles of those of them that are not servers.
+        roles: BTreeMap<PeerId, &'static str>,
     },
     /// Too many voters have lost their disks for a leader ever to be elected.
     MajorityLost(Vec<PeerId>),
@@ -159,11 +163,13 @@ pub enum Cause {
     NotCountersigned { round: Round, missing: Vec<PeerId> },
     /// A relay has no aggregator to work for. These are linked, but have not accepted it.
     RelayUnused(Vec<PeerId>),
+    /// A client can use none of these relays, and is not linked with the aggregator.
+    NoUsableRelay(Vec<PeerId>),
 }
 
 impl Cause {
     /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 43] = [
+    pub const NAMES: [&'static str; 44] = [
         "not-in-committee",
         "no-quorum",
         "election",
@@ -207,6 +213,7 @@ impl Cause {
         "cover-only",
         "not-countersigned",
         "relay-unused",
+        "no-usable-relay",
     ];
 
     /// The stable name used in metrics, scripts and scenarios.
@@ -256,6 +263,7 @@ impl Cause {
             Self::CoverOnly { .. } => "cover-only",
             Self::NotCountersigned { .. } => "not-countersigned",
             Self::RelayUnused(_) => "relay-unused",
+            Self::NoUsableRelay(_) => "no-usable-relay",
         }
     }
 
@@ -270,6 +278,7 @@ impl Cause {
             Self::BundlesMissing(missing)
             | Self::MajorityLost(missing)
             | Self::RelayUnused(missing)
+            | Self::NoUsableRelay(missing)
             | Self::NotCountersigned { missing, .. }
             | Self::AggregateNotApplied { missing, .. }
             | Self::Declines { missing, .. } => missing.clone(),
@@ -277,7 +286,7 @@ impl Cause {
             Self::Unsigned { missing, .. } | Self::MissingPartial { missing, .. } => of(missing),
             Self::TooFewEnvelopes { away, .. } => away.clone(),
             Self::NoAggregate { aggregator, .. } => aggregator.iter().copied().collect(),
-            Self::EvidenceRefused { refused, by } => refused.iter().chain(by).copied().collect(),
+            Self::EvidenceRefused { refused, by, .. } => refused.iter().chain(by).copied().collect(),
             Self::NotApproved { refused } => refused.iter().map(|(peer, _)| *peer).collect(),
             Self::NotInCommittee { unlisted_by, .. } if !unlisted_by.is_empty() => unlisted_by.clone(),
             Self::NotInCommittee { astray: Some(Step::Follow(peer) | Step::MajorityLost(peer)), .. } => {
@@ -323,20 +332,8 @@ pub fn causes(view: &View) -> Vec<Cause> {
         Role::Client if view.reads => of_reader(view),
         Role::Client => of_client(view),
     };
-    // The causes above report a rejected peer as merely absent.
-    if !causes.is_empty() && (view.is_stalled() || view.linked.is_empty()) {
-        causes.extend(unfit(view));
-    }
+    attribute_to_evidence(view, &mut causes);
     causes
-}
-
-/// The servers that would be linked with this node if one accepted the other's evidence.
-fn unfit(view: &View) -> Option<Cause> {
-    let matters = |peer: &PeerId| view.role != Role::Server || view.voters.contains(peer);
-    let refused = view.evidence.iter().filter(|(peer, result)| result.is_err() && matters(peer));
-    let refused: Vec<_> = refused.map(|(peer, _)| *peer).filter(|peer| *peer != view.me).collect();
-    let by: Vec<_> = view.unfit_for.iter().copied().collect();
-    (!refused.is_empty() || !by.is_empty()).then_some(Cause::EvidenceRefused { refused, by })
 }
 
 fn of_server(view: &View) -> Vec<Cause> {
@@ -475,6 +472,8 @@ fn awaited(view: &View, round: Round, awaits: &Awaits) -> Vec<Cause> {
             Some(turnout) if turnout.round >= round => vec![lacking(view, turnout)],
             // An absent aggregator is reported as a separate cause.
             _ if view.aggregator.is_some_and(|aggregator| !view.linked.contains(&aggregator)) => Vec::new(),
+            // The round has waited for the link, not for the aggregator.
+            _ if view.aggregator_just_linked => Vec::new(),
             _ => vec![Cause::NoAggregate { round, aggregator: view.aggregator }],
         },
         Awaits::Servers(missing) => vec![Cause::AggregateNotApplied { round, missing: missing.clone() }],
@@ -521,14 +520,19 @@ fn of_aggregator(view: &View) -> Vec<Cause> {
 
 fn of_client(view: &View) -> Vec<Cause> {
     let mut causes = Vec::new();
+    let has_path = view.aggregator.is_some_and(|aggregator| view.reaches(&aggregator));
     if view.unbonded >= CONNECT_TIMEOUT {
-        let answers = view.aggregator.is_some_and(|aggregator| view.reaches(&aggregator));
-        causes.push(Cause::ConnectTimeout { instance: view.instance.clone(), answers });
+        causes.push(Cause::ConnectTimeout { instance: view.instance.clone(), answers: has_path });
     }
     let uncountersigned = view.uncountersigned.clone();
+    if view.has_relays && !has_path {
+        causes.push(Cause::NoUsableRelay(view.uplinks.clone()));
+    }
     match (view.aggregator, &view.declined) {
+        // It has had no time to try the aggregator itself.
+        _ if view.has_relays && !has_path && !view.has_tried_aggregator => {}
         (None, _) => causes.push(Cause::NoAggregatorKnown),
-        (Some(aggregator), _) if !view.reaches(&aggregator) => {
+        (Some(aggregator), _) if !has_path => {
             causes.push(Cause::AggregatorUnreachable(aggregator));
         }
         (Some(_), _) if view.barred => causes.push(Cause::Barred),
@@ -870,10 +874,17 @@ impl fmt::Display for Cause {
                     aggregator.short()
                 ),
             },
+            Self::NoUsableRelay(relays) => write!(
+                f,
+                "no relay is usable, so this client falls back to the aggregator: see the status of {}",
+                Vec::from_iter(relays.iter().map(|relay| format!("relay {}", relay.short()))).join(", ")
+            ),
             Self::NobodyLinked => f.write_str(
                 "no server and no aggregator is linked: check ZIPNET_BOOTSTRAP and ZIPNET_INSTANCE",
             ),
-            Self::EvidenceRefused { refused, by } => {
+            Self::EvidenceRefused { refused, by, roles } => {
+                let name = |peer: &PeerId| format!("{}-{}", roles.get(peer).unwrap_or(&"server"), peer.short());
+                let names = |peers: &[PeerId]| Vec::from_iter(peers.iter().map(name)).join(", ");
                 f.write_str("attestation evidence is refused: ")?;
                 if !refused.is_empty() {
                     write!(f, "this node refuses the evidence of {}", names(refused))?;
@@ -941,12 +952,13 @@ mod tests {
             Cause::Declines { reason: Refused::PinMissing, servers: 2, floor: 3, missing: vec![peer(3)] },
             Cause::NoBroadcast,
             Cause::NobodyLinked,
-            Cause::EvidenceRefused { refused: vec![peer(2)], by: vec![peer(3)] },
+            Cause::EvidenceRefused { refused: vec![peer(2)], by: vec![peer(3)], roles: BTreeMap::new() },
             Cause::MajorityLost(vec![peer(2), peer(3)]),
             Cause::AggregatorNotNamed { in_log: peer(8), named: peer(9) },
             Cause::CoverOnly { floor: 5, round_floor: 2 },
             Cause::NotCountersigned { round, missing: vec![peer(2)] },
             Cause::RelayUnused(vec![peer(9)]),
+            Cause::NoUsableRelay(vec![peer(8)]),
         ]
     }
 

@@ -468,6 +468,51 @@ fn clients_and_aggregators_know_their_own_causes() {
 }
 
 #[test]
+fn a_client_names_its_relays_until_it_has_tried_the_aggregator() {
+    let relayed = View {
+        has_relays: true,
+        uplinks: vec![peer(8)],
+        linked: BTreeSet::new(),
+        enrolled: true,
+        ..linked_client()
+    };
+    assert_eq!(
+        causes(&relayed),
+        [
+            "no relay is usable, so this client falls back to the aggregator: see the status of relay 0808080808"
+        ]
+    );
+    assert_eq!(names(&View { aggregator: None, ..relayed.clone() }), ["no-usable-relay"]);
+    let tried = View { has_tried_aggregator: true, ..relayed };
+    assert_eq!(names(&tried), ["no-usable-relay", "aggregator-unreachable"]);
+    assert_eq!(names(&View { linked: [peer(9)].into(), ..tried }), Vec::<&str>::new());
+}
+
+#[test]
+fn a_peer_that_refuses_evidence_is_not_reported_as_down() {
+    let refused_by = |number: u8| {
+        let mut view = View { finalized: STALLED, unfit_for: [peer(number)].into(), ..healthy() };
+        view.linked.remove(&peer(number));
+        view
+    };
+    assert_eq!(
+        causes(&refused_by(9)),
+        [
+            "attestation evidence is refused: this node's evidence is refused by aggregator-0909090909; see the \
+             status of the refusing node for the reason and the remedy"
+        ]
+    );
+    let mut view = View { open: open(Awaits::Partials(vec![peer(3)])), ..refused_by(3) };
+    assert_eq!(names(&view), ["evidence-refused"]);
+    assert!(causes(&view)[0].contains("refused by server-0303030303"), "{:?}", causes(&view));
+    // Peers that are down for another reason are still named.
+    view.linked.clear();
+    let status = Status::of(&view);
+    assert_eq!(names(&view), ["no-quorum", "aggregator-away", "evidence-refused"]);
+    assert_eq!(status.causes[0].peers, [peer(2).to_string()]);
+}
+
+#[test]
 fn table_for_people_is_stable() {
     let mut view = View { clients: 1, open: open(Awaits::Partials(vec![peer(3)])), ..healthy() };
     view.linked.remove(&peer(3));

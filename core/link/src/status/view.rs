@@ -53,6 +53,8 @@ pub struct View {
     pub astray: Option<Step>,
     /// The aggregator of the log, or the one that a client uses.
     pub aggregator: Option<PeerId>,
+    /// Whether the link with it is too new for it to have delivered anything late.
+    pub aggregator_just_linked: bool,
     /// The first entry of a server's `ZIPNET_AGGREGATOR`.
     pub configured: Option<PeerId>,
     /// All entries, if there are several.
@@ -67,6 +69,10 @@ pub struct View {
     pub has_relays: bool,
     /// The relay that a client uses.
     pub relay: Option<PeerId>,
+    /// A client's relays in its order of preference, or the aggregators of a relay.
+    pub uplinks: Vec<PeerId>,
+    /// Whether a client with relays has dialed the aggregator for long enough to have reached it.
+    pub has_tried_aggregator: bool,
     /// The aggregator that a server's operator has named: by `zipnet approve`, or else by `ZIPNET_AGGREGATOR`.
     pub appointed: Option<PeerId>,
     /// A server signs no header of the log's aggregator.
@@ -149,6 +155,8 @@ pub struct View {
     pub evidence: Vec<(PeerId, Result<Clearance, Rejection>)>,
     /// The peers that reject this node's evidence.
     pub unfit_for: BTreeSet<PeerId>,
+    /// The peers that refuse this node and have the aggregator's role in their hello.
+    pub refusing_aggregators: BTreeSet<PeerId>,
     /// Servers that do not admit this one, because it is not on their lists.
     pub unlisted_by: BTreeSet<PeerId>,
     /// Other warnings.
@@ -279,6 +287,7 @@ impl View {
             first_voters: 3,
             astray: None,
             aggregator: None,
+            aggregator_just_linked: false,
             configured: None,
             listed: Vec::new(),
             standbys: Vec::new(),
@@ -286,6 +295,8 @@ impl View {
             relaying: None,
             has_relays: false,
             relay: None,
+            uplinks: Vec::new(),
+            has_tried_aggregator: false,
             appointed: None,
             declines_aggregator: false,
             new_log: false,
@@ -326,6 +337,7 @@ impl View {
             reads: false,
             evidence: Vec::new(),
             unfit_for: BTreeSet::new(),
+            refusing_aggregators: BTreeSet::new(),
             unlisted_by: BTreeSet::new(),
             warnings: Vec::new(),
         }
