@@ -313,6 +313,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
         view.records = records.collect();
         // Another aggregator is of no use to this one.
         view.linked = node.links.peers(Role::Server).collect();
+        view.untrusted_round = aggregator.untrusted_round();
         view.strangers_only = !view.linked.is_empty() && !aggregator.knows_server();
     }
 }

@@ -448,6 +448,12 @@ impl<C: Checks> Aggregator<C> {
         self.belief.kept()
     }
 
+    /// The round of the last live header that too few trusted servers supported, unless one was accepted since.
+    #[must_use]
+    pub const fn untrusted_round(&self) -> Option<Round> {
+        self.belief.rejected()
+    }
+
     /// Whether a linked server is believed.
     #[must_use]
     pub fn knows_server(&self) -> bool {

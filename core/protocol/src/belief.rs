@@ -8,7 +8,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::id::PeerId;
+use crate::id::{PeerId, Round};
 use crate::signed::is_majority;
 
 /// What an aggregator keeps on its disk of whom it believes.
@@ -18,6 +18,8 @@ pub struct Believed {
     pub servers: Vec<PeerId>,
     /// Whom the operator had named when that was learnt, in rising order. Empty: these servers were seen first.
     pub named: Vec<PeerId>,
+    /// Those of `servers` that the last accepted header did not list, in rising order.
+    pub left_out: Vec<PeerId>,
 }
 
 /// A server is forgotten after so many believed headers without it: long enough that one which is left out of some
@@ -37,6 +39,11 @@ pub(crate) struct Belief {
     learnt: BTreeMap<PeerId, u64>,
     /// The roster of the last believed header; all of it stands in `learnt`.
     roster: BTreeSet<PeerId>,
+    /// The server that was last dropped from `learnt`. Its signature can only break a tie in `roster`, which lets a voter
+    /// that was away for long take the place of one that has just failed.
+    forgotten: Option<PeerId>,
+    /// The round of the last header that lacked support, unless one was accepted since.
+    rejected: Option<Round>,
     /// How many headers were believed.
     headers: u64,
     /// Whom the operator had named when `learnt` was begun.
@@ -53,12 +60,15 @@ impl Belief {
             vouched: BTreeSet::new(),
             learnt: BTreeMap::new(),
             roster: BTreeSet::new(),
+            forgotten: None,
+            rejected: None,
             headers: 0,
             named: kept.named,
         };
         if belief.pins.is_empty() || belief.named == belief.operator() {
             belief.learnt = kept.servers.into_iter().map(|server| (server, 0)).collect();
-            belief.roster = belief.learnt.keys().copied().collect();
+            let listed = belief.learnt.keys().filter(|server| !kept.left_out.contains(server));
+            belief.roster = listed.copied().collect();
         }
         belief
     }
@@ -103,16 +113,17 @@ impl Belief {
         }
         self.learnt.clear();
         self.roster.clear();
+        self.forgotten = None;
         true
     }
 
     /// Whether those who stand for a header or a record are a majority of the believed, not counting those that said
     /// farewell.
     ///
-    /// Of the believed means of the last roster, or of all that were listed lately, or of the pins: each is a majority
-    /// that strangers cannot make up, and the committee may keep one and lose another, by servers that die or that are
-    /// left out in turn. Before anything was learnt, the bootstrap servers that speak of the log decide: one of them may
-    /// be on its way in, or have lost its way.
+    /// It may be a majority of the pins, or of all servers that were listed lately. But those may include dead ones, and
+    /// the last roster may have only two. So it also suffices that a server of the last roster and other known servers
+    /// together outnumber the rest of that roster. Unknown servers count in none of these. Before anything was learnt, the
+    /// bootstrap servers that speak of the log decide: one of them may be on its way in, or have lost its way.
     pub(crate) fn is_vouched(
         &self,
         vouchers: &BTreeSet<PeerId>,
@@ -133,7 +144,20 @@ impl Belief {
         if self.learnt.is_empty() {
             return self.pins.is_empty() && holds(&mut self.vouched.iter().filter(|server| speaks(server)));
         }
-        holds(&mut self.roster.iter()) || holds(&mut self.learnt.keys())
+        let continues = self.roster.iter().any(|server| vouchers.contains(server) && !has_left(server));
+        let is_known = |server: &PeerId| self.learnt.contains_key(server) || self.forgotten == Some(*server);
+        let returned = vouchers.difference(&self.roster).filter(|server| is_known(server));
+        holds(&mut self.learnt.keys()) || (continues && holds(&mut self.roster.iter().chain(returned)))
+    }
+
+    /// The header of this round lacks support.
+    pub(crate) const fn reject(&mut self, round: Round) {
+        self.rejected = Some(round);
+    }
+
+    /// The round of the last header that lacked support, unless one was accepted since.
+    pub(crate) const fn rejected(&self) -> Option<Round> {
+        self.rejected
     }
 
     /// A header with this roster is believed. True: others are believed than before.
@@ -148,15 +172,19 @@ impl Belief {
             changed |= self.learnt.insert(*server, self.headers).is_none();
         }
         let oldest = self.headers.saturating_sub(HEADERS_REMEMBERED);
-        let grown = self.learnt.len();
+        let expired = self.learnt.iter().find(|(_, last)| **last < oldest).map(|(server, _)| *server);
         self.learnt.retain(|_, last| *last >= oldest);
-        changed || self.learnt.len() != grown
+        self.forgotten = expired.or(self.forgotten);
+        self.rejected = None;
+        changed || expired.is_some()
     }
 
     /// What the next process should know; nothing if there is nothing to know beyond the operator's word.
     pub(crate) fn kept(&self) -> Believed {
         let servers = self.learnt.keys().copied().collect();
-        Believed { servers, named: if self.learnt.is_empty() { Vec::new() } else { self.named.clone() } }
+        let named = if self.learnt.is_empty() { Vec::new() } else { self.named.clone() };
+        let left_out = self.learnt.keys().filter(|server| !self.roster.contains(server)).copied().collect();
+        Believed { servers, named, left_out }
     }
 
     /// What holds at any time.
@@ -194,7 +222,7 @@ mod tests {
     }
 
     fn kept(servers: &[u8], named: &[u8]) -> Believed {
-        Believed { servers: peers(servers), named: peers(named) }
+        Believed { servers: peers(servers), named: peers(named), left_out: Vec::new() }
     }
 
     fn believed(belief: &Belief) -> Vec<u8> {
@@ -279,6 +307,27 @@ mod tests {
         let pinned = Belief::new(&peers(&[1, 2, 3]), &[], Believed::default());
         assert!(!pinned.is_vouched(&set(&[1]), stayed, speaks));
         assert!(pinned.is_vouched(&set(&[1, 2]), stayed, speaks));
+    }
+
+    #[test]
+    fn a_returning_server_takes_the_place_of_one_that_has_failed() {
+        // Server 1 is dead, 4 has replaced it, and 2 is away.
+        let mut belief = Belief::new(&[], &[], kept(&[1, 2, 3], &[]));
+        belief.learn(peers(&[2, 3, 4]));
+        belief.learn(peers(&[3, 4]));
+        let restarted = Belief::new(&[], &[], belief.kept());
+        for belief in [&belief, &restarted] {
+            assert!(belief.is_vouched(&set(&[2, 3]), stayed, speaks));
+            assert!(!belief.is_vouched(&set(&[3, 8, 9]), stayed, speaks), "unknown servers break no tie");
+            assert!(!belief.is_vouched(&set(&[1, 2]), stayed, speaks), "no server of the last roster");
+            assert!(!belief.is_vouched(&set(&[2, 3]), |server| *server == peer(2), speaks), "2 has retired");
+        }
+        for _ in 0..=HEADERS_REMEMBERED {
+            belief.learn(peers(&[3, 4]));
+        }
+        assert_eq!(believed(&belief), [3, 4]);
+        assert!(belief.is_vouched(&set(&[2, 3]), stayed, speaks), "however long it was away");
+        assert!(!belief.is_vouched(&set(&[1, 3]), stayed, speaks), "only the last one that was forgotten");
     }
 
     #[test]

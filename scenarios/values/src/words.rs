@@ -479,6 +479,8 @@ words! {
         RelayUnused = "relay-unused",
         /// A client can use none of its relays, and is not linked with the aggregator.
         NoUsableRelay = "no-usable-relay",
+        /// An aggregator rejects headers, because too few of its trusted servers support them.
+        UntrustedRoster = "untrusted-roster",
     }
 }
 

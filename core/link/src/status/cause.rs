@@ -165,11 +165,13 @@ pub enum Cause {
     RelayUnused(Vec<PeerId>),
     /// A client can use none of these relays, and is not linked with the aggregator.
     NoUsableRelay(Vec<PeerId>),
+    /// An aggregator has rejected the header of this round, because too few of its trusted servers support it.
+    UntrustedRoster(Round),
 }
 
 impl Cause {
     /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 44] = [
+    pub const NAMES: [&'static str; 45] = [
         "not-in-committee",
         "no-quorum",
         "election",
@@ -214,6 +216,7 @@ impl Cause {
         "not-countersigned",
         "relay-unused",
         "no-usable-relay",
+        "untrusted-roster",
     ];
 
     /// The stable name used in metrics, scripts and scenarios.
@@ -264,6 +267,7 @@ impl Cause {
             Self::NotCountersigned { .. } => "not-countersigned",
             Self::RelayUnused(_) => "relay-unused",
             Self::NoUsableRelay(_) => "no-usable-relay",
+            Self::UntrustedRoster(_) => "untrusted-roster",
         }
     }
 
@@ -311,6 +315,7 @@ impl Cause {
             | Self::NoAnonymity
             | Self::NoServer
             | Self::StrangersOnly
+            | Self::UntrustedRoster(_)
             | Self::NoHeader
             | Self::ConnectTimeout { .. }
             | Self::NoAggregatorKnown
@@ -508,6 +513,8 @@ fn of_aggregator(view: &View) -> Vec<Cause> {
         Cause::TooFewClients { clients: view.clients, floor: view.min_participants }
     } else if !view.is_stalled() {
         return Vec::new();
+    } else if let Some(round) = view.untrusted_round {
+        Cause::UntrustedRoster(round)
     } else if let Some(OpenRound { round, awaits: Awaits::Servers(missing), .. }) = late(view) {
         Cause::AggregateNotApplied { round: *round, missing: missing.clone() }
     } else if let Some(turnout) = &view.turnout {
@@ -759,6 +766,12 @@ impl fmt::Display for Cause {
                 "no trusted server is linked: check ZIPNET_SERVERS; if all servers were replaced, restart \
                  this aggregator with ZIPNET_BOOTSTRAP",
             ),
+            Self::UntrustedRoster(round) => write!(
+                f,
+                "round {round} is not folded, because too few of the servers that this aggregator trusts \
+                 take part in it: start the missing servers, or confirm the roster with the servers' \
+                 operators and restart this aggregator with it in ZIPNET_SERVERS"
+            ),
             Self::NotApproved { refused } => {
                 f.write_str("not approved yet: a majority of the servers must approve this aggregator")?;
                 for (server, reason) in refused {
@@ -959,6 +972,7 @@ mod tests {
             Cause::NotCountersigned { round, missing: vec![peer(2)] },
             Cause::RelayUnused(vec![peer(9)]),
             Cause::NoUsableRelay(vec![peer(8)]),
+            Cause::UntrustedRoster(round),
         ]
     }
 

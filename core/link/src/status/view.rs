@@ -143,6 +143,8 @@ pub struct View {
     pub patience: Duration,
     /// Whether an aggregator is linked with servers, but trusts none of them.
     pub strangers_only: bool,
+    /// The last round that an aggregator has rejected for its roster, unless it has accepted one since.
+    pub untrusted_round: Option<Round>,
     /// Whether a client is in the registry.
     pub enrolled: bool,
     /// Whether servers have refused this client.
@@ -331,6 +333,7 @@ impl View {
             records: Vec::new(),
             patience: Duration::from_secs(18),
             strangers_only: false,
+            untrusted_round: None,
             enrolled: false,
             barred: false,
             unbonded: Duration::ZERO,

@@ -23,6 +23,8 @@ const INSTANCE: &str = "instance";
 const SERVERS: &str = "servers";
 /// The servers that the operator had configured.
 const NAMED: &str = "named";
+/// The trusted servers that the last roster lacked. Older releases do not write this list.
+const LEFT_OUT: &str = "left-out";
 
 /// Why the file cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -76,7 +78,7 @@ fn read(disk: &impl Disk, instance: UniqueId) -> Result<Believed, StoreError> {
         return Ok(Believed::default());
     }
     let peers = |name| list(name).map(|list| list.into_iter().map(PeerId).collect());
-    Ok(Believed { servers: peers(SERVERS)?, named: peers(NAMED)? })
+    Ok(Believed { servers: peers(SERVERS)?, named: peers(NAMED)?, left_out: peers(LEFT_OUT)? })
 }
 
 fn write(disk: &impl Disk, instance: UniqueId, trusted: &Believed) -> Result<(), StoreError> {
@@ -88,6 +90,7 @@ fn write(disk: &impl Disk, instance: UniqueId, trusted: &Believed) -> Result<(),
         lists.insert(INSTANCE, instance.0.as_slice()).map_err(failed)?;
         lists.insert(SERVERS, bytes(&trusted.servers).as_slice()).map_err(failed)?;
         lists.insert(NAMED, bytes(&trusted.named).as_slice()).map_err(failed)?;
+        lists.insert(LEFT_OUT, bytes(&trusted.left_out).as_slice()).map_err(failed)?;
     }
     writing.commit().map_err(failed)
 }
@@ -119,7 +122,8 @@ mod tests {
         assert!(folder.names().is_empty(), "reading makes no file");
         for servers in [1..=3, 2..=250, 9..=9] {
             let servers: Vec<PeerId> = servers.map(peer).collect();
-            let believed = Believed { named: servers[..1].to_vec(), servers };
+            let believed =
+                Believed { named: servers[..1].to_vec(), left_out: servers[1..].to_vec(), servers };
             write(&folder, instance, &believed).unwrap();
             assert_eq!(read(&folder, instance).unwrap(), believed);
             assert_eq!(read(&folder, UniqueId::from_text("another")).unwrap(), Believed::default());

@@ -49,6 +49,7 @@ impl<C: Checks> Aggregator<C> {
             server.said = Some(digest);
         }
         if !self.is_vouched(&live, digest) {
+            self.belief.reject(round);
             return refused(Refused::WrongRoster);
         }
         if !is_own {

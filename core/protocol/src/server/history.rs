@@ -148,6 +148,8 @@ impl<C: Checks> Server<C> {
             }
             Transition::ServerLeaving { .. } => self.send_farewells(out),
             Transition::AggregatorRegistered { aggregator } => {
+                // The status must not attribute an earlier aggregator's round to this one.
+                self.abandoned.take_if(|last| last.reason == Abandonment::NoAggregate);
                 // Whoever is not configured has come too late.
                 let appointed = self.appointed();
                 let registered = self.committee.aggregator();

@@ -626,7 +626,7 @@ fn stranger(play: &mut Play<Aggregator<Strict>>, number: u8) -> PeerId {
 fn header_of_a_stranger_changes_nothing() {
     let (mut play, _) = in_first_round(Strict);
     let believed = play.machine.believed();
-    assert_eq!(believed, Believed { servers: peers(&play.cast, &[0, 1, 2]), named: vec![] });
+    assert_eq!(believed, Believed { servers: peers(&play.cast, &[0, 1, 2]), ..Believed::default() });
 
     // The fourth server of the cast is none of this committee.
     let (stranger, insider) = (link_server(&mut play, 3), play.cast.server(2));
@@ -742,7 +742,7 @@ fn bootstrap_server_overrides_what_strangers_said_first() {
     play.hear(false_server, &message);
     assert_eq!(offer(&mut play, false_server, &far_round(&[0])), []);
     assert!(play.machine.knows_server());
-    assert_eq!(play.machine.believed(), Believed { servers: vec![false_server], named: vec![] });
+    assert_eq!(play.machine.believed(), Believed { servers: vec![false_server], ..Believed::default() });
 
     play.feed(Input::Linked { peer: genuine, role: Role::Server });
     assert_eq!((play.machine.log(), play.machine.round()), (None, None));
@@ -751,7 +751,10 @@ fn bootstrap_server_overrides_what_strangers_said_first() {
     play.hear(genuine, &play.cast.registry_message(plan.log, 1, &[0, 1, 2]));
     assert_eq!(offer(&mut play, genuine, &plan), []);
     let named = vec![genuine];
-    assert_eq!(play.machine.believed(), Believed { servers: peers(&play.cast, &[1, 2, 3]), named });
+    assert_eq!(
+        play.machine.believed(),
+        Believed { servers: peers(&play.cast, &[1, 2, 3]), named, left_out: vec![] }
+    );
     play.feed(Input::Unlinked { peer: genuine });
     for index in [1, 2] {
         play.feed(Input::Unlinked { peer: play.cast.server(index) });
