@@ -11,6 +11,7 @@ use core::time::Duration;
 
 use self::allow_list::AllowList;
 use self::countersigning::Countersigning;
+use self::divergence::Divergence;
 use self::failover::Failover;
 use self::failure_detector::FailureDetector;
 use self::late_servers::LateServers;
@@ -33,6 +34,7 @@ use crate::time::Time;
 
 mod allow_list;
 mod countersigning;
+mod divergence;
 mod failover;
 mod failure_detector;
 mod history;
@@ -226,6 +228,7 @@ pub struct Server<C> {
     caught_up: bool,
     new_log: Option<LogId>,
     presence: Presence,
+    divergence: Divergence,
     /// The newest header that this process proposed.
     own_opening: Option<Digest>,
     /// This process's bundle, once made.
@@ -335,6 +338,7 @@ impl<C: Checks> Server<C> {
             caught_up: false,
             new_log: None,
             presence: Presence::default(),
+            divergence: Divergence::default(),
             own_opening: None,
             bundle: None,
             agreed: None,
@@ -516,6 +520,7 @@ impl<C: Checks> Server<C> {
         self.newcomer = false;
         self.late = LateServers::default();
         self.abandoned = None;
+        self.divergence = Divergence::default();
         self.committee = committee;
         self.forget_clients();
         self.parts.skip();

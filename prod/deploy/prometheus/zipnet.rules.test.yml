@@ -368,6 +368,18 @@ tests:
         exp_samples:
           - {labels: '{}', value: 1}
 
+  - name: the state of a server diverges
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x20'}
+      - {series: 'zipnet_round_stall_cause{instance_name="acme",instance="a:9100",cause="diverged"}', values: '0x8 1x12'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="ZipnetStateDiverged"})', eval_time: 1m, exp_samples: []}
+      - expr: count(ALERTS{alertname="ZipnetStateDiverged", alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{}', value: 1}
+
   - name: evidence ends soon, as two nodes see it
     interval: 15s
     input_series:

@@ -286,6 +286,17 @@ groups:
             may be stolen: rotate it.
           runbook: docs/procedures/replace-the-aggregator.md
 
+      - alert: ZipnetStateDiverged
+        expr: zipnet_round_stall_cause{cause="diverged"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance_name }}: the state of {{ $labels.instance }} has diverged from the leader's"
+          action: >-
+            A server is dishonest or has a defect. Stop that server, and keep a copy of its state folder and audit log as evidence.
+            Do not wipe it before the operators have found the cause.
+          runbook: docs/procedures/diagnose-stalled-rounds.md
+
       - alert: ZipnetIncompatibleBuild
         expr: zipnet:hello_rejected:increase10m{reason=~"machine-signature|parameters|wire-version"} > 0
         labels:

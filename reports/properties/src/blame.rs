@@ -1,5 +1,7 @@
 //! A node names another one as what rounds wait for only if something was the matter with that one.
 
+mod divergence;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -9,6 +11,7 @@ use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_facts::{Fact, Refusal};
 
+use self::divergence::Divergence;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
@@ -35,6 +38,8 @@ const DAZED: Duration = Duration::from_secs(1);
 /// An operator who reads a status goes to the machine that it names. Where nothing ever happened to a node, nor to what
 /// connects it, there is nothing to find.
 ///
+/// A server that no longer follows the others' rounds describes a state of its own, so it may name no node at all.
+///
 /// Only simulations know all that happens to a node: a real machine may be slow for reasons of its own.
 #[derive(Debug, Default)]
 pub struct Blame {
@@ -44,6 +49,7 @@ pub struct Blame {
     mismatched: BTreeSet<(PeerId, PeerId)>,
     /// The last round that each server has finalized.
     finalized: LiteMap<PeerId, Round>,
+    divergence: Divergence,
     faults: Faults,
     cases: u64,
 }
@@ -67,6 +73,18 @@ impl Property for Blame {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         self.faults.see(now, subject, seen);
+        let is_hindered = self.faults.affected_within(subject.node, DAZED, now);
+        if let Some(cause) = self.divergence.see(now, subject, seen)
+            && self.faults.simulated
+            && !subject.liar
+            && !is_hindered
+        {
+            return Err(format!(
+                "{} blames another node for {cause}, but its own state has diverged: it keeps rejecting \
+                 openings that another server accepts",
+                subject.name
+            ));
+        }
         match seen {
             Seen::Started(_) => {
                 self.well.entry(subject.peer).or_insert(Some(now));
@@ -93,9 +111,7 @@ impl Property for Blame {
             }
             Seen::Fact(Fact::Stalled { .. }) if self.has_missed_rounds(&subject.peer) => {}
             // A node that has a fault itself is no judge of others.
-            Seen::Fact(Fact::Stalled { causes })
-                if self.faults.are_benign() && !self.faults.affected_within(subject.node, DAZED, now) =>
-            {
+            Seen::Fact(Fact::Stalled { causes }) if self.faults.are_benign() && !is_hindered => {
                 self.cases += 1;
                 let blamed = causes.iter().filter(|stall| BLAMES.contains(&&*stall.cause));
                 for (cause, peer) in
@@ -132,6 +148,7 @@ impl Property for Blame {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_core::id::{Digest, LogId};
     use zipnet_core::key::PublicKey;
     use zipnet_facts::Stall;
 
@@ -169,6 +186,40 @@ mod tests {
         real.see("server-2", started()).expect("it starts");
         real.pass(SETTLED);
         real.fact("server-1", stalled("unsigned", "server-2")).expect("a real machine may be slow");
+    }
+
+    /// Both servers open round 1. Then the first rejects an opening every 3 s, and the second one opens a round or not.
+    fn rejects_openings(cause: &'static str, other_accepts: bool) -> Result<(), String> {
+        let opened = |round: u8| Fact::RoundOpened {
+            log: LogId([1; 32]),
+            round: Round(round.into()),
+            index: round.into(),
+            header: Digest([round; 32]),
+            servers: Vec::new(),
+            clients: 2,
+            min_participants: 2,
+            aggregator: peer("aggregator-1"),
+        };
+        let rejected =
+            || Fact::Refused { kind: "open-round".into(), reason: Refused::WrongRound, from: None };
+        let mut judge = judge(SETTLED);
+        judge.fact("server-1", opened(1))?;
+        judge.fact("server-2", opened(1))?;
+        judge.fact("server-1", stalled(cause, "aggregator-1"))?;
+        for round in 2..10 {
+            judge.pass(Duration::from_secs(3));
+            judge.fact("server-2", if other_accepts { opened(round) } else { rejected() })?;
+            judge.fact("server-1", rejected())?;
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn a_diverged_server_may_blame_no_other_node() {
+        let error = rejects_openings("no-aggregate", true).expect_err("the aggregator is not the cause");
+        assert!(error.contains("its own state has diverged"), "{error}");
+        rejects_openings("diverged", true).expect("it says so");
+        rejects_openings("no-aggregate", false).expect("all servers reject these openings");
     }
 
     #[test]

@@ -115,6 +115,15 @@ impl Property for Manners {
                     Ok(())
                 };
             }
+            // Either the server is wrong, or two honest servers have computed different states.
+            Seen::Fact(Fact::Stalled { causes })
+                if !self.faults.byzantine && causes.iter().any(|stall| stall.cause == "diverged") =>
+            {
+                return Err(format!(
+                    "{} reports that its state has diverged from the leader's",
+                    subject.name
+                ));
+            }
             Seen::Fact(Fact::Rejected { kind, reason, from })
                 if has_one_past && reason == "contradiction" =>
             {
@@ -178,6 +187,16 @@ mod tests {
         assert_eq!(judge.cannot_tell(), None);
         judge.fact("server-1", refused("busy", "server-2")).expect("that happens");
         judge.fact("server-1", refused("malformed", "server-2")).expect_err("that does not");
+    }
+
+    #[test]
+    fn only_a_byzantine_node_explains_a_report_of_divergence() {
+        let stall = zipnet_facts::Stall { cause: "diverged".into(), peers: Vec::new(), text: String::new() };
+        let diverged = || Fact::Stalled { causes: vec![stall.clone()] };
+        let mut judge = Judge::new(Manners::default());
+        judge.fact("server-1", diverged()).expect_err("all nodes are honest");
+        judge.lie("server-2", log_started(1)).expect("a Byzantine server");
+        judge.fact("server-1", diverged()).expect("it may have accepted what the rules forbid");
     }
 
     #[test]

@@ -481,6 +481,8 @@ words! {
         NoUsableRelay = "no-usable-relay",
         /// An aggregator rejects headers, because too few of its trusted servers support them.
         UntrustedRoster = "untrusted-roster",
+        /// A server's state differs from the leader's.
+        Diverged = "diverged",
     }
 }
 

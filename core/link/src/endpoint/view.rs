@@ -21,7 +21,7 @@ impl<H: Host> Endpoint<H> {
         let stalled =
             progress.is_stalled() || progress.client_floors.is_some_and(|(own, of_round)| own > of_round);
         // A server counts rounds that others finish without it.
-        let stalled = stalled || progress.unlisted_clients.is_some();
+        let stalled = stalled || progress.unlisted_clients.is_some() || progress.diverged_at.is_some();
         let causes = if stalled { causes(&self.view(driver)) } else { Vec::new() };
         let explains = |cause: &Cause| !matches!(cause, Cause::NoRounds | Cause::NoAnonymity);
         if !stalled || causes.iter().any(explains) {

@@ -167,11 +167,13 @@ pub enum Cause {
     NoUsableRelay(Vec<PeerId>),
     /// An aggregator has rejected the header of this round, because too few of its trusted servers support it.
     UntrustedRoster(Round),
+    /// Since the opening of this round, the log contradicts the state that a server has computed from it.
+    Diverged(Round),
 }
 
 impl Cause {
     /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 45] = [
+    pub const NAMES: [&'static str; 46] = [
         "not-in-committee",
         "no-quorum",
         "election",
@@ -217,6 +219,7 @@ impl Cause {
         "relay-unused",
         "no-usable-relay",
         "untrusted-roster",
+        "diverged",
     ];
 
     /// The stable name used in metrics, scripts and scenarios.
@@ -268,6 +271,7 @@ impl Cause {
             Self::RelayUnused(_) => "relay-unused",
             Self::NoUsableRelay(_) => "no-usable-relay",
             Self::UntrustedRoster(_) => "untrusted-roster",
+            Self::Diverged(_) => "diverged",
         }
     }
 
@@ -316,6 +320,7 @@ impl Cause {
             | Self::NoServer
             | Self::StrangersOnly
             | Self::UntrustedRoster(_)
+            | Self::Diverged(_)
             | Self::NoHeader
             | Self::ConnectTimeout { .. }
             | Self::NoAggregatorKnown
@@ -345,6 +350,10 @@ fn of_server(view: &View) -> Vec<Cause> {
     if view.servers.get(&view.me) == Some(&ServerState::Retired) {
         // Nothing else concerns it any more.
         return vec![Cause::Retired];
+    }
+    if let Some(round) = view.diverged_at {
+        // Every other cause would be derived from a state that the leader does not share.
+        return vec![Cause::Diverged(round)];
     }
     if view.voters.is_empty() {
         // Without a log, no other cause can be determined.
@@ -856,6 +865,12 @@ impl fmt::Display for Cause {
                 "no broadcast was received within the expected time: see the status of a server or of the \
                  aggregator",
             ),
+            Self::Diverged(round) => write!(
+                f,
+                "this server's state has diverged from the leader's since round {round}: a server is \
+                 dishonest or has a defect. Stop this server and keep a copy of its state folder and audit \
+                 log as evidence; do not wipe it before the operators have found the cause"
+            ),
             Self::MajorityLost(_) => f.write_str(MAJORITY_LOST),
             Self::AggregatorNotNamed { in_log, named } => write!(
                 f,
@@ -973,6 +988,7 @@ mod tests {
             Cause::RelayUnused(vec![peer(9)]),
             Cause::NoUsableRelay(vec![peer(8)]),
             Cause::UntrustedRoster(round),
+            Cause::Diverged(round),
         ]
     }
 

@@ -326,6 +326,13 @@ fn nothing_concerns_a_retired_server_any_more() {
 }
 
 #[test]
+fn a_diverged_server_names_no_other_node() {
+    let view = View { diverged_at: Some(Round(19)), ..healthy() };
+    assert_eq!(names(&view), ["diverged"], "even if it sees rounds finalized");
+    assert_eq!(names(&View { finalized: STALLED, open: open(Awaits::Aggregate), ..view }), ["diverged"]);
+}
+
+#[test]
 fn an_aggregator_names_the_first_thing_that_is_wrong() {
     let aggregator = View { me: peer(9), role: Role::Aggregator, ..unattended() };
     assert_eq!(names(&View { open: None, ..aggregator.clone() }), ["too-few-envelopes"], "of the last");

@@ -111,6 +111,8 @@ pub struct View {
     pub unfit_clients: Option<u32>,
     /// The number of registered clients that the allow-list excludes, if they keep this server from rounds.
     pub unlisted_clients: Option<u32>,
+    /// The round whose opening first showed that a server's state differs from the leader's.
+    pub diverged_at: Option<Round>,
     /// How many clients one server may keep out.
     pub refused_max: usize,
     /// The largest participant floor among the registered servers.
@@ -318,6 +320,7 @@ impl View {
             unrefused: BTreeSet::new(),
             unfit_clients: None,
             unlisted_clients: None,
+            diverged_at: None,
             refused_max: 0,
             min_participants: 1,
             min_servers: None,

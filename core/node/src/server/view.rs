@@ -28,6 +28,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
             age: now.since(at),
         });
         view.finalized_count = server.rounds();
+        view.diverged_at = server.diverged_at();
         view.unlisted_clients = server.unlisted_clients();
         view.patience = self.part.round_period.saturating_add(self.part.round_deadline);
     }

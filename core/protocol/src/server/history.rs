@@ -14,6 +14,12 @@ use crate::time::Time;
 use crate::wire;
 
 impl<C: Checks> Server<C> {
+    /// Whether committed openings keep contradicting this server's state, and the round that the first of them named.
+    #[must_use]
+    pub fn diverged_at(&self) -> Option<Round> {
+        self.divergence.since()
+    }
+
     pub(super) fn committed(&mut self, index: u64, bytes: &[u8], out: &mut Outbox) {
         self.committee.chain(index, bytes);
         self.parts.enter(index, bytes);
@@ -24,8 +30,12 @@ impl<C: Checks> Server<C> {
         };
         let is_own = self.is_own(&command);
         let mut transitions = Vec::new();
-        let judged =
-            if let Command::OpenRound(header) = &command { Some(self.judge_header(header)) } else { None };
+        let judged = if let Command::OpenRound(header) = &command {
+            self.divergence.compare(&self.committee, header, &self.config.me);
+            Some(self.judge_header(header))
+        } else {
+            None
+        };
         if let Err(reason) = self.committee.apply(index, &command, &mut transitions) {
             let report = Report::Refused { kind: kind(&command), reason, from: None };
             out.tell(report, self.presence.is_present() || is_own);
@@ -119,6 +129,7 @@ impl<C: Checks> Server<C> {
                     "the entries of a round make its record"
                 );
                 self.promises.finalized();
+                self.divergence.finalized(record);
                 self.countersign_record(record, out);
                 self.forget_clients();
                 if self.checks.enforce(Check::LateForgiven) {

@@ -1057,6 +1057,7 @@ proptest! {
 mod allow_list;
 mod answering;
 mod countersigning;
+mod divergence;
 mod failover;
 mod leading;
 mod leaving;
