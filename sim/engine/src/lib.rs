@@ -470,7 +470,7 @@ impl<'a, S: Site> Run<'a, S> {
             sentence: named.map_or_else(|| breach.sentence.to_owned(), |expect| expect.say.clone()),
             line: named.map_or(1, |expect| expect.place.line),
             node: Some(breach.node),
-            detail: breach.detail,
+            detail: breach.detail + &story::notes(self.inconsistencies()),
             place: breach.place,
             class: Class::of(&breach.rule),
             events: breach.events,

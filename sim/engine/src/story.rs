@@ -229,6 +229,6 @@ impl<S: Site> Run<'_, S> {
     }
 }
 
-fn notes(sentences: Vec<String>) -> String {
+pub(super) fn notes(sentences: Vec<String>) -> String {
     sentences.into_iter().flat_map(|sentence| ["\nnote: ".to_owned(), sentence]).collect()
 }
