@@ -169,6 +169,7 @@ enum Want {
     StartLog,
     Register,
     Approve(PeerId),
+    Revoke(PeerId),
     SignHeader(Digest),
     Aggregate(Digest),
     Partial(Digest),
@@ -901,6 +902,7 @@ impl<C: Checks> Server<C> {
                 let bundle = offer.cloned().expect("wanted because it is offered").into_inner();
                 out.push(Effect::Work(Job::Approve { log, bundle }));
             }
+            (Want::Revoke(peer), Some(_)) => self.revoke_approval(peer, out),
             (Want::SignHeader(header), Some(log)) => self.attempt_sign_header(log, header, out),
             (Want::Aggregate(_), Some(_)) => {
                 if let Some(PendingAggregate { aggregate, .. }) = &self.pending {

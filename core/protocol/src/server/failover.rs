@@ -3,6 +3,10 @@
 //! Approvals are not exclusive, and the log takes the first candidate that has a majority. Servers with different links
 //! therefore converge by approving one more standby every [`STAGGER`].
 //!
+//! An approval names a bundle, but not the aggregator that it replaces, and the log cannot withdraw it. Three rules keep it
+//! from counting toward a later switch. A server never approves the aggregator that it sees in use, it proposes one approval
+//! at a time, and it has a standby replace its bundle once the reason for approving that bundle has ended.
+//!
 //! There is no timer here. The aggregator's silence counts only up to the last answer of a standby, so a server that was
 //! isolated or paused draws no conclusion from it.
 
@@ -10,7 +14,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Server, Want};
+use super::{RequestKind, Server, Want};
 use crate::aggregator::STAND_BY;
 use crate::checks::Checks;
 use crate::id::PeerId;
@@ -81,6 +85,12 @@ impl Failover {
         let is_idle = self.idle_rounds >= IDLE_ROUNDS && self.in_use == Some(*primary);
         if is_idle { silent_at.min(self.idle_at) } else { silent_at }
     }
+
+    /// Whether the log's aggregator answers and is not idle.
+    fn works(&self, now: Time) -> bool {
+        let contact = self.in_use.and_then(|in_use| self.contacts.get(&in_use));
+        contact.is_some_and(|contact| now.since(contact.last) <= GAP_MAX) && self.idle_rounds < IDLE_ROUNDS
+    }
 }
 
 impl<C: Checks> Server<C> {
@@ -137,13 +147,17 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Keeps a listed aggregator's bundle. A standby is told that it is one, and at first also what it has missed.
+    /// Keeps a listed aggregator's bundle. The one in use gets the registry, whichever of its bundles the log has. A standby
+    /// is told that it is one, and at first also what it has missed.
     pub(super) fn listed_offered(&mut self, bundle: Verified<Bundle>, out: &mut Outbox) {
         let peer = bundle.peer;
         let Some(contact) = self.failover.contacts.get_mut(&peer) else { return };
         let is_new = contact.offer.as_deref() != Some(&*bundle);
         contact.offer = Some(bundle);
-        if !self.standbys().any(|standby| standby == peer) {
+        if self.committee.aggregator().is_some_and(|in_use| in_use.peer == peer) {
+            if self.may_answer(peer, RequestKind::Registry) {
+                self.send_registry(peer, out);
+            }
             return;
         }
         self.stand_by(peer, out);
@@ -159,6 +173,12 @@ impl<C: Checks> Server<C> {
     /// Tells an aggregator to stand by, and with which bundle it was last in use. The log does not accept that one again.
     pub(super) fn stand_by(&self, peer: PeerId, out: &mut Outbox) {
         let last = self.committee.last_aggregator(&peer).cloned();
+        out.send(peer, &Message::BundleRefused { reason: STAND_BY, last });
+    }
+
+    /// Tells a standby that its present bundle is used up. It makes another one, for which earlier approvals do not count.
+    pub(super) fn revoke_approval(&self, peer: PeerId, out: &mut Outbox) {
+        let last = self.listed_offer(&peer).map(|offer| Bundle::clone(offer));
         out.send(peer, &Message::BundleRefused { reason: STAND_BY, last });
     }
 
@@ -182,7 +202,8 @@ impl<C: Checks> Server<C> {
         self.failover.contacts.get(peer)?.offer.as_ref()
     }
 
-    /// The approvals of listed aggregators that are due and not in the log.
+    /// The next approval of a listed aggregator that is due and not in the log, and the revocations of those that are in the
+    /// log without a reason.
     pub(super) fn want_listed(&self, wanted: &mut Vec<Want>) {
         let (failover, committee) = (&self.failover, &self.committee);
         let in_use = committee.aggregator().map(|bundle| bundle.peer);
@@ -197,8 +218,9 @@ impl<C: Checks> Server<C> {
         let usable = |peer: &PeerId| {
             let is_fresh = |offer: &&Verified<Bundle>| {
                 committee.last_aggregator(peer).is_none_or(|last| last.epoch < offer.epoch)
+                    && committee.candidate(peer).is_none_or(|candidate| candidate.epoch <= offer.epoch)
             };
-            self.listed_offer(peer).filter(is_fresh)
+            self.listed_offer(peer).filter(is_fresh).filter(|_| in_use != Some(*peer))
         };
         let listed = self.listed_aggregators();
         let successors = listed.clone().chain(listed).skip_while(|peer| *peer != primary).skip(1);
@@ -212,7 +234,12 @@ impl<C: Checks> Server<C> {
             }
             delay = delay.saturating_add(STAGGER);
         }
-        approved.retain(|peer| usable(peer).is_some_and(|offer| !committee.approves(&self.config.me, offer)));
-        wanted.extend(approved.into_iter().map(Want::Approve));
+        let is_logged = |peer: &PeerId| usable(peer).map(|offer| committee.approves(&self.config.me, offer));
+        wanted
+            .extend(approved.iter().copied().find(|peer| is_logged(peer) == Some(false)).map(Want::Approve));
+        if failover.works(self.now) {
+            let is_stale = |peer: &PeerId| !approved.contains(peer) && is_logged(peer) == Some(true);
+            wanted.extend(self.listed_aggregators().filter(is_stale).map(Want::Revoke));
+        }
     }
 }

@@ -329,6 +329,11 @@ impl Log {
         need(is_signed(said), "it is not signed")
     }
 
+    /// Whether a server's approval of this bundle still waits for a majority.
+    pub(super) fn has_approval(&self, server: &PeerId, bundle: &Bundle) -> bool {
+        self.approvals.iter().any(|one| one.server == *server && one.bundle == *bundle)
+    }
+
     fn allows_approval(&self, config: &Config, one: &Approval) -> Verdict {
         let Approval { bundle, server, .. } = one;
         self.is(one.log)?;

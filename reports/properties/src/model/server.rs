@@ -197,6 +197,7 @@ impl Server {
             return Ok(());
         }
         self.judge_deeds(turn)?;
+        self.judge_approvals(turn)?;
         self.judge_publication(turn)
     }
 

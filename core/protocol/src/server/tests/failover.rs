@@ -131,6 +131,38 @@ fn aggregator_that_answers_but_folds_nothing_is_replaced_after_two_rounds() {
 }
 
 #[test]
+fn later_bundle_of_the_aggregator_in_use_is_served_but_not_approved() {
+    let (mut play, [a, ..]) = with_standbys(Step::Confirmed);
+    let renewed = play.cast.aggregator.renew(2);
+    let effects = offer(&mut play, &renewed);
+    assert_eq!(approvals(&effects), [], "another server may have demoted it");
+    assert!(sent(&effects).iter().any(|(to, it)| *to == a.peer && matches!(it, Message::Registry { .. })));
+}
+
+#[test]
+fn approval_is_revoked_once_the_aggregator_answers_again() {
+    let (mut play, [a, b, _]) = with_standbys(Step::Confirmed);
+    answer(&mut play, &[&a, &b], 1);
+    assert_eq!(answer(&mut play, &[&b], 5), [(b.peer, 4000)]);
+    let revocation = [(b.peer, Message::BundleRefused { reason: STAND_BY, last: Some(b) })];
+    assert_eq!(sent(&play.feed(Input::Answered { peer: a.peer })), revocation);
+    assert_eq!(sent(&play.wait(RESEND)), revocation, "until the standby has another bundle");
+    let renewed = play.cast.rival.renew(2);
+    assert_eq!(approvals(&offer(&mut play, &renewed)), []);
+    assert_eq!(sent(&play.wait(RESEND)), []);
+}
+
+#[test]
+fn overdue_standbys_are_approved_one_at_a_time() {
+    let (mut play, [a, b, c]) = with_standbys(Step::Confirmed);
+    answer(&mut play, &[&a, &b, &c], 1);
+    play.feed(Input::Led { leader: None });
+    answer(&mut play, &[&b, &c], 10);
+    assert_eq!(approvals(&play.lead(1)), [b.peer]);
+    assert_eq!(approvals(&play.settle()), [c.peer]);
+}
+
+#[test]
 fn only_headers_of_listed_aggregators_are_signed() {
     let (mut play, [_, b, _]) = with_standbys(Step::Confirmed);
     elect(&mut play, &b);

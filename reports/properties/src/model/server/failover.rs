@@ -6,19 +6,19 @@ use std::collections::BTreeSet;
 use litemap::LiteMap;
 use zipnet_core::aggregator::STAND_BY;
 use zipnet_core::id::PeerId;
-use zipnet_core::machine;
-use zipnet_core::message::Message;
+use zipnet_core::machine::{self, Job};
+use zipnet_core::message::{Bundle, Message};
 use zipnet_core::server::{Config, Input};
 use zipnet_core::time::Time;
 
 use super::Server;
-use crate::model::turn::{Turn, Verdict, need};
+use crate::model::turn::{PAUSE_MAX, Turn, Verdict, need};
 
 /// How long the aggregator must have been silent when a standby answers.
 const SILENCE: Duration = Duration::from_secs(4);
 /// How long a standby must have been known before it replaces an aggregator that was never heard.
 const GRACE: Duration = Duration::from_secs(15);
-/// How old a standby's last answer may be.
+/// How old the last answer of an aggregator may be if it counts as reachable.
 const ANSWER_AGE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -33,6 +33,8 @@ pub(super) struct Failover {
     heard: LiteMap<PeerId, (Time, Time)>,
     /// Those whose bundle it has answered as a standby's, on the present link.
     standbys: BTreeSet<PeerId>,
+    /// The newest such bundle of each, and when this server last asked for another one.
+    offers: LiteMap<PeerId, (Bundle, Option<Time>)>,
     /// Live rounds that were abandoned since the last aggregate.
     pub(super) idle_rounds: u32,
 }
@@ -55,10 +57,12 @@ impl Failover {
             }
             Input::Common(machine::Input::Unlinked { peer }) => {
                 self.standbys.remove(peer);
+                self.offers.remove(peer);
                 return;
             }
             Input::Common(machine::Input::Linked { peer, .. }) => {
                 self.standbys.remove(peer);
+                self.offers.remove(peer);
                 peer
             }
             Input::Common(machine::Input::Received { from: peer, .. }) | Input::Answered { peer } => peer,
@@ -70,7 +74,11 @@ impl Failover {
         self.heard.entry(*peer).or_insert((turn.now, turn.now)).1 = turn.now;
         if let Some((_, Message::Bundle(bundle))) = &turn.received {
             let accepts = |told: &Message| matches!(told, Message::BundleRefused { reason: STAND_BY, last } if last.as_ref() != Some(bundle));
-            self.standbys.extend(turn.tells(peer, accepts).then_some(*peer));
+            let known = self.offers.remove(peer).filter(|(known, _)| known == bundle);
+            if turn.tells(peer, accepts) {
+                self.standbys.insert(*peer);
+                self.offers.insert(*peer, known.unwrap_or_else(|| (bundle.clone(), None)));
+            }
         }
     }
 }
@@ -104,6 +112,10 @@ impl Server {
             "approves a listed aggregator although its log may be out of date",
         )?;
         let in_use = self.log.aggregator.filter(|in_use| list.contains(in_use));
+        need(
+            in_use != Some(peer),
+            "approves the aggregator in use, which can undo a switch that it has not seen",
+        )?;
         let primary = in_use.or(*preferred).or(list.first().copied());
         if [primary, *preferred].contains(&Some(peer)) {
             return Ok(());
@@ -115,6 +127,31 @@ impl Server {
             due <= last || self.failover.idle_rounds >= 2,
             "approves a standby although the aggregator works",
         )
+    }
+
+    /// No approval may be left to count toward a later switch: a server proposes one at a time, and has a standby replace
+    /// its bundle once the reason for approving that bundle has ended.
+    pub(super) fn judge_approvals(&mut self, turn: &Turn<'_>) -> Verdict {
+        let is_up_to_date = self.failover.has_leader && self.told.caught_up && self.is_registered();
+        let Self { config, log, failover, .. } = self;
+        let is_listed =
+            |job: &&Job| matches!(job, Job::Approve { bundle, .. } if failover.lists(&bundle.peer));
+        need(turn.jobs().filter(is_listed).count() <= 1, "approves several aggregators at once")?;
+        let heard = log.aggregator.filter(|it| failover.lists(it)).and_then(|it| failover.heard.get(&it));
+        let works = heard.is_some_and(|it| turn.now.since(it.1) <= ANSWER_AGE) && failover.idle_rounds < 2;
+        let must = works && is_up_to_date && log.voters.contains(&config.me);
+        for (peer, (bundle, asked)) in failover.offers.iter_mut() {
+            let voids = |told: &Message| matches!(told, Message::BundleRefused { reason: STAND_BY, last: Some(last) } if last == bundle);
+            if turn.tells(peer, voids) {
+                *asked = Some(turn.now);
+            }
+            let is_stale = must && failover.preferred != Some(*peer) && log.has_approval(&config.me, bundle);
+            need(
+                !is_stale || asked.is_some_and(|at| turn.now.since(at) <= config.resend * PAUSE_MAX),
+                "leaves its approval of a standby in force although the aggregator works",
+            )?;
+        }
+        Ok(())
     }
 
     pub(super) fn tells_standbys(&self, turn: &Turn<'_>, is_it: impl Fn(&Message) -> bool) -> Verdict {
