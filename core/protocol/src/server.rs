@@ -77,7 +77,7 @@ pub struct Config {
     pub rekey_after: Duration,
     /// After how long it is wiped, whatever is open: a leader that never lets a round end keeps no key alive by it.
     pub key_age_max: Duration,
-    /// How long a stop may wait for the partial of the open round.
+    /// How long a stop may wait for the round that this server has signed, up to the signatures of its record.
     pub partial_budget: Duration,
     /// After how long a stop is over, whatever is still missing.
     pub stop_budget: Duration,
@@ -427,9 +427,8 @@ impl<C: Checks> Server<C> {
         }
         let (now, mut deadline) = (self.now, Deadline::NONE);
         if let Some(stopping) = self.stopping {
-            let last_partial = stopping.since.after(self.config.partial_budget);
             deadline = deadline
-                .or_from(now, last_partial, "the last partial", || Some("the end of the stop"))
+                .or_from(now, self.departs_at(stopping), "its last round", || Some("the end of the stop"))
                 .or(stopping.since.after(self.config.stop_budget), "the end of the stop");
         }
         for retry in self.tried.values() {
@@ -845,12 +844,7 @@ impl<C: Checks> Server<C> {
             self.want_for_round(open, &mut wanted);
         }
         if entry.is_some_and(committee::Server::takes_part) {
-            for kept in self.committee.records() {
-                let listed = kept.record.servers.contains(&me);
-                if listed && !kept.is_signed_by(&me) && self.vouches_for(kept) {
-                    wanted.push(Want::SignRecord(kept.digest));
-                }
-            }
+            wanted.extend(self.records_to_sign().map(Want::SignRecord));
             wanted.extend(self.want_refusal());
         }
         if self.committee.voters().contains(&me) {

@@ -31,8 +31,8 @@ use crate::survey::Survey;
 
 /// How long an orderly stop may take.
 const STOP_BUDGET: Duration = Duration::from_secs(4);
-/// How much of that the partial of the open round may take.
-const PARTIAL_BUDGET: Duration = Duration::from_secs(2);
+/// How much of that the open round may take. That is enough for a fold that lasts until its default deadline of 2 s.
+const PARTIAL_BUDGET: Duration = Duration::from_secs(3);
 
 const _: () = assert!(PARTIAL_BUDGET.as_millis() < STOP_BUDGET.as_millis(), "goodbyes take time as well");
 const _: () = assert!(RESEND.as_millis() < PARTIAL_BUDGET.as_millis(), "a lost partial is resent in time");

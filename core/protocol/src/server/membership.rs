@@ -3,7 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::{Server, Want};
+use super::{Server, Stopping, Want};
 use crate::checks::{Check, Checks};
 use crate::committee::{self, Committee, OpenRound};
 use crate::id::{Epoch, LogId, PeerId, Role};
@@ -12,6 +12,7 @@ use crate::message::{Announcement, Command, Message, Standing};
 use crate::pad::End;
 use crate::registry::ClientRegistry;
 use crate::signed::Attributed;
+use crate::time::Time;
 
 impl<C: Checks> Server<C> {
     /// Keeps what a server says of its own leaving until the log has it: whoever says so may be gone before anybody leads.
@@ -150,14 +151,22 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Whether a stopping server has given its last partial and ended its series, or waited for that long enough.
     pub(super) fn may_depart(&self) -> bool {
-        let Some(stopping) = self.stopping else { return false };
-        let owed = self.committee.open().is_some_and(|open| {
-            let promised = open.signatures.contains_key(&self.config.me);
-            promised && open.aggregate.is_some() && !open.partials.contains_key(&self.config.me)
-        });
-        !(owed || self.is_in_series()) || stopping.since.after(self.config.partial_budget) <= self.now
+        self.stopping.is_some_and(|stopping| self.departs_at(stopping) <= self.now)
+    }
+
+    /// When a stopping server departs. An earlier departure would abandon the round or series that it has signed, or leave a
+    /// record unconfirmed. It also waits briefly for the other signatures of that record, which may need its vote.
+    pub(super) fn departs_at(&self, stopping: Stopping) -> Time {
+        let latest = stopping.since.after(self.config.partial_budget);
+        let has_signed = self.committee.open().is_some_and(|open| self.promises.has_signed(open));
+        if has_signed || self.is_in_series() || self.records_to_sign().next().is_some() {
+            latest
+        } else if self.committee.records().back().is_some_and(|kept| !kept.confirmed()) {
+            latest.min(self.finalized_at.after(self.config.resend))
+        } else {
+            stopping.since
+        }
     }
 
     /// Departure first, while the leader may be this server itself and the log is at hand; then the leadership.

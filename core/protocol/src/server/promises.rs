@@ -94,6 +94,12 @@ impl Promises {
         self.signed = Some((log, round));
     }
 
+    /// Whether this process has begun to sign the open round's header, and can keep that promise.
+    pub(super) fn has_signed(&self, open: &OpenRound) -> bool {
+        let holds = |promise: &Promise| promise.verdict.is_ok() && !promise.withheld;
+        self.signed == Some((open.header.log, open.header.round)) && self.current.as_ref().is_some_and(holds)
+    }
+
     pub(super) fn header_signed(&mut self, signature: HeaderSignature, out: &mut Outbox) {
         let current = self.current.as_mut().filter(|promise| promise.header == signature.header);
         if let Some(promise) = current.filter(|promise| !promise.withheld) {

@@ -66,6 +66,13 @@ impl<C: Checks> Server<C> {
             && self.promises.may_sign_record(kept)
     }
 
+    /// The records that lack this server's signature, and may get it.
+    pub(super) fn records_to_sign(&self) -> impl Iterator<Item = Digest> {
+        let me = &self.config.me;
+        let listing = self.committee.records().iter().filter(move |kept| kept.record.servers.contains(me));
+        listing.filter(move |kept| !kept.is_signed_by(me) && self.vouches_for(kept)).map(|kept| kept.digest)
+    }
+
     pub(super) fn want_for_round(&self, open: &OpenRound, wanted: &mut Vec<Want>) {
         let me = self.config.me;
         // The leader brings the aggregate in; the others do if it seems not to have it.
@@ -81,7 +88,8 @@ impl<C: Checks> Server<C> {
         if !open.lists(&me) || promise.verdict.is_err() || promise.withheld {
             return;
         }
-        if !open.signatures.contains_key(&me) && (self.stopping.is_none() || open.header.repeat.is_some()) {
+        let signs = self.stopping.is_none() || open.header.repeat.is_some() || self.promises.has_signed(open);
+        if signs && !open.signatures.contains_key(&me) {
             wanted.push(Want::SignHeader(open.digest));
         }
         if let Some(applied) = &open.aggregate {
@@ -229,17 +237,17 @@ impl<C: Checks> Server<C> {
         let due = match self.committee.open() {
             None => self.next_opening() <= self.now,
             Some(open) => {
-                let newcomer = self.newcomer && open.aggregate.is_none() && open.header.repeat.is_none();
                 // The round that it was to end has been finalized while it was on its way, so nobody signs it.
                 let is_stale = open.header.previous.round < self.committee.previous().round;
-                newcomer || is_stale || self.gives_up_at(open) <= self.now
+                is_stale || self.gives_up_at(open) <= self.now
             }
         };
         due && self.missing_to_open().is_none()
     }
 
     /// When a leader replaces the open round: at its deadline, or after one period if it cannot reach its floor and a
-    /// round over the changed client registry might.
+    /// round over the changed client registry might. A server that has joined ends only a round that is stuck, because the
+    /// header of the next one could reach the log after an aggregate, and make the outcome of every message unknown.
     pub(super) fn gives_up_at(&self, open: &OpenRound) -> Time {
         if open.header.repeat.is_some() {
             return self.gives_up_repeat_at(open);
@@ -255,7 +263,13 @@ impl<C: Checks> Server<C> {
             open.clients.len().saturating_sub(lost) < open.header.min_participants
         });
         let is_folded = open.aggregate.is_some() || self.pending.is_some();
-        if is_hopeless && !is_folded && open.clients.version() != self.committee.clients().version() {
+        if is_folded {
+            deadline
+        } else if self.newcomer && turnout.is_some() {
+            self.now
+        } else if self.newcomer && open.refused.is_none() {
+            deadline.min(self.opened_at.after(self.config.resend))
+        } else if is_hopeless && open.clients.version() != self.committee.clients().version() {
             deadline.min(self.next_opening())
         } else {
             deadline

@@ -706,9 +706,7 @@ fn a_turnout_is_told_to_operators_and_changes_nothing() {
 
     // The round is not one that waits for the aggregator.
     play.wait(LATE);
-    let effects = play.feed(machine::Input::Stop);
-    assert_eq!(kinds(&effects), ["depart-server"]);
-    let effects = play.settle();
+    let effects = play.open_next();
     let lacked = |report: &&Report| {
         matches!(
             report,
@@ -728,24 +726,21 @@ fn a_turnout_is_told_to_operators_and_changes_nothing() {
     let aggregate = play.cast.fold(&open, &[0, 1], b"text");
     play.wait(LATE);
     play.hear(aggregator, &Message::Aggregate(aggregate));
-    play.feed(machine::Input::Stop);
-    let effects = play.settle();
+    let effects = play.open_next();
     assert_eq!(reports(&effects).into_iter().filter(lacked).count(), 0);
     assert_eq!(play.server.abandoned().map(|abandoned| abandoned.reason), Some(Abandonment::NoAggregate));
     assert_eq!(play.server.turnout(), None, "the round was not given up for that");
 
     // Given up at once: nobody kept it waiting.
     let mut play = Play::at(Step::Live);
-    play.feed(machine::Input::Stop);
-    play.settle();
+    play.depart(2);
     assert!(play.server.committee().open().is_none());
     assert_eq!(play.server.abandoned(), None);
     // Where rounds have little time, they wait for less.
     let mut play = Play::at(Step::Live);
     play.server.config.round_deadline = Duration::from_secs(2);
     play.wait(Duration::from_secs(1));
-    play.feed(machine::Input::Stop);
-    play.settle();
+    play.depart(2);
     assert!(play.server.abandoned().is_some());
 
     let mut play = Play::at(Step::Live);

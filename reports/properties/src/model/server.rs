@@ -69,6 +69,8 @@ struct Told {
     outgoing: Option<PeerId>,
     /// A header under which, by the aggregator's count, too few clients are left: for the floor, or for a repeat.
     hopeless: Option<Digest>,
+    /// The last header under which the aggregator has reported too few envelopes.
+    lacking: Option<Digest>,
     /// Since when it has an aggregate that the log lacks.
     aggregate: Option<Time>,
 }
@@ -79,6 +81,8 @@ struct Own {
     key: Option<(Bundle, Time)>,
     /// `None` unless it may take part in the open round.
     promise: Option<Promise>,
+    /// The last header that it has begun to sign.
+    signed: Option<Digest>,
     /// Of the last header that it has signed.
     past: Option<Previous>,
     followed: Option<Round>,
@@ -327,6 +331,7 @@ impl Server {
                         Some(_) => turnout.absent > 0 || !turnout.declined.is_empty(),
                     };
                     told.hopeless = is_hopeless.then_some(open.digest);
+                    told.lacking = Some(open.digest);
                 }
                 Ok(())
             }
@@ -486,7 +491,7 @@ impl Server {
         match (job, &self.log.open) {
             (Job::MakeBundle { fresh_key, .. }, _) => need(*fresh_key, "registers with an old round key"),
             (Job::SignHeader { refused, .. }, Some(open)) => {
-                self.own.past = Some(open.header.previous);
+                (self.own.signed, self.own.past) = (Some(open.digest), Some(open.header.previous));
                 match open.header.repeat {
                     None => self.judge_refusals(refused, open.clients.bundles()),
                     Some(_) => need(refused.is_empty(), "excludes a client from a repeat"),

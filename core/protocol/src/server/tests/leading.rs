@@ -108,8 +108,13 @@ fn a_new_leader_adopts_the_open_round_and_restarts_its_deadline() {
 }
 
 #[test]
-fn a_round_is_opened_anew_for_a_newcomer_until_the_aggregate_is_in() {
-    for (step, reopened) in [(Step::Live, true), (Step::Aggregated, false)] {
+fn a_joining_server_ends_only_a_round_that_is_stuck() {
+    for (step, has_turnout, reopened) in [
+        (Step::Opened, false, true),
+        (Step::Live, false, false),
+        (Step::Live, true, true),
+        (Step::Aggregated, false, false),
+    ] {
         let mut play = Play::at(Step::Enrolled);
         play.server.config.first_round_voters = 2;
         play.depart(2);
@@ -120,7 +125,14 @@ fn a_round_is_opened_anew_for_a_newcomer_until_the_aggregate_is_in() {
             play.take(step);
         }
         let back = play.cast.servers[2].register_anew(2, 3);
-        let effects = play.commit(&back);
+        assert!(opened(&play.commit(&back)).is_empty(), "{step:?}");
+        let effects = if has_turnout {
+            let (round, header) = (play.open().header.round, play.open().digest);
+            let turnout = Turnout { round, header, envelopes: 1, absent: 0, declined: vec![] };
+            play.hear(play.cast.aggregator.peer(), &Message::Turnout(turnout))
+        } else {
+            play.wait(RESEND)
+        };
         let sizes: Vec<_> = opened(&effects).iter().map(|header| header.servers.len()).collect();
         assert_eq!(sizes, if reopened { vec![3] } else { vec![] }, "{step:?}");
     }

@@ -3,19 +3,20 @@
 use super::*;
 
 #[test]
-fn a_stop_gives_the_partial_then_departs_then_hands_over() {
+fn a_stop_finishes_the_round_then_departs_then_hands_over() {
     let mut play = Play::at(Step::Live);
     play.lead(0);
     assert_eq!(kinds(&play.commit_next(Step::Aggregated)), ["submit-partial"]);
     assert!(play.feed(machine::Input::Stop).is_empty(), "the partial is under way");
     assert!(play.server.is_stopping());
-    let partial = play.proposed.pop_front().unwrap();
-    assert_eq!(kinds(&play.commit(&partial)), ["depart-server"]);
+    assert!(kinds(&play.settle()).is_empty(), "the other partials are missing");
+    assert_eq!(kinds(&play.take(Step::Finalized)), ["sign-record"]);
+    assert!(kinds(&play.commit_next(Step::Confirmed)).is_empty(), "one signature is missing");
+    assert_eq!(kinds(&play.commit_next(Step::Confirmed)), ["depart-server"]);
     let departure = play.proposed.pop_front().unwrap();
     let effects = play.commit(&departure);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::HandOver)));
     assert!(!effects.iter().any(|effect| matches!(effect, Effect::Stopped)));
-    assert!(play.server.committee().open().is_some(), "its partial is in: the others can finish");
     let effects = play.lead(1);
     assert!(matches!(effects[..], [Effect::Stopped]));
     assert_eq!(play.server.deadline(), Deadline::NONE);
@@ -23,9 +24,18 @@ fn a_stop_gives_the_partial_then_departs_then_hands_over() {
 }
 
 #[test]
-fn a_stop_waits_for_no_aggregate() {
+fn a_stop_waits_briefly_for_the_other_signatures_of_a_record() {
+    let mut play = Play::at(Step::Finalized);
+    assert!(play.feed(machine::Input::Stop).is_empty());
+    assert_eq!(kinds(&play.wait(RESEND)), ["depart-server"]);
+}
+
+#[test]
+fn a_stop_waits_for_the_aggregate_only_within_its_budget() {
     let mut play = Play::at(Step::Live);
-    assert_eq!(kinds(&play.feed(machine::Input::Stop)), ["depart-server"]);
+    assert!(play.feed(machine::Input::Stop).is_empty());
+    let budget = play.server.config.partial_budget;
+    assert_eq!(kinds(&play.wait(budget)), ["depart-server"]);
     let effects = play.settle();
     assert!(matches!(effects.last(), Some(Effect::Stopped)));
     assert_reported!(

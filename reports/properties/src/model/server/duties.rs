@@ -109,7 +109,9 @@ impl Server {
             let (promised, is_folded) = (own.promise.is_some(), open.aggregate.is_some());
             let is_repeat = open.header.repeat.is_some();
             owes(
-                promised && open.unsigned.contains(&config.me) && (told.stop.is_none() || is_repeat),
+                promised
+                    && open.unsigned.contains(&config.me)
+                    && (told.stop.is_none() || is_repeat || self.has_signed()),
                 Deed::SignHeader(open.digest),
                 AT_ONCE,
             );
@@ -125,8 +127,7 @@ impl Server {
                     if told.leads { since } else { since.after(config.resend) },
                 );
             }
-            let is_outdated =
-                own.newcomer && !is_folded && !is_repeat || open.header.previous.round < log.previous().0;
+            let is_outdated = open.header.previous.round < log.previous().0;
             let since = own.opened_at.unwrap_or_default().max(own.elected_at);
             let is_hopeless = told.hopeless == Some(open.digest)
                 && !is_folded
@@ -139,6 +140,14 @@ impl Server {
                 (false, true) => next.min(deadline),
                 (false, false) => deadline,
             };
+            // A server that joins ends only a round that is stuck.
+            if own.newcomer && !is_repeat && !is_folded && told.aggregate.is_none() {
+                if told.lacking == Some(open.digest) {
+                    next = AT_ONCE;
+                } else if !open.unsigned.is_empty() {
+                    next = next.min(since.after(config.resend));
+                }
+            }
         }
         owes(told.leads && told.stop.is_none(), Deed::Open(log.opened.next()), next);
         owes(told.leads && self.is_repeat_due(now), Deed::Open(log.opened.next()), AT_ONCE);
@@ -162,12 +171,7 @@ impl Server {
         let retires = told.retire && self.standing() == Some(Standing::Registered);
         owes(retires, Deed::Announce(Standing::Leaving), AT_ONCE);
         if let Some(since) = told.stop {
-            let is_awaited = log
-                .open
-                .as_ref()
-                .is_some_and(|open| open.aggregate.is_some() && open.blinding.contains(&config.me));
-            let from =
-                if is_awaited || self.is_in_series() { since.after(config.partial_budget) } else { since };
+            let from = self.needed_until().min(since.after(config.partial_budget));
             owes(self.takes_part() && !retires, Deed::Announce(Standing::Departed), from);
         }
         for (peer, member) in log.servers.iter().filter(|(peer, _)| **peer != config.me) {
@@ -184,6 +188,27 @@ impl Server {
             if let Some(since) = told.reported.get(peer) {
                 owes(is_silent, Deed::Testify(*peer), since.after(HEARSAY));
             }
+        }
+    }
+
+    /// Whether it has begun to sign the open round's header, and can keep that promise.
+    fn has_signed(&self) -> bool {
+        self.own.promise.is_some()
+            && self.log.open.as_ref().is_some_and(|open| self.own.signed == Some(open.digest))
+    }
+
+    /// Until when its departure could cost a round or the confirmation of a record.
+    fn needed_until(&self) -> Time {
+        let Self { config, log, own, .. } = self;
+        let has_seen = |round| own.followed.is_some_and(|followed| round > followed);
+        let owes_signature =
+            log.records.iter().any(|kept| kept.unsigned.contains(&config.me) && has_seen(kept.record.round));
+        if self.has_signed() || self.is_in_series() || owes_signature {
+            Time::NEVER
+        } else if log.records.back().is_some_and(|kept| !kept.unsigned.is_empty()) {
+            own.finalized_at.after(config.resend)
+        } else {
+            AT_ONCE
         }
     }
 
