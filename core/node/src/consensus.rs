@@ -8,6 +8,7 @@
 //! - `database`: a redb file, opened with care
 //! - `storage`: the log, durable before it is acknowledged
 //! - `machine`: the machine in memory, its snapshots on disk
+//! - `compaction`: when entries behind a snapshot are purged
 //! - `guard`: what is taken from peers, and from whom
 //! - `network`, `pace`: requests and replies between nodes, and how much one carries
 //! - `timing`: when a leader reports, and when a voter stands for election
@@ -15,6 +16,7 @@
 //! - `stored`: what a migration reads from the files, and the first snapshot that it writes
 
 pub mod codec;
+mod compaction;
 mod database;
 pub mod guard;
 mod machine;
@@ -192,6 +194,7 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         let random = Random::new(world.entropy());
         let heartbeat = Duration::from_millis(tuning.heartbeat_ms);
         drop(W::Runtime::spawn(timing::keep(raft.clone(), calls.clone(), heartbeat, random)));
+        drop(W::Runtime::spawn(compaction::run(raft.clone(), *tuning)));
         let (proposals, waiting) = mpsc::channel(count(tuning.proposals_max));
         drop(W::Runtime::spawn(forward(raft.clone(), waiting)));
         let proposals = Mutex::new(proposals);
@@ -413,7 +416,8 @@ fn config(tuning: &Tuning) -> Result<Arc<Config>, OpenError> {
         max_payload_entries: tuning.entries_per_request.min(codec::ENTRIES_MAX as u64),
         replication_lag_threshold: tuning.snapshot_every.saturating_mul(2),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(tuning.snapshot_every),
-        max_in_snapshot_log_to_keep: tuning.keep_after_snapshot,
+        // `compaction` decides what is purged.
+        max_in_snapshot_log_to_keep: u64::MAX,
         removed_leader_step_down: StepDownPolicy::After(tuning.heartbeat_ms),
         api_channel_size: Some(1024),
         notification_channel_size: Some(1024),

@@ -1,0 +1,72 @@
+//! When the entries that a snapshot covers are purged.
+//!
+//! A follower that needs a purged entry gets the snapshot instead. That costs its round key, and the last records never get
+//! its signature. openraft purges as soon as a snapshot is built, so its policy is off, and a leader waits for the followers
+//! that are only a little behind.
+
+use openraft_rt::{Instant, WatchReceiver};
+
+use super::Follower;
+use super::machine::Machine;
+use super::network::Raft;
+use crate::tuning::Tuning;
+use crate::world::World;
+
+/// Purges the log whenever that is due, until consensus ends.
+pub(super) async fn run<W: World, M: Machine>(raft: Raft<W, M>, tuning: Tuning) {
+    let mut metrics = raft.metrics();
+    let mut requested = None;
+    loop {
+        let due = {
+            let metrics = metrics.borrow_and_update();
+            let others = metrics.replication.iter().flatten().filter(|(id, _)| **id != metrics.id);
+            let followers = others.map(|(id, matched)| {
+                let acked = metrics.heartbeat.as_ref().and_then(|all| *all.get(id)?);
+                Follower { matched: matched.map(|id| id.index), acked: acked.map(|acked| acked.elapsed()) }
+            });
+            metrics.snapshot.and_then(|snapshot| last_to_purge(snapshot.index, followers, &tuning))
+        };
+        if let Some(last) = due.filter(|last| requested < Some(*last)) {
+            requested = due;
+            if raft.trigger().purge_log(last).await.is_err() {
+                return;
+            }
+        }
+        if metrics.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// The last entry to purge behind a snapshot. A follower delays that by at most one snapshot interval.
+fn last_to_purge(
+    snapshot: u64,
+    mut followers: impl Iterator<Item = Follower>,
+    tuning: &Tuning,
+) -> Option<u64> {
+    let last = snapshot.checked_sub(tuning.keep_after_snapshot)?;
+    let earlier = last.checked_sub(tuning.snapshot_every);
+    let is_needed = followers.any(|follower| {
+        follower.answers(tuning)
+            && follower.matched.is_some_and(|matched| matched < last)
+            && follower.matched >= earlier
+    });
+    if is_needed { earlier } else { Some(last) }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn only_a_follower_that_answers_and_is_a_little_behind_delays_a_purge() {
+        let tuning = Tuning { snapshot_every: 20, keep_after_snapshot: 5, ..Tuning::default() };
+        for (matched, silent_s, last) in [(95, 0, 95), (94, 0, 75), (75, 0, 75), (74, 0, 95), (94, 60, 95)] {
+            let follower = Follower { matched: Some(matched), acked: Some(Duration::from_secs(silent_s)) };
+            assert_eq!(last_to_purge(100, [follower].into_iter(), &tuning), Some(last), "{follower:?}");
+        }
+        assert_eq!(last_to_purge(4, [].into_iter(), &tuning), None);
+    }
+}
