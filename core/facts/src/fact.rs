@@ -557,6 +557,19 @@ facts! {
         round: Round,
         participants: u32,
     },
+    /// A client has not answered a repeat, so this aggregator leaves it out of the next first rounds.
+    RepeatMissed = "repeat-missed" {
+        client: PeerId,
+        round: Round,
+    },
+    /// This aggregator shows a first round to some clients only if the participant floor needs them.
+    ClientsLeftOut = "clients-left-out" {
+        round: Round,
+        /// How many clients it leaves out.
+        count: u32,
+        /// How many clients no server refuses, including those.
+        eligible: u32,
+    },
     /// Too few envelopes have come for a live round.
     TurnoutLow = "turnout-low" {
         round: Round,

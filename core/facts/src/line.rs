@@ -195,6 +195,7 @@ impl Fact {
             Self::AggregateForwarded { .. } => (Info, target::AGGREGATOR_ROLE),
             Self::RelayDelegated { .. } | Self::SumForwarded { .. } => (Info, target::AGGREGATOR_ROLE),
             Self::SumFolded { .. } => (Debug, target::AGGREGATOR_ROLE),
+            Self::RepeatMissed { .. } | Self::ClientsLeftOut { .. } => (Info, target::AGGREGATOR_ROLE),
             Self::TurnoutLow { .. } => (Warn, target::COMMON),
             Self::ClientSeen { .. } => (Info, target::AGGREGATOR_ROLE),
             Self::ServersBelieved { .. } => (Info, target::AGGREGATOR_ROLE),
@@ -437,6 +438,12 @@ impl Fact {
                     "aggregator: folded sum relay={} round={round} participants={participants}",
                     relay.short()
                 )
+            }
+            Self::RepeatMissed { client, round } => {
+                format!("aggregator: repeat missed client={} round={round}", client.short())
+            }
+            Self::ClientsLeftOut { round, count, eligible } => {
+                format!("aggregator: clients left out round={round} count={count} eligible={eligible}")
             }
             Self::TurnoutLow { round, envelopes, floor, absent, declined, .. } => {
                 let mut text = format!(

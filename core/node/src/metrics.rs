@@ -52,6 +52,7 @@ const AGGREGATES: &str = "zipnet_aggregates_forwarded_total";
 const ENVELOPES_FOLDED: &str = "zipnet_envelopes_folded_total";
 const ENVELOPES_SEALED: &str = "zipnet_envelopes_sealed_total";
 const RELAYED: &str = "zipnet_relayed_envelopes_total";
+const LEFT_OUT: &str = "zipnet_clients_left_out_total";
 const CODED_BYTES: &str = "zipnet_coded_message_bytes_total";
 const CODED_MESSAGES: &str = "zipnet_coded_messages_total";
 const CODED_ROUNDS: &str = "zipnet_coded_rounds_total";
@@ -72,6 +73,11 @@ const TABLE: &[(&str, Kind, &str)] = &[
     (ATTESTATION_REJECTED, Kind::Counter, "Peers refused because of their attestation evidence."),
     (BUILD_INFO, Kind::Gauge, "Always 1; the labels describe the build."),
     (CLIENTS, Kind::Gauge, "Clients in the registry."),
+    (
+        LEFT_OUT,
+        Kind::Counter,
+        "Clients that this aggregator has left out after a missed repeat, once per round.",
+    ),
     (CLIENTS_REFUSED, Kind::Counter, "Client refusals applied, by server."),
     (CODED_BYTES, Kind::Counter, "Bytes of the messages that coded rounds have delivered."),
     (CODED_MESSAGES, Kind::Counter, "Messages that coded rounds have delivered."),
@@ -364,6 +370,7 @@ impl Metrics {
                 let value = self.values.entry((RELAYED, vec![("relay", relay.short())])).or_default();
                 *value = value.saturating_add((*added).into());
             }
+            Report::ClientsLeftOut { count, .. } => self.increase(LEFT_OUT, (*count).into()),
             Report::Sealed { .. } => self.add(ENVELOPES_SEALED, Labels::new()),
             Report::Refused { kind, reason, .. } => self.reject(kind, reason.name()),
             Report::HeaderDeclined { reason, .. } => self.reject("header", reason.name()),
@@ -374,6 +381,7 @@ impl Metrics {
             | Report::PartialMade { .. }
             | Report::Disclaimed { .. }
             | Report::RelayDelegated { .. }
+            | Report::RepeatMissed { .. }
             | Report::ClientSeen { .. }
             | Report::Enrolled { .. }
             | Report::ServersBelieved { .. }
@@ -849,6 +857,10 @@ mod tests {
             let sum = Report::SumFolded { relay: peer(2), round: Round(2), participants, added };
             metrics.observe(Time(0), &Event::Core(sum));
         }
+        metrics.observe(
+            Time(0),
+            &Event::Core(Report::ClientsLeftOut { round: Round(3), count: 2, eligible: 16 }),
+        );
         assert_eq!(metrics.render(Time(0)), include_str!("metrics/aggregator.txt"));
     }
 

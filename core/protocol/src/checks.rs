@@ -141,6 +141,8 @@ pub enum Check {
     Delegated,
     /// An aggregator takes a client's envelopes of a series from one path only.
     OnePath,
+    /// An aggregator leaves out at most an eighth of the clients for having missed a repeat.
+    FewLeftOut,
 }
 
 /// A vector that a keyring has made, and what it made it of: for whoever judges from outside what a run gives away.

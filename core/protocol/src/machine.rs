@@ -639,6 +639,22 @@ pub enum Report {
         /// How many of them were not in its previous sum of the round.
         added: u32,
     },
+    /// A client has not answered a repeat, so this aggregator leaves it out of the next first rounds.
+    RepeatMissed {
+        /// The client.
+        client: PeerId,
+        /// The repeat.
+        round: Round,
+    },
+    /// This aggregator shows a first round to some clients only if the participant floor needs them.
+    ClientsLeftOut {
+        /// The round.
+        round: Round,
+        /// How many clients it leaves out.
+        count: u32,
+        /// How many clients no server refuses, including those.
+        eligible: u32,
+    },
     /// Too few envelopes have come for a live round: this aggregator has counted them, or a server has been told so.
     TurnoutLow {
         /// Of the header: the fewest envelopes that make an aggregate.

@@ -19,7 +19,12 @@ const SETTLED: Duration = Duration::from_secs(60);
 const MISSED_MAX: u64 = 12;
 
 /// The aggregator leaves a client out of so many first rounds after it has missed a repeat.
-const ROUNDS_LEFT_OUT: u64 = 16;
+pub(crate) const ROUNDS_LEFT_OUT: u64 = 16;
+
+/// The most clients that an honest aggregator leaves out of a round, whatever the other nodes do.
+pub(crate) const fn left_out_max(eligible: usize) -> usize {
+    (eligible + 4) / 8
+}
 
 /// Rounds go on without a server or a client that was away, and nobody complains if it is forgotten when it is back. Whoever has
 /// taken part in a log once does so again, unless it was told to stay out or had a reason of its own.
@@ -32,7 +37,7 @@ pub struct Participation {
     finished: LiteMap<LogId, Round>,
     /// By server: the last repeat that it saw opened. A repeat takes no new node, so it does not count.
     repeating: LiteMap<PeerId, Round>,
-    /// The clients that were there when a repeat was abandoned.
+    /// The clients that an aggregator has reported for missing a repeat.
     absentees: BTreeSet<PeerId>,
     faults: Faults,
     cases: u64,
@@ -44,7 +49,6 @@ struct Node {
     runs: bool,
     /// Its part is to show records.
     reads: bool,
-    is_client: bool,
     /// When it started, or when a fault last began or ended there.
     since: Time,
     /// The log in whose rounds it takes part, and how many it has missed in a row since it is well.
@@ -98,7 +102,6 @@ impl Property for Participation {
         match seen {
             Seen::Started(start) => {
                 (node.runs, node.reads, node.since) = (true, start.reads, now);
-                node.is_client = subject.role == Role::Client && !start.reads;
                 node.name.clone_from(&subject.name);
                 if let Some((_, missed)) = &mut node.log {
                     *missed = 0;
@@ -109,9 +112,15 @@ impl Property for Participation {
             Seen::Hindered { .. } if has_changed => node.since = now,
             Seen::OpensRepeat(round) => _ = self.repeating.insert(subject.peer, round),
             Seen::Fact(fact) => match fact {
-                Fact::RoundAbandoned { round, .. } if is_repeat(round) => {
-                    self.absentees
-                        .extend(self.nodes.iter().filter(|(_, it)| it.is_client).map(|(peer, _)| *peer));
+                Fact::RepeatMissed { client, .. } => _ = self.absentees.insert(*client),
+                Fact::ClientsLeftOut { round, count, eligible } if !subject.liar => {
+                    let most = left_out_max(*eligible as usize);
+                    if *count as usize > most {
+                        let name = &subject.name;
+                        return Err(format!(
+                            "{name} leaves {count} of {eligible} clients out of {round}, but may leave out only {most}"
+                        ));
+                    }
                 }
                 Fact::PartialMade { log, .. } | Fact::Sealed { log, .. } => node.log = Some((*log, 0)),
                 Fact::RecordSeen { log, .. } if node.reads => node.log = Some((*log, 0)),
@@ -163,9 +172,7 @@ mod tests {
     use zipnet_core::id::Digest;
     use zipnet_core::key::PublicKey;
 
-    use zipnet_core::machine::Abandonment;
-
-    use super::super::sample::{Judge, record, sealed, started};
+    use super::super::sample::{Judge, peer, record, sealed, started};
     use super::*;
 
     /// A client has taken part in a round, and has been well for so long.
@@ -238,11 +245,20 @@ mod tests {
                 .fact("server-1", record(round, Digest::default()).finalized())
                 .expect("it is not in the series");
         }
-        let (header, reason) = (Digest::default(), Abandonment::TooFewEnvelopes);
-        let missed = Fact::RoundAbandoned { index: 1, round: Round(20), header, reason, missing: Vec::new() };
-        judge.fact("server-1", missed).expect("the series ends");
+        let (header, missed) =
+            (Digest::default(), Fact::RepeatMissed { client: peer("client-1"), round: Round(20) });
+        judge.fact("aggregator-1", missed).expect("the series ends");
         let noticed =
             (21..99).position(|round| judge.fact("server-1", record(round, header).finalized()).is_err());
         assert_eq!(noticed.map(|rounds| rounds as u64), Some(MISSED_MAX + ROUNDS_LEFT_OUT));
+    }
+
+    #[test]
+    fn an_honest_aggregator_leaves_out_at_most_an_eighth() {
+        let left_out = |count| Fact::ClientsLeftOut { round: Round(2), count, eligible: 24 };
+        let mut judge = judge(Duration::ZERO);
+        judge.fact("aggregator-1", left_out(3)).expect("three are an eighth");
+        judge.fact("aggregator-1", left_out(4)).expect_err("four are more");
+        judge.lie("aggregator-2", left_out(22)).expect("a Byzantine aggregator is not judged");
     }
 }

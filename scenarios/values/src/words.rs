@@ -776,6 +776,8 @@ words! {
         NoSelection = "no-selection",
         /// An aggregator takes a client's envelopes of a series from one path only.
         OnePath = "one-path",
+        /// An aggregator leaves out at most an eighth of the clients for having missed a repeat.
+        FewLeftOut = "few-left-out",
     }
 }
 
@@ -828,6 +830,8 @@ words! {
         EnvelopesFolded = "zipnet_envelopes_folded_total",
         /// By relay: envelopes that the aggregator has received in sums.
         RelayedEnvelopes = "zipnet_relayed_envelopes_total",
+        /// Clients that the aggregator has left out of rounds, once per round.
+        ClientsLeftOut = "zipnet_clients_left_out_total",
         /// Envelopes that a client has made.
         EnvelopesSealed = "zipnet_envelopes_sealed_total",
         /// No metric of a node: how many honest participants each finalized round hides. For thresholds of simulations.

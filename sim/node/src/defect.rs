@@ -96,6 +96,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::OutcomeHeld, "zipnet-canary:outcome-held"),
     (Check::NoSelection, "zipnet-canary:no-selection"),
     (Check::OnePath, "zipnet-canary:one-path"),
+    (Check::FewLeftOut, "zipnet-canary:few-left-out"),
 ];
 
 /// The engine reads the clock of the machine that it runs on.

@@ -74,7 +74,9 @@ impl<C: Checks> Aggregator<C> {
         }
         self.relays.iter_mut().for_each(|relays| relays.open(&live));
         let previous = self.current.take();
-        self.absentees.add(previous.iter().flat_map(LiveRound::absentees));
+        if let Some(previous) = &previous {
+            self.absentees.add(previous, &self.checks, out);
+        }
         let mut current =
             LiveRound::new(live, digest, union, previous.as_ref(), self.now, self.config.fold_deadline);
         let is_repeat = current.header().repeat.is_some();
@@ -97,7 +99,8 @@ impl<C: Checks> Aggregator<C> {
         if let Some(current) = self.current.as_mut().filter(|current| !current.is_pinned())
             && let Some(registry) = self.replicas.pinned(current.header().clients)
         {
-            current.pin(registry.clone(), &self.absentees.next_round());
+            current.pin(registry.clone());
+            current.leave_out(self.absentees.next_round(), &self.checks, out);
             self.show_to_all(out);
         }
     }

@@ -7,6 +7,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::absentees::are_few;
 use super::fold_timer::FoldTimer;
 use super::participants::Participants;
 use super::{TURNOUT_PACE, Waiting};
@@ -110,6 +111,10 @@ impl LiveRound {
         &self.participants
     }
 
+    pub(super) fn eligible(&self) -> usize {
+        self.eligible
+    }
+
     fn is_folding(&self) -> bool {
         matches!(self.stage, Stage::Folding(_))
     }
@@ -119,14 +124,28 @@ impl LiveRound {
     }
 
     /// Supplies the registry that the header pins. Until then, no envelope is accepted.
-    pub(super) fn pin(&mut self, clients: ClientRegistry, absentees: &[PeerId]) {
-        let is_eligible =
-            |client: &&PeerId| clients.index_of(client).is_some_and(|place| !self.refused.get(place));
-        self.left_out = absentees.iter().filter(is_eligible).copied().collect();
-        if self.eligible.saturating_sub(self.left_out.len()) < index(self.floor.max(1)) {
-            self.left_out.clear();
-        }
+    pub(super) fn pin(&mut self, clients: ClientRegistry) {
         self.clients = Some(clients);
+    }
+
+    /// Leaves these clients out of a pinned round, unless they are too many or the others cannot reach the floor.
+    pub(super) fn leave_out(
+        &mut self,
+        mut absentees: BTreeSet<PeerId>,
+        checks: &impl Checks,
+        out: &mut Outbox,
+    ) {
+        let place = |client: &PeerId| self.clients.as_ref()?.index_of(client);
+        absentees.retain(|client| place(client).is_some_and(|place| !self.refused.get(place)));
+        let (count, eligible) = (absentees.len(), self.eligible);
+        if count > 0
+            && are_few(count, eligible, checks)
+            && eligible.saturating_sub(count) >= index(self.floor.max(1))
+        {
+            self.left_out = absentees;
+            let [count, eligible] = [count, eligible].map(|number| number.try_into().unwrap_or(u32::MAX));
+            out.report(Report::ClientsLeftOut { round: self.header.round, count, eligible });
+        }
     }
 
     /// Makes a repeat wait for exactly the participants of the previous round of its series. If this process has not folded
@@ -155,11 +174,12 @@ impl LiveRound {
         self.header.repeat.is_some() && self.eligible == 0
     }
 
-    /// The clients whose envelopes a repeat still lacks after the fold deadline.
+    /// The clients that have not answered a repeat by the fold deadline. One that declines is not among them, because a server
+    /// can give it a reason to.
     pub(super) fn absentees(&self) -> impl Iterator<Item = PeerId> {
         let is_late = self.header.repeat.is_some() && self.is_folding() && self.told.is_some();
         let clients = self.clients.iter().filter(move |_| is_late).flat_map(ClientRegistry::iter);
-        let is_missing = |place: u32| !self.refused.get(place) && !self.participants.bitmap().get(place);
+        let is_missing = |place: u32| !self.refused.get(place) && !self.participants.has_answered(place);
         (0..).zip(clients).filter(move |(place, _)| is_missing(*place)).map(|(_, (client, _))| *client)
     }
 

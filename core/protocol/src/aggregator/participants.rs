@@ -89,6 +89,11 @@ impl Participants {
         }
     }
 
+    /// Whether a client has sent an envelope or declined.
+    pub(super) fn has_answered(&self, place: u32) -> bool {
+        self.bitmap.get(place) || self.declined.contains_key(&place)
+    }
+
     /// The clients that have declined and sent no envelope since, with their reasons.
     pub(super) fn decliners(&self) -> impl Iterator<Item = (u32, Refused)> {
         self.declined

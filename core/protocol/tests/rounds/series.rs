@@ -217,6 +217,18 @@ fn a_client_that_misses_a_repeat_ends_the_series_and_is_left_out_of_16_rounds() 
 }
 
 #[test]
+fn no_client_is_left_out_if_many_miss_a_repeat() {
+    let mut world = World::coded(None, CLIENTS, HALF);
+    assert!(world.run(MINUTE, |world| world.records.len() == 4));
+    let absent = [FIRST_CLIENT, FIRST_CLIENT + 1];
+    absent.into_iter().for_each(|client| world.link(client, AGGREGATOR, false));
+    assert!(world.run(MINUTE, |world| world.abandoned == 1));
+    absent.into_iter().for_each(|client| world.link(client, AGGREGATOR, true));
+    assert!(world.run(MINUTE, |world| world.records.len() == 6));
+    assert_eq!(world.records[5].participants.count_ones(), 4);
+}
+
+#[test]
 fn clients_that_missed_a_repeat_return_if_the_floor_needs_them() {
     let mut world = World::coded(None, CLIENTS, HALF);
     assert!(world.run(MINUTE, |world| world.records.len() == 4));

@@ -79,6 +79,7 @@ struct Fold {
     clients: Option<ClientRegistry>,
     refused: BTreeSet<u32>,
     heard: BTreeSet<u32>,
+    declined: BTreeSet<u32>,
     /// The relay or aggregator through which each client takes part in this series, as far as that has shown.
     paths: BTreeMap<u32, PeerId>,
     /// The clients that each relay was told to fold in this round.
@@ -213,6 +214,11 @@ impl Aggregator {
                     let place = fold.place_of(&from, envelope).filter(|_| !is_relayed);
                     place.iter().try_for_each(|place| fold.takes(*place, self.config.me))?;
                     fold.heard.extend(place);
+                }
+            }
+            Message::Declined { header, .. } => {
+                if let Some(fold) = self.log.fold.as_mut().filter(|fold| fold.digest == *header) {
+                    fold.declined.extend(fold.clients.as_ref().and_then(|clients| clients.index_of(&from)));
                 }
             }
             Message::Bundle(bundle) => {
@@ -363,6 +369,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
             clients: None,
             refused,
             heard: BTreeSet::new(),
+            declined: BTreeSet::new(),
             paths: BTreeMap::new(),
             assigned: LiteMap::new(),
             floor: header.min_participants.max(1) as usize,
@@ -375,7 +382,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
             if header.repeat.is_none() {
                 self.relays.begin_series();
             }
-            previous.iter().for_each(|previous| self.absentees.note(previous));
+            previous.iter().try_for_each(|previous| self.absentees.note(previous, turn))?;
             if header.repeat.is_some() {
                 fold.clients = fold.repeat(previous);
                 fold.shows(self.clients.keys().filter(|client| !self.relays.has_served(client)), turn)?;
@@ -445,7 +452,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
                         self.log.registries.iter().find(|registry| registry.set() == fold.header.clients)
                 {
                     fold.clients = Some(pinned.clone());
-                    self.absentees.leave_out(fold);
+                    self.absentees.leave_out(fold, turn)?;
                     fold.shows(self.clients.keys(), turn)?;
                 }
                 fold.is_late = fold.since.after(self.config.fold_deadline) <= turn.now;

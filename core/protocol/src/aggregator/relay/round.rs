@@ -91,7 +91,7 @@ impl<C: Checks> Relay<C> {
             self.outcomes.expect(header, self.now);
             let remaining = Duration::from_millis(remaining_ms.into());
             let mut round = LiveRound::new(live, digest, refused.clone(), None, self.now, remaining);
-            round.pin(registry.clone(), &[]);
+            round.pin(registry.clone());
             // The last quarter is left for the way to the aggregator and back.
             let not_before = self.now.after(remaining.saturating_mul(3).checked_div(4).unwrap_or_default());
             let clients = Bitmap::new(clients.len());

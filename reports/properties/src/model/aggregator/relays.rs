@@ -127,6 +127,8 @@ impl Fold {
         need(fits, "accepts a sum that does not extend the relay's previous one")?;
         claimed.iter().try_for_each(|place| self.takes(*place, relay))?;
         self.heard.extend(claimed);
+        let declined = sum.declined.iter().map(|(place, _)| *place);
+        self.declined.extend(declined.filter(|place| self.paths.get(place) == Some(&relay)));
         Ok(())
     }
 }

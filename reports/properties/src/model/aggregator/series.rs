@@ -1,39 +1,57 @@
 //! Which clients an aggregator waits for in a repeat, and which it leaves out after they have missed one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::machine::Report;
 use zipnet_core::message::Message;
 use zipnet_core::registry::ClientRegistry;
 
 use super::{Fold, Stage};
 use crate::model::turn::{Turn, Verdict, need};
-
-const ROUNDS_LEFT_OUT: u32 = 16;
+use crate::participation::{ROUNDS_LEFT_OUT, left_out_max};
 
 /// By client: how many first rounds it is still left out of.
 #[derive(Debug, Default)]
-pub(super) struct Absentees(BTreeMap<PeerId, u32>);
+pub(super) struct Absentees(BTreeMap<PeerId, u64>);
 
 impl Absentees {
     /// Another round replaces this one.
-    pub(super) fn note(&mut self, fold: &Fold) {
-        if fold.header.repeat.is_some() && fold.stage == Stage::Folding && fold.is_late {
-            let missing = fold.eligible().filter(|(place, _)| !fold.heard.contains(place));
-            self.0.extend(missing.map(|(_, client)| (client, ROUNDS_LEFT_OUT)));
+    pub(super) fn note(&mut self, fold: &Fold, turn: &Turn<'_>) -> Verdict {
+        let is_missed = fold.header.repeat.is_some() && fold.stage == Stage::Folding && fold.is_late;
+        let is_silent = |place: &u32| !fold.heard.contains(place) && !fold.declined.contains(place);
+        let silent = fold.eligible().filter(|(place, _)| is_missed && is_silent(place));
+        let mut missing: BTreeSet<PeerId> = silent.map(|(_, client)| client).collect();
+        let all: BTreeSet<&PeerId> = self.0.keys().chain(&missing).collect();
+        if all.len() > left_out_max(fold.eligible().count()) {
+            missing.clear();
         }
+        self.0.extend(missing.iter().map(|client| (*client, ROUNDS_LEFT_OUT)));
+        let named = turn
+            .reports()
+            .filter_map(|it| if let Report::RepeatMissed { client, .. } = it { Some(*client) } else { None });
+        need(named.eq(missing), "does not penalize exactly the few clients that left a repeat unanswered")
     }
 
-    /// A first round has its registry. No client is left out if the others cannot reach the floor.
-    pub(super) fn leave_out(&mut self, fold: &mut Fold) {
+    /// A first round has its registry. No client is left out if there are too many, or if the others cannot reach the floor.
+    pub(super) fn leave_out(&mut self, fold: &mut Fold, turn: &Turn<'_>) -> Verdict {
         if self.0.is_empty() {
-            return;
+            return Ok(());
         }
         let (absent, others): (Vec<_>, Vec<_>) =
             fold.eligible().map(|(_, client)| client).partition(|client| self.0.contains_key(client));
-        fold.left_out = absent.into_iter().filter(|_| others.len() >= fold.floor).collect();
+        let eligible = absent.len() + others.len();
+        if others.len() >= fold.floor && absent.len() <= left_out_max(eligible) {
+            fold.left_out.extend(absent);
+        }
         self.0.values_mut().for_each(|rounds| *rounds -= 1);
         self.0.retain(|_, rounds| *rounds > 0);
+        let reported = turn.reports().find_map(|it| match it {
+            Report::ClientsLeftOut { count, eligible, .. } => Some((*count as usize, *eligible as usize)),
+            _ => None,
+        });
+        let expected = (!fold.left_out.is_empty()).then_some((fold.left_out.len(), eligible));
+        need(reported == expected, "misreports how many clients it leaves out")
     }
 }
 
