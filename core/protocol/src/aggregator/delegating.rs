@@ -279,7 +279,7 @@ impl<C: Checks> Aggregator<C> {
     }
 
     fn place_of(&self, client: &PeerId) -> Option<u32> {
-        self.current.as_ref()?.open_registry()?.index_of(client)
+        self.current.as_ref()?.place_of(client)
     }
 
     /// Takes a signed delegation from the keyring.

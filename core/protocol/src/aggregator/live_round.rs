@@ -135,8 +135,7 @@ impl LiveRound {
         checks: &impl Checks,
         out: &mut Outbox,
     ) {
-        let place = |client: &PeerId| self.clients.as_ref()?.index_of(client);
-        absentees.retain(|client| place(client).is_some_and(|place| !self.refused.get(place)));
+        absentees.retain(|client| self.place_of(client).is_some_and(|place| !self.refused.get(place)));
         let (count, eligible) = (absentees.len(), self.eligible);
         if count > 0
             && are_few(count, eligible, checks)
@@ -244,7 +243,7 @@ impl LiveRound {
 
     /// Notes why a client takes no part.
     pub(super) fn decline(&mut self, client: &PeerId, reason: Refused) {
-        let place = self.clients.as_ref().and_then(|clients| clients.index_of(client));
+        let place = self.place_of(client);
         // A repeat does not depend on clients outside its series.
         if let Some(place) = place.filter(|place| self.header.repeat.is_none() || !self.refused.get(*place)) {
             self.participants.decline(place, reason);

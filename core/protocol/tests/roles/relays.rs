@@ -150,6 +150,17 @@ fn growing_sums_and_direct_envelopes_make_one_aggregate() {
     assert_eq!(aggregate(&hand_in(&mut play, 2, &live)), xor_of_all(&mut play.cast, &live));
 }
 
+#[test]
+fn a_relayed_envelope_that_is_resent_after_the_fold_is_no_equivocation() {
+    let mut play = root(Strict);
+    let (live, _) = open(&mut play, &Plan::round(1));
+    let both = sum(&mut play.cast, &live, &[0, 1]);
+    play.feed(received(RELAY, &both));
+    assert_eq!(aggregate(&hand_in(&mut play, 2, &live)), xor_of_all(&mut play.cast, &live));
+    play.feed(play.cast.link("client-1"));
+    assert_eq!(refusals(&hand_in(&mut play, 0, &live)), [Refused::NotAggregator]);
+}
+
 /// Clients 0 and 1 move while the round is open, and their envelopes arrive twice. Returns whether the aggregate is correct.
 fn folds_each_envelope_once(checks: impl Checks, is_direct: bool) -> bool {
     let mut play = root(checks);

@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use super::{LiveRound, Stage};
 use crate::bitmap::{Bitmap, index};
+use crate::id::PeerId;
 use crate::refused::Refused;
 use crate::registry::ClientRegistry;
 use crate::time::Time;
@@ -13,6 +14,11 @@ impl LiveRound {
     /// The registry that the header pins, while envelopes are accepted.
     pub(in crate::aggregator) fn open_registry(&self) -> Option<&ClientRegistry> {
         self.clients.as_ref().filter(|_| self.is_folding() && !self.is_orphan())
+    }
+
+    /// A client's place in the pinned registry. It is known after the fold too, because envelopes are still resent then.
+    pub(in crate::aggregator) fn place_of(&self, client: &PeerId) -> Option<u32> {
+        self.clients.as_ref()?.index_of(client)
     }
 
     /// The time left until the fold ends.
