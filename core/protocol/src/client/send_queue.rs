@@ -1,6 +1,9 @@
 //! The publisher's messages, from submission to their one reported outcome.
+//!
+//! The length of the queue is secret, and an aggregator can time the inputs that it causes. No method that such an input
+//! reaches may therefore walk the queued messages.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::ATTEMPTS_MAX;
 use crate::id::Round;
@@ -11,6 +14,10 @@ use crate::slot::Payload;
 #[derive(Default)]
 pub(super) struct SendQueue {
     entries: BTreeMap<u64, Entry>,
+    /// The entry whose envelope for the current round is being made.
+    sealing: Option<u64>,
+    /// The entries whose envelopes were made and are awaited. All others are queued.
+    sealed: BTreeSet<u64>,
     next_number: u64,
 }
 
@@ -19,7 +26,6 @@ struct Entry {
     payload: Payload,
     /// How often it was sealed before.
     attempts: u32,
-    phase: Phase,
     /// Its deadline has passed, and its outcome was reported.
     expired: bool,
 }
@@ -36,7 +42,7 @@ pub(super) enum Phase {
 
 impl SendQueue {
     pub(super) fn push(&mut self, request: RequestId, payload: Payload) {
-        let entry = Entry { request, payload, attempts: 0, phase: Phase::Queued, expired: false };
+        let entry = Entry { request, payload, attempts: 0, expired: false };
         self.entries.insert(self.next_number, entry);
         self.next_number = self.next_number.checked_add(1).expect("2^64 messages are never reached");
     }
@@ -46,7 +52,26 @@ impl SendQueue {
     }
 
     pub(super) fn count(&self, phase: Phase) -> usize {
-        self.entries.values().filter(|entry| entry.phase == phase).count()
+        let (sealing, sealed) = (usize::from(self.sealing.is_some()), self.sealed.len());
+        match phase {
+            Phase::Queued => self.entries.len().saturating_sub(sealing).saturating_sub(sealed),
+            Phase::Sealing => sealing,
+            Phase::Sealed => sealed,
+        }
+    }
+
+    fn phase(&self, number: u64) -> Phase {
+        if self.sealing == Some(number) {
+            Phase::Sealing
+        } else if self.sealed.contains(&number) {
+            Phase::Sealed
+        } else {
+            Phase::Queued
+        }
+    }
+
+    fn oldest_queued(&self) -> Option<u64> {
+        self.entries.keys().copied().find(|number| self.phase(*number) == Phase::Queued)
     }
 
     pub(super) fn payload(&self, number: u64) -> Option<&Payload> {
@@ -59,28 +84,27 @@ impl SendQueue {
 
     /// The oldest queued message.
     pub(super) fn peek(&self) -> Option<&Payload> {
-        self.entries.values().find(|entry| entry.phase == Phase::Queued).map(|entry| &entry.payload)
+        self.payload(self.oldest_queued()?)
     }
 
     /// Selects the oldest queued message for the current round.
     pub(super) fn start_sealing(&mut self) -> Option<&Payload> {
-        let entry = self.entries.values_mut().find(|entry| entry.phase == Phase::Queued)?;
-        entry.phase = Phase::Sealing;
-        Some(&entry.payload)
+        let number = self.oldest_queued()?;
+        assert!(self.sealing.replace(number).is_none(), "one message is sealed at a time");
+        self.payload(number)
     }
 
     /// Marks the selected message as sealed. `None` for cover traffic.
     pub(super) fn finish_sealing(&mut self) -> Option<(u64, RequestId)> {
-        let (number, entry) = self.entries.iter_mut().find(|(_, entry)| entry.phase == Phase::Sealing)?;
-        entry.phase = Phase::Sealed;
-        Some((*number, entry.request))
+        let number = self.sealing.take()?;
+        self.sealed.insert(number);
+        Some((number, self.entries.get(&number)?.request))
     }
 
     /// Requeues the selected message, whose envelope was not made, unless it has expired.
     pub(super) fn cancel_sealing(&mut self) {
-        self.entries.retain(|_, entry| !(entry.expired && entry.phase == Phase::Sealing));
-        for entry in self.entries.values_mut().filter(|entry| entry.phase == Phase::Sealing) {
-            entry.phase = Phase::Queued;
+        if let Some(number) = self.sealing.take().filter(|number| self.is_expired(*number)) {
+            self.entries.remove(&number);
         }
     }
 
@@ -88,7 +112,7 @@ impl SendQueue {
     pub(super) fn retry(&mut self, number: u64, round: Round, out: &mut Outbox) {
         let Some(entry) = self.entries.get_mut(&number) else { return };
         entry.attempts = entry.attempts.saturating_add(1);
-        entry.phase = Phase::Queued;
+        self.sealed.remove(&number);
         if entry.attempts >= ATTEMPTS_MAX || entry.expired {
             self.complete(number, Outcome::Dropped, round, out);
         }
@@ -103,14 +127,14 @@ impl SendQueue {
         sealed_in: impl FnOnce(u64) -> Option<Round>,
         out: &mut Outbox,
     ) {
-        let found = self.entries.iter_mut().find(|(_, entry)| entry.request == request && !entry.expired);
-        let Some((&number, entry)) = found else { return };
-        let round = match entry.phase {
+        let found = self.entries.iter().find(|(_, entry)| entry.request == request && !entry.expired);
+        let Some((&number, _)) = found else { return };
+        let round = match self.phase(number) {
             Phase::Queued => return self.complete(number, Outcome::Dropped, Round::default(), out),
             Phase::Sealing => current,
             Phase::Sealed => sealed_in(number),
         };
-        entry.expired = true;
+        self.entries.entry(number).and_modify(|entry| entry.expired = true);
         out.report(Report::Published {
             request,
             outcome: Outcome::Unknown,
@@ -120,6 +144,7 @@ impl SendQueue {
 
     /// Removes a message and reports its outcome, unless its expiry was reported.
     pub(super) fn complete(&mut self, number: u64, outcome: Outcome, round: Round, out: &mut Outbox) {
+        self.sealed.remove(&number);
         if let Some(Entry { request, expired: false, .. }) = self.entries.remove(&number) {
             out.report(Report::Published { request, outcome, round });
         }
