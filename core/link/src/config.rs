@@ -380,6 +380,7 @@ impl Config {
         build: Build,
     ) -> Result<(Self, Vec<Warning>), Vec<ConfigError>> {
         let (config, mut warnings) = Self::from_env(Role::Client, env, build)?;
+        warnings.retain(|warning| !matches!(warning, Warning::Cadence { .. }));
         for warning in &mut warnings {
             if *warning == Warning::NoPins {
                 *warning = Warning::NoPinsToRead;

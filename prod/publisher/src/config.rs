@@ -205,7 +205,8 @@ impl Config {
     }
 
     /// Messages go only into rounds that the servers finish with at least this many participants; other rounds carry cover
-    /// traffic. The default is 1, which allows a round that names its author. A reader ignores it.
+    /// traffic. The default is 1, which allows a round that names its author. A floor that few clients share can identify
+    /// them. A reader ignores it.
     #[must_use]
     pub fn min_participants(mut self, count: NonZeroU32) -> Self {
         let least = self.node.descriptor.as_ref().map_or(1, |descriptor| descriptor.min_participants);
@@ -216,12 +217,14 @@ impl Config {
     }
 
     /// Messages go into every n-th round, 1 unless said otherwise; the others carry cover traffic. A reader ignores
-    /// it.
+    /// it. A value above 1 causes a warning, because a cadence that few clients share can identify them.
     #[must_use]
     pub fn cadence(mut self, rounds: NonZeroU32) -> Self {
         if let Part::Client(part) = &mut self.node.part {
             part.cadence = rounds.get();
         }
+        self.warnings.retain(|warning| !matches!(warning, NodeWarning::Cadence { .. }));
+        self.warnings.extend((rounds.get() > 1).then_some(NodeWarning::Cadence { cadence: rounds.get() }));
         self
     }
 
@@ -337,7 +340,7 @@ impl Config {
     /// The same for a reader.
     pub(crate) fn reader(self) -> NodeConfig {
         self.file_warnings.iter().for_each(|text| self.warn.tell(&Warning::new("config", text)));
-        for warning in &self.warnings {
+        for warning in self.warnings.iter().filter(|it| !matches!(it, NodeWarning::Cadence { .. })) {
             let warning = if *warning == NodeWarning::NoPins { &NodeWarning::NoPinsToRead } else { warning };
             self.warn.tell(&Warning::new("config", warning));
         }
@@ -371,6 +374,19 @@ mod tests {
         let [warning] = &config.warnings()[..] else { panic!("{:?}", config.warnings()) };
         assert!(warning.to_string().starts_with("ZIPNET_SERVERS is not set"), "{warning}");
         assert_eq!(config.server(PeerId([1; 32])).warnings(), []);
+    }
+
+    #[test]
+    fn a_cadence_above_one_is_a_warning() {
+        let variables = [("ZIPNET_INSTANCE", "acme.mainnet"), ("ZIPNET_CADENCE", "3")];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        let read = Config::from_variables(&variables).unwrap().server(PeerId([1; 32]));
+        let set = Config::new("acme.mainnet").unwrap().server(PeerId([1; 32]));
+        for config in [read, set.cadence(NonZeroU32::new(3).unwrap())] {
+            let [warning] = &config.warnings()[..] else { panic!("{:?}", config.warnings()) };
+            assert!(warning.to_string().starts_with("ZIPNET_CADENCE=3: "), "{warning}");
+            assert_eq!(config.cadence(NonZeroU32::MIN).warnings(), []);
+        }
     }
 
     #[test]

@@ -31,6 +31,8 @@ pub enum Warning {
     NoPins,
     /// A reader pins no server.
     NoPinsToRead,
+    /// A client publishes only in some rounds.
+    Cadence { cadence: u32 },
     /// `ZIPNET_METRICS` listens on every interface.
     MetricsOnWildcard { address: Address },
     /// A variable that this role does not read.
@@ -85,6 +87,11 @@ impl fmt::Display for Warning {
             ),
             Self::NoPinsToRead => f.write_str(
                 "ZIPNET_SERVERS is not set: this reader trusts the first roster that it sees",
+            ),
+            Self::Cadence { cadence } => write!(
+                f,
+                "ZIPNET_CADENCE={cadence}: a cadence that few clients share links their messages, and can \
+                 identify their author; give all clients the same value"
             ),
             Self::UnusedByReader { variable } => write!(f, "{variable} has no effect on a reader"),
             Self::MetricsOnWildcard { address } => write!(

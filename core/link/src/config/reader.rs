@@ -199,13 +199,17 @@ impl<'a> Reader<'a> {
         {
             self.errors.push(ConfigError::MessageTooLong { len, len_max: params.payload_bytes() });
         }
+        let cadence = self.number(CADENCE).unwrap_or_default();
+        if cadence > 1 {
+            self.warnings.push(Warning::Cadence { cadence });
+        }
         ClientPart {
             pins,
             min_servers: self.floor(MIN_SERVERS),
             min_participants: self.floor(MIN_PARTICIPANTS).unwrap_or_default(),
             requires_countersignatures: self.requires_countersignatures(),
             message,
-            cadence: self.number(CADENCE).unwrap_or_default(),
+            cadence,
             relays: self.uplinks(RELAYS),
         }
     }

@@ -34,7 +34,8 @@ class Config:
     - `servers`: ids of servers that must be in every roster (pins).
     - `min_servers`: the smallest acceptable roster.
     - `min_participants`: send only in rounds that guarantee this many participants.
-    - `cadence`: send only in every n-th round.
+    - `cadence`: send only in every n-th round. A cadence or floor that few
+      clients share can identify them.
     - `listen`: the local UDP address, by default "[::]:0".
     - `state_dir`: a folder for peer addresses and operator statements.
     - `connect_timeout`: in seconds, by default 30.
