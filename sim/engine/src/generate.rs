@@ -19,17 +19,22 @@ use zipnet_sim_world::random::Random;
 
 use crate::swarm;
 
+mod aggregators;
 mod features;
+mod hardened;
 mod layout;
 mod mistakes;
 
 use features::{Features, PINNED};
+use hardened::Operators;
 
 /// The minimum committee size after an action: with two servers, one outage halts progress.
 const SERVERS_MIN: usize = 3;
 
 /// The least number of clients that an action leaves.
 const CLIENTS_MIN: usize = 2;
+
+const ROUNDS_CONTINUE: &str = "until.rounds-finalized = { count = 2, within = \"180s\" }";
 
 /// The scenario with the steps that the seed adds to it.
 #[must_use]
@@ -52,8 +57,9 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let mut random = Random::new(seed).fork("generated");
     let actions = generated.actions.0.draw(&mut |bound| random.below(bound)).get();
     let mut whole = scenario.clone();
-    let features = if generated.features { Features::draw(&mut whole, &random) } else { Features::default() };
-    let mut committee = Committee { features, ..Committee::new(scenario, random) };
+    let features =
+        if generated.features { Features::draw(&mut whole, seed, &random) } else { Features::default() };
+    let mut committee = Committee { features, ..Committee::new(&whole, random) };
     for left in (0..actions).rev() {
         // The last action is one, so that every procedure has a mistake.
         if generated.mistakes && (left == 0 || committee.random.permille(400)) {
@@ -152,6 +158,12 @@ struct Committee {
     up: LiteMap<(Role, u32), bool>,
     /// Those that could be added.
     spare: BTreeSet<(Role, u32)>,
+    /// The servers that were added. In the hardened configuration, the lists of servers have one new identity of each.
+    added: BTreeSet<(Role, u32)>,
+    /// The aggregators of `up` that are relays.
+    relays: Vec<(Role, u32)>,
+    /// Set in the hardened configuration.
+    operators: Option<Operators>,
     /// The client that is refused, and by which server.
     refused: Option<((Role, u32), (Role, u32))>,
     /// A node is partitioned.
@@ -173,11 +185,16 @@ impl Committee {
         let all =
             Role::ALL.into_iter().flat_map(|role| (1..=main.count(role)).map(move |number| (role, number)));
         let (members, spare): (Vec<_>, Vec<_>) = all.partition(|(role, number)| main.starts(*role, *number));
+        let is_relay = |(role, number): &(Role, u32)| main.is_relay(*role, *number);
+        let founders = members.iter().copied().filter(|(role, _)| *role == Role::Server);
         Self {
             random,
             features: Features::default(),
+            relays: members.iter().copied().filter(is_relay).collect(),
+            operators: scenario.hardened.then(|| Operators::new(founders)),
             up: members.into_iter().map(|node| (node, true)).collect(),
-            spare: spare.into_iter().collect(),
+            spare: spare.into_iter().filter(|node| !is_relay(node)).collect(),
+            added: BTreeSet::new(),
             refused: None,
             is_cut: false,
             is_settled: false,
@@ -312,18 +329,21 @@ impl Committee {
         let say = format!("Add {name}.");
         if self.random.permille(500) {
             // Whatever comes next, comes while it joins.
-            self.pausing("add", &say, &format!("{{ {start} }}"));
+            self.pausing("add", &say, &start);
         } else {
             let until =
                 format!("until.voters = {{ count = {voters}, includes = \"{name}\", within = \"120s\" }}");
-            self.step("add", &say, &format!("do.{start}\n{until}"));
+            self.step("add", &say, &format!("do = [{start}]\n{until}"));
         }
+        self.added.insert(node);
+        self.name_in_statement(node);
         true
     }
 
     fn remove(&mut self) -> bool {
         let Some(node) = self.one_too_many() else { return false };
         self.settle();
+        self.drop_from_statement(node);
         self.leave(node);
         let name = name(node);
         self.step(
@@ -335,9 +355,7 @@ impl Committee {
         self.step(
             "remove",
             &format!("Stop {name}: rounds continue without it."),
-            &format!(
-                "do.stop = {{ node = \"{name}\" }}\nuntil.rounds-finalized = {{ count = 2, within = \"180s\" }}"
-            ),
+            &format!("do.stop = {{ node = \"{name}\" }}\n{ROUNDS_CONTINUE}"),
         );
         self.step(
             "removed",
@@ -359,6 +377,7 @@ impl Committee {
                 "do = [{{ crash = {{ node = \"{name}\" }} }}, {{ wipe = {{ node = \"{name}\" }} }}, {{ wait = {{ for = \"30s\" }} }}]"
             ),
         );
+        self.drop_from_statement(node);
         let voters = self.servers().len();
         self.step(
             "bury",
@@ -393,27 +412,6 @@ impl Committee {
             &format!("Start {name} with an empty disk, and wait until its vote has moved there."),
             &format!(
                 "do.{start}\nuntil.voters = {{ count = {voters}, includes = \"{name}\", within = \"180s\" }}"
-            ),
-        );
-        true
-    }
-
-    fn replace_aggregator(&mut self) -> bool {
-        let Some(node) = self.a_spare(Role::Aggregator) else { return false };
-        let Some(old) = self.aggregator() else { return false };
-        self.settle();
-        let start = self.commission(node);
-        self.up.remove(&old);
-        self.spare.insert(old);
-        let (old, new, servers) = (name(old), name(node), names(&self.servers()));
-        self.step(
-            "replace",
-            &format!("{old} is lost. Start {new}, approve it, and name it to the servers for their next start."),
-            &format!(
-                "do = [\n  {{ crash = {{ node = \"{old}\" }} }},\n  {{ wipe = {{ node = \"{old}\" }} }},\n  {{ {start} }},\n  \
-                 {{ approve = {{ node = {servers}, aggregator = \"{new}\" }} }},\n  \
-                 {{ set-env = {{ node = \"server:all\", env = {{ ZIPNET_AGGREGATOR = \"{new}\" }} }} }},\n]\n\
-                 until.rounds-finalized = {{ count = 2, within = \"180s\" }}"
             ),
         );
         true
@@ -462,7 +460,7 @@ impl Committee {
     fn sever(&mut self) -> bool {
         let servers = self.servers();
         let Some(server) = self.random.pick(&servers).copied() else { return false };
-        let Some(aggregator) = self.aggregator() else { return false };
+        let Some(aggregator) = self.an_aggregator() else { return false };
         self.settle();
         let (server, aggregator) = (name(server), name(aggregator));
         self.step(
@@ -511,7 +509,7 @@ impl Committee {
     fn join(&mut self, node: (Role, u32)) -> bool {
         self.settle();
         let start = self.commission(node);
-        self.pausing("join", &format!("{} is new.", name(node)), &format!("{{ {start} }}"));
+        self.pausing("join", &format!("{} is new.", name(node)), &start);
         true
     }
 
@@ -579,16 +577,19 @@ impl Committee {
         format!("start = {{ node = \"{}\"{more}, bootstrap = {} }}", name(node), names(&others))
     }
 
-    /// Makes a spare node a member, and returns the verb that starts it with a new identity.
+    /// Makes a spare node a member, and returns the actions that start it with a new identity.
     fn commission(&mut self, node: (Role, u32)) -> String {
         self.up.insert(node, true);
         self.spare.remove(&node);
-        self.starts(node, ", identity = \"fresh\", state = \"empty\"")
+        let start = format!("{{ {} }}", self.starts(node, ", identity = \"fresh\", state = \"empty\""));
+        Vec::from_iter([start].into_iter().chain(self.update_allow_lists())).join(", ")
     }
 
     fn leave(&mut self, node: (Role, u32)) {
         self.up.remove(&node);
-        self.spare.insert(node);
+        if self.operators.is_none() || !self.added.contains(&node) {
+            self.spare.insert(node);
+        }
         self.forgive(node);
     }
 
@@ -596,10 +597,6 @@ impl Committee {
     fn clients(&self) -> Vec<(Role, u32)> {
         let is_refused = |node: &(Role, u32)| self.refused.is_some_and(|(client, _)| client == *node);
         self.up.keys().copied().filter(|node| node.0 == Role::Client && !is_refused(node)).collect()
-    }
-
-    fn aggregator(&self) -> Option<(Role, u32)> {
-        self.up.keys().copied().find(|(role, _)| *role == Role::Aggregator)
     }
 
     /// The committee.
@@ -610,11 +607,13 @@ impl Committee {
     /// A server without which there are still enough.
     fn one_too_many(&mut self) -> Option<(Role, u32)> {
         let servers = self.servers();
-        if servers.len() > SERVERS_MIN {
-            self.random.pick(&servers).copied().filter(|server| !self.features.pins || *server != PINNED)
-        } else {
-            None
+        if servers.len() <= SERVERS_MIN {
+            return None;
         }
+        let server = *self.random.pick(&servers)?;
+        let is_pinned = self.features.pins && server == PINNED;
+        (!is_pinned && self.operators.as_ref().is_none_or(|operators| operators.can_spare(server)))
+            .then_some(server)
     }
 
     /// A random node that is up, or down. Servers are chosen more often.

@@ -1,5 +1,5 @@
 //! Features that each seed turns on or off independently, so that every pair of them meets: attestation, attested clients, pins,
-//! new releases, and Byzantine nodes.
+//! new releases, Byzantine nodes, relays, a standby aggregator, and the hardened configuration.
 
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::Setting;
@@ -7,6 +7,7 @@ use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::scenario::{Gated, Image};
 use zipnet_sim_world::random::Random;
 
+use super::aggregators::{add_relay, add_standby};
 use super::{Committee, name};
 
 /// The server that clients pin. It never leaves the committee.
@@ -37,7 +38,11 @@ pub(super) struct Features {
 
 impl Features {
     /// Draws them, and sets up the topology for them.
-    pub(super) fn draw(scenario: &mut Scenario, random: &Random) -> Self {
+    pub(super) fn draw(scenario: &mut Scenario, seed: u64, random: &Random) -> Self {
+        // A pinned seed keeps its run, and written actions may depend on the topology as it is written.
+        if !scenario.seeds.contains(&seed) && scenario.steps.iter().all(|step| step.acts.is_empty()) {
+            extend_topology(scenario, &mut random.fork("topology"));
+        }
         let mut random = random.fork("features");
         let [attests, attests_clients, releases, pins, byzantine] =
             [650, 500, 600, 500, 500].map(|it| random.permille(it));
@@ -61,10 +66,52 @@ impl Features {
     }
 }
 
+fn extend_topology(scenario: &mut Scenario, random: &mut Random) {
+    let [hardened, standby, relay, second_relay] = [400, 400, 500, 400].map(|it| random.permille(it));
+    scenario.hardened |= hardened;
+    let main = &mut scenario.deployments[0];
+    if standby {
+        add_standby(main);
+    }
+    for _ in [relay, relay && second_relay].into_iter().filter(|is_drawn| *is_drawn) {
+        add_relay(main);
+    }
+}
+
+/// An action that only some topologies allow.
+#[derive(Clone, Copy)]
+enum Action {
+    FailOver,
+    Switch,
+    ListRelays,
+    LoseRelay,
+    Misname,
+    Delist,
+}
+
 impl Committee {
     /// Does what a feature adds to the actions. Returns whether there was such an action.
     pub(super) fn use_feature(&mut self) -> bool {
-        match (self.features.byzantine, !self.features.images.is_empty()) {
+        let by_feature = [
+            (self.aggregators().len() > 1, [Action::FailOver, Action::Switch]),
+            (!self.relays.is_empty(), [Action::ListRelays, Action::LoseRelay]),
+            (self.operators.is_some(), [Action::Misname, Action::Delist]),
+        ];
+        let actions: Vec<_> =
+            by_feature.into_iter().filter(|(is_on, _)| *is_on).flat_map(|(_, it)| it).collect();
+        let (byzantine, releases) = (self.features.byzantine, !self.features.images.is_empty());
+        if !actions.is_empty() && (!(byzantine || releases) || self.random.permille(600)) {
+            match *self.random.pick(&actions).expect("there are some") {
+                Action::FailOver => self.fail_over(),
+                Action::Switch => self.switch(),
+                Action::ListRelays => self.list_relays(),
+                Action::LoseRelay => self.lose_relay(),
+                Action::Misname => self.misname(),
+                Action::Delist => return self.delist(),
+            }
+            return true;
+        }
+        match (byzantine, releases) {
             (false, false) => return false,
             (true, releases) if !releases || self.random.permille(500) => self.deviate(),
             _ => self.release(),
@@ -92,7 +139,8 @@ impl Committee {
     fn deviate(&mut self) {
         self.settle();
         let (role, deviation) = *self.random.pick(&DEVIATIONS).expect("there are some");
-        let nodes: Vec<_> = self.up.keys().copied().filter(|node| node.0 == role).collect();
+        let nodes: Vec<_> =
+            self.up.keys().copied().filter(|node| node.0 == role && !self.relays.contains(node)).collect();
         let (node, seconds) =
             (name(*self.random.pick(&nodes).expect("each role has a node")), self.random.range(3, 40));
         let lie =
@@ -110,18 +158,38 @@ impl Committee {
 mod tests {
     use std::collections::BTreeSet;
 
-    #[test]
-    fn every_pair_of_features_meets() {
+    fn procedures(seeds: u64) -> impl Iterator<Item = String> {
         let text = include_str!("../../../../scenarios/faults/mixed-features.toml");
         let scenario =
             zipnet_scenarios_format::read("mixed", text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
-        let signs = ["image = \"v1\"", "ZIPNET_GATED_CLIENTS", "ZIPNET_SERVERS", "admit = ", "lie = "];
+        (0..seeds).map(move |seed| super::super::whole(&scenario, seed).to_toml())
+    }
+
+    #[test]
+    fn every_pair_of_features_meets() {
+        let signs = [
+            "image = \"v1\"",
+            "ZIPNET_GATED_CLIENTS",
+            "ZIPNET_SERVERS",
+            "admit = ",
+            "lie = ",
+            "[hardened]",
+            "relays = ",
+            "aggregator-1,aggregator-3",
+        ];
         let mut pairs = BTreeSet::new();
-        for seed in 0..60 {
-            let text = super::super::whole(&scenario, seed).to_toml();
+        for text in procedures(200) {
             let drawn: Vec<_> = signs.iter().filter(|sign| text.contains(**sign)).collect();
             pairs.extend(drawn.iter().flat_map(|one| drawn.iter().map(move |other| (*one, *other))));
         }
         assert_eq!(pairs.len(), signs.len() * signs.len());
+    }
+
+    #[test]
+    fn every_action_of_a_feature_is_drawn() {
+        let all: String = procedures(200).collect();
+        for id in ["failover", "switch", "relays", "fallback", "statement", "delist", "pin", "unpin"] {
+            assert!(all.contains(&format!("id = \"{id}-")), "{id}");
+        }
     }
 }

@@ -14,7 +14,7 @@ fn wrong_values(variable: &Variable) -> &'static [&'static str] {
         Holds::Secret => &["secret:typo", "secret:typo-2"],
         Holds::Peer => &["client-1"],
         Holds::Peers if variable.name == zipnet_facts::variable::AGGREGATOR => &["client-1"],
-        // Generated topologies have no relays.
+        // Only some generated topologies have relays, and those change their lists by an action of their own.
         Holds::Peers if [RELAYS, RELAY_OF].contains(&variable.name) => &[],
         Holds::Peers => &["client-1", "server-1"],
         Holds::Time => &["300ms", "300s"],

@@ -1,0 +1,110 @@
+//! What operators do in the hardened configuration: they publish statements, and keep allow-lists.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_scenarios_format::node::Role;
+
+use super::{CLIENTS_MIN, Committee, name, names};
+
+/// The servers that each operator's newest statement names. An operator is known by the server that it started with.
+#[derive(Clone, Debug)]
+pub(super) struct Operators(BTreeMap<(Role, u32), BTreeSet<(Role, u32)>>);
+
+impl Operators {
+    pub(super) fn new(founders: impl Iterator<Item = (Role, u32)>) -> Self {
+        Self(founders.map(|server| (server, BTreeSet::from([server]))).collect())
+    }
+
+    /// Whether a majority of the operators would still name a server without this one, as the descriptor requires.
+    pub(super) fn can_spare(&self, server: (Role, u32)) -> bool {
+        let active = self.0.values().filter(|servers| servers.iter().any(|other| *other != server));
+        active.count() > self.0.len() / 2
+    }
+
+    /// The action that publishes an operator's servers, together with `extra`.
+    fn statement(&self, operator: (Role, u32), extra: Option<(Role, u32)>) -> String {
+        let servers: Vec<_> = self.0[&operator].iter().copied().chain(extra).collect();
+        let servers =
+            if servers.is_empty() { String::new() } else { format!(", servers = {}", names(&servers)) };
+        format!("{{ publish-statement = {{ operator = \"{}\"{servers} }} }}", name(operator))
+    }
+}
+
+impl Committee {
+    /// The operator with the fewest servers names one that was added.
+    pub(super) fn name_in_statement(&mut self, server: (Role, u32)) {
+        let Some(operators) = &mut self.operators else { return };
+        let fewest = operators.0.iter_mut().min_by_key(|(_, servers)| servers.len());
+        let (&operator, servers) = fewest.expect("a descriptor has operators");
+        servers.insert(server);
+        let act = operators.statement(operator, None);
+        self.pausing("pin", &format!("The operator of {} names {}.", name(operator), name(server)), &act);
+    }
+
+    /// The operator of a server that leaves stops naming it.
+    pub(super) fn drop_from_statement(&mut self, server: (Role, u32)) {
+        let Some(operators) = &mut self.operators else { return };
+        let own = operators
+            .0
+            .iter_mut()
+            .find_map(|(operator, servers)| servers.remove(&server).then_some(*operator));
+        let act = operators.statement(own.expect("every server has an operator"), None);
+        self.pausing("unpin", &format!("The operator of {} stops naming it.", name(server)), &act);
+    }
+
+    /// An operator names a server that does not run, so that clients decline, and then corrects its statement.
+    pub(super) fn misname(&mut self) {
+        self.settle();
+        let absent = self.a_spare(Role::Server);
+        let operators = self.operators.as_ref().expect("the scenario is hardened");
+        let all: Vec<_> = operators.0.keys().copied().collect();
+        let operator = *self.random.pick(&all).expect("a descriptor has operators");
+        let (wrong, right) = (operators.statement(operator, absent), operators.statement(operator, None));
+        let seconds = self.random.range(1, 40);
+        self.pausing(
+            "statement",
+            &format!(
+                "The operator of {} publishes a statement, and replaces it after {seconds} s.",
+                name(operator)
+            ),
+            &format!("{wrong}, {{ wait = {{ for = \"{seconds}s\" }} }}, {right}"),
+        );
+    }
+
+    /// A client is removed from the allow-lists of the aggregators, perhaps also of the servers, and is then added again.
+    pub(super) fn delist(&mut self) -> bool {
+        let clients = self.clients();
+        let Some(&client) = self.random.pick(&clients).filter(|_| clients.len() > CLIENTS_MIN) else {
+            return false;
+        };
+        self.settle();
+        let on_servers = self.random.permille(500);
+        let nodes = self.list_keepers().into_iter().filter(|node| on_servers || node.0 != Role::Server);
+        let (remove, add) =
+            (self.allow(&Vec::from_iter(nodes), Some(client)), self.allow(&self.list_keepers(), None));
+        let until = |count: usize| format!("until.registered = {{ clients = {count}, within = \"300s\" }}");
+        let (name, count) = (name(client), clients.len());
+        self.step(
+            "delist",
+            &format!("Remove {name} from the allow-lists."),
+            &format!("do = [{remove}]\n{}", until(count - 1)),
+        );
+        self.step("relist", &format!("List {name} again."), &format!("do = [{add}]\n{}", until(count)));
+        true
+    }
+
+    /// The action that gives every node the present list of clients, if there are allow-lists.
+    pub(super) fn update_allow_lists(&self) -> Option<String> {
+        self.operators.as_ref().map(|_| self.allow(&self.list_keepers(), None))
+    }
+
+    fn list_keepers(&self) -> Vec<(Role, u32)> {
+        self.up.keys().copied().filter(|node| node.0 != Role::Client).collect()
+    }
+
+    fn allow(&self, nodes: &[(Role, u32)], except: Option<(Role, u32)>) -> String {
+        let clients = self.up.keys().copied().filter(|node| node.0 == Role::Client && Some(*node) != except);
+        let (nodes, clients) = (names(nodes), names(&Vec::from_iter(clients)));
+        format!("{{ allow-clients = {{ node = {nodes}, clients = {clients} }} }}")
+    }
+}
