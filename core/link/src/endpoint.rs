@@ -354,6 +354,7 @@ impl<H: Host> Endpoint<H> {
     }
 
     fn housekeep(&mut self, driver: &mut dyn Driver<H>, now: Time) {
+        self.links.check_indexes();
         for id in self.links.overdue(now) {
             if let Some(entry) = self.links.get(id).filter(|entry| entry.stage() == Stage::Fresh) {
                 self.rejected("hello", "overdue", entry.peer);

@@ -192,6 +192,17 @@ impl<N: Connection> Links<N> {
         assert!(newest <= self.last, "a connection id would be reused");
     }
 
+    /// Asserts that both indexes agree with the table. It visits every link, so only housekeeping calls it.
+    pub(super) fn check_indexes(&self) {
+        for (peer, id) in &self.links {
+            let entry = self.entries.get(id).filter(|entry| entry.peer == *peer);
+            let hello = entry.expect("a link is a connection with its peer").hello();
+            let is_listener = self.listeners.contains_key(peer);
+            assert!(hello.is_none_or(|hello| is_listener == (hello.role != Role::Client)), "a link is indexed under the wrong role");
+        }
+        assert!(self.listeners.iter().all(|(peer, id)| self.links.get(peer) == Some(id)), "a listener is not a link");
+    }
+
     /// Allocates a connection id.
     pub(super) fn number(&mut self) -> ConnectionId {
         self.last = self.last.checked_add(1).expect("64 bits of connections do not run out");
@@ -370,7 +381,7 @@ mod tests {
     use zipnet_core::id::Round;
 
     use super::*;
-    use crate::sample::A;
+    use crate::sample::{A, broken};
     use crate::transport::{Address, LinkError};
 
     /// A connection that counts the messages sent on it.
@@ -421,5 +432,17 @@ mod tests {
             links.send_on_v2(&A, &wanted);
             assert_eq!(sent.load(Ordering::Relaxed), expected, "{version:?}");
         }
+    }
+
+    #[test]
+    fn an_index_that_disagrees_with_the_table_is_noticed() {
+        let mut links = Links::new(ConnectionLimits::new(1));
+        let id = links.number();
+        links.listeners.insert(A, id);
+        assert_eq!(broken(|| links.check_indexes()), "a listener is not a link");
+        links.links.insert(A, id);
+        assert_eq!(broken(|| links.check_indexes()), "a link is a connection with its peer");
+        links.add(Time(0), id, Counting(LinkVersion::V2, Arc::default()), None);
+        assert_eq!(broken(|| links.check_indexes()), "");
     }
 }
