@@ -88,6 +88,7 @@ use zipnet_core::broadcast::Contents;
 use zipnet_core::checks::Mixed;
 use zipnet_core::client;
 use zipnet_core::coded::Entry;
+use zipnet_core::descriptor::{Operators, Statement};
 use zipnet_core::id::{Digest, GroupId, PeerId, Role, Round};
 use zipnet_core::key::PublicKey;
 use zipnet_core::machine::{self, Done, RequestId};
@@ -146,6 +147,15 @@ pub enum Seen<'a> {
         /// Messages go into rounds whose number is a multiple of this.
         cadence: u32,
     },
+    /// The descriptor of a process that has just begun.
+    Described {
+        /// Its statements.
+        operators: &'a Operators,
+        /// The servers that the node's own settings pin.
+        pins: &'a BTreeSet<PeerId>,
+    },
+    /// An operator has signed this statement.
+    Declared(&'a Statement),
     /// What the operator of a server that has just begun asks of it as a leader.
     Paces {
         /// From one opening to the next.
@@ -257,6 +267,8 @@ impl<'a> Seen<'a> {
             | Self::PadsGuessed(_)
             | Self::SlotGuessed { .. }
             | Self::Insists { .. }
+            | Self::Described { .. }
+            | Self::Declared(_)
             | Self::Gauge { .. }
             | Self::Drifts { .. }
             | Self::Paces { .. }

@@ -4,23 +4,26 @@
 //! another server sent what this one forgot. A model knows only what its node was told, and by which clock. So it judges every
 //! single step, under any fault, and whoever else lies.
 //!
-//! The models state the rules of `docs/protocol.md` a second time, without regard to memory or speed. They share the types,
-//! digests and signatures of the core, and none of its decisions.
+//! The models state the rules of `docs/protocol.md` a second time, without regard to memory or speed. They share the types
+//! and digests of the core, and none of its decisions.
 //!
 //! - `log`: which commands count, and what follows from them
 //! - `server`, `aggregator`, `relay`, `client`, `reader`: the roles
 //! - `series` in `log` and in a role: what the coded layout adds
 //! - `disk`: what a server has stored when it says so
-//! - `turn`: one step of a machine; `words`, `countersignatures`: who has signed what
+//! - `pins`: which statements a node holds
+//! - `turn`: one step of a machine; `signatures`, `words`, `countersignatures`: who has signed what
 
 mod aggregator;
 mod client;
 mod countersignatures;
 mod disk;
 mod log;
+mod pins;
 mod reader;
 mod relay;
 mod server;
+mod signatures;
 mod turn;
 mod words;
 
@@ -37,6 +40,7 @@ use self::aggregator::Aggregator;
 use self::client::Client;
 use self::disk::Disk;
 pub use self::disk::Stored;
+use self::pins::Statements;
 use self::reader::Reader;
 use self::relay::Relay;
 use self::server::{Server, Snapshots};
@@ -48,6 +52,7 @@ use super::{Property, Seen, Subject};
 pub struct Model {
     machines: LiteMap<usize, Machine>,
     disks: LiteMap<usize, Disk>,
+    statements: Statements,
     snapshots: Snapshots,
     /// Those whose process has broken a rule on purpose.
     excused: BTreeSet<usize>,
@@ -117,6 +122,7 @@ impl Property for Model {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         let mut verdict = self.disks.entry(subject.node).or_default().see(now, seen);
+        verdict = verdict.and(self.statements.see(subject.node, seen));
         if let Seen::Step(step) = seen {
             self.cases += 1;
             verdict = verdict.and(self.follow(subject.node, step));

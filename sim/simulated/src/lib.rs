@@ -712,6 +712,14 @@ impl Site for Machines {
             }
             Some(Part::Aggregator(_) | Part::Reader(_)) | None => {}
         }
+        if let Some((config, descriptor)) = config.and_then(|config| Some((config, config.descriptor.as_ref()?))) {
+            let pins = match &config.part {
+                Part::Client(part) => &part.pins,
+                Part::Reader(part) => &part.pins,
+                Part::Server(_) | Part::Aggregator(_) => &BTreeSet::new(),
+            };
+            self.collector.look(node, now, Seen::Described { operators: &descriptor.operators, pins });
+        }
         if config.is_some_and(|config| {
             usize::try_from(config.strangers_max).is_ok_and(|most| most < self.cast.len())
         }) {
@@ -980,6 +988,7 @@ impl Site for Machines {
         let machines = &self.machines;
         let statement =
             self.cast.sign_statement(operator, servers, &|node| machines[node].host.address().to_string());
+        self.collector.look(operator, self.now(), Seen::Declared(&statement));
         let running = |role| {
             self.cast
                 .of_role(self.cast.get(operator).home, role)

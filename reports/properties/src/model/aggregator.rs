@@ -19,8 +19,9 @@ use self::extension::Extension;
 use self::relays::Relays;
 use self::series::Absentees;
 use super::log::sound;
+use super::signatures::is_signed;
 use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
-use super::words::{are_most, is_farewell, is_live, is_signed, roster, signatures, signers};
+use super::words::{are_most, is_farewell, is_live, roster, signatures, signers};
 
 const REGISTRIES_KEPT: usize = 8;
 /// Of so many rounds back, it surely remembers everything.

@@ -24,9 +24,10 @@ use zipnet_core::wire::relay::RelayMessage;
 
 use self::series::Series;
 use super::countersignatures::Required;
+use super::signatures::{is_in_set, is_signed};
 use super::turn::{Broken, PAUSE_MAX, Turn, Verdict, exactly, need};
 use super::words::{
-    Shown, delegates, disclaim, fits, is_farewell, is_live, is_signed, roster, signatures, signers,
+    Shown, delegates, disclaim, fits, is_farewell, is_live,  roster, signatures, signers,
 };
 
 const ATTEMPTS_MAX: u32 = 3;
@@ -322,7 +323,7 @@ impl Client {
         need(header.params == self.config.params, "the round parameters differ")?;
         need(self.has_pins(&servers), "a pinned server is missing")?;
         let is_own =
-            |proof: &&Proof| Some(&proof.bundle) == self.own.bundle.as_ref() && proof.verify(&header.clients);
+            |proof: &&Proof| Some(&proof.bundle) == self.own.bundle.as_ref() && is_in_set(proof, &header.clients);
         let own = place.as_ref().filter(is_own).map(|proof| proof.index);
         let is_refused = own.is_some_and(|own| live.signatures.iter().any(|one| one.refused.get(own)));
         let is_enough = servers.len() >= self.floor(header.log);

@@ -7,7 +7,7 @@ use zipnet_core::id::Digest;
 use zipnet_core::message::{Disclaimer, Header};
 use zipnet_core::signed::Signed;
 
-use crate::remembered::Remembering;
+use super::signatures::is_countersigned;
 
 /// How many sets a client remembers while it does not have what they cover.
 const EARLY_KEPT: usize = 8;
@@ -50,6 +50,6 @@ fn confirm(
 ) -> bool {
     let topic = Topic { log: header.log, round: header.round, kind };
     header.servers.iter().zip(covered).all(|(server, covered)| {
-        sets.iter().rev().any(|set| set.topic == topic && set.confirms(server, &covered, &Remembering))
+        sets.iter().rev().any(|set| set.topic == topic && is_countersigned(set, server, &covered))
     })
 }

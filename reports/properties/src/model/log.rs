@@ -16,9 +16,9 @@ use zipnet_core::server::kind;
 use zipnet_core::signed::Signed as _;
 
 use self::series::Series;
+use super::signatures::{is_signed, is_signed_by};
 use super::turn::{Broken, Turn, Verdict, need};
-use super::words::{are_most, is_roster, is_signed, refused_max, roster, signers};
-use crate::remembered::Remembering;
+use super::words::{are_most, is_roster, refused_max, roster, signers};
 
 const RECORDS_KEPT: usize = 8;
 const BARRED_ROUNDS: u64 = 16;
@@ -207,7 +207,7 @@ impl Log {
                     "its participants are not those of the first round",
                 )?;
                 vector(&one.body)?;
-                signed(one.verified_by(&open.header.aggregator, &Remembering).is_ok())
+                signed(is_signed_by(one, &open.header.aggregator))
             }
             Command::SubmitPartial(one) => {
                 let open = self.round(one.log, one.round, one.header)?;
@@ -260,7 +260,7 @@ impl Log {
                     batch.counter.0.checked_sub(1) == Some(self.clients.counter().0),
                     "it is not the next change",
                 )?;
-                signed(self.aggregator.is_some_and(|peer| batch.verified_by(&peer, &Remembering).is_ok()))?;
+                signed(self.aggregator.is_some_and(|peer| is_signed_by(batch, &peer)))?;
                 batch.register.iter().try_for_each(|bundle| {
                     need(
                         self.clients.get(&bundle.peer).is_none_or(|last| last.epoch < bundle.epoch),
@@ -569,5 +569,6 @@ pub(super) fn sound(instance: UniqueId, bundle: &Bundle, role: Role) -> Verdict 
     need(bundle.role == role, "a bundle is for another role")?;
     need(bundle.instance == instance, "a bundle is for another instance")?;
     need(bundle.round_key.is_contributory(), "a bundle has a weak key")?;
+    need(bundle.floors.is_some() == (role == Role::Server), "a bundle's floors do not fit its role")?;
     need(is_signed(bundle), "a bundle is not signed")
 }

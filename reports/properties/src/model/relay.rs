@@ -10,6 +10,7 @@ use zipnet_core::message::{Envelope, Header, Message};
 use zipnet_core::time::Time;
 use zipnet_core::wire::relay::{Assignment, RelayMessage, Sum};
 
+use super::signatures::is_in_set;
 use super::turn::{Turn, Verdict, need};
 use super::words::delegates;
 
@@ -108,7 +109,7 @@ impl Round {
     fn follow(&mut self, turn: &Turn<'_>) -> Verdict {
         for (to, sent) in &turn.sent {
             if let Message::LiveFor { live, place } = &**sent {
-                let is_true = place.iter().all(|it| it.bundle.peer == *to && it.verify(&self.header.clients));
+                let is_true = place.iter().all(|it| it.bundle.peer == *to && is_in_set(it, &self.header.clients));
                 need(
                     live.header == self.header && is_true,
                     "shows a client another header or a wrong place",

@@ -8,13 +8,8 @@ use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::message::{
     Announcement, Disclaimer, Header, LiveHeader, Message, Record, RecordSignature, Standing,
 };
-use zipnet_core::signed::Attributed;
 
-use crate::remembered::Remembering;
-
-pub(super) fn is_signed(message: &impl Attributed) -> bool {
-    message.verified(&Remembering).is_ok()
-}
+use super::signatures::{is_record_signed, is_signed};
 
 pub(super) const fn are_most(some: usize, all: usize) -> bool {
     2 * some > all
@@ -87,7 +82,7 @@ pub(super) fn signers(signatures: &[RecordSignature], record: &Record, digest: D
     let counts = |one: &&RecordSignature| {
         (one.log, one.round, one.record, one.messages) == (record.log, record.round, digest, record.messages)
             && record.servers.contains(&one.server)
-            && one.verified(&Remembering).is_ok()
+            && is_record_signed(one)
     };
     signatures.iter().filter(counts).map(|one| one.server).collect()
 }
