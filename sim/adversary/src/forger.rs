@@ -3,10 +3,14 @@
 //! A forgery is sent right before the real message, so it arrives while the receiver expects one of that kind. No forgery
 //! has the valid signatures that it needs, so every property must hold as if none had been sent.
 
+mod frames;
+mod relaying;
+
 use std::collections::BTreeSet;
 
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::broadcast::Contents;
+use zipnet_core::descriptor::Statement;
 use zipnet_core::id::{Counter, Epoch, PeerId};
 use zipnet_core::key::{Identity, Signature};
 use zipnet_core::message::{
@@ -40,11 +44,13 @@ pub(super) struct Forger {
     live: Option<LiveHeader>,
     /// The peers that it has sent a proposal to.
     servers: BTreeSet<PeerId>,
+    /// The last statement that it has passed on.
+    statement: Option<Statement>,
 }
 
 impl Forger {
     pub(super) const fn new(random: Random, own: PeerId) -> Self {
-        Self { random, own, live: None, servers: BTreeSet::new() }
+        Self { random, own, live: None, servers: BTreeSet::new(), statement: None }
     }
 
     /// The forgery to inject before this message.

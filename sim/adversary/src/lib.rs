@@ -30,6 +30,7 @@ use zipnet_core::id::{Digest, PeerId, UniqueId};
 use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_core::message::{Aggregate, Command, Header, Message, Partial, RecordSignature};
 use zipnet_core::wire;
+use zipnet_core::wire::relay::RelayMessage;
 use zipnet_node::consensus::codec::{decode_frame, encode_frame};
 use zipnet_node::world::Channel;
 use zipnet_scenarios_values::words::Deviation;
@@ -64,7 +65,7 @@ use self::censor::Censor;
 use self::forged_rounds::ForgedRounds;
 use self::forger::Forger;
 use self::mutation::Mutator;
-use self::parts::protocol;
+use self::parts::{frame, protocol};
 use self::replayer::Replayer;
 use self::series::{AlteringLeader, SeriesAttack};
 use self::signed_mutator::SignedMutator;
@@ -300,13 +301,14 @@ impl Tap for Liar {
 
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
         self.with(|shared| shared.replayer.hears(channel, &message));
+        let old_frame = self.with(|shared| shared.replayer.old_frame(channel, &message));
         let echo = self.with(|shared| shared.replayer.echo(to, channel, &message));
         let mut said = Vec::from_iter(self.with(|shared| shared.forges(to, channel, &message)));
         let is_replaced = !said.is_empty() && forger::may_replace(channel, &message);
         if !is_replaced && !self.with(|shared| shared.loses(to, channel, &message)) {
             said.extend(self.says(to, channel, message));
         }
-        said.extend(echo);
+        said.extend(echo.into_iter().chain(old_frame));
         said.extend(self.with(|shared| shared.replayer.says(channel)));
         said
     }
@@ -361,9 +363,19 @@ impl Shared {
             let forgery = self.forger.as_mut()?.forges_frame(&decode_frame(message).ok()?)?;
             return Some((channel, encode_frame(&forgery).into()));
         }
-        let forger = self.forger.as_mut().filter(|_| channel == Channel::Protocol)?;
-        let forgery = forger.forges(to, wire::decode(message).ok()?, self.identity.as_ref()?)?;
-        Some(protocol(&forgery))
+        let (forger, identity) = (self.forger.as_mut()?, self.identity.as_ref()?);
+        match (channel, RelayMessage::decode(message)) {
+            (Channel::Control, _) => {
+                Some((channel, forger.forges_signed_frame(frame(message)?, identity)?.encode().into()))
+            }
+            (Channel::Protocol, Some(relayed)) => {
+                Some((channel, Bytes::from_owner(forger.forges_relayed(relayed.ok()?, identity)?.encode())))
+            }
+            (Channel::Protocol, None) => {
+                Some(protocol(&forger.forges(to, wire::decode(message).ok()?, identity)?))
+            }
+            _ => None,
+        }
     }
 
     fn loses(&mut self, peer: PeerId, channel: Channel, message: &[u8]) -> bool {

@@ -7,12 +7,18 @@ use zipnet_core::coded::{Decoded, Entry, LotRange};
 use zipnet_core::key::Signature;
 use zipnet_core::message::{Disclaimer, Header, Message, RosterServer};
 use zipnet_core::wire;
-use zipnet_node::world::Channel;
+use zipnet_node::frame::Frame;
+use zipnet_node::world::{Channel, LinkVersion};
 use zipnet_sim_world::random::Random;
 
 /// A protocol message, ready to be sent.
 pub(super) fn protocol(message: &Message) -> (Channel, Bytes) {
     (Channel::Protocol, Bytes::from_owner(wire::encode(message)))
+}
+
+/// The frame in a message of the control channel.
+pub(super) fn frame(message: &[u8]) -> Option<Frame> {
+    Frame::decode_on(LinkVersion::V2, message).ok()?
 }
 
 /// Unsigned aborts of a round in the names of its whole roster.

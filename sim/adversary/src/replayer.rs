@@ -2,15 +2,17 @@
 
 use bytes::Bytes;
 use litemap::LiteMap;
+use zipnet_core::countersign::Exchange;
 use zipnet_core::id::PeerId;
 use zipnet_core::message::{Command, Message};
 use zipnet_core::wire;
 use zipnet_node::consensus::codec::{Frame, Request, decode_frame};
 use zipnet_node::consensus::types::Payload;
+use zipnet_node::frame::Frame as LinkFrame;
 use zipnet_node::world::Channel;
 use zipnet_sim_world::random::Random;
 
-use super::parts::{remember, seeded_by};
+use super::parts::{frame, remember, seeded_by};
 
 /// The size of the reservoir sample of each message kind. Sampling per kind keeps frequent messages from evicting rare
 /// ones, and uniform sampling keeps new messages from evicting all old ones.
@@ -35,6 +37,9 @@ pub(super) struct Replayer {
     heard: LiteMap<(u8, u8), (u64, Vec<Bytes>)>,
     /// The latest messages sent to each peer, newest first.
     lately: LiteMap<PeerId, Vec<Bytes>>,
+    /// The latest distinct frames with a statement, and with countersignatures, newest first.
+    statements: Vec<Bytes>,
+    countersignatures: Vec<Bytes>,
 }
 
 impl Replayer {
@@ -46,6 +51,8 @@ impl Replayer {
             speaks: false,
             heard: LiteMap::new(),
             lately: LiteMap::new(),
+            statements: Vec::new(),
+            countersignatures: Vec::new(),
         }
     }
 
@@ -88,6 +95,26 @@ impl Replayer {
         remember(lately, message.clone(), LATELY);
         let echo = self.random.pick(lately).filter(|_| self.random.permille(ECHOED_PERMILLE))?;
         Some((channel, echo.clone()))
+    }
+
+    /// Records an outbound frame, and returns an older one about the same subject to send right after it.
+    pub(super) fn old_frame(&mut self, channel: Channel, message: &Bytes) -> Option<(Channel, Bytes)> {
+        if !self.remembers || channel != Channel::Control {
+            return None;
+        }
+        let (kept, is_signed) = match frame(message)? {
+            LinkFrame::Statement(_) => (&mut self.statements, true),
+            LinkFrame::StatementsKnown(_) => (&mut self.statements, false),
+            LinkFrame::Exchange(Exchange::Signatures(_)) => (&mut self.countersignatures, true),
+            _ => return None,
+        };
+        if is_signed && !kept.contains(message) {
+            remember(kept, message.clone(), HEARD_MAX);
+        }
+        if !self.speaks || kept.is_empty() || !self.random.permille(ECHOED_PERMILLE) {
+            return None;
+        }
+        Some((channel, self.random.pick(kept)?.clone()))
     }
 
     /// An old message to replay along with one that the node sends on this channel.

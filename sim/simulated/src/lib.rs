@@ -712,7 +712,9 @@ impl Site for Machines {
             }
             Some(Part::Aggregator(_) | Part::Reader(_)) | None => {}
         }
-        if let Some((config, descriptor)) = config.and_then(|config| Some((config, config.descriptor.as_ref()?))) {
+        if let Some((config, descriptor)) =
+            config.and_then(|config| Some((config, config.descriptor.as_ref()?)))
+        {
             let pins = match &config.part {
                 Part::Client(part) => &part.pins,
                 Part::Reader(part) => &part.pins,

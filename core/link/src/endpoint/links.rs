@@ -198,9 +198,15 @@ impl<N: Connection> Links<N> {
             let entry = self.entries.get(id).filter(|entry| entry.peer == *peer);
             let hello = entry.expect("a link is a connection with its peer").hello();
             let is_listener = self.listeners.contains_key(peer);
-            assert!(hello.is_none_or(|hello| is_listener == (hello.role != Role::Client)), "a link is indexed under the wrong role");
+            assert!(
+                hello.is_none_or(|hello| is_listener == (hello.role != Role::Client)),
+                "a link is indexed under the wrong role"
+            );
         }
-        assert!(self.listeners.iter().all(|(peer, id)| self.links.get(peer) == Some(id)), "a listener is not a link");
+        assert!(
+            self.listeners.iter().all(|(peer, id)| self.links.get(peer) == Some(id)),
+            "a listener is not a link"
+        );
     }
 
     /// Allocates a connection id.

@@ -27,7 +27,7 @@ use super::countersignatures::Required;
 use super::signatures::{is_in_set, is_signed};
 use super::turn::{Broken, PAUSE_MAX, Turn, Verdict, exactly, need};
 use super::words::{
-    Shown, delegates, disclaim, fits, is_farewell, is_live,  roster, signatures, signers,
+    Shown, delegates, disclaim, fits, is_delegation, is_farewell, is_live, roster, signatures, signers,
 };
 
 const ATTEMPTS_MAX: u32 = 3;
@@ -240,6 +240,7 @@ impl Client {
         if let (Some((from, RelayMessage::Delegation(delegation))), None) =
             (turn.relay_received(), turn.refusal())
         {
+            need(is_delegation(&delegation, &from), "accepts an invalid delegation")?;
             self.told.delegations.insert(from, delegation);
         }
         let Some((from, message)) =
@@ -322,8 +323,9 @@ impl Client {
         need(is_live(&live, digest), "part of the roster has not signed")?;
         need(header.params == self.config.params, "the round parameters differ")?;
         need(self.has_pins(&servers), "a pinned server is missing")?;
-        let is_own =
-            |proof: &&Proof| Some(&proof.bundle) == self.own.bundle.as_ref() && is_in_set(proof, &header.clients);
+        let is_own = |proof: &&Proof| {
+            Some(&proof.bundle) == self.own.bundle.as_ref() && is_in_set(proof, &header.clients)
+        };
         let own = place.as_ref().filter(is_own).map(|proof| proof.index);
         let is_refused = own.is_some_and(|own| live.signatures.iter().any(|one| one.refused.get(own)));
         let is_enough = servers.len() >= self.floor(header.log);

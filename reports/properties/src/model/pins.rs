@@ -57,13 +57,18 @@ impl Statements {
                 let Some(process) = self.processes.get_mut(&node) else { return Ok(()) };
                 let signed = self.signed.get(operator).and_then(|all| all.get(sequence));
                 need(
-                    process.operators.insert(*operator, true).is_some() && signed.is_some_and(|it| it.iter().eq(servers)),
+                    process.operators.insert(*operator, true).is_some()
+                        && signed.is_some_and(|it| it.iter().eq(servers)),
                     "accepts a statement that none of its operators has signed",
                 )?;
-                need(self.stored.insert((node, *operator), *sequence) < Some(*sequence), "accepts a statement that is not newer than its stored one")?;
+                need(
+                    self.stored.insert((node, *operator), *sequence) < Some(*sequence),
+                    "accepts a statement that is not newer than its stored one",
+                )?;
             }
             Seen::Step(Step::Pinned(pins)) => {
-                let process = self.processes.get(&node).ok_or("takes pins from a descriptor that it does not have")?;
+                let process =
+                    self.processes.get(&node).ok_or("takes pins from a descriptor that it does not have")?;
                 need(
                     self.may_hold(node, process).iter().any(|held| process.pins(held) == *pins),
                     "has pins that do not follow from the statements that it has stored",
@@ -83,7 +88,9 @@ impl Statements {
         process.operators.iter().fold(BTreeSet::from([Vec::new()]), |combinations, (operator, is_known)| {
             let oldest = self.stored.get(&(node, *operator)).copied().unwrap_or_default();
             let possible = self.signed[operator].range(oldest..=if *is_known { oldest } else { u64::MAX });
-            let extended = possible.flat_map(|(_, servers)| combinations.iter().map(move |held| [held.as_slice(), &[servers]].concat()));
+            let extended = possible.flat_map(|(_, servers)| {
+                combinations.iter().map(move |held| [held.as_slice(), &[servers]].concat())
+            });
             extended.collect()
         })
     }
@@ -91,7 +98,8 @@ impl Statements {
 
 impl Process {
     fn pins(&self, held: &[&Servers]) -> Pins {
-        let by_operator: Vec<Servers> = held.iter().filter(|servers| !servers.is_empty()).map(|it| (*it).clone()).collect();
+        let by_operator: Vec<Servers> =
+            held.iter().filter(|servers| !servers.is_empty()).map(|it| (*it).clone()).collect();
         let servers: Servers = by_operator.iter().flatten().chain(&self.local).copied().collect();
         Pins {
             servers: servers.into_iter().collect(),
@@ -129,7 +137,9 @@ mod tests {
 
     fn start(model: &mut Statements) {
         model.see(0, Seen::Started(Start::default())).unwrap();
-        model.see(0, Seen::Described { operators: &descriptor(statement(1, 1)), pins: &Servers::new() }).unwrap();
+        model
+            .see(0, Seen::Described { operators: &descriptor(statement(1, 1)), pins: &Servers::new() })
+            .unwrap();
     }
 
     fn accepts(model: &mut Statements, sequence: u64, server: u8) -> bool {
@@ -138,7 +148,9 @@ mod tests {
     }
 
     fn pins(model: &mut Statements, server: u8) -> bool {
-        model.see(0, Seen::Step(Step::Pinned(&descriptor(statement(1, server)).pins(&Servers::new())))).is_ok()
+        model
+            .see(0, Seen::Step(Step::Pinned(&descriptor(statement(1, server)).pins(&Servers::new()))))
+            .is_ok()
     }
 
     #[test]

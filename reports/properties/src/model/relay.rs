@@ -109,7 +109,8 @@ impl Round {
     fn follow(&mut self, turn: &Turn<'_>) -> Verdict {
         for (to, sent) in &turn.sent {
             if let Message::LiveFor { live, place } = &**sent {
-                let is_true = place.iter().all(|it| it.bundle.peer == *to && is_in_set(it, &self.header.clients));
+                let is_true =
+                    place.iter().all(|it| it.bundle.peer == *to && is_in_set(it, &self.header.clients));
                 need(
                     live.header == self.header && is_true,
                     "shows a client another header or a wrong place",

@@ -34,13 +34,16 @@ pub(super) fn is_countersigned(set: &Countersignatures, server: &RosterServer, c
     let signed = Fields::new(context).bytes(&server.peer.0).bytes(&covered.0).digest();
     let first = set.signatures.iter().find(|(signer, _)| *signer == server.peer);
     let boot = server.boot.as_ref();
-    first.zip(boot).is_some_and(|((_, signature), boot)| Remembering.verify(&PeerId(boot.key), &signed.0, signature))
+    first
+        .zip(boot)
+        .is_some_and(|((_, signature), boot)| Remembering.verify(&PeerId(boot.key), &signed.0, signature))
 }
 
 /// Whether the proof's bundle is at its place in the client set.
 pub(super) fn is_in_set(proof: &Proof, set: &ClientSet) -> bool {
     let Proof { index, bundle, path } = proof;
-    let leaf = Fields::new(Context::RegistryLeaf).bytes(&bundle.digest().0).signature(&bundle.signature.0).digest();
+    let leaf =
+        Fields::new(Context::RegistryLeaf).bytes(&bundle.digest().0).signature(&bundle.signature.0).digest();
     *index < set.count && root(leaf, *index, set.count, path) == Some(set.root)
 }
 

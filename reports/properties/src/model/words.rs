@@ -9,7 +9,7 @@ use zipnet_core::message::{
     Announcement, Disclaimer, Header, LiveHeader, Message, Record, RecordSignature, Standing,
 };
 
-use super::signatures::{is_record_signed, is_signed};
+use super::signatures::{is_record_signed, is_signed, is_signed_by};
 
 pub(super) const fn are_most(some: usize, all: usize) -> bool {
     2 * some > all
@@ -48,10 +48,18 @@ pub(super) fn is_farewell(said: &Announcement) -> bool {
 /// Whether the header's aggregator has signed that this relay may collect its envelopes.
 pub(super) fn delegates(delegation: &Delegation, relay: &PeerId, header: &Header) -> bool {
     let Delegation { log, aggregator, first, last, .. } = *delegation;
-    (log, aggregator, delegation.relay) == (header.log, header.aggregator, *relay)
+    (log, aggregator) == (header.log, header.aggregator)
         && (first..=last).contains(&header.round)
+        && is_delegation(delegation, relay)
+}
+
+/// Whether the aggregator that it names has signed it for this relay, and for at most 64 rounds.
+pub(super) fn is_delegation(delegation: &Delegation, relay: &PeerId) -> bool {
+    let Delegation { aggregator, first, last, .. } = *delegation;
+    delegation.relay == *relay
+        && first <= last
         && last.0 - first.0 < 64
-        && is_signed(delegation)
+        && is_signed_by(delegation, &aggregator)
 }
 
 /// Whether the whole roster of a header disclaims it.
