@@ -172,7 +172,12 @@ impl<C: Checks> Aggregator<C> {
                 for bundle in joined {
                     let client = bundle.peer;
                     if let Err((kind, reason)) = self.client_joined(bundle, relay, out) {
-                        out.refuse(kind, reason, client);
+                        // A relay verifies what it passes on, so a bad signature is its own and not the client's.
+                        out.refuse(
+                            kind,
+                            reason,
+                            if reason == Refused::BadSignature { relay } else { client },
+                        );
                     }
                 }
             }

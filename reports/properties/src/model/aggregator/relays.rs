@@ -9,6 +9,7 @@ use zipnet_core::message::Bundle;
 use zipnet_core::wire::relay::{RelayMessage, Sum};
 
 use super::{Aggregator, Fold, Stage};
+use crate::model::signatures::is_signed;
 use crate::model::turn::{Turn, Verdict, need};
 use crate::model::words::delegates;
 
@@ -71,8 +72,10 @@ impl Aggregator {
                     let (peer, mut reports) = (bundle.peer, turn.reports());
                     let is_refused =
                         reports.any(|it| matches!(it, Report::Refused { from, .. } if *from == Some(peer)));
+                    let is_forged = !is_signed(&bundle);
+                    need(!is_forged || turn.refusal().is_some(), "accepts a forged bundle from a relay")?;
                     relays.served.insert(peer);
-                    relays.clients.insert(peer, (from, (!is_refused).then_some(bundle)));
+                    relays.clients.insert(peer, (from, (!is_refused && !is_forged).then_some(bundle)));
                 }
                 self.log.is_stirred = true;
                 Ok(())
