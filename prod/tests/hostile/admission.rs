@@ -15,7 +15,7 @@ use zipnet_core::wire;
 use zipnet_node::consensus::codec::{self, Request};
 use zipnet_node::frame::{FRAME_BYTES_MAX, Frame, Refusal};
 use zipnet_node::gossip::book::PeerEntry;
-use zipnet_node::world::{Address, Channel, Connection, Link};
+use zipnet_node::world::{Address, Channel, Connection, Link, LinkError};
 use zipnet_world::network::QuicConnection;
 
 use super::{counted, invented, memory, rubbish, wait_counted};
@@ -102,13 +102,10 @@ fn strangers_do_not_stop_a_committee() {
                 connection.send(channel, rubbish(len, u32::try_from(seed).unwrap())).unwrap();
             }
             if channel != Channel::Datagram {
-                connection.send(channel, rubbish(1 << 20, 1)).unwrap();
-                shown_out(&connection).await;
+                send_oversized(&connection, channel, 1 << 20).await;
             }
         }
-        let connection = stranger.dial(&to).await;
-        connection.send(Channel::Control, rubbish(FRAME_BYTES_MAX + 1, 1)).unwrap();
-        shown_out(&connection).await;
+        send_oversized(&stranger.dial(&to).await, Channel::Control, FRAME_BYTES_MAX + 1).await;
     });
     wait_counted(target, "link", "too-long", 4);
 
@@ -143,6 +140,13 @@ fn strangers_do_not_stop_a_committee() {
     wait_counted(target, "hello", "malformed", malformed + 26);
     instance.wait_rounds(2);
     impersonate_servers(&instance, &runtime, target);
+}
+
+/// The node closes the connection once it has read the length, which can be before `send` returns.
+async fn send_oversized(connection: &QuicConnection, channel: Channel, len: usize) {
+    let sent = connection.send(channel, rubbish(len, 1));
+    assert!(matches!(sent, Ok(()) | Err(LinkError::Closed(_))), "{sent:?}");
+    shown_out(connection).await;
 }
 
 #[test]
