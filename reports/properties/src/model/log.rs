@@ -13,7 +13,6 @@ use zipnet_core::machine::Report;
 use zipnet_core::message::{Announcement, Approval, Bundle, Command, Header, Record, RosterServer, Standing};
 use zipnet_core::registry::ClientRegistry;
 use zipnet_core::server::kind;
-use zipnet_core::signed::Signed as _;
 
 use self::series::Series;
 use super::signatures::{is_signed, is_signed_by};

@@ -6,8 +6,7 @@ use zipnet_core::checks::Checks as _;
 use zipnet_core::countersign::{Countersignatures, Kind};
 use zipnet_core::digest::{Context, Fields};
 use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::message::{ClientSet, RecordSignature, RosterServer};
-use zipnet_core::registry::Proof;
+use zipnet_core::message::{ClientSet, Proof, RecordSignature, RosterServer};
 use zipnet_core::signed::{Attributed, Signed};
 
 use crate::remembered::Remembering;

@@ -1,10 +1,13 @@
 //! Features that each seed turns on or off independently, so that every pair of them meets: attestation, attested clients, pins,
-//! new releases, Byzantine nodes, relays, a standby aggregator, and the hardened configuration.
+//! new releases, Byzantine nodes, relays, a standby aggregator, the hardened configuration, compact records and message
+//! deadlines.
 
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::Setting;
 use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::scenario::{Gated, Image};
+use zipnet_scenarios_format::value::{Drawn, Span, Spread};
+use zipnet_scenarios_format::verbs::WorkloadDo;
 use zipnet_sim_world::random::Random;
 
 use super::aggregators::{add_relay, add_standby};
@@ -12,6 +15,9 @@ use super::{Committee, name};
 
 /// The server that clients pin. It never leaves the committee.
 pub(super) const PINNED: (Role, u32) = (Role::Server, 1);
+
+/// The longest deadline of a message: a few rounds, so that some expire in the queue, some in an envelope, and most land.
+const DEADLINE_MAX_MS: u64 = 15_000;
 
 /// What a Byzantine node does for a while. Each of these lets the procedure go on once the node is honest again.
 const DEVIATIONS: [(Role, &str); 8] = [
@@ -42,6 +48,7 @@ impl Features {
         // A pinned seed keeps its run, and written actions may depend on the topology as it is written.
         if !scenario.seeds.contains(&seed) && scenario.steps.iter().all(|step| step.acts.is_empty()) {
             extend_topology(scenario, &mut random.fork("topology"));
+            extend_clients(scenario, &mut random.fork("clients"));
         }
         let mut random = random.fork("features");
         let [attests, attests_clients, releases, pins, byzantine] =
@@ -75,6 +82,16 @@ fn extend_topology(scenario: &mut Scenario, random: &mut Random) {
     }
     for _ in [relay, relay && second_relay].into_iter().filter(|is_drawn| *is_drawn) {
         add_relay(main);
+    }
+}
+
+fn extend_clients(scenario: &mut Scenario, random: &mut Random) {
+    let [compact_records, deadlines] = [500, 400].map(|it| random.permille(it));
+    scenario.network.compact_records |= compact_records;
+    let span = |millis| Span::from_millis(millis).expect("it is a valid duration");
+    for workload in scenario.workloads.iter_mut().filter(|_| deadlines) {
+        let WorkloadDo::Publish { deadline, .. } = &mut workload.act;
+        deadline.get_or_insert(Spread(Drawn::Range { min: span(1), max: span(DEADLINE_MAX_MS) }));
     }
 }
 
@@ -176,6 +193,8 @@ mod tests {
             "[hardened]",
             "relays = ",
             "aggregator-1,aggregator-3",
+            "compact_records = true",
+            "deadline = { min",
         ];
         let mut pairs = BTreeSet::new();
         for text in procedures(200) {
