@@ -2,6 +2,7 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::{PendingAggregate, Server, Want};
 use crate::bitmap::Bitmap;
@@ -16,6 +17,10 @@ use crate::refused::Refused;
 use crate::registry::ClientRegistry;
 use crate::signed::SignedRecord;
 use crate::time::Time;
+
+/// A signed round is stuck if the aggregator has not answered for this long, which is four default fold deadlines. The
+/// aggregator may have rejected its roster as too small.
+const UNANSWERED: Duration = Duration::from_secs(8);
 
 impl<C: Checks> Server<C> {
     /// The header policy: whether this server signs the header, evaluated at the log position of the opening, before the
@@ -269,6 +274,8 @@ impl<C: Checks> Server<C> {
             self.now
         } else if self.newcomer && open.refused.is_none() {
             deadline.min(self.opened_at.after(self.config.resend))
+        } else if self.newcomer {
+            deadline.min(self.opened_at.after(UNANSWERED))
         } else if is_hopeless && open.clients.version() != self.committee.clients().version() {
             deadline.min(self.next_opening())
         } else {

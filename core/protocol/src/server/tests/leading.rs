@@ -135,6 +135,13 @@ fn a_joining_server_ends_only_a_round_that_is_stuck() {
         };
         let sizes: Vec<_> = opened(&effects).iter().map(|header| header.servers.len()).collect();
         assert_eq!(sizes, if reopened { vec![3] } else { vec![] }, "{step:?}");
+        if (step, reopened) == (Step::Live, false) {
+            assert_eq!(
+                opened(&play.wait(Duration::from_secs(7))).len(),
+                1,
+                "the aggregator has not answered"
+            );
+        }
     }
 }
 

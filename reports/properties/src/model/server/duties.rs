@@ -14,6 +14,9 @@ use crate::model::words::roster;
 /// For so long a server has to be out of reach, if only other servers call it dead.
 const HEARSAY: Duration = Duration::from_secs(600);
 
+/// How long a joining server waits for a signed round that the aggregator does not answer.
+const UNANSWERED: Duration = Duration::from_secs(8);
+
 const AT_ONCE: Time = Time(0);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -146,6 +149,8 @@ impl Server {
                     next = AT_ONCE;
                 } else if !open.unsigned.is_empty() {
                     next = next.min(since.after(config.resend));
+                } else {
+                    next = next.min(since.after(UNANSWERED));
                 }
             }
         }
