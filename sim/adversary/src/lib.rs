@@ -11,6 +11,7 @@
 //! - `signed_mutator`, `forged_rounds`: validly signed forgeries, for servers and clients; built on `mutation` and `ring`
 //! - `hosts`: outcomes that are forged with the identity keys of honest TDX guests
 //! - `series`: attacks on the repeats of a coded instance
+//! - `relay`: false sums
 //! - `censor`: selective message omission
 //! - `quote_replay`: replay of attestation evidence
 //! - `stranger`: unregistered peers, and a server that sends arbitrary messages
@@ -49,6 +50,7 @@ mod mutation;
 mod overheard;
 mod parts;
 mod quote_replay;
+mod relay;
 mod replayer;
 mod ring;
 mod series;
@@ -66,6 +68,7 @@ use self::forged_rounds::ForgedRounds;
 use self::forger::Forger;
 use self::mutation::Mutator;
 use self::parts::{frame, protocol};
+use self::relay::RelayAttack;
 use self::replayer::Replayer;
 use self::series::{AlteringLeader, SeriesAttack};
 use self::signed_mutator::SignedMutator;
@@ -122,6 +125,7 @@ struct Shared {
     spares_broadcasts: bool,
     forged_rounds: Option<ForgedRounds>,
     series_attack: Option<SeriesAttack>,
+    relay_attack: RelayAttack,
 }
 
 impl Liar {
@@ -144,6 +148,7 @@ impl Liar {
             spares_broadcasts: false,
             forged_rounds: None,
             series_attack: None,
+            relay_attack: RelayAttack::default(),
         };
         let (left_out, announced, openings) = Default::default();
         Self { shared: Arc::new(Mutex::new(shared)), left_out, announced, openings, overheard, shown, ring }
@@ -263,7 +268,12 @@ impl fmt::Debug for Liar {
 
 impl Tap for Liar {
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {
-        self.with(|shared| shared.replayer.hears(channel, message));
+        self.with(|shared| {
+            shared.replayer.hears(channel, message);
+            if channel == Channel::Protocol && shared.deviation != Deviation::Honest {
+                shared.relay_attack.hears(message);
+            }
+        });
         self.with(|shared| match (shared.deviation, channel) {
             _ if shared.loses(from, channel, message) => false,
             (Deviation::SignAnything, _) => {
@@ -424,6 +434,11 @@ impl Shared {
             && let Some(identity) = &self.identity
         {
             self.byzantine_leader.controls(identity.peer(), message);
+        }
+        if channel == Channel::Protocol
+            && let Some(sum) = self.relay_attack.says(self.deviation, message)
+        {
+            return Some(vec![(channel, Bytes::from_owner(sum.encode()))]);
         }
         if let (Channel::Protocol, Some(attack)) = (channel, &mut self.series_attack) {
             return Some(attack.says(to, message, self.identity.as_ref()?)?.iter().map(protocol).collect());

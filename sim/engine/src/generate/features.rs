@@ -31,6 +31,9 @@ const DEVIATIONS: [(Role, &str); 8] = [
     (Role::Server, "stale-partial"),
 ];
 
+const RELAY_DEVIATIONS: [&str; 5] =
+    ["exclude-client", "single-participant", "forge-participants", "write-noise", "sign-anything"];
+
 /// What a procedure has.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Features {
@@ -155,9 +158,13 @@ impl Committee {
     /// One node is Byzantine for a while, and is then replaced by an honest process.
     fn deviate(&mut self) {
         self.settle();
-        let (role, deviation) = *self.random.pick(&DEVIATIONS).expect("there are some");
-        let nodes: Vec<_> =
+        let (role, mut deviation) = *self.random.pick(&DEVIATIONS).expect("there are some");
+        let mut nodes: Vec<_> =
             self.up.keys().copied().filter(|node| node.0 == role && !self.relays.contains(node)).collect();
+        if !self.relays.is_empty() && self.random.permille(400) {
+            deviation = self.random.pick(&RELAY_DEVIATIONS).expect("there are some");
+            nodes.clone_from(&self.relays);
+        }
         let (node, seconds) =
             (name(*self.random.pick(&nodes).expect("each role has a node")), self.random.range(3, 40));
         let lie =
