@@ -143,6 +143,8 @@ pub enum Check {
     OnePath,
     /// An aggregator leaves out at most an eighth of the clients for having missed a repeat.
     FewLeftOut,
+    /// A node dials an address again after a failure.
+    DialsAgain,
 }
 
 /// A vector that a keyring has made, and what it made it of: for whoever judges from outside what a run gives away.

@@ -39,6 +39,7 @@
 //! | `gauges` | [`gauges`] | metrics, and what servers hold |
 //! | `model` | [`model`] | each step of a machine, and what disks hold |
 //! | `pace` | [`pace`] | facts, and all that happens to nodes |
+//! | `links` | [`links`] | facts, each step of a machine, and all that happens to nodes |
 //! | `no-mixed-groups` | [`no_mixed_groups`] | facts, and who was started in which group |
 //! | `never-unblinded` | [`never_unblinded`] | facts |
 //!
@@ -60,6 +61,7 @@ pub mod fresh_keys;
 pub mod gauges;
 pub mod history;
 pub mod keystream_once;
+pub mod links;
 pub mod manners;
 pub mod model;
 pub mod never_unblinded;
@@ -425,6 +427,7 @@ pub fn all() -> Vec<Box<dyn Property>> {
         Box::new(gauges::Gauges::default()),
         Box::new(model::Model::default()),
         Box::new(pace::Pace::default()),
+        Box::new(links::Links::default()),
     ]
 }
 

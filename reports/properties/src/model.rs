@@ -44,6 +44,7 @@ use self::pins::Statements;
 use self::reader::Reader;
 use self::relay::Relay;
 use self::server::{Server, Snapshots};
+pub(crate) use self::turn::common_input;
 use self::turn::{Turn, Verdict};
 use super::{Property, Seen, Subject};
 

@@ -705,6 +705,8 @@ verbs! {
         Model = "model" {}
         /// Rounds follow the configured timing, and do not wait for input that is already available.
         Pace = "pace" {}
+        /// A server links with each voter, and a link delivers what is sent.
+        Links = "links" {}
         /// Each record names the digest of the one before it.
         Chain = "chain" {}
         /// No record combines contributions from nodes with different group ids or logs.

@@ -186,6 +186,8 @@ words! {
         Keep = "keep",
         /// Nothing.
         Empty = "empty",
+        /// What it left there, as if it had been written in state format 1 and is now migrated.
+        Format1 = "format-1",
     }
 }
 
@@ -632,6 +634,8 @@ words! {
         Model = "model",
         /// A round gets its time, and does not wait for what is there.
         Pace = "pace",
+        /// A server links with each voter, and a link delivers what is sent.
+        Links = "links",
     }
 }
 
@@ -778,6 +782,8 @@ words! {
         OnePath = "one-path",
         /// An aggregator leaves out at most an eighth of the clients for having missed a repeat.
         FewLeftOut = "few-left-out",
+        /// A node dials an address again after a failure.
+        DialsAgain = "dials-again",
     }
 }
 

@@ -35,7 +35,7 @@ impl<S: Site> Run<'_, S> {
     pub(super) async fn act(&mut self, act: &Do, line: u32) -> Going {
         match act {
             Do::Start { node, identity, state, env, bootstrap } => {
-                self.start_nodes(node, identity, *state, env, bootstrap).await
+                self.start_nodes(node, identity, *state, env, bootstrap, line).await
             }
             Do::Stop { node, signal, within } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
@@ -321,6 +321,7 @@ impl<S: Site> Run<'_, S> {
         state: State,
         env: &Env,
         bootstrap: &Bootstrap,
+        line: u32,
     ) -> Going {
         let nodes = self.choose(nodes, Purpose::Start).await?;
         let hint = match bootstrap {
@@ -332,7 +333,7 @@ impl<S: Site> Run<'_, S> {
         for node in nodes {
             self.let_go(node)?;
             if self.site.is_up(node) {
-                if *identity != Identity::Same || state == State::Empty || !env.0.is_empty() {
+                if *identity != Identity::Same || state != State::Keep || !env.0.is_empty() {
                     self.remark(&format!("no effect: {} was already running", self.name(node)));
                 }
                 continue;
@@ -345,8 +346,10 @@ impl<S: Site> Run<'_, S> {
                     self.site.cast_mut().copy_identity(node, other);
                 }
             }
-            if state == State::Empty {
-                self.wipe_by_step(node)?;
+            match state {
+                State::Keep => {}
+                State::Empty => self.wipe_by_step(node)?,
+                State::Format1 => self.migrate(node, line)?,
             }
             self.set_env(node, env);
             self.start(node, &hint)?;
@@ -453,6 +456,13 @@ impl<S: Site> Run<'_, S> {
             self.remark(&format!("before {} had regained its vote", self.name(other)));
         }
         self.wipe(node)
+    }
+
+    fn migrate(&mut self, node: NodeId, line: u32) -> Going {
+        self.take_in()?;
+        self.site.migrate(node).map_err(|refusal| self.impossible("start", line, refusal))?;
+        self.witness.disk_lost(node);
+        Ok(())
     }
 
     fn wipe(&mut self, node: NodeId) -> Going {

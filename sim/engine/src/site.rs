@@ -159,6 +159,14 @@ pub trait Site {
     /// If the host fails to do it.
     fn empty_disk(&mut self, node: NodeId) -> Result<(), Stop>;
 
+    /// Replaces the state of a machine on which nothing runs by the result of its migration from format 1.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn migrate(&mut self, _: NodeId) -> Result<(), Refusal> {
+        Err(Refusal("only a simulation can start a node from state format 1".to_owned()))
+    }
+
     /// Installs another binary, which the next process runs.
     ///
     /// # Errors

@@ -97,6 +97,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::NoSelection, "zipnet-canary:no-selection"),
     (Check::OnePath, "zipnet-canary:one-path"),
     (Check::FewLeftOut, "zipnet-canary:few-left-out"),
+    (Check::DialsAgain, "zipnet-canary:dials-again"),
 ];
 
 /// The engine reads the clock of the machine that it runs on.
@@ -163,7 +164,7 @@ pub fn markers() -> impl Iterator<Item = &'static str> {
 /// The rules that one node leaves out, which round key it announces, and who watches its keyring.
 #[derive(Clone, Debug, Default)]
 pub struct Defects {
-    always: u64,
+    always: u128,
     at_will: Switch,
     announced: Announced,
     openings: Openings,
@@ -258,7 +259,7 @@ impl fmt::Debug for Openings {
 pub struct Switch(pub Arc<AtomicU64>);
 
 impl Switch {
-    /// The place of a rule.
+    /// The place of a rule. Only the first 64 rules can be switched.
     pub const fn bit(check: Check) -> u64 {
         1 << check as u32
     }
@@ -274,7 +275,7 @@ impl Defects {
     /// The same, and this rule as well.
     #[must_use]
     pub fn without(self, check: Check) -> Self {
-        Self { always: self.always | Switch::bit(check), ..self }
+        Self { always: self.always | 1 << check as u32, ..self }
     }
 
     /// The same, and what the switch says.
@@ -334,7 +335,7 @@ impl Checks for Defects {
     }
 
     fn enforce(&self, check: Check) -> bool {
-        (self.always | self.at_will.0.load(Ordering::SeqCst)) & Switch::bit(check) == 0
+        (self.always | u128::from(self.at_will.0.load(Ordering::SeqCst))) & 1 << check as u32 == 0
     }
 }
 

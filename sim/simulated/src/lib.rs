@@ -14,6 +14,8 @@
 //! - `submissions`: the messages of workloads
 //! - `answers`: what clients tell the steps that publish, which a silent run replays
 //! - `expanding`: compact records, for adversaries
+//! - `migration`: a start from state format 1
+//! - `checkpoints`: what members send to the witnesses of their audit logs
 #![forbid(unsafe_code)]
 
 use core::ops::Range;
@@ -73,12 +75,14 @@ use zipnet_sim_world::{Host, Process, Simulation, WALL_CLOCK_START, decodings, h
 
 mod ailments;
 mod answers;
+mod checkpoints;
 mod collector;
 mod expanding;
 mod impostor;
 mod inspector;
 mod key_scan;
 mod ledger;
+mod migration;
 mod paths;
 mod platforms;
 mod remains;
@@ -320,6 +324,8 @@ struct Machines {
     /// Set for a silent run and the run that it follows.
     answers: Option<Answers>,
     compact_records: bool,
+    /// Whether members send checkpoints, as if they kept audit logs.
+    is_audited: bool,
     /// Each node's status at the requested event.
     statuses: BTreeMap<String, String>,
     /// Processes started.
@@ -397,6 +403,7 @@ impl Machines {
             held_back: 0,
             answers: None,
             compact_records: scenario.network.compact_records,
+            is_audited: scenario.hardened,
             statuses: BTreeMap::new(),
             starts: 0,
             crashes: 0,
@@ -745,11 +752,16 @@ impl Site for Machines {
         if !machine.refused.is_empty() {
             handle.refuse(machine.refused.clone());
         }
+        let secret = env.get("ZIPNET_SECRET").filter(|_| self.is_audited && role != Role::Client);
+        let checkpoints = secret.map(|secret| checkpoints::send(handle.clone(), secret.clone(), self.starts));
         machine.handle = Some(handle);
         machine.host.set_tap(Some(tap));
         machine.process = Some(machine.host.start(async move |world| match configured {
             Ok((config, warnings)) => {
                 leaking.inspect(|leaking| leaking.enter(&world));
+                if let Some(checkpoints) = checkpoints {
+                    madsim::task::spawn(checkpoints);
+                }
                 for warning in warnings {
                     world.observe(Event::Warned(warning.to_string()));
                 }
@@ -861,6 +873,14 @@ impl Site for Machines {
         let machine = self.get_mut(node);
         machine.refused.clear();
         machine.host.platter().replace();
+        self.collector.disk_lost(node, self.simulation.now());
+        Ok(())
+    }
+
+    fn migrate(&mut self, node: NodeId) -> Result<(), Refusal> {
+        let (group, inherited) = (self.collector.group(node), self.collector.inherited(node));
+        migration::migrate(self.get(node).host.platter(), group, inherited)
+            .map_err(|error| Refusal(format!("the state cannot be migrated: {error}")))?;
         self.collector.disk_lost(node, self.simulation.now());
         Ok(())
     }

@@ -5,6 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use zipnet_core::checks::{Check, Checks as _};
 use zipnet_core::id::{PeerId, Role};
 use zipnet_core::time::Time;
 
@@ -263,7 +264,8 @@ impl<H: Host> Endpoint<H> {
             if peer == self.own.peer || self.links.is_connected(&peer) || driver.is_retired(&peer) {
                 continue;
             }
-            if !self.dials.entry(address.clone()).or_default().begin(now) {
+            let dial = self.dials.entry(address.clone()).or_default();
+            if (dial.has_failed() && !self.host.checks().enforce(Check::DialsAgain)) || !dial.begin(now) {
                 continue;
             }
             let link = self.host.link().clone();

@@ -89,14 +89,19 @@ pub(super) struct Turn<'a> {
     wakes: Time,
 }
 
+/// The input, if it is of a kind that every role takes.
+pub(crate) const fn common_input(input: &Input) -> Option<&machine::Input> {
+    match input {
+        Input::Server(server::Input::Common(common))
+        | Input::Client(client::Input::Common(common))
+        | Input::Common(common) => Some(common),
+        Input::Server(_) | Input::Client(_) => None,
+    }
+}
+
 impl<'a> Turn<'a> {
     pub(super) fn new(now: Time, input: &'a Input, effects: &'a Outbox, wakes: Time) -> Self {
-        let common = match input {
-            Input::Server(server::Input::Common(common))
-            | Input::Client(client::Input::Common(common))
-            | Input::Common(common) => Some(common),
-            Input::Server(_) | Input::Client(_) => None,
-        };
+        let common = common_input(input);
         let received = match common {
             Some(machine::Input::Received { from, bytes }) => Some(*from).zip(wire::decode(bytes).ok()),
             _ => None,
