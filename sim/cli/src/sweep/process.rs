@@ -299,6 +299,8 @@ fn start(job: &Job, wanted: &Wanted<'_>, fence: &Fence) -> Result<RunResult, Tro
     let mut command = Command::new(binary);
     // A run depends on its scenario and seed, so it gets no environment that could tell two machines apart.
     command.env_clear().args(arguments(job, wanted));
+    // Only a build that measures coverage reads this.
+    command.envs(std::env::var_os("LLVM_PROFILE_FILE").map(|file| ("LLVM_PROFILE_FILE", file)));
     if job.live.is_some() {
         // Nodes have folders somewhere; where that is does not tell on what they do.
         command.env("TMPDIR", std::env::temp_dir());
