@@ -58,10 +58,13 @@ impl FoldTimer {
         let has_batch = self.counted > 0 && folded.saturating_sub(self.counted) >= batch;
         // A timer that fires this late shows that the process was busy or paused, and envelopes may wait in its queues.
         let was_stalled = self.ends_at.after(part(self.fold_deadline, 8)) <= now;
-        let expects_batch = eligible.saturating_sub(folded) >= batch && (self.counted == 0 || was_stalled);
+        let expects_batch = eligible.saturating_sub(folded) >= batch && was_stalled;
         let is_extended = self.ends_at > self.deadline;
-        if has_batch || expects_batch {
-            let grace_ends = now.after(part(self.fold_deadline, 2));
+        let grace_ends = now.after(part(self.fold_deadline, 2));
+        if self.counted == 0 {
+            // No limit applies here. Otherwise a server that delays all clients would get a round of exactly the floor.
+            self.ends_at = grace_ends.max(self.ends_at);
+        } else if has_batch || expects_batch {
             self.ends_at = grace_ends.min(self.deadline.after(self.limit)).max(self.ends_at);
         }
         if has_batch || self.counted == 0 {

@@ -73,6 +73,11 @@ fn a_few_slow_clients_delay_a_round_by_half_a_fold_deadline_at_most() {
 }
 
 #[test]
+fn the_envelope_that_reaches_the_floor_does_not_end_the_fold() {
+    assert_eq!(first_round(every(10).map(|ms| ms + 9_000)), (9_480, 48));
+}
+
+#[test]
 fn an_aggregator_that_wakes_up_late_reads_its_queues_first() {
     let mut play = crowded();
     let live = open(&mut play, 1, 0);

@@ -9,7 +9,9 @@ pub(super) struct Extension {
     period: Duration,
     deadline: Time,
     limit: Duration,
-    /// When the floor was reached, a batch was completed, or the aggregator woke up late, whichever was last.
+    /// Half a period after the floor was reached, which is not limited.
+    earliest: Time,
+    /// When a batch was completed, or the aggregator woke up late, whichever was last.
     progress_at: Option<Time>,
     /// The envelopes when the floor was reached or a batch was completed.
     heard: Option<usize>,
@@ -29,6 +31,7 @@ impl Extension {
             period,
             deadline: now.after(period),
             limit,
+            earliest: now,
             progress_at: None,
             heard: None,
             used: Duration::ZERO,
@@ -37,7 +40,7 @@ impl Extension {
 
     fn end(&self) -> Time {
         let wanted = self.progress_at.map_or(self.deadline, |at| at.after(self.period / 2));
-        wanted.clamp(self.deadline, self.deadline.after(self.limit))
+        wanted.clamp(self.deadline, self.deadline.after(self.limit)).max(self.earliest)
     }
 
     /// When a fold that has reached its floor must end.
@@ -45,7 +48,7 @@ impl Extension {
         let (batch, before) = ((eligible / 100).max(4), self.end());
         let lacks_batch = heard + batch <= eligible;
         match self.heard {
-            None => (self.heard, self.progress_at) = (Some(heard), lacks_batch.then_some(now)),
+            None => (self.heard, self.earliest) = (Some(heard), now.after(self.period / 2)),
             Some(earlier) if earlier + batch <= heard => {
                 (self.heard, self.progress_at) = (Some(heard), Some(now))
             }
