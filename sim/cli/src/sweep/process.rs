@@ -292,6 +292,13 @@ pub(crate) fn again_into(job: &Job, trace: &Path, fence: &Fence) -> Result<RunRe
     start(job, &Wanted { trace: Some(trace), ..Wanted::default() }, fence).map_err(Trouble::words)
 }
 
+/// Where a build that measures coverage writes its counts.
+#[expect(clippy::disallowed_methods, reason = "no run depends on it")]
+fn coverage_file() -> Option<(&'static str, OsString)> {
+    const VARIABLE: &str = "LLVM_PROFILE_FILE";
+    std::env::var_os(VARIABLE).map(|file| (VARIABLE, file))
+}
+
 /// Starts this binary again for one run, and waits for its answer.
 fn start(job: &Job, wanted: &Wanted<'_>, fence: &Fence) -> Result<RunResult, Trouble> {
     let broken = |what: String| Trouble::Broken(what, String::new());
@@ -299,8 +306,7 @@ fn start(job: &Job, wanted: &Wanted<'_>, fence: &Fence) -> Result<RunResult, Tro
     let mut command = Command::new(binary);
     // A run depends on its scenario and seed, so it gets no environment that could tell two machines apart.
     command.env_clear().args(arguments(job, wanted));
-    // Only a build that measures coverage reads this.
-    command.envs(std::env::var_os("LLVM_PROFILE_FILE").map(|file| ("LLVM_PROFILE_FILE", file)));
+    command.envs(coverage_file());
     if job.live.is_some() {
         // Nodes have folders somewhere; where that is does not tell on what they do.
         command.env("TMPDIR", std::env::temp_dir());
