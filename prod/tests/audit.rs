@@ -293,6 +293,7 @@ impl Run {
         let broadcasts = read.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         wait_witnessed(&instance);
         instance.servers[2].process_mut().kill();
+        drop_torn_block(&instance.servers[2].folder);
         instance.servers[2].start();
         instance.wait_rounds(2);
         wait_witnessed(&instance);
@@ -342,6 +343,18 @@ fn wait_witnessed(instance: &Instance) {
                 read(&files_beside(&witness.folder)[0]).entries.into_iter().find(names)
             });
         }
+    }
+}
+
+/// SIGKILL can end a write between two pages, and the audit rightly calls such a log incomplete. No witness has the
+/// checkpoint of that block, so the log without it is that of a slightly earlier kill.
+fn drop_torn_block(state: &Path) {
+    let path = fs::read_dir(state.with_extension("logs")).unwrap().next().unwrap().unwrap().path();
+    let bytes = fs::read(&path).unwrap();
+    let mut reader = Reader::open(std::io::Cursor::new(&bytes)).unwrap().unwrap();
+    reader.entries().unwrap();
+    if let Some(damage) = reader.damage() {
+        fs::write(&path, &bytes[..usize::try_from(damage.offset).unwrap()]).unwrap();
     }
 }
 

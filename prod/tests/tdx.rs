@@ -511,6 +511,8 @@ fn a_doctor_says_what_is_missing() {
     tool(&host).assert_code(1).assert_stdout("KVM cannot start TDX guests");
     fs::write(parameters.join("tdx"), "Y\n").unwrap();
     assert_eq!(tool(&host).code, 0);
+    // A child that another test is spawning may still hold the listener.
     drop(listening);
+    fs::remove_file(&socket).unwrap();
     tool(&host).assert_code(1).assert_stdout("start qgsd on the host");
 }
