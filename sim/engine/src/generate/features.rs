@@ -107,18 +107,19 @@ enum Action {
     LoseRelay,
     Misname,
     Delist,
+    ReplaceServer,
 }
 
 impl Committee {
     /// Does what a feature adds to the actions. Returns whether there was such an action.
     pub(super) fn use_feature(&mut self) -> bool {
-        let by_feature = [
-            (self.aggregators().len() > 1, [Action::FailOver, Action::Switch]),
-            (!self.relays.is_empty(), [Action::ListRelays, Action::LoseRelay]),
-            (self.operators.is_some(), [Action::Misname, Action::Delist]),
+        let by_feature: [(bool, &[Action]); 3] = [
+            (self.aggregators().len() > 1, &[Action::FailOver, Action::Switch]),
+            (!self.relays.is_empty(), &[Action::ListRelays, Action::LoseRelay]),
+            (self.operators.is_some(), &[Action::Misname, Action::Delist, Action::ReplaceServer]),
         ];
         let actions: Vec<_> =
-            by_feature.into_iter().filter(|(is_on, _)| *is_on).flat_map(|(_, it)| it).collect();
+            by_feature.into_iter().filter(|(is_on, _)| *is_on).flat_map(|(_, it)| it).copied().collect();
         let (byzantine, releases) = (self.features.byzantine, !self.features.images.is_empty());
         if !actions.is_empty() && (!(byzantine || releases) || self.random.permille(600)) {
             match *self.random.pick(&actions).expect("there are some") {
@@ -128,6 +129,7 @@ impl Committee {
                 Action::LoseRelay => self.lose_relay(),
                 Action::Misname => self.misname(),
                 Action::Delist => return self.delist(),
+                Action::ReplaceServer => return self.replace_server(),
             }
             return true;
         }

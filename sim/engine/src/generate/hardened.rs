@@ -71,6 +71,15 @@ impl Committee {
         );
     }
 
+    /// Adds a server and takes one away, which changes two statements. Independent draws would rarely do both.
+    pub(super) fn replace_server(&mut self) -> bool {
+        let is_added = self.add();
+        if is_added {
+            _ = if self.random.permille(500) { self.remove() } else { self.lose() };
+        }
+        is_added
+    }
+
     /// A client is removed from the allow-lists of the aggregators, perhaps also of the servers, and is then added again.
     pub(super) fn delist(&mut self) -> bool {
         let clients = self.clients();
