@@ -25,7 +25,11 @@ use spread::Spreads;
 const DIAGRAMS_LEN_MAX: usize = 1_000_000;
 
 /// The last section of `docs/reference/simulator.md` in short, with its headings.
-const NOT_MODELED: [(&str, &str); 5] = [
+const NOT_MODELED: [(&str, &str); 6] = [
+    (
+        "Features that no simulation runs",
+        "archives, saved reader positions, audit logs, the databases of state format 1, and the command-line tools.",
+    ),
     ("Network", "single packets, congestion, corruption in transit, the handshake, NAT and DNS."),
     (
         "Time and load",
