@@ -1,6 +1,7 @@
 //! A node names another one as what rounds wait for only if something was the matter with that one.
 
 mod divergence;
+mod votes;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use zipnet_core::time::Time;
 use zipnet_facts::{Fact, Refusal};
 
 use self::divergence::Divergence;
+use self::votes::Votes;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
@@ -50,6 +52,7 @@ pub struct Blame {
     /// The last round that each server has finalized.
     finalized: LiteMap<PeerId, Round>,
     divergence: Divergence,
+    votes: Votes,
     faults: Faults,
     cases: u64,
 }
@@ -82,6 +85,17 @@ impl Property for Blame {
             return Err(format!(
                 "{} blames another node for {cause}, but its own state has diverged: it keeps rejecting \
                  openings that another server accepts",
+                subject.name
+            ));
+        }
+        seen.fact().inspect(|fact| self.votes.see(subject.peer, fact));
+        if let Seen::Fact(Fact::Stalled { causes }) = seen
+            && causes.iter().any(|stall| &*stall.cause == "majority-lost")
+            && self.faults.are_benign()
+            && !self.votes.is_majority_lost()
+        {
+            return Err(format!(
+                "{} advises a new log, but most voters still have their disks",
                 subject.name
             ));
         }

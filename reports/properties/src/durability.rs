@@ -47,6 +47,13 @@ impl Property for Durability {
             self.acknowledged.retain(|(owner, _), _| *owner != peer);
             self.lost.extend(self.store.remove(&peer).map(|store| (peer, store)));
         }
+        // Otherwise it would take that id again after losing its databases, and could vote twice in a term.
+        if let Seen::Founds { is_recorded: false } = seen {
+            return Err(format!(
+                "{} uses its store id as a founder, but has not stored that it does",
+                subject.name
+            ));
+        }
         match seen.fact() {
             Some(Fact::Opened { store, last_log, term }) => {
                 self.store.insert(peer, *store);

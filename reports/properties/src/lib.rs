@@ -187,6 +187,11 @@ pub enum Seen<'a> {
     },
     /// What is on a server's disk at this moment.
     Stored(&'a model::Stored),
+    /// A server has opened a log with the store id that it has as one of its founders.
+    Founds {
+        /// Its list of former voters says that this id is taken.
+        is_recorded: bool,
+    },
     /// A gauge of a server was read, and the server was asked at the same time.
     Gauge {
         /// Which.
@@ -281,6 +286,7 @@ impl<'a> Seen<'a> {
             | Self::Acknowledges { .. }
             | Self::Vouches { .. }
             | Self::Stored(_)
+            | Self::Founds { .. }
             | Self::OpensRepeat(_)
             | Self::Record(_)
             | Self::Runs { .. }

@@ -334,10 +334,11 @@ impl State {
         }
         let Some(known) = self.nodes.get_mut(node) else { return };
         let stored = if self.reads_disks { known.remains.after(seen) } else { None };
+        let founder = known.remains.founder(&known.subject.peer, seen);
         // The event itself was recorded before it was shown.
         let event = self.recorder.events().saturating_sub(1);
         self.history.add(event, now, &known.subject, seen);
-        let mut all = [seen].into_iter().chain(stored.iter().map(Seen::Stored));
+        let mut all = [seen].into_iter().chain(stored.iter().map(Seen::Stored)).chain(founder);
         if let Err(violation) = all.try_for_each(|seen| self.watch.see(now, &known.subject, seen)) {
             let events =
                 self.history.behind(|| self.watch.fresh(violation.property), node, &violation.detail);

@@ -1,8 +1,10 @@
 //! What a power failure would leave of a server's log, read without the code that wrote it.
 
 use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition};
+use zipnet_core::id::PeerId;
 use zipnet_facts::Fact;
 use zipnet_node::consensus::{LOG_FILE, MACHINE_FILE, codec};
+use zipnet_node::founding::{self, Former};
 use zipnet_properties::Seen;
 use zipnet_properties::model::Stored;
 use zipnet_sim_world::disk::Platter;
@@ -46,6 +48,13 @@ impl Remains {
         }
         self.worth = 0;
         self.read()
+    }
+
+    /// What the list of former voters says, if the event shows that this server opens a log as one of them.
+    pub(super) fn founder(&self, server: &PeerId, seen: Seen<'_>) -> Option<Seen<'static>> {
+        let Seen::Fact(Fact::Opened { store, .. }) = seen else { return None };
+        let former = Former::from_text(&self.platter.text(founding::FILE)?)?;
+        (former.store_of(server) == Some(*store)).then_some(Seen::Founds { is_recorded: former.taken })
     }
 
     fn read(&self) -> Option<Stored> {

@@ -233,6 +233,13 @@ impl Platter {
         state.files.get(name).filter(|_| !state.is_spoilt)?.remains()
     }
 
+    /// The content of a small file. `None` also if the disk ignored syncs or was damaged.
+    #[must_use]
+    pub fn text(&self, name: &str) -> Option<String> {
+        let state = self.state();
+        state.files.get(name).filter(|_| !state.is_spoilt)?.text().ok()
+    }
+
     /// What the disk did so far.
     #[must_use]
     pub fn counts(&self) -> DiskCounts {

@@ -29,7 +29,7 @@ pub(super) struct Failover {
     is_overridden: bool,
     preferred: Option<PeerId>,
     has_leader: bool,
-    /// The first and the last sign of life of each listed aggregator.
+    /// The first sign of life of each listed aggregator since its last gap, and the newest one.
     heard: LiteMap<PeerId, (Time, Time)>,
     /// Those whose bundle it has answered as a standby's, on the present link.
     standbys: BTreeSet<PeerId>,
@@ -71,7 +71,8 @@ impl Failover {
         if !self.lists(peer) {
             return;
         }
-        self.heard.entry(*peer).or_insert((turn.now, turn.now)).1 = turn.now;
+        let unbroken = self.heard.get(peer).filter(|(_, last)| turn.now.since(*last) <= ANSWER_AGE);
+        self.heard.insert(*peer, (unbroken.map_or(turn.now, |(first, _)| *first), turn.now));
         if let Some((_, Message::Bundle(bundle))) = &turn.received {
             let accepts = |told: &Message| matches!(told, Message::BundleRefused { reason: STAND_BY, last } if last.as_ref() != Some(bundle));
             let known = self.offers.remove(peer).filter(|(known, _)| known == bundle);
@@ -122,7 +123,9 @@ impl Server {
         }
         let (first, last) = *heard.get(&peer).ok_or("approves a standby that it has never heard from")?;
         need(now.since(last) <= ANSWER_AGE, "approves a standby that does not answer")?;
-        let due = primary.and_then(|it| heard.get(&it)).map_or(first.after(GRACE), |it| it.1.after(SILENCE));
+        // Silence during a gap of the standby may be an outage of this server.
+        let primary = primary.and_then(|it| heard.get(&it)).filter(|it| it.1 >= first);
+        let due = primary.map_or(first.after(GRACE), |it| it.1.after(SILENCE));
         need(
             due <= last || self.failover.idle_rounds >= 2,
             "approves a standby although the aggregator works",
