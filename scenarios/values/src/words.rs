@@ -186,7 +186,7 @@ words! {
         Keep = "keep",
         /// Nothing.
         Empty = "empty",
-        /// What it left there, as if it had been written in state format 1 and is now migrated.
+        /// What it left there, after all nodes were migrated from state format 1.
         Format1 = "format-1",
     }
 }

@@ -349,7 +349,7 @@ impl<S: Site> Run<'_, S> {
             match state {
                 State::Keep => {}
                 State::Empty => self.wipe_by_step(node)?,
-                State::Format1 => self.migrate(node, line)?,
+                State::Format1 => self.migrate(line)?,
             }
             self.set_env(node, env);
             self.start(node, &hint)?;
@@ -458,10 +458,21 @@ impl<S: Site> Run<'_, S> {
         self.wipe(node)
     }
 
-    fn migrate(&mut self, node: NodeId, line: u32) -> Going {
+    /// The release of format 1 cannot link with later ones, so all nodes are upgraded together, and only once.
+    fn migrate(&mut self, line: u32) -> Going {
+        if core::mem::replace(&mut self.is_migrated, true) {
+            return Ok(());
+        }
         self.take_in()?;
-        self.site.migrate(node).map_err(|refusal| self.impossible("start", line, refusal))?;
-        self.witness.disk_lost(node);
+        let nodes: Vec<_> = self.site.cast().all().map(|(node, _)| node).collect();
+        if let Some(up) = nodes.iter().find(|node| self.site.is_up(**node)) {
+            let why = format!("a migration needs all nodes stopped, but {} is running", self.name(*up));
+            return Err(self.impossible("start", line, Refusal(why)));
+        }
+        for node in nodes {
+            self.site.migrate(node).map_err(|refusal| self.impossible("start", line, refusal))?;
+            self.witness.disk_lost(node);
+        }
         Ok(())
     }
 

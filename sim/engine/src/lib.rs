@@ -198,6 +198,7 @@ struct Run<'a, S> {
     /// Whose disks are damaged, and how many such disks were replaced.
     damaged: BTreeSet<NodeId>,
     disks_replaced: u64,
+    is_migrated: bool,
     /// The last message that a step gave to each client: to which process, and its number there.
     requests: LiteMap<NodeId, (u64, RequestId)>,
     /// What is waited for without holding up the procedure.
@@ -249,6 +250,7 @@ impl<'a, S: Site> Run<'a, S> {
             hints: LiteMap::new(),
             damaged: BTreeSet::new(),
             disks_replaced: 0,
+            is_migrated: false,
             requests: LiteMap::new(),
             pending: Vec::new(),
             sometimes: BTreeMap::new(),
