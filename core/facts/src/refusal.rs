@@ -173,8 +173,8 @@ impl fmt::Display for Refusal {
             Self::Myself => "it is this node itself",
             Self::NotListed => "it is not listed in ZIPNET_ALLOWED_SERVERS",
             Self::Full => {
-                "it is not registered, and the connection limit for unregistered peers is reached: it will \
-                 try again"
+                "it is not registered, and the connection limit for unregistered peers is reached, or it has \
+                 dialed a relay that lacks its aggregator: it will try again"
             }
         })
     }
