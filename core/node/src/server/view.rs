@@ -29,7 +29,8 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
         });
         view.finalized_count = server.rounds();
         view.diverged_at = server.diverged_at();
-        view.unlisted_clients = server.unlisted_clients();
+        // Until this process has registered, its client registry may be long outdated.
+        view.unlisted_clients = server.unlisted_clients().filter(|_| server.is_registered());
         view.patience = self.part.round_period.saturating_add(self.part.round_deadline);
     }
 
