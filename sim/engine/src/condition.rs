@@ -135,8 +135,14 @@ impl<S: Site> Run<'_, S> {
                     }
                     all.extend(up);
                 }
-                let count = count.get().get();
-                all.iter().all(|node| self.witness.lines_since(*node, "round-finalized", &wait.mark) >= count)
+                let has_enough = |node: NodeId, since| {
+                    self.lines(node, "round-finalized", since, &wait.mark) >= count.get().get()
+                };
+                // A server finishes the open round as it stops, which says nothing about its next process.
+                all.iter().all(|node| {
+                    has_enough(*node, Since::Step)
+                        && (!self.acted.contains(node) || has_enough(*node, Since::Start))
+                })
             }
             Condition::LogEvent { event, count, since, .. } => {
                 nodes.iter().all(|node| self.lines(*node, event.name(), *since, &wait.mark) >= count.get())
