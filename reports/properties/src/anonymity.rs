@@ -59,8 +59,9 @@ pub struct Anonymity {
     /// Who has deviated on purpose, ever.
     liars: BTreeSet<PeerId>,
     names: LiteMap<PeerId, String>,
-    /// By client and request: the header under which it was sealed last, after the earlier ones of that series.
-    sealed: BTreeMap<(PeerId, RequestId), Vec<Digest>>,
+    /// By client and request: the series in which it was sealed last, and the headers. A deadline reports an outcome
+    /// during a series, so these need not include the first one.
+    sealed: BTreeMap<(PeerId, RequestId), (Digest, Vec<Digest>)>,
     writers: LiteMap<PeerId, Writer>,
     /// How many finalized rounds had a crowd of each size: the honest participants in the smallest sum that a coalition
     /// against one honest server of the roster has to be content with.
@@ -285,8 +286,9 @@ impl Anonymity {
     /// A client has sealed a request of its publisher.
     fn sealed(&mut self, client: PeerId, request: RequestId, header: Digest) -> Result<(), String> {
         let series = self.trace(&header).and_then(|trace| trace.first).unwrap_or(header);
-        let headers = self.sealed.entry((client, request)).or_default();
-        let before = if headers.first() == Some(&series) { Vec::new() } else { core::mem::take(headers) };
+        let (last, headers) = self.sealed.entry((client, request)).or_default();
+        let before =
+            if core::mem::replace(last, series) == series { Vec::new() } else { core::mem::take(headers) };
         headers.push(header);
         if self.liars.contains(&client) {
             return Ok(());

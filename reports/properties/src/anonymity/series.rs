@@ -189,6 +189,19 @@ mod tests {
     }
 
     #[test]
+    fn a_message_that_has_expired_stays_in_its_series() {
+        let mut judge = judge();
+        let (request, round_number) = (RequestId(1), first_header(1).round);
+        judge
+            .fact("client-1", Fact::Published { request, outcome: Outcome::Unknown, round: round_number })
+            .unwrap();
+        for number in [2, 3] {
+            round(&mut judge, &repeat_header(number, 1, 99), MESSAGE, &BOTH).expect("the same series");
+        }
+        violated(round(&mut judge, &first_header(4), MESSAGE, &BOTH), "sealed its message of r2 again");
+    }
+
+    #[test]
     fn any_ranges_may_be_repeated_over_the_same_clients() {
         let mut judge = judge();
         for (number, (start, end, content)) in
