@@ -130,6 +130,8 @@ pub struct Endpoint<H: Host> {
     pub links: Links<Conn<H>>,
     duplicates: Duplicates,
     admission: Admission,
+    /// When and how the node exits after a refusal, unless a server accepts it first.
+    pending_exit: Option<(Time, Exit)>,
     attesting: Attesting,
     /// The attestation of the nodes that share pads with this one.
     pub counterparts: Counterparts,
@@ -355,6 +357,7 @@ impl<H: Host> Endpoint<H> {
 
     fn housekeep(&mut self, driver: &mut dyn Driver<H>, now: Time) {
         self.links.check_indexes();
+        self.exit_if_refused();
         for id in self.links.overdue(now) {
             if let Some(entry) = self.links.get(id).filter(|entry| entry.stage() == Stage::Fresh) {
                 self.rejected("hello", "overdue", entry.peer);

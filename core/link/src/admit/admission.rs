@@ -1,9 +1,13 @@
 //! Whether the committee has refused this node.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use zipnet_core::id::PeerId;
 use zipnet_facts::{ExitCode, Refusal};
+
+/// How long a refused node waits for its other bootstrap peers to accept it. Otherwise the fastest one would decide.
+pub(crate) const REFUSAL_GRACE: Duration = Duration::from_secs(3);
 
 /// The committee has refused this node if a configured peer refused it for a committee-wide reason and no server accepted
 /// it.
@@ -32,6 +36,11 @@ impl Admission {
     /// A peer that the operator named refused this node's hello.
     pub fn refused(&mut self, peer: PeerId, reason: Refusal) {
         self.refused.insert(peer, reason);
+    }
+
+    /// Whether this peer has refused the node.
+    pub(crate) fn has_refused(&self, peer: &PeerId) -> bool {
+        self.refused.contains_key(peer)
     }
 
     /// The refusal that must stop the node, with its exit code.

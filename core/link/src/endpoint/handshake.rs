@@ -8,13 +8,16 @@ use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::{PeerId, Role};
 use zipnet_core::machine::Input;
 use zipnet_core::params::RoundParams;
+use zipnet_core::time::Time;
 
 use super::Endpoint;
 use super::dial::BACKOFF_MAX;
 use super::frames::read;
+use crate::admit::admission::REFUSAL_GRACE;
 use crate::admit::evidence::Judged;
 use crate::admit::{Arrival, ConnectionId, Heard, Order, Present, Verdict, admit, hear};
 use crate::config::{Derivation, parameter_differences};
+use crate::control::Exit;
 use crate::driver::Driver;
 use crate::event::Event;
 use crate::frame::{Farewell, Frame, Hello, Refusal, Stage};
@@ -207,7 +210,9 @@ impl<H: Host> Endpoint<H> {
                     ),
                     None => self.explain_refusal(driver, reason),
                 };
-                self.exit(code, explanation);
+                let due = self.host.now().after(REFUSAL_GRACE);
+                self.pending_exit.get_or_insert((due, Exit { code, reason: explanation }));
+                self.exit_if_refused();
             }
         }
         let role = self.links.get(id).and_then(|entry| entry.role());
@@ -219,6 +224,23 @@ impl<H: Host> Endpoint<H> {
             self.refusals.insert(peer, (reason, role, self.host.now()));
         }
         self.closed(driver, id, None);
+    }
+
+    /// Ends a node that no server has accepted, once all its bootstrap peers have refused it or had the time to answer.
+    pub(super) fn exit_if_refused(&mut self) {
+        let has_answered = |peer: &PeerId| {
+            *peer == self.own.peer || self.admission.has_refused(peer) || self.links.is_linked(peer)
+        };
+        let is_decided = |(due, _): &mut (Time, Exit)| {
+            *due <= self.host.now()
+                || self.config.bootstrap.iter().all(|named| has_answered(&named.peer))
+                || !self.host.checks().enforce(Check::NamedJudges)
+        };
+        if let Some((_, exit)) = self.pending_exit.take_if(is_decided)
+            && self.admission.verdict().is_some()
+        {
+            self.exit(exit.code, exit.reason);
+        }
     }
 
     /// The exit message of a node that the committee has refused.

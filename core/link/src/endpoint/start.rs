@@ -180,6 +180,7 @@ impl<H: Host> Startup<H> {
             uplinks: Vec::new(),
             pins,
             admission: Admission::new(),
+            pending_exit: None,
             attesting,
             counterparts: Counterparts::default(),
             rate_limiter: RateLimiter::new(),
