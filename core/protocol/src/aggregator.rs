@@ -170,6 +170,8 @@ pub struct Aggregator<C> {
     batch: Option<Batch>,
     /// The most entries of the next batch.
     batch_len: usize,
+    /// How many clients at the front of the queue remain of a batch that had a barred one.
+    resubmitted: usize,
     current: Option<LiveRound>,
     /// Rosters of the newest live headers, oldest first; all of `log`.
     headers: VecDeque<Known>,
@@ -289,6 +291,7 @@ impl<C: Checks> Aggregator<C> {
             allow_list: AllowList::default(),
             batch: None,
             batch_len: ClientBatch::LEN_MAX,
+            resubmitted: 0,
             current: None,
             headers: VecDeque::new(),
             rounds: VecDeque::new(),

@@ -274,9 +274,14 @@ impl<C: Checks> Aggregator<C> {
         if let Some(client) = self.clients.get_mut(client) {
             client.not_before = not_before;
         }
-        for peer in self.end_batch() {
-            self.enqueue(peer);
+        // The rest of the batch goes next, and alone. Barred clients that return could otherwise spoil every batch.
+        let waiting = self.queue.len();
+        for peer in self.end_batch().iter().filter(|peer| *peer != client) {
+            self.enqueue(*peer);
         }
+        self.resubmitted = self.queue.len().saturating_sub(waiting);
+        self.queue.rotate_right(self.resubmitted);
+        self.enqueue(*client);
         refuse_bundle(*client, self.relay_of(client), Refused::Barred, None, out);
     }
 
@@ -295,7 +300,11 @@ impl<C: Checks> Aggregator<C> {
         let mut register = Vec::new();
         // A client that was linked anew may stand in the queue twice.
         let mut taken = BTreeSet::new();
-        while register.len() < self.batch_len
+        let room = match core::mem::take(&mut self.resubmitted) {
+            0 => self.batch_len,
+            resubmitted => resubmitted,
+        };
+        while register.len() < room
             && let Some(peer) = self.queue.pop_front()
         {
             let Some(client) = self.clients.get_mut(&peer).filter(|_| taken.insert(peer)) else { continue };
