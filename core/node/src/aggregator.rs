@@ -88,7 +88,7 @@ struct AggregatorDriver<W: Observer, C: Checks> {
     survey: Survey,
     /// `ZIPNET_RELAYS`.
     relays: BTreeSet<PeerId>,
-    /// Servers' requests for the quotes of clients behind relays.
+    /// The requests for the quotes of clients behind relays, and of unlinked servers.
     relayed_quotes: Forwarding,
 }
 
@@ -118,6 +118,20 @@ impl<W: Observer, C: Checks> AggregatorDriver<W, C> {
             let relay = |owner: &PeerId| aggregator.relay_of(owner).filter(|_| is_server);
             let owners = self.relayed_quotes.request(node, asker, owners, relay);
             quotes::send(node, id, &owners, |owner| self.quote(node, owner, is_server));
+            self.fetch_server_quotes(node, owners);
+        }
+    }
+
+    /// Asks another server of the roster for the quotes of those without a link to this node. Rounds do not need that link,
+    /// but clients need the quotes, and get them with their next request.
+    fn fetch_server_quotes(&mut self, node: &mut Node<W, C>, mut owners: BTreeSet<PeerId>) {
+        let Some(header) = self.runner.machine.header() else { return };
+        let (linked, unlinked): (Vec<_>, Vec<_>) =
+            header.servers.iter().map(|server| server.peer).partition(|peer| node.links.is_linked(peer));
+        owners.retain(|owner| unlinked.contains(owner));
+        if !owners.is_empty() {
+            let source = linked.into_iter().min_by_key(|_| node.random.below(u64::MAX));
+            self.relayed_quotes.request(node, node.own.peer, owners, |_| source);
         }
     }
 
@@ -196,8 +210,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
             }
             Frame::Quote { peer: owner, quote } if self.relayed_quotes.answer(node, peer, owner, &quote) => {
                 // A server may ask again after the client has left its relay.
-                self.unlinked_quotes
-                    .extend((!quote.is_empty()).then(|| (owner, (Role::Client, quote.into()))));
+                let role =
+                    if node.links.get(id)?.role()? == Role::Server { Role::Server } else { Role::Client };
+                self.unlinked_quotes.extend((!quote.is_empty()).then(|| (owner, (role, quote.into()))));
             }
             other => return Some(other),
         }

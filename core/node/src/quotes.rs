@@ -22,21 +22,7 @@ const SERVERS_ASK: Rate = Rate { most: 4_096, every: Duration::from_millis(50) }
 /// The limit for a client's requests, which are for the servers of a roster.
 const OTHERS_ASK: Rate = Rate { most: 16, every: Duration::from_millis(250) };
 
-/// Sends the quote that `find` allows for each of `peers`, or an empty one. `find` is also told the asker's role.
-pub(crate) fn answer<H: Host>(
-    endpoint: &mut Endpoint<H>,
-    id: ConnectionId,
-    peers: &BTreeSet<PeerId>,
-    find: impl Fn(&Endpoint<H>, Role, &PeerId) -> Option<Arc<[u8]>>,
-) {
-    if let Some(role) = endpoint.links.get(id).and_then(Entry::role)
-        && may_ask(endpoint, id, false)
-    {
-        send(endpoint, id, peers, |peer| find(endpoint, role, peer));
-    }
-}
-
-/// Checks the asker's role and rate. `is_uplink`: the link is between a relay and its aggregator.
+/// Checks the asker's role and rate. `is_uplink`: the link is between an aggregator and one of its relays or servers.
 pub(crate) fn may_ask<H: Host>(endpoint: &mut Endpoint<H>, id: ConnectionId, is_uplink: bool) -> bool {
     let sender = |entry: &Entry<_>| Some((entry.peer, entry.role()?));
     let Some((asker, role)) = endpoint.links.get(id).and_then(sender) else { return false };

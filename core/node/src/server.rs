@@ -25,7 +25,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use zipnet_core::checkpoint::{Checkpoint, Origin};
 use zipnet_core::checks::Checks;
-use zipnet_core::id::{LogId, PeerId, RaftId, Role};
+use zipnet_core::id::{LogId, PeerId, RaftId};
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::message::{Command, Message};
 use zipnet_core::step::Step;
@@ -50,8 +50,8 @@ use crate::event::{Event, Observer};
 use crate::frame::{Farewell, Frame, Refusal};
 use crate::host::{Node, NodeHost};
 use crate::survey::{self, Survey};
+use crate::witness;
 use crate::world::{Channel, Connection};
-use crate::{quotes, witness};
 
 /// How long the status page shows a server with another log. The operator has to choose between the logs.
 const OTHER_LOG_SHOWN: Duration = Duration::from_secs(10 * 60);
@@ -275,10 +275,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
             Frame::Reach { servers } if self.servers.contains_key(&peer) => {
                 self.servers.get_mut(&peer)?.reach = servers
             }
-            // These are the quotes of clients, which identify machines. Only servers get them.
-            Frame::QuotesWanted { peers } => quotes::answer(node, id, &peers, |node, role, owner| {
-                node.counterparts.quote(owner).filter(|_| role == Role::Server).cloned()
-            }),
+            Frame::QuotesWanted { peers } => self.quotes_wanted(node, id, peer, &peers),
             Frame::Checkpoint { process, file, tree, signature } => {
                 let origin = Origin::Audit { node: peer, process, file };
                 witness::record(node, peer, Checkpoint { origin, tree }, signature);

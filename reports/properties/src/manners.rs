@@ -14,7 +14,8 @@ use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// What may be refused all the same: its kind, the reason, and how it comes about.
-const EXPLAINED: [(&str, &str, &str); 9] = [
+const EXPLAINED: [(&str, &str, &str); 10] = [
+    ("quotes-wanted", "wrong-role", "an aggregator learns later than the servers that it was replaced"),
     ("consensus", "busy", "a server was away and is asked for more at once than it can do"),
     ("consensus", "not-member", "a server that joins or leaves learns of it later than others"),
     ("consensus", "retired", "a server that was retired learns of it later than others"),

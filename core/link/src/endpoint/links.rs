@@ -33,7 +33,7 @@ pub struct Entry<N> {
     /// The log that this node named in its hello.
     pub said: Option<LogId>,
     pub(super) farewell: Option<Farewell>,
-    /// The quote that the peer sent to an aggregator, to be relayed to the nodes that share pads with it.
+    /// The quote that the peer sent, to be relayed to the nodes that share pads with it.
     pub quote: Option<Arc<[u8]>>,
     /// The peer's round parameters, if its hello was refused for them.
     pub(super) other_params: Option<RoundParams>,

@@ -12,18 +12,19 @@ use zipnet_core::pad::End;
 use zipnet_core::server::Input;
 use zipnet_core::time::Time;
 use zipnet_link::driver::{Counterparts, DialTargets, Handshake, Peers};
-use zipnet_link::endpoint::{Gone, Linked};
-use zipnet_link::host::{Host, lock};
+use zipnet_link::endpoint::{Entry, Gone, Linked};
+use zipnet_link::host::{Conn, Host, lock};
 
 use super::view::unlisted_voter;
 use super::{Restart, ServerDriver};
-use crate::admit::evidence::process;
+use crate::admit::evidence::{Question, process};
 use crate::admit::{ConnectionId, LogView, Present, Verdict, YIELDS_MAX, two_logs};
 use crate::config::PeerAddress;
 use crate::consensus::Transport;
 use crate::event::{Event, Observer};
 use crate::frame::{Frame, Hello, Refusal};
 use crate::host::{Node, NodeHost};
+use crate::quotes;
 use crate::world::{Channel, Connection, LinkError};
 
 /// After this much uptime, a server has learned the address of every other server that has one.
@@ -64,6 +65,24 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         lock(&self.member).server.committee().aggregator().map(|bundle| bundle.peer)
     }
 
+    /// The quotes of clients identify machines, so only servers get them. The aggregator gets those of linked servers.
+    pub(super) fn quotes_wanted(
+        &self,
+        node: &mut Node<W, C>,
+        id: ConnectionId,
+        asker: PeerId,
+        owners: &BTreeSet<PeerId>,
+    ) {
+        if !quotes::may_ask(node, id, self.vouches(node, &asker, Role::Aggregator)) {
+            return;
+        }
+        quotes::send(node, id, owners, |owner| match node.links.get(id)?.role()? {
+            Role::Server => node.counterparts.quote(owner).cloned(),
+            Role::Aggregator if self.servers.contains_key(owner) => node.links.link(owner)?.quote.clone(),
+            Role::Aggregator | Role::Client => None,
+        });
+    }
+
     /// Whether a server is on the operator's list, or there is no list.
     pub(super) fn is_listed(&self, peer: &PeerId) -> bool {
         self.part.allowed.as_ref().is_none_or(|allowed| allowed.contains(peer))
@@ -99,6 +118,15 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
 }
 
 impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
+    fn examined(
+        &self,
+        entry: &mut Entry<Conn<NodeHost<W, C>>>,
+        evidence: Option<&[u8]>,
+        question: Option<&Question>,
+    ) {
+        entry.quote = quotes::of_hello(evidence, question);
+    }
+
     fn present(&self) -> Present {
         let member = lock(&self.member);
         let committee = member.server.committee();
