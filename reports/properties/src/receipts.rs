@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::client::ATTEMPTS_MAX;
-use zipnet_core::id::{Digest, PeerId, Role, Round};
+use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_core::message::{Header, Record};
 use zipnet_core::time::Time;
@@ -43,7 +43,7 @@ struct Client {
     /// The messages whose deadlines have passed.
     expired: BTreeSet<RequestId>,
     /// Of which rounds it has a record that the whole roster has signed, as it says.
-    confirmed: BTreeMap<Round, Digest>,
+    confirmed: BTreeMap<Round, (LogId, Digest)>,
     /// Under which first header each message was sealed last, and under how many.
     sealed: BTreeMap<RequestId, (Digest, u32)>,
     /// The repeats of that header that hold it.
@@ -225,7 +225,13 @@ impl Receipts {
         outcome: Outcome,
         round: Round,
     ) -> Result<(), String> {
-        let confirmed = |round: Round| self.clients.get(&subject.node)?.confirmed.get(&round);
+        // An earlier log may have a record with the number of a round that was abandoned in this one.
+        let log =
+            repeats.iter().chain([&first]).find_map(|header| Some(self.headers.get(header)?.header.log));
+        let confirmed = |round: Round| {
+            let (of, record) = self.clients.get(&subject.node)?.confirmed.get(&round)?;
+            (Some(*of) == log).then_some(record)
+        };
         let mut repeats = repeats.iter().filter_map(|header| Some((header, self.headers.get(header)?)));
         let landing = repeats.clone().find(|(_, it)| outcome == Outcome::Landed && it.header.round == round);
         self.judge(subject, landing.map_or(&first, |(header, _)| header), outcome, confirmed(round))?;
@@ -273,8 +279,8 @@ impl Property for Receipts {
                 return self.sealed(subject, request, header);
             }
             _ => match seen.fact() {
-                Some(Fact::RecordSeen { round, record, confirmed: true, .. }) => {
-                    self.clients.entry(subject.node).or_default().confirmed.insert(*round, *record);
+                Some(Fact::RecordSeen { log, round, record, confirmed: true, .. }) => {
+                    self.clients.entry(subject.node).or_default().confirmed.insert(*round, (*log, *record));
                 }
                 Some(Fact::Disclaimed { header, .. }) => {
                     self.disclaimed.get_or_make(*header, BTreeSet::new).insert(subject.peer);
@@ -459,6 +465,11 @@ mod tests {
         assert!(!holds(Outcome::Landed, 1, &listed) && !holds(Outcome::Collided, 1, &listed));
         assert!(holds(Outcome::Unknown, 1, &|_| ()) && !holds(Outcome::Collided, 1, &|_| ()));
         assert!(holds(Outcome::Collided, 1, &|judge| {
+            // Another log's record of that round, whose roster was different, has no bearing on the repeat.
+            let mut other = coded_record(&repeat, &delivered(&[]));
+            other.0.log = LogId([9; 32]);
+            judge.fact("client-1", other.seen()).expect("a record");
+            judge.see("server-1", Seen::Signed(&other.0.digest())).expect("a signature");
             for server in ["server-1", "server-2"] {
                 let disclaimed = Fact::Disclaimed { round: repeat.round, header: repeat.digest() };
                 judge.fact(server, disclaimed).expect("a disclaimer");
