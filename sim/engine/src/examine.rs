@@ -16,6 +16,9 @@ use super::{Going, Run};
 use crate::site::cast::NodeId;
 use crate::site::{Judged, Site};
 
+/// A process exits as soon as it has sent its goodbye, which may then be in transit for this long.
+const GOODBYE_WAIT: core::time::Duration = core::time::Duration::from_secs(2);
+
 /// Whether something is as it must be, or else how it is.
 type Verdict = Result<(), String>;
 
@@ -36,10 +39,16 @@ impl<S: Site> Run<'_, S> {
             }
             Check::AnnouncedDeparture { node } => {
                 let nodes = self.those_or_acted(node.as_ref()).await?;
+                let is_heard =
+                    |run: &Self, node| run.witness.said_goodbye_since(run.site.cast().peer(node), &run.mark);
+                let end = self.now().after(GOODBYE_WAIT);
+                while self.now() < end && !nodes.iter().all(|node| is_heard(self, *node)) {
+                    self.pass_for(S::LOOK).await?;
+                    self.look()?;
+                }
                 self.each_of(&nodes, |node| {
                     let printed = self.witness.of(node).lines_since_start("departing") > 0;
-                    let heard = self.witness.said_goodbye_since(self.site.cast().peer(node), &self.mark);
-                    match (printed, heard) {
+                    match (printed, is_heard(self, node)) {
                         (true, true) => Ok(()),
                         (false, _) => Err("did not print departing".to_owned()),
                         (true, false) => Err("left, but no peer saw its departure".to_owned()),
