@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The simulations of CI. `.ci/run` runs them as stages, and `.ci/coverage` with an instrumented simulator.
 
-simulator=${simulator:-target/debug/zipnet-sim}
+simulator=target/debug/zipnet-sim
 baseline=(--baseline scenarios/baseline.jsonl)
 
 sweep() { "$simulator" run "${@:2}" --junit "out/$1.xml"; }
