@@ -29,6 +29,9 @@ impl Property for Gauges {
         if seen.begins() {
             self.read.retain(|(node, _), _| *node != subject.node);
         }
+        if let (Seen::Misreports(what), false) = (seen, subject.liar) {
+            return Err(format!("{} answers a query with {what}", subject.name));
+        }
         let Seen::Gauge { name, shown, held } = seen else { return Ok(()) };
         self.cases += 1;
         let (last, since) = self.read.entry((subject.node, name)).or_insert(([shown, held], now));

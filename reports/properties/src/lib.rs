@@ -201,6 +201,8 @@ pub enum Seen<'a> {
         /// What the server said.
         held: u64,
     },
+    /// The node has answered an operator's query with this, which cannot be right.
+    Misreports(&'static str),
     /// The node's monotonic clock changes its speed.
     Drifts {
         /// It is right again.
@@ -277,6 +279,7 @@ impl<'a> Seen<'a> {
             | Self::Described { .. }
             | Self::Declared(_)
             | Self::Gauge { .. }
+            | Self::Misreports(_)
             | Self::Drifts { .. }
             | Self::Paces { .. }
             | Self::Cramped

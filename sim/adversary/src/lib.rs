@@ -28,7 +28,7 @@ use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Check;
 use zipnet_core::committee;
 use zipnet_core::id::{Digest, PeerId, UniqueId};
-use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::key::Identity;
 use zipnet_core::message::{Aggregate, Command, Header, Message, Partial, RecordSignature};
 use zipnet_core::wire;
 use zipnet_core::wire::relay::RelayMessage;
@@ -39,7 +39,7 @@ use zipnet_sim_node::defect::{Announced, Openings, Switch};
 use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::random::Random;
 use zipnet_sim_world::runtime::now;
-use zipnet_sim_world::util::lock;
+use zipnet_sim_world::util::{identity_of, lock};
 
 mod byzantine_leader;
 mod censor;
@@ -220,8 +220,8 @@ impl Liar {
 
     /// Signs with this secret: 64 hexadecimal digits.
     pub fn is_called(&self, secret: &str) {
+        let identity = || identity_of(secret);
         let secret = UniqueId::from_text(secret).0;
-        let identity = || Identity::from_secret(&NodeSecret::from_bytes(secret));
         self.with(|shared| {
             (shared.secret, shared.identity) = (secret, Some(identity()));
             shared.byzantine_leader = ByzantineLeader::default();

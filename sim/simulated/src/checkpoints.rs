@@ -4,18 +4,17 @@ use core::time::Duration;
 
 use openraft_rt::AsyncRuntime as _;
 use zipnet_core::checkpoint::{Checkpoint, Origin};
-use zipnet_core::id::UniqueId;
-use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_core::tree::Tree;
 use zipnet_node::node::Handle;
 use zipnet_sim_world::runtime::SimRuntime;
+use zipnet_sim_world::util::identity_of;
 
 /// How often a process flushes its audit log.
 const EVERY: Duration = Duration::from_secs(5);
 
 /// Runs as long as the process with this number.
 pub(super) async fn send(handle: Handle, secret: String, process: u64) {
-    let identity = Identity::from_secret(&NodeSecret::from_bytes(UniqueId::from_text(&secret).0));
+    let identity = identity_of(&secret);
     let origin = Origin::Audit { node: identity.peer(), process, file: 0 };
     for size in 1.. {
         let checkpoint = Checkpoint { origin, tree: Tree { size, ..Tree::of([]) } };

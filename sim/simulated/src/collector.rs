@@ -16,7 +16,6 @@ use zipnet_core::machine::Report;
 use zipnet_core::time::Time;
 use zipnet_facts::Fact;
 use zipnet_node::event::Event;
-use zipnet_node::founding::Inherited;
 use zipnet_node::members::ServerState;
 use zipnet_node::metrics::{BuildInfo, Metrics};
 use zipnet_node::status;
@@ -32,7 +31,6 @@ use zipnet_sim_world::util::count;
 use zipnet_sim_world::util::lock;
 
 use super::ledger::Ledger;
-use super::migration;
 use super::remains::Remains;
 
 /// The event collector. Clones share the same state.
@@ -49,8 +47,6 @@ struct Known {
     /// The faults that currently affect it.
     hindrances: BTreeSet<String>,
     remains: Remains,
-    /// What a migration would take from its log.
-    inherited: Inherited,
 }
 
 #[derive(Debug)]
@@ -105,7 +101,6 @@ impl Collector {
             metrics: None,
             hindrances: BTreeSet::new(),
             remains,
-            inherited: Inherited::default(),
         });
     }
 
@@ -150,11 +145,7 @@ impl Collector {
 
     /// A disk was emptied.
     pub(super) fn disk_lost(&self, node: NodeId, now: Time) {
-        let mut state = self.state();
-        if let Some(known) = state.nodes.get_mut(node) {
-            known.inherited = Inherited::default();
-        }
-        state.judge(node, now, Seen::DiskLost);
+        self.state().judge(node, now, Seen::DiskLost);
     }
 
     /// Something hinders a node, or does no longer.
@@ -265,10 +256,6 @@ impl Collector {
         self.state().nodes.get(node)?.group
     }
 
-    pub(super) fn inherited(&self, node: NodeId) -> Inherited {
-        self.state().nodes.get(node).map(|known| known.inherited.clone()).unwrap_or_default()
-    }
-
     /// Reads the metrics of a node's latest process.
     pub(super) fn metrics<T>(&self, node: NodeId, read: impl FnOnce(&Metrics) -> T) -> Option<T> {
         self.state().nodes.get(node)?.metrics.as_ref().map(read)
@@ -314,9 +301,6 @@ impl State {
             }
         }
         let fact = event.fact();
-        if let Some(fact) = fact.as_ref().and_then(|fact| Seen::Fact(fact).fact()) {
-            migration::follow(&mut known.inherited, fact);
-        }
         for seen in
             opened_repeat(event).into_iter().chain(fact.iter().map(Seen::Fact)).chain(beyond_facts(event))
         {

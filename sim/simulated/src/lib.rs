@@ -3,7 +3,9 @@
 //! Processes are started with the documented variables, stopped with signals, and end with exit codes. Their events go
 //! to a `Collector`, which checks them immediately.
 //!
+//! - `start`: a new process and its settings
 //! - `collector`: the nodes' events
+//! - `monitoring`: the operators' periodic queries
 //! - `ledger`: the verdicts of coded rounds, and the fate of messages
 //! - `platforms`: attestation evidence and its verification
 //! - `paths`: network partitions and degraded paths
@@ -25,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::BufWriter;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use futures_channel::oneshot;
 use futures_util::future::{Either, join_all, select};
@@ -36,14 +38,11 @@ use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
 use zipnet_core::wire::WIRE_VERSION;
-use zipnet_facts::ExitCode;
-use zipnet_node::config::{Build, Config, Part, content_key};
-use zipnet_node::event::{Event, Observer};
-use zipnet_node::metrics::BuildInfo;
-use zipnet_node::node::{self, Exit, Handle};
+use zipnet_node::config::Build;
+use zipnet_node::node::{Exit, Handle};
 use zipnet_node::plan::{Plan, Step};
 use zipnet_node::status::{self, Status};
-use zipnet_node::tuning::{ROUND_DEADLINE, Tuning};
+use zipnet_node::tuning::Tuning;
 use zipnet_node::world::Address;
 use zipnet_properties::Seen;
 use zipnet_reports_format::{Checkpoint, Counts, RunResult};
@@ -63,14 +62,13 @@ use zipnet_sim_engine::site::{
     Ailment, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired, Site,
     Started, Stop, Submission, Told, Upgrade, named, round_params,
 };
-use zipnet_sim_node::defect::{Defect, Defects, Leaking, Onlooker, Planted};
+use zipnet_sim_node::defect::{Defect, Defects, Planted};
 use zipnet_sim_world::chain::{Log, NodeIndex, Recorder, View};
 use zipnet_sim_world::chance::Chance;
 use zipnet_sim_world::disk::{Crash, Platter, Trouble};
-use zipnet_sim_world::network::{NetworkConfig, Tap};
+use zipnet_sim_world::network::NetworkConfig;
 use zipnet_sim_world::random::{Branch, Random, enter_branch};
 use zipnet_sim_world::runtime::{SimRuntime, now};
-use zipnet_sim_world::util::lock;
 use zipnet_sim_world::{Host, Process, Simulation, WALL_CLOCK_START, decodings, heap, panics, simulate};
 
 mod ailments;
@@ -83,25 +81,21 @@ mod inspector;
 mod key_scan;
 mod ledger;
 mod migration;
+mod monitoring;
 mod paths;
 mod platforms;
 mod remains;
+mod start;
 mod submissions;
 
 use answers::Answers;
-use collector::{Collector, Start};
-use expanding::Expanding;
-use impostor::Impostor;
-use inspector::Inspector;
+use collector::Collector;
 use ledger::Ledger;
 use remains::Remains;
 use submissions::Submissions;
 
 /// The timeout of a status request.
 const VIEW_WAIT: Duration = Duration::from_secs(1);
-
-/// How often gauges are compared with what servers hold.
-const GAUGED_EVERY: Duration = Duration::from_secs(5);
 
 /// How long the tool waits for a server.
 const TOOL_WAIT: Duration = Duration::from_secs(60);
@@ -285,6 +279,8 @@ fn disturbance(defect: Defect) -> Vec<String> {
 struct Machine {
     host: Host,
     build: Build,
+    /// The committee of its latest process, if that was a server.
+    committee: Option<committee::Config>,
     /// The binary applies commands differently from what its signature declares.
     drifted: bool,
     handle: Option<Handle>,
@@ -311,6 +307,8 @@ struct Machines {
     planted: Planted,
     /// When gauges were last compared with what servers hold.
     gauged_at: Time,
+    /// The node that was queried last.
+    queried: NodeId,
     /// The paths last applied to the network.
     paths: Paths,
     /// The nodes that count as faulty because of these paths.
@@ -324,8 +322,9 @@ struct Machines {
     /// Set for a silent run and the run that it follows.
     answers: Option<Answers>,
     compact_records: bool,
-    /// Whether members send checkpoints, as if they kept audit logs.
-    is_audited: bool,
+    is_hardened: bool,
+    /// The secret of every identity that has run.
+    secrets: BTreeMap<PeerId, String>,
     /// Each node's status at the requested event.
     statuses: BTreeMap<String, String>,
     /// Processes started.
@@ -374,6 +373,7 @@ impl Machines {
             machines.push(Machine {
                 host,
                 build: build_of(cast.deployment(node)),
+                committee: None,
                 drifted: false,
                 handle: None,
                 process: None,
@@ -395,6 +395,7 @@ impl Machines {
             machines,
             planted: Planted::default(),
             gauged_at: Time::default(),
+            queried: 0,
             paths: Paths::default(),
             struck: BTreeSet::new(),
             last_request: 0,
@@ -403,7 +404,8 @@ impl Machines {
             held_back: 0,
             answers: None,
             compact_records: scenario.network.compact_records,
-            is_audited: scenario.hardened,
+            is_hardened: scenario.hardened,
+            secrets: BTreeMap::new(),
             statuses: BTreeMap::new(),
             starts: 0,
             crashes: 0,
@@ -493,57 +495,6 @@ impl Machines {
         if machine.drifted { planted.without(Check::ChainRecords) } else { planted }
     }
 
-    /// The keyring observer for a new process. All clients run the same code, so one impostor is enough.
-    fn onlooker(&self, node: NodeId, config: Option<&Config>, leaking: Option<Arc<Leaking>>) -> Onlooker {
-        let collector = self.collector.clone();
-        let judges = Onlooker::new(move |seen| collector.look(node, now(), seen));
-        let first = config.filter(|_| self.cast.of_role(0, Role::Client).next() == Some(node));
-        let impostor = first.and_then(|config| {
-            let (stolen, announces) =
-                ((config.secret.as_deref()?, config.instance.id()), self.get(node).liar.announced());
-            let random = self.simulation.random(&format!("impostor {}", self.starts));
-            Some(Mutex::new(Impostor::new(self.checks(node), announces, stolen, random, judges.clone())))
-        });
-        Onlooker::new(move |seen| {
-            judges.show(seen);
-            if let Some(impostor) = &impostor {
-                lock(impostor).follow(seen);
-            }
-            if let Some(leaking) = &leaking {
-                leaking.follow(seen);
-            }
-        })
-    }
-
-    /// The message interceptor between a new process and the network.
-    fn tap(&self, node: NodeId, leaking: Option<Arc<Leaking>>) -> Arc<dyn Tap> {
-        let behind = self.planted.tap(self.index(node), self.get(node).liar.tap());
-        let params = self.get(node).build.params;
-        let behind: Arc<dyn Tap> =
-            if self.compact_records { Arc::new(Expanding { params, inner: behind }) } else { behind };
-        match (leaking, self.cast.get(node).role) {
-            (Some(leaking), _) => leaking,
-            (None, Role::Server) => Arc::new(Inspector::new(self.collector.clone(), node, behind)),
-            (None, Role::Client | Role::Aggregator) => behind,
-        }
-    }
-
-    /// Periodically compares every server's gauges with its actual state.
-    fn read_gauges(&mut self) {
-        if self.now() < self.gauged_at.after(GAUGED_EVERY) {
-            return;
-        }
-        self.gauged_at = self.now();
-        for node in self.cast.of_role(0, Role::Server) {
-            let (Some(handle), collector) = (self.get(node).handle.clone(), self.collector.clone()) else {
-                continue;
-            };
-            madsim::task::spawn(async move {
-                handle.view().await.inspect(|view| collector.holds(node, now(), view));
-            });
-        }
-    }
-
     fn cut_off(&mut self, node: NodeId, disk: Crash) {
         let now = self.simulation.now();
         let machine = self.get_mut(node);
@@ -580,7 +531,7 @@ impl Site for Machines {
     }
 
     async fn sleep(&mut self, wait: Duration) {
-        self.read_gauges();
+        self.monitor();
         let broken = std::pin::pin!(self.collector.broken());
         let sleep = std::pin::pin!(SimRuntime::sleep(wait));
         let recorder = self.simulation.recorder().clone();
@@ -648,133 +599,7 @@ impl Site for Machines {
     }
 
     fn start(&mut self, node: NodeId, hint: &Hint) -> Result<Started, Refusal> {
-        let mut env = self.cast.variables(node, hint, &|node| self.address(node));
-        self.cast.images.boot(node, &mut env);
-        env.insert("ZIPNET_LISTEN".to_owned(), self.address(node));
-        let params = self.get(node).build.params;
-        for (variable, text) in self.cast.files(node, &env, params, &|node| self.address(node)) {
-            env.insert(variable.to_owned(), format!("./{}", variable.to_lowercase()));
-            env.insert(content_key(variable), text);
-        }
-        // The configuration would require a guest's manifest and collateral files. Here the node gets the values directly.
-        let is_guest = self.platforms.as_ref().is_some_and(|platforms| platforms.is_guest(node));
-        let gates_clients = is_guest && env.remove("ZIPNET_GATED_CLIENTS").is_some_and(|said| said == "true");
-        let exempts_readers = is_guest
-            && env.remove("ZIPNET_GATED_READERS").is_some_and(|said| said == "false")
-            && gates_clients;
-        let requires =
-            is_guest && env.remove("ZIPNET_REQUIRE_COUNTERSIGNATURES").is_some_and(|said| said == "true");
-        let now = self.simulation.now();
-        self.starts += 1;
-        self.cast.begins(node, &env);
-        let (peer, role) = (self.cast.peer(node), self.cast.get(node).role);
-        let machine = self.machines.get_mut(node).expect("machines are never taken away");
-        machine.host.set_peer(peer);
-        machine.liar.is_called(env.get("ZIPNET_SECRET").map_or("", String::as_str));
-        machine.exit = None;
-        machine.told_to_stop = false;
-        let build = machine.build;
-        let mut configured = if self.cast.reads(node) {
-            Config::reader_from_env(&env, build)
-        } else {
-            Config::from_env(role, &env, build)
-        };
-        let group = configured.as_ref().ok().and_then(|(config, _)| config.group());
-        if let (Ok((config, _)), Some(group)) = (&configured, group) {
-            let instance = config.instance.id();
-            machine.liar.serves(&committee::Config { instance, group, params: build.params });
-        }
-        let tuning = self.tuning;
-        let info = BuildInfo {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            wire_version: build.wire_version,
-            machine_version: build.machine_version,
-            role,
-        };
-        let (floor, deadline) = match configured.as_ref().map(|(config, _)| &config.part) {
-            Ok(Part::Server(part)) => (Some(part.floors.participants), part.round_deadline),
-            Ok(Part::Aggregator(_) | Part::Client(_) | Part::Reader(_)) | Err(_) => (None, ROUND_DEADLINE),
-        };
-        let key_age_max = tuning.key_age_max(deadline);
-        let instance = configured.as_ref().map_or("", |(config, _)| config.instance.name());
-        let liar = machine.liar.is_lying() || machine.drifted;
-        self.collector.lies(node, self.simulation.now(), liar);
-        let reads = self.cast.reads(node);
-        let server_floor = configured.as_ref().ok().and_then(|(config, _)| config.server_floor());
-        let start = Start { instance, build: info, floor, group, key_age_max, reads, server_floor };
-        self.collector.started(node, now, peer, start);
-        let leaking = match (self.planted.defect, role) {
-            (Some(Defect::Leaks(leak)), Role::Client) => {
-                Some(Arc::new(Leaking::new(leak, self.get(node).host.processor().clone())))
-            }
-            _ => None,
-        };
-        let config = configured.as_ref().ok().map(|(config, _)| config);
-        match config.map(|config| &config.part) {
-            Some(Part::Client(part)) => {
-                self.collector.look(node, now, Seen::Insists { pins: &part.pins, cadence: part.cadence })
-            }
-            Some(Part::Server(part)) => {
-                self.collector.look(node, now, Seen::Paces { period: part.round_period, deadline })
-            }
-            Some(Part::Aggregator(_) | Part::Reader(_)) | None => {}
-        }
-        if let Some((config, descriptor)) =
-            config.and_then(|config| Some((config, config.descriptor.as_ref()?)))
-        {
-            let pins = match &config.part {
-                Part::Client(part) => &part.pins,
-                Part::Reader(part) => &part.pins,
-                Part::Server(_) | Part::Aggregator(_) => &BTreeSet::new(),
-            };
-            self.collector.look(node, now, Seen::Described { operators: &descriptor.operators, pins });
-        }
-        if config.is_some_and(|config| {
-            usize::try_from(config.strangers_max).is_ok_and(|most| most < self.cast.len())
-        }) {
-            self.collector.look(node, now, Seen::Cramped);
-        }
-        let tap = self.tap(node, leaking.clone());
-        let checks = self.checks(node).watched_by(self.onlooker(node, config, leaking.clone()));
-        let attestation = self.attestation(node, gates_clients);
-        if exempts_readers {
-            self.collector.look(node, now, Seen::ExemptsReaders);
-        }
-        if let Ok((config, _)) = &mut configured {
-            config.attestation = attestation;
-            config.attestation.exempts_readers = exempts_readers;
-            if let Part::Client(part) = &mut config.part {
-                part.requires_countersignatures = requires;
-            }
-        }
-        let machine = self.machines.get_mut(node).expect("machines are never taken away");
-        let (handle, controls) = node::control();
-        if !machine.refused.is_empty() {
-            handle.refuse(machine.refused.clone());
-        }
-        let secret = env.get("ZIPNET_SECRET").filter(|_| self.is_audited && role != Role::Client);
-        let checkpoints = secret.map(|secret| checkpoints::send(handle.clone(), secret.clone(), self.starts));
-        machine.handle = Some(handle);
-        machine.host.set_tap(Some(tap));
-        machine.process = Some(machine.host.start(async move |world| match configured {
-            Ok((config, warnings)) => {
-                leaking.inspect(|leaking| leaking.enter(&world));
-                if let Some(checkpoints) = checkpoints {
-                    madsim::task::spawn(checkpoints);
-                }
-                for warning in warnings {
-                    world.observe(Event::Warned(warning.to_string()));
-                }
-                zipnet_sim_node::run(world, checks, Config { tuning, ..config }, controls).await
-            }
-            Err(mistakes) => {
-                let reason = mistakes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
-                let exit = Exit { code: ExitCode::Config, reason };
-                world.observe(Event::Exiting { code: exit.code, reason: exit.reason.clone() });
-                exit
-            }
-        }));
-        Ok(Started { group, liar })
+        Ok(self.start_process(node, hint))
     }
 
     fn terminate(&mut self, node: NodeId) {
@@ -878,8 +703,8 @@ impl Site for Machines {
     }
 
     fn migrate(&mut self, node: NodeId) -> Result<(), Refusal> {
-        let (group, inherited) = (self.collector.group(node), self.collector.inherited(node));
-        migration::migrate(self.get(node).host.platter(), group, inherited)
+        let machine = self.get(node);
+        migration::migrate(machine.host.platter(), machine.committee.clone(), &self.secrets)
             .map_err(|error| Refusal(format!("the state cannot be migrated: {error}")))?;
         self.collector.disk_lost(node, self.simulation.now());
         Ok(())
@@ -1061,8 +886,8 @@ impl Site for Machines {
 
     async fn readiness(&self, node: NodeId) -> Result<(bool, String), String> {
         let status = self.status(node).await.ok_or("does not answer")?;
-        let why: Vec<_> = status.causes.iter().map(ToString::to_string).collect();
-        Ok((status.ready, why.join("; ")))
+        let readiness = status.readiness();
+        Ok((readiness.is_ok(), readiness.err().unwrap_or_default().join("; ")))
     }
 
     async fn plan(&self, node: NodeId, step: words::Plan, server: PeerId) -> Result<Foreseen, String> {

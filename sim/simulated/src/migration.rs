@@ -1,41 +1,139 @@
-//! A state folder as the migration from format 1 leaves it.
+//! A start from state format 1.
 //!
-//! No simulated node can write the old databases, so their decoder does not run. What follows it does: the servers found a
-//! new log from what each has read, and they need not have read the same.
+//! A server's snapshot and log are rewritten in that format, whatever they hold. The product's migration then reads them,
+//! and must find what today's state machine finds in the original. Moving the old files aside is not simulated.
 
-use std::io;
+mod format_1;
 
-use zipnet_core::id::GroupId;
-use zipnet_facts::Fact;
-use zipnet_node::consensus::recording::{self, Voters};
+use core::error::Error;
+use std::collections::{BTreeMap, BTreeSet};
+
+use redb::{Database, ReadableTable as _, TableDefinition, WriteTransaction};
+use zipnet_core::checks::Strict;
+use zipnet_core::committee::{self, Committee};
+use zipnet_core::id::PeerId;
+use zipnet_core::message::Standing;
+use zipnet_core::wire;
+use zipnet_node::consensus::types::Payload;
+use zipnet_node::consensus::{Command, LOG_FILE, MACHINE_FILE, Members, codec};
 use zipnet_node::founding::{self, Former, Inherited};
-use zipnet_node::remembered;
-use zipnet_node::world::Disk as _;
+use zipnet_node::migration::{self, Contents, NODE_FILE};
+use zipnet_node::world::Disk;
+use zipnet_node::{integrity, remembered};
 use zipnet_sim_world::disk::Platter;
 
-/// Adds to what a server would inherit from its log.
-pub(super) fn follow(inherited: &mut Inherited, fact: &Fact) {
-    if let Fact::ServerLeaving { server } | Fact::ServerRetired { server, .. } = fact {
-        inherited.retired.insert(*server);
-    } else if let Fact::AggregatorRegistered { aggregator } = fact {
-        inherited.aggregator = Some(*aggregator);
-    }
-}
+use self::format_1::Encoder;
+use crate::remains::{LOG, META};
 
-/// Keeps only the address book and, for a server of this group, what the next log inherits.
-pub(super) fn migrate(platter: &Platter, group: Option<GroupId>, inherited: Inherited) -> io::Result<()> {
+const SNAPSHOT: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("snapshot");
+
+type Result<T> = core::result::Result<T, Box<dyn Error>>;
+
+/// Leaves only the address book and, for a server of this committee, what the next log inherits.
+pub(super) fn migrate(
+    platter: &Platter,
+    committee: Option<committee::Config>,
+    secrets: &BTreeMap<PeerId, String>,
+) -> Result<()> {
     let old = platter.mount();
     let addresses = old.read(remembered::FILE)?;
-    let former = match (group, group.map(|_| recording::voters(&old)).transpose().map_err(io::Error::other)?)
-    {
-        (Some(group), Some(Voters::Known(voters))) => {
-            Some(Former { group, voters, taken: false, inherited: Some(inherited) }.text())
-        }
-        _ => None,
+    let former = match committee {
+        Some(config) if old.exists(MACHINE_FILE)? => read_as_format_1(&old, config, secrets)?,
+        Some(_) | None => None,
     };
     platter.replace();
     let new = platter.mount();
-    [(remembered::FILE, addresses), (founding::FILE, former)]
-        .into_iter()
-        .try_for_each(|(name, text)| text.map_or(Ok(()), |text| new.write(name, &text)))
+    for (name, text) in [(remembered::FILE, addresses), (founding::FILE, former.as_ref().map(Former::text))] {
+        if let Some(text) = text {
+            new.write(name, &text)?;
+        }
+    }
+    Ok(())
+}
+
+/// `None` if no server has registered in the log yet.
+fn read_as_format_1(
+    disk: &impl Disk,
+    config: committee::Config,
+    secrets: &BTreeMap<PeerId, String>,
+) -> Result<Option<Former>> {
+    let open = |name| -> Result<Database> { Ok(integrity::open(disk.open(name)?, 1 << 16)?) };
+    let Some((me, group)) = migration::owner(&open(NODE_FILE)?)? else { return Ok(None) };
+    let mut state = Committee::new(committee::Config { group, ..config }, Strict);
+    let mut encoder = Encoder::new(secrets);
+    let first = edit(&open(MACHINE_FILE)?, |file| rewrite_snapshot(file, &mut state, &mut encoder))?;
+    edit(&open(LOG_FILE)?, |file| rewrite_log(file, first, &mut state, &mut encoder))?;
+
+    let legacy = match migration::read(&|name| Ok(open(name).ok()))? {
+        Contents::Legacy(legacy) => legacy,
+        Contents::Empty | Contents::Current if state.servers().is_empty() => return Ok(None),
+        Contents::Empty | Contents::Current => return Err("format 1 is not recognized".into()),
+    };
+    let leaving = state.servers().iter().filter(|(_, server)| server.standing == Standing::Leaving);
+    let retired: BTreeSet<_> = leaving.map(|(peer, _)| peer).chain(state.retired()).copied().collect();
+    let expected = Inherited { retired, aggregator: state.aggregator().map(|bundle| bundle.peer) };
+    let former = legacy.former(group, None);
+    if former.inherited.as_ref() != Some(&expected)
+        || legacy.is_retired(&me) != expected.retired.contains(&me)
+    {
+        return Err(format!("the migration inherits {:?} instead of {expected:?}", former.inherited).into());
+    }
+    let signed = legacy.into_records().into_iter().filter(|stored| !stored.signers.is_empty());
+    // Format 1 has no coded records.
+    if config.params.code().is_none()
+        && !signed.map(|it| (it.digest, it.signers)).eq(encoder.signed_records())
+    {
+        return Err("the migration finds other signed records than the log has".into());
+    }
+    Ok(Some(former))
+}
+
+fn edit<T>(file: &Database, change: impl FnOnce(&WriteTransaction) -> Result<T>) -> Result<T> {
+    let transaction = file.begin_write()?;
+    let result = change(&transaction)?;
+    transaction.commit()?;
+    Ok(result)
+}
+
+/// Returns the index of the first entry after the snapshot.
+fn rewrite_snapshot(
+    file: &WriteTransaction,
+    state: &mut Committee<Strict>,
+    encoder: &mut Encoder<'_>,
+) -> Result<u64> {
+    let (mut meta, mut snapshots) = (file.open_table(META)?, file.open_table(SNAPSHOT)?);
+    meta.remove("followed")?;
+    let Some(covers) = meta.get("covers")? else { return Ok(0) };
+    let restored = state.restore(snapshots.get("newest")?.ok_or("the snapshot is missing")?.value());
+    restored.map_err(|flaw| format!("the snapshot is {flaw:?}"))?;
+    snapshots.insert("newest", encoder.snapshot(state).as_slice())?;
+    Ok(codec::decode_snapshot_meta(covers.value())?.last_log_id.map_or(0, |last| last.index + 1))
+}
+
+/// Commands that today's rules reject become empty, because format 1 had fewer rules.
+fn rewrite_log(
+    file: &WriteTransaction,
+    first: u64,
+    state: &mut Committee<Strict>,
+    encoder: &mut Encoder<'_>,
+) -> Result<()> {
+    let mut log = file.open_table(LOG)?;
+    for index in first.. {
+        let Some(entry) = log.get(index)?.map(|row| codec::decode_entry(row.value())) else { break };
+        let mut entry = entry?;
+        match &mut entry.payload {
+            Payload::Normal(Command(bytes)) => {
+                state.chain(index, bytes);
+                let accepted = wire::decode_command(bytes)
+                    .ok()
+                    .filter(|it| state.apply(index, it, &mut Vec::new()).is_ok());
+                *bytes =
+                    accepted.and_then(|command| encoder.command(&command, state)).unwrap_or_default().into();
+            }
+            Payload::Membership(membership) => state.set_voters(Members::from(&*membership).peers()),
+            Payload::Blank => {}
+        }
+        log.insert(index, codec::encode_entry(&entry).as_slice())?;
+    }
+    Ok(())
 }

@@ -9,8 +9,8 @@ use zipnet_properties::Seen;
 use zipnet_properties::model::Stored;
 use zipnet_sim_world::disk::Platter;
 
-const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
-const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
+pub(super) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
+pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 
 /// Reading a disk takes as long as a round, so it is read only once the events since the last read weigh this much.
 const WORTH_A_LOOK: u32 = 64;

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use zipnet_core::broadcast::Contents;
+use zipnet_core::broadcast::{Contents, Delivered};
+use zipnet_core::checkpoint::Note;
 use zipnet_core::descriptor::Pins;
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::inclusion::InclusionProof;
 use zipnet_core::machine::Report;
 use zipnet_core::message::{Message, Record, RecordSignature};
 use zipnet_core::reader::Config;
@@ -46,9 +48,14 @@ impl Reader {
         for report in turn.reports() {
             match report {
                 Report::RecordsMissing { log, oldest, .. } => _ = self.gaps.insert((*log, *oldest)),
-                Report::RecordSeen { record, digest, confirmed, .. } => {
-                    self.show(record, *digest, *confirmed)?
+                Report::RecordSeen { record, digest, confirmed, note } => {
+                    self.show(record, *digest, *confirmed)?;
+                    self.check_receipt(record, note, *confirmed)?;
                 }
+                Report::RecordContradicted { evidence, .. } => need(
+                    evidence.iter().all(|proof| proof.verify().is_ok()),
+                    "reports an equivocation proof that an auditor rejects",
+                )?,
                 _ => {}
             }
         }
@@ -93,5 +100,16 @@ impl Reader {
             Some(before) => need(before == digest && confirmed, "shows a round twice"),
             None => need(follows, "shows a record that does not follow the last one, and reports no gap"),
         }
+    }
+
+    /// An auditor accepts the receipt for a record's last message exactly if the record is confirmed.
+    fn check_receipt(&self, record: &Record, note: &Note, confirmed: bool) -> Verdict {
+        let contents = Contents::of(&self.config.params, record).unwrap_or_default();
+        let messages: Vec<_> = contents.messages.iter().map(Delivered::bytes).collect();
+        let receipts = InclusionProof::all(&messages, note).or(Err("shows a note for other messages"))?;
+        let Some(receipt) = receipts.last() else { return Ok(()) };
+        let read: InclusionProof = receipt.to_string().parse().or(Err("makes an unreadable receipt"))?;
+        let is_valid = read.verify(&record.servers) == Ok((record.log, record.round));
+        need(is_valid == confirmed, "makes a receipt that disagrees with the record's confirmation")
     }
 }

@@ -3,8 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::{PeerId, UniqueId};
-use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::id::PeerId;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{BOOTSTRAP, Holds, RELAY_OF, RELAYS};
 use zipnet_properties::Subject;
@@ -16,6 +15,7 @@ use zipnet_scenarios_format::scenario::{Deployment, Image};
 use self::hardening::Hardening;
 pub use self::hardening::list_text;
 use zipnet_sim_world::random::Random;
+use zipnet_sim_world::util::identity_of;
 
 use crate::site::images::Images;
 
@@ -423,7 +423,7 @@ pub fn instance_of(deployment: &Deployment) -> String {
     })
 }
 
-/// The peer ID for a scenario's secret. That has 64 hexadecimal digits, so it needs no instance and no key stretching.
+/// The peer ID for a scenario's secret.
 pub(crate) fn peer_of(secret: &str) -> PeerId {
-    Identity::from_secret(&NodeSecret::from_bytes(UniqueId::from_text(secret).0)).peer()
+    identity_of(secret).peer()
 }

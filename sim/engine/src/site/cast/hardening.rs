@@ -8,9 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use litemap::LiteMap;
 use zipnet_core::checks::Strict;
 use zipnet_core::descriptor::{Declaration, Operators, Statement};
-use zipnet_core::id::{PeerId, UniqueId};
+use zipnet_core::id::PeerId;
 use zipnet_core::instance::Instance;
-use zipnet_core::key::{Identity, NodeSecret};
 use zipnet_core::params::RoundParams;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
@@ -18,6 +17,7 @@ use zipnet_facts::variable::{
 };
 use zipnet_node::descriptor::Descriptor;
 use zipnet_scenarios_format::node::Role;
+use zipnet_sim_world::util::identity_of;
 
 use super::{Cast, NodeId, instance_of, peer_of};
 
@@ -177,8 +177,7 @@ impl Cast {
             addresses: hinted.map(|(node, peer)| (peer, address(node))).collect(),
             ended_logs: BTreeMap::new(),
         };
-        let secret = UniqueId::from_text(&self.secret(&format!("operator of {}", self.name(operator))));
-        declaration.sign(&Identity::from_secret(&NodeSecret::from_bytes(secret.0)))
+        declaration.sign(&identity_of(&self.secret(&format!("operator of {}", self.name(operator)))))
     }
 }
 

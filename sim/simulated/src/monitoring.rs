@@ -1,0 +1,102 @@
+//! What operators ask their nodes from time to time, and whether the answers are right.
+
+use core::time::Duration;
+
+use openraft_rt::AsyncRuntime as _;
+use zipnet_core::digest::chain_digest;
+use zipnet_core::id::{PeerId, Round};
+use zipnet_node::descriptor::{STATEMENTS_FILE, parse_statement};
+use zipnet_node::node::Handle;
+use zipnet_properties::Seen;
+use zipnet_scenarios_format::node::Role;
+use zipnet_sim_engine::site::cast::NodeId;
+use zipnet_sim_world::disk::Platter;
+use zipnet_sim_world::runtime::{SimRuntime, now};
+
+use crate::Machines;
+
+/// How often gauges are compared with what servers hold.
+const EVERY: Duration = Duration::from_secs(5);
+
+/// How long peers get to answer a survey. This is shorter than the time for which a node caches the answers.
+const SURVEY_WAIT: Duration = Duration::from_millis(500);
+
+impl Machines {
+    /// Reads every server's gauges if that is due. The operators of a hardened instance also query one node, in turn.
+    pub(super) fn monitor(&mut self) {
+        if self.simulation.now() < self.gauged_at.after(EVERY) {
+            return;
+        }
+        self.gauged_at = self.simulation.now();
+        for node in self.cast.of_role(0, Role::Server) {
+            let (Some(handle), collector) = (self.get(node).handle.clone(), self.collector.clone()) else {
+                continue;
+            };
+            madsim::task::spawn(async move {
+                handle.view().await.inspect(|view| collector.holds(node, now(), view));
+            });
+        }
+        if self.is_hardened {
+            self.queried = (self.queried + 1) % self.cast.len();
+            self.query(self.queried);
+        }
+    }
+
+    fn query(&self, node: NodeId) {
+        let Some(handle) = self.get(node).handle.clone() else { return };
+        let (collector, platter) = (self.collector.clone(), self.get(node).host.platter().clone());
+        madsim::task::spawn(async move {
+            let view = handle.view().await?;
+            // The round before the open one is usually the newest record.
+            let round = Round(view.open.map_or(0, |open| open.round.0.saturating_sub(1)));
+            let flaws = [
+                flaw_in_statements(&handle, &platter).await,
+                flaw_in_parts(&handle, round).await,
+                flaw_in_table(&handle, view.me).await,
+            ];
+            collector.look(node, now(), Seen::Misreports(flaws.into_iter().flatten().next()?));
+            Some(())
+        });
+    }
+}
+
+/// `zipnet descriptor publish` relies on this answer to say that a statement has arrived.
+async fn flaw_in_statements(handle: &Handle, platter: &Platter) -> Option<&'static str> {
+    let in_force = handle.statements().await?.operators;
+    let is_older = |line: &str| {
+        parse_statement(line).is_ok_and(|stored| {
+            in_force
+                .get(&stored.operator)
+                .is_some_and(|used| used.declares.sequence > stored.declares.sequence)
+        })
+    };
+    platter.text(STATEMENTS_FILE)?.lines().any(is_older).then_some("a statement that it has not stored")
+}
+
+/// The answer to `zipnet parts`.
+async fn flaw_in_parts(handle: &Handle, round: Round) -> Option<&'static str> {
+    let made = handle.parts(round).await?;
+    let record = &made.record.record;
+    let chain = made
+        .entries
+        .iter()
+        .fold(record.previous, |chain, (index, entry)| chain_digest(&chain, *index, entry));
+    ((record.round, record.chain) != (round, chain)).then_some("log entries that do not lead to their record")
+}
+
+/// The answer to `zipnet nodes`. Only the node's own row is checked against the truth, because peers may lie.
+async fn flaw_in_table(handle: &Handle, me: PeerId) -> Option<&'static str> {
+    handle.nodes().await?;
+    SimRuntime::sleep(SURVEY_WAIT).await;
+    let table = handle.nodes().await.filter(|table| !table.nodes.is_empty())?;
+    let (rows, me) = (&table.nodes, me.to_string());
+    let newest = rows.iter().filter_map(|row| row.log_index).max();
+    if !rows.iter().any(|row| row.peer == me && row.linked && row.uptime_s.is_some()) {
+        Some("a table of nodes without itself")
+    } else if rows.iter().filter_map(|row| row.log_index?.checked_add(row.lag?)).any(|sum| Some(sum) < newest)
+    {
+        Some("a lag that is too small")
+    } else {
+        (table.to_string().lines().count() != rows.len() + 1).then_some("a table without one line per node")
+    }
+}
