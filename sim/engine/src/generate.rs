@@ -23,6 +23,7 @@ mod aggregators;
 mod features;
 mod hardened;
 mod layout;
+mod maintenance;
 mod mistakes;
 
 use features::{Features, PINNED};
@@ -67,6 +68,7 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         } else if !(generated.features && committee.random.permille(400) && committee.use_feature()) {
             committee.act();
         }
+        committee.maintain();
     }
     committee.settle();
     whole.generated = None;
@@ -596,7 +598,12 @@ impl Committee {
     /// The clients that no server refuses.
     fn clients(&self) -> Vec<(Role, u32)> {
         let is_refused = |node: &(Role, u32)| self.refused.is_some_and(|(client, _)| client == *node);
-        self.up.keys().copied().filter(|node| node.0 == Role::Client && !is_refused(node)).collect()
+        self.up.keys().copied().filter(|node| self.is_client(*node) && !is_refused(node)).collect()
+    }
+
+    /// Whether a node takes part in rounds as a client, which a reader does not.
+    fn is_client(&self, node: (Role, u32)) -> bool {
+        node.0 == Role::Client && self.features.reader != Some(node)
     }
 
     /// The committee.

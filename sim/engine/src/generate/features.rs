@@ -1,16 +1,17 @@
 //! Features that each seed turns on or off independently, so that every pair of them meets: attestation, attested clients, pins,
-//! new releases, Byzantine nodes, relays, a standby aggregator, the hardened configuration, compact records and message
-//! deadlines.
+//! new releases, Byzantine nodes, relays, a standby aggregator, the hardened configuration, compact records, message
+//! deadlines and a reader.
 
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::Setting;
 use zipnet_scenarios_format::node::{NodeRef, Role, Which};
-use zipnet_scenarios_format::scenario::{Gated, Image};
+use zipnet_scenarios_format::scenario::{Deployment, Gated, Image};
 use zipnet_scenarios_format::value::{Drawn, Span, Spread};
 use zipnet_scenarios_format::verbs::WorkloadDo;
 use zipnet_sim_world::random::Random;
 
 use super::aggregators::{add_relay, add_standby};
+use super::maintenance::Maintenance;
 use super::{Committee, name};
 
 /// The server that clients pin. It never leaves the committee.
@@ -38,6 +39,9 @@ const RELAY_DEVIATIONS: [&str; 5] =
 #[derive(Clone, Debug, Default)]
 pub(super) struct Features {
     pub(super) pins: bool,
+    /// A client that only reads.
+    pub(super) reader: Option<(Role, u32)>,
+    pub(super) maintenance: Option<Maintenance>,
     byzantine: bool,
     /// The roles that run in TDX guests.
     guests: Vec<Role>,
@@ -49,7 +53,9 @@ impl Features {
     /// Draws them, and sets up the topology for them.
     pub(super) fn draw(scenario: &mut Scenario, seed: u64, random: &Random) -> Self {
         // A pinned seed keeps its run, and written actions may depend on the topology as it is written.
-        if !scenario.seeds.contains(&seed) && scenario.steps.iter().all(|step| step.acts.is_empty()) {
+        let is_extended =
+            !scenario.seeds.contains(&seed) && scenario.steps.iter().all(|step| step.acts.is_empty());
+        if is_extended {
             extend_topology(scenario, &mut random.fork("topology"));
             extend_clients(scenario, &mut random.fork("clients"));
         }
@@ -72,8 +78,31 @@ impl Features {
                 env.0.insert("ZIPNET_GATED_CLIENTS", Setting::Fixed("true".to_owned()));
             }
         }
+        if is_extended {
+            features.reader = random.permille(500).then(|| add_reader(main, &mut random));
+            features.maintenance = Some(Maintenance::new(scenario, random));
+        }
         features
     }
+}
+
+/// Where all clients must attest, half of the readers are exempt and run outside a guest.
+fn add_reader(main: &mut Deployment, random: &mut Random) -> (Role, u32) {
+    let (client, all) =
+        (|number| NodeRef::new(Role::Client, Which::Number(number)), NodeRef::new(Role::Client, Which::All));
+    if let Some(gated) = &mut main.gated
+        && (!gated.guests.contains(&all) || random.permille(500))
+    {
+        if gated.guests.extract_if(.., |guest| *guest == all).count() > 0 {
+            gated.guests.extend((1..=main.clients).map(client));
+        }
+        for env in [&mut main.server_env, &mut main.aggregator_env] {
+            env.0.insert("ZIPNET_GATED_READERS", Setting::Fixed("false".to_owned()));
+        }
+    }
+    main.clients += 1;
+    main.readers.push(client(main.clients));
+    (Role::Client, main.clients)
 }
 
 fn extend_topology(scenario: &mut Scenario, random: &mut Random) {
@@ -141,11 +170,16 @@ impl Committee {
         true
     }
 
+    /// All nodes but the reader.
+    fn participants(&self) -> impl Iterator<Item = (Role, u32)> {
+        self.up.keys().copied().filter(|node| self.features.reader != Some(*node))
+    }
+
     /// Admits a new image, and moves one guest to it.
     fn release(&mut self) {
         self.settle();
         let guests: Vec<_> =
-            self.up.keys().copied().filter(|(role, _)| self.features.guests.contains(role)).collect();
+            self.participants().filter(|(role, _)| self.features.guests.contains(role)).collect();
         let node = name(*self.random.pick(&guests).expect("servers are guests"));
         let image = format!("v{}", self.features.images.len() + 1);
         self.features.images.push(image.clone());
@@ -162,7 +196,7 @@ impl Committee {
         self.settle();
         let (role, mut deviation) = *self.random.pick(&DEVIATIONS).expect("there are some");
         let mut nodes: Vec<_> =
-            self.up.keys().copied().filter(|node| node.0 == role && !self.relays.contains(node)).collect();
+            self.participants().filter(|node| node.0 == role && !self.relays.contains(node)).collect();
         if !self.relays.is_empty() && self.random.permille(400) {
             deviation = self.random.pick(&RELAY_DEVIATIONS).expect("there are some");
             nodes.clone_from(&self.relays);
@@ -204,6 +238,7 @@ mod tests {
             "aggregator-1,aggregator-3",
             "compact_records = true",
             "deadline = { min",
+            "readers = ",
         ];
         let mut pairs = BTreeSet::new();
         for text in procedures(200) {
@@ -216,7 +251,18 @@ mod tests {
     #[test]
     fn every_action_of_a_feature_is_drawn() {
         let all: String = procedures(200).collect();
-        for id in ["failover", "switch", "relays", "fallback", "statement", "delist", "pin", "unpin"] {
+        for id in [
+            "failover",
+            "switch",
+            "relays",
+            "fallback",
+            "statement",
+            "delist",
+            "pin",
+            "unpin",
+            "transfer",
+            "migrate",
+        ] {
             assert!(all.contains(&format!("id = \"{id}-")), "{id}");
         }
     }

@@ -112,7 +112,7 @@ impl Committee {
     }
 
     fn allow(&self, nodes: &[(Role, u32)], except: Option<(Role, u32)>) -> String {
-        let clients = self.up.keys().copied().filter(|node| node.0 == Role::Client && Some(*node) != except);
+        let clients = self.up.keys().copied().filter(|node| self.is_client(*node) && Some(*node) != except);
         let (nodes, clients) = (names(nodes), names(&Vec::from_iter(clients)));
         format!("{{ allow-clients = {{ node = {nodes}, clients = {clients} }} }}")
     }
