@@ -84,6 +84,13 @@ enum Restart {
     Found { voters: BTreeSet<RaftId>, retired: BTreeSet<PeerId> },
 }
 
+/// The operator's commands that last as long as the process, also across a [`Restart`].
+#[derive(Debug, Default)]
+struct Orders {
+    approved: Option<PeerId>,
+    refused: Option<BTreeSet<PeerId>>,
+}
+
 pub(crate) async fn run<W: Observer, C: Checks>(
     host: &NodeHost<W, C>,
     mut config: Config,
@@ -91,15 +98,21 @@ pub(crate) async fn run<W: Observer, C: Checks>(
     controls: &mut Controls,
 ) -> Result<Exit, Exit> {
     let mut bootstrap = config.bootstrap.clone();
-    let mut yields = 0_u32;
+    let (mut yields, mut orders) = (0_u32, Orders::default());
     loop {
         // The databases are closed at the end of this block.
         let (me, restart) = {
             let (mut node, mut driver) = start::start(host, &config, part, &bootstrap, yields).await?;
+            for order in
+                orders.approved.map(Control::Approve).into_iter().chain(orders.refused.map(Control::Refuse))
+            {
+                driver.control(&mut node, order);
+            }
             let exit = node.run(&mut driver, controls).await;
             let Some(restart) = driver.restart.take() else { return Ok(exit) };
             config.attestation.gate = node.config.attestation.gate.take();
             config.allowed_clients = node.config.allowed_clients.take();
+            orders = core::mem::take(&mut driver.orders);
             (driver.me, restart)
         };
         match restart {
@@ -136,6 +149,7 @@ struct ServerDriver<W: Observer, C: Checks> {
     /// When each of the other founders was last linked.
     founders_seen: BTreeMap<RaftId, Time>,
     restart: Option<Restart>,
+    orders: Orders,
 
     /// The linked servers.
     servers: BTreeMap<PeerId, LinkedServer>,
@@ -243,8 +257,14 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
             }
             Control::Retire => lock(&self.member).handle(server::Input::Retire),
             Control::RetireDead(server) => lock(&self.member).handle(server::Input::RetireDead { server }),
-            Control::Approve(aggregator) => lock(&self.member).handle(server::Input::Approve { aggregator }),
-            Control::Refuse(clients) => lock(&self.member).handle(server::Input::Refuse { clients }),
+            Control::Approve(aggregator) => {
+                self.orders.approved = Some(aggregator);
+                lock(&self.member).handle(server::Input::Approve { aggregator });
+            }
+            Control::Refuse(clients) => {
+                self.orders.refused = Some(clients.clone());
+                lock(&self.member).handle(server::Input::Refuse { clients });
+            }
             Control::AllowClients(clients) => {
                 // A restart within this process continues with the new list.
                 node.config.allowed_clients = Some(Arc::clone(&clients));

@@ -132,6 +132,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         founding: Founding::new(founders, inherited.map(|inherited| inherited.retired), now),
         founders_seen: BTreeMap::new(),
         restart: None,
+        orders: super::Orders::default(),
         servers: BTreeMap::new(),
         leader: None,
         led_since: now,
