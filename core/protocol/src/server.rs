@@ -242,7 +242,7 @@ pub struct Server<C> {
     countersigning: Option<Box<Countersigning>>,
     /// When this server saw the open round opened, or took over the leadership.
     opened_at: Time,
-    /// When the leader last changed.
+    /// When the leader last changed, or was elected again.
     led_at: Time,
     /// When the open round came to wait for something else.
     advanced_at: Time,
@@ -715,10 +715,11 @@ impl<C: Checks> Server<C> {
     }
 
     fn led(&mut self, leader: Option<PeerId>) {
+        self.led_at = self.now;
         if self.leader == leader {
             return;
         }
-        (self.leader, self.led_at) = (leader, self.now);
+        self.leader = leader;
         // Whatever was proposed to the last leader may be lost.
         self.tried.clear();
         if self.leads() {

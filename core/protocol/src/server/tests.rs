@@ -736,6 +736,13 @@ fn a_turnout_is_told_to_operators_and_changes_nothing() {
     play.depart(2);
     assert!(play.server.committee().open().is_none());
     assert_eq!(play.server.abandoned(), None);
+    // The round waited for an election, although the same server won it.
+    let mut play = Play::at(Step::Live);
+    play.lead(1);
+    play.wait(LATE);
+    play.lead(1);
+    play.depart(2);
+    assert_eq!(play.server.abandoned(), None);
     // Where rounds have little time, they wait for less.
     let mut play = Play::at(Step::Live);
     play.server.config.round_deadline = Duration::from_secs(2);
