@@ -209,10 +209,37 @@ fn troubled(whole: &Scenario, case: &Case, trouble: Trouble, gap: u64) -> Scenar
         let is_struck = (case.step..=end).contains(&number);
         relax(step, is_struck.then_some(trouble));
     }
+    for struck in case.step..=end {
+        allow_unannounced_stop(&mut scenario.steps[struck..], case.victim.role);
+    }
     if stays_down {
         part(&mut scenario.steps, end);
     }
     scenario
+}
+
+/// If the first of these steps stops a server, the fault may keep its departure from reaching a majority. The others then wait
+/// for that server, so they need not finalize rounds until it starts again. Only a fault of a server has such a lasting effect.
+fn allow_unannounced_stop(steps: &mut [Step], victim: Role) {
+    let [first, later @ ..] = steps else { return };
+    if !first.acts.iter().any(|act| matches!(act.verb, Do::Stop { .. })) {
+        return;
+    }
+    let is_down = |step: &&mut Step| {
+        victim == Role::Server && !step.acts.iter().any(|act| matches!(act.verb, Do::Start { .. }))
+    };
+    let by_the_rest = |node: &Nodes| node.0.iter().any(|node| node.which == Which::Rest);
+    for step in [first].into_iter().chain(later.iter_mut().take_while(is_down)) {
+        step.untils.retain(
+            |until| !matches!(&until.condition, Condition::RoundsFinalized { node, .. } if by_the_rest(node)),
+        );
+        if step.acts.is_empty() && step.untils.is_empty() {
+            step.acts.push(Placed {
+                place: step.place,
+                verb: Do::Wait { r#for: Draw(Drawn::Fixed(span(5_000))) },
+            });
+        }
+    }
 }
 
 /// Extends a step's timeouts to allow for a fault, and drops the conditions that the fault can invalidate.
@@ -243,13 +270,6 @@ fn relax(step: &mut Step, struck: Option<Trouble>) {
         | Check::Voters { .. } => false,
         _ => true,
     });
-    if step.acts.iter().any(|act| matches!(act.verb, Do::Stop { .. })) {
-        // If the leave notice missed a majority, the others wait for the server to return, and report that.
-        let by_the_rest = |node: &Nodes| node.0.iter().any(|node| node.which == Which::Rest);
-        step.untils.retain(
-            |until| !matches!(&until.condition, Condition::RoundsFinalized { node, .. } if by_the_rest(node)),
-        );
-    }
     if trouble.ends() {
         // A process started in this step replays earlier events without logging them.
         let read_again = ["aggregator-registered", "goes-on"];
