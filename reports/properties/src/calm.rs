@@ -57,7 +57,13 @@ impl Property for Calm {
                 self.stalled.remove(&subject.node);
                 self.since = now;
             }
-            Seen::Hindered { .. } | Seen::DiskLost | Seen::Deviates | Seen::Admits { .. } => self.since = now,
+            Seen::Hindered { .. }
+            | Seen::DiskLost
+            | Seen::Deviates
+            | Seen::Admits { .. }
+            | Seen::HandsOver => {
+                self.since = now;
+            }
             Seen::Expires(request) => _ = self.expired.insert((subject.node, request)),
             Seen::Fact(fact) => match fact {
                 Fact::ServerDeparted { .. }

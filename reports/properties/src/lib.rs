@@ -201,6 +201,8 @@ pub enum Seen<'a> {
         /// What the server said.
         held: u64,
     },
+    /// The leader's operator asks it to hand over to another server.
+    HandsOver,
     /// The node has answered an operator's query with this, which cannot be right.
     Misreports(&'static str),
     /// The node's monotonic clock changes its speed.
@@ -279,6 +281,7 @@ impl<'a> Seen<'a> {
             | Self::Described { .. }
             | Self::Declared(_)
             | Self::Gauge { .. }
+            | Self::HandsOver
             | Self::Misreports(_)
             | Self::Drifts { .. }
             | Self::Paces { .. }

@@ -819,6 +819,7 @@ impl Site for Machines {
             }
             Order::Transfer(to) => {
                 let handle = machine.handle.clone().ok_or("it is down")?;
+                self.collector.look(server, self.now(), Seen::HandsOver);
                 let answer = SimRuntime::timeout(VIEW_WAIT, handle.transfer_leadership(to)).await;
                 answer
                     .ok()
