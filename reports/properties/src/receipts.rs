@@ -465,12 +465,13 @@ mod tests {
         assert!(!holds(Outcome::Landed, 1, &listed) && !holds(Outcome::Collided, 1, &listed));
         assert!(holds(Outcome::Unknown, 1, &|_| ()) && !holds(Outcome::Collided, 1, &|_| ()));
         assert!(holds(Outcome::Collided, 1, &|judge| {
-            // Another log's record of that round, whose roster was different, has no bearing on the repeat.
+            // Another log's record of that round, which these servers have not signed, has no bearing on the repeat.
             let mut other = coded_record(&repeat, &delivered(&[]));
             other.0.log = LogId([9; 32]);
             judge.fact("client-1", other.seen()).expect("a record");
-            judge.see("server-1", Seen::Signed(&other.0.digest())).expect("a signature");
+            let first = coded_record(&header, &Decoded::Full(Vec::new())).0.digest();
             for server in ["server-1", "server-2"] {
+                judge.see(server, Seen::Signed(&first)).expect("a signature");
                 let disclaimed = Fact::Disclaimed { round: repeat.round, header: repeat.digest() };
                 judge.fact(server, disclaimed).expect("a disclaimer");
             }
