@@ -46,6 +46,8 @@ pub struct Manners {
     groups: LiteMap<PeerId, BTreeSet<GroupId>>,
     /// Nodes whose present process was given too little room for strangers.
     cramped: BTreeSet<PeerId>,
+    /// Nodes whose clock has run at another speed. They and their peers disagree about rates.
+    drifted: BTreeSet<PeerId>,
     /// The last round that each server has declined for its past.
     declined: LiteMap<PeerId, Round>,
     /// How often one server has found that another contradicts it.
@@ -98,6 +100,7 @@ impl Property for Manners {
                 self.instances.entry(subject.peer).or_default().insert((network.clone(), instance.clone()));
             }
             Seen::Fact(Fact::Linked { peer, .. }) => return self.linked(subject, peer),
+            Seen::Drifts { .. } => _ = self.drifted.insert(subject.peer),
             Seen::Cramped => _ = self.cramped.insert(subject.peer),
             Seen::Exited { .. } | Seen::Killed => _ = self.cramped.remove(&subject.peer),
             _ => {}
@@ -139,6 +142,12 @@ impl Property for Manners {
                 let has_backlog = reason == "peer-full"
                     && (!self.faults.simulated || self.faults.affected_within(subject.node, BACKLOG, now));
                 (kind, &**reason, from, has_backlog || self.cramped.contains(&subject.peer))
+            }
+            Seen::Fact(Fact::Rejected { kind, reason, from })
+                if reason == "too-often"
+                    && (self.drifted.contains(from) || self.drifted.contains(&subject.peer)) =>
+            {
+                (kind, &**reason, from, true)
             }
             Seen::Fact(Fact::Rejected { kind, reason, from }) => {
                 (kind, &**reason, from, EXPLAINED.iter().any(|(of, why, _)| of == kind && why == reason))
@@ -279,5 +288,20 @@ mod tests {
         }
         judge.pass(BACKLOG);
         judge.fact("server-1", full()).expect_err("the queue is empty by now");
+    }
+
+    #[test]
+    fn only_a_drifting_clock_at_either_end_explains_an_exceeded_rate() {
+        for (drifting, is_explained) in [("server-1", true), ("server-2", true), ("server-3", false)] {
+            let mut judge = Judge::new(Manners::default());
+            judge.see("server-2", Seen::Hindered { over: true }).expect("the sender is known");
+            judge.see(drifting, Seen::Drifts { over: false }).expect("a fault");
+            let rejected = Fact::Rejected {
+                kind: "checkpoint".into(),
+                reason: "too-often".into(),
+                from: peer("server-2"),
+            };
+            assert_eq!(judge.fact("server-1", rejected).is_ok(), is_explained, "{drifting}");
+        }
     }
 }
