@@ -33,6 +33,9 @@ const CONTRADICTIONS_MAX: u32 = 5;
 /// How long a node that was paused takes to work through the connections that have queued up.
 const BACKLOG: Duration = Duration::from_secs(5);
 
+/// How long a rate limit may still be exceeded after a clock has stopped drifting.
+const RATE_RECOVERY: Duration = Duration::from_secs(30);
+
 /// A node that refuses what others need in order to go on is rarely noticed: they send it again, or ask somebody else.
 #[derive(Debug, Default)]
 pub struct Manners {
@@ -46,8 +49,8 @@ pub struct Manners {
     groups: LiteMap<PeerId, BTreeSet<GroupId>>,
     /// Nodes whose present process was given too little room for strangers.
     cramped: BTreeSet<PeerId>,
-    /// Nodes whose clock has run at another speed. They and their peers disagree about rates.
-    drifted: BTreeSet<PeerId>,
+    /// Nodes whose clock has run at another speed, and when that ended. They and their peers disagree about rates.
+    drifted: LiteMap<PeerId, Option<Time>>,
     /// The last round that each server has declined for its past.
     declined: LiteMap<PeerId, Round>,
     /// How often one server has found that another contradicts it.
@@ -56,6 +59,10 @@ pub struct Manners {
 }
 
 impl Manners {
+    fn drifts(&self, peer: &PeerId, now: Time) -> bool {
+        self.drifted.get(peer).is_some_and(|ended| ended.is_none_or(|at| now < at.after(RATE_RECOVERY)))
+    }
+
     /// Judges the handshake by its result.
     fn linked(&mut self, subject: &Subject, peer: &PeerId) -> Result<(), String> {
         fn differ<T: Ord>(known: &LiteMap<PeerId, BTreeSet<T>>, pair: [&PeerId; 2]) -> bool {
@@ -100,7 +107,7 @@ impl Property for Manners {
                 self.instances.entry(subject.peer).or_default().insert((network.clone(), instance.clone()));
             }
             Seen::Fact(Fact::Linked { peer, .. }) => return self.linked(subject, peer),
-            Seen::Drifts { .. } => _ = self.drifted.insert(subject.peer),
+            Seen::Drifts { over } => _ = self.drifted.insert(subject.peer, over.then_some(now)),
             Seen::Cramped => _ = self.cramped.insert(subject.peer),
             Seen::Exited { .. } | Seen::Killed => _ = self.cramped.remove(&subject.peer),
             _ => {}
@@ -144,8 +151,7 @@ impl Property for Manners {
                 (kind, &**reason, from, has_backlog || self.cramped.contains(&subject.peer))
             }
             Seen::Fact(Fact::Rejected { kind, reason, from })
-                if reason == "too-often"
-                    && (self.drifted.contains(from) || self.drifted.contains(&subject.peer)) =>
+                if reason == "too-often" && (self.drifts(from, now) || self.drifts(&subject.peer, now)) =>
             {
                 (kind, &**reason, from, true)
             }
@@ -301,7 +307,10 @@ mod tests {
                 reason: "too-often".into(),
                 from: peer("server-2"),
             };
-            assert_eq!(judge.fact("server-1", rejected).is_ok(), is_explained, "{drifting}");
+            assert_eq!(judge.fact("server-1", rejected.clone()).is_ok(), is_explained, "{drifting}");
+            judge.see(drifting, Seen::Drifts { over: true }).expect("its end");
+            judge.pass(RATE_RECOVERY);
+            judge.fact("server-1", rejected).expect_err("the clocks agree again");
         }
     }
 }

@@ -232,6 +232,11 @@ impl Receipts {
             let (of, record) = self.clients.get(&subject.node)?.confirmed.get(&round)?;
             (Some(*of) == log).then_some(record)
         };
+        let is_whole = self.clients.get(&subject.node).is_some_and(|client| client.whole);
+        if is_whole && log.is_some() && outcome == Outcome::Landed && confirmed(round).is_none() {
+            let name = &subject.name;
+            return Err(format!("{name} reported that a message landed in {round} of another log"));
+        }
         let mut repeats = repeats.iter().filter_map(|header| Some((header, self.headers.get(header)?)));
         let landing = repeats.clone().find(|(_, it)| outcome == Outcome::Landed && it.header.round == round);
         self.judge(subject, landing.map_or(&first, |(header, _)| header), outcome, confirmed(round))?;
@@ -436,6 +441,15 @@ mod tests {
         judge.fact("client-1", told(Outcome::Landed)).expect_err("there is no record");
         judge.fact("client-1", lines_lost()).expect("a gap");
         judge.fact("client-1", told(Outcome::Landed)).expect("the record may be in it");
+    }
+
+    #[test]
+    fn the_record_of_another_log_does_not_prove_a_landing() {
+        let (mut judge, mut other) = (judge(), broadcast(true));
+        judge.see("server-1", other.whole()).expect("the record");
+        other.0.log = LogId([9; 32]);
+        judge.fact("client-1", other.seen()).expect("a record of the same round");
+        judge.fact("client-1", told(Outcome::Landed)).expect_err("the client has not seen the right one");
     }
 
     #[test]
