@@ -312,7 +312,8 @@ fn start(job: &Job, wanted: &Wanted<'_>, fence: &Fence) -> Result<RunResult, Tro
         command.env("TMPDIR", std::env::temp_dir());
     } else {
         // With transparent huge pages for its heap, a short run has a quarter of the page faults. Only glibc reads this.
-        command.env("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1");
+        // The larger thread cache serves nearly all small allocations.
+        command.env("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=1000");
     }
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
 
