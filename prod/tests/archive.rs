@@ -1,14 +1,19 @@
 //! `zipnet archive`, and `zipnet tail` with an archive on a web server.
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::mpsc;
 use std::{fs, thread};
 
 use serde_json::Value;
 
-use crate::support::{Ended, Instance, NAME, Node, Process, until, variables, zipnet};
+use crate::support::{
+    Ended, Instance, NAME, Node, Process, exchange, reserved_address, until, variables, zipnet,
+};
+
+mod hosting;
+mod site;
 
 /// Serves a folder. Returns its URL, and the lines of each request.
 fn serve(folder: PathBuf) -> (String, mpsc::Receiver<Vec<String>>) {
@@ -44,7 +49,8 @@ fn tail_resumes_from_an_archive_and_fetches_only_whole_files() {
     let peer = instance.servers[0].peer.clone();
     let reader = ["--instance", NAME, "--bootstrap", &peer, "--servers", &pins, "--listen", "127.0.0.1:0"];
     let tail = |more: &[&str]| zipnet(&[&["tail", "--format", "json"], &reader[..], more].concat());
-    let archive = [&["archive", &folder_name, "--keep", "30d"], &reader[..]].concat();
+    let metrics = reserved_address().to_string();
+    let archive = [&["archive", &folder_name, "--keep", "30d", "--metrics", &metrics], &reader[..]].concat();
     let mut archiver = Process::of("zipnet", &archive, &variables([]));
     instance.servers[0].wait_rounds(5);
     let before = objects(tail(&["--resume", &position, "--count", "3"]).assert_code(0));
@@ -61,6 +67,14 @@ fn tail_resumes_from_an_archive_and_fetches_only_whole_files() {
     until("the archive grows again", || (size() > resumed_at).then_some(()));
     instance.servers[0].wait_rounds(12);
     instance.servers[0].wait_archived(&folder, instance.servers[0].round());
+    let page =
+        |path| exchange(&mut TcpStream::connect(&metrics).ok()?, path).filter(|(status, _)| *status == 200);
+    until("the archive is ready", || page("/readyz"));
+    let (_, text) = page("/metrics").unwrap();
+    assert!(
+        text.contains("\nzipnet_archive_gaps_total 0\n") && !text.contains("\nzipnet_archive_round 0\n"),
+        "{text}"
+    );
 
     // The servers keep only eight records.
     instance.aggregator.process_mut().kill();

@@ -94,6 +94,10 @@ fn statements_are_published_stored_before_use_and_never_undone() {
         "publish ./resignation --descriptor ./original",
         "a different statement with sequence number 2",
     );
+    let live = zipnet(&["tail", "--descriptor", &original, "--format=json", "--count=1"]).json();
+    let end = format!("{}:1:{}", live["log"].as_str().unwrap(), "00".repeat(32));
+    operator.ok(&format!("sign --key ./copy --servers {servers} --ended-log {end} --to ./ending"));
+    operator.fails("publish ./ending --descriptor ./original", "the nodes still serve it");
 
     // The third statement pins a server that does not run. While it cannot be saved, messages still land.
     restart(&mut client, &original);

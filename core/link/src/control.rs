@@ -23,6 +23,7 @@ use zipnet_facts::ExitCode;
 use crate::admit::edition::Older;
 use crate::consensus::Fault;
 use crate::members::{NoRemoval, may_retire};
+use crate::reader::Consumer;
 use crate::status::{Nodes, View};
 
 /// A request to a node.
@@ -150,13 +151,27 @@ pub struct Handle(mpsc::UnboundedSender<Control>);
 
 /// The node's end of its [`Handle`]s.
 #[derive(Debug)]
-pub struct Controls(pub(crate) mpsc::UnboundedReceiver<Control>);
+pub struct Controls(pub(crate) mpsc::UnboundedReceiver<Control>, pub(crate) Option<Arc<dyn Consumer>>);
+
+impl Controls {
+    /// Has a reader pass its records on to this consumer. Other roles ignore it.
+    pub fn read_with(&mut self, consumer: Arc<dyn Consumer>) {
+        self.1 = Some(consumer);
+    }
+}
+
+/// This also ends a consumer's stream if the node panics or never starts.
+impl Drop for Controls {
+    fn drop(&mut self) {
+        self.1.iter().for_each(|consumer| consumer.close());
+    }
+}
 
 /// Makes a handle and the end that a driver takes.
 #[must_use]
 pub fn control() -> (Handle, Controls) {
     let (sender, receiver) = mpsc::unbounded();
-    (Handle(sender), Controls(receiver))
+    (Handle(sender), Controls(receiver, None))
 }
 
 impl Handle {

@@ -13,7 +13,7 @@ use zipnet_core::params::RoundParams;
 pub use self::file::{Unreadable, parse_statement, statement_line, statement_text};
 use crate::config::{PeerAddress, parse_peer_address};
 
-/// The file in the state folder that holds the newest statement of each operator, one per line.
+/// The file in the state folder that holds the newest statement of each operator, one per line. A reader adds earlier ones.
 pub const STATEMENTS_FILE: &str = "statements";
 
 /// What the users of an instance must know about it.

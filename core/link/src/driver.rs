@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use zipnet_core::descriptor::Operators;
+use zipnet_core::descriptor::{Operators, Statement};
 use zipnet_core::id::{PeerId, RaftId, Role};
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::pad::End;
@@ -54,6 +54,9 @@ pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H>
 
     /// These operator statements are stored and in force. Called at the start and at each change, if there is a descriptor.
     fn statements_changed(&mut self, _: &H, _: &Operators) {}
+
+    /// Follows [`Self::statements_changed`], with the earlier statements too. Only a reader keeps those.
+    fn statements_replaced(&mut self, _: &Operators, _: &[Statement]) {}
 
     /// Handles one event of the driver's [`Mailbox`](crate::endpoint::Mailbox).
     fn mail(&mut self, _: &mut Endpoint<H>) {}

@@ -1,9 +1,11 @@
 //! The driver of a reader, which follows the broadcasts without taking part in rounds.
 
+use core::fmt::Debug;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use zipnet_core::descriptor::Operators;
-use zipnet_core::id::{PeerId, Role, Round};
+use zipnet_core::descriptor::{Operators, Statement};
+use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::machine::{Effect, Input, Report};
 use zipnet_core::reader::{self, Reader};
 use zipnet_core::step::Step;
@@ -18,6 +20,20 @@ use crate::host::Host;
 use crate::outbound::{Warnings, dial_targets, finds_aggregator};
 use crate::runner::Runner;
 use crate::status::View;
+
+/// Takes a reader's records, and may get further ones from archives. No method may block.
+pub trait Consumer: Debug + Send + Sync {
+    /// Takes each report of the machine, in order.
+    fn report(&self, report: &Report);
+    /// Takes the statements that are in force, and the earlier ones that this reader knows.
+    fn statements(&self, current: &Operators, former: &[Statement]);
+    /// Takes [`Reader::lacking`] after each step.
+    fn lacks(&self, log: Option<LogId>);
+    /// The positions that it has reached without the reader since the last call; see [`Reader::resume_after`].
+    fn take_positions(&self) -> Vec<(LogId, Round, Digest)>;
+    /// The reader has ended.
+    fn close(&self);
+}
 
 /// Runs a reader until it is stopped. `output` receives its machine's reports, which include the records.
 ///
@@ -40,14 +56,19 @@ pub async fn run<H: Host>(
     };
     host.follow(Step::Reader(&settings));
     let mut reader = Reader::new(settings, host.checks().clone());
-    if let Some((log, round, digest)) = part.after {
+    let consumer = controls.1.clone();
+    let positions = consumer.iter().flat_map(|consumer| consumer.take_positions()).chain(part.after);
+    let mut from = part.from;
+    for (log, round, digest) in positions {
+        host.follow(Step::Resumed(log, round, digest));
         reader.resume_after(log, round, digest);
+        from = Some(Round(round.0.saturating_add(1)));
     }
     let mut endpoint = startup.finish(part.pins.iter().copied().collect()).await?;
     let (runner, warnings) =
         (Runner::with_params(reader, endpoint.own.params), Warnings::new(endpoint.started));
     let (local_pins, pins) = (part.pins.clone(), part.pins.clone());
-    let mut driver = ReaderDriver { runner, local_pins, pins, from: part.from, warnings, output };
+    let mut driver = ReaderDriver { runner, local_pins, pins, from, warnings, output, consumer };
     Ok(endpoint.run(&mut driver, controls).await)
 }
 
@@ -61,6 +82,7 @@ struct ReaderDriver<H: Host> {
     from: Option<Round>,
     warnings: Warnings,
     output: Output,
+    consumer: Option<Arc<dyn Consumer>>,
 }
 
 impl<H: Host> Driver<H> for ReaderDriver<H> {
@@ -69,7 +91,12 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
     }
 
     fn step(&mut self, host: &H, input: Input) {
+        for (log, round, digest) in self.consumer.iter().flat_map(|consumer| consumer.take_positions()) {
+            host.follow(Step::Resumed(log, round, digest));
+            self.runner.machine.resume_after(log, round, digest);
+        }
         self.runner.step(host, input);
+        self.consumer.iter().for_each(|consumer| consumer.lacks(self.runner.machine.lacking()));
     }
 
     fn next_effect(&mut self, endpoint: &Endpoint<H>) -> Option<Effect> {
@@ -80,6 +107,7 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
                 self.runner.rounds.count_record(endpoint.host.now(), record);
             }
             (self.output)(report);
+            self.consumer.iter().for_each(|consumer| consumer.report(report));
         }
         Some(effect)
     }
@@ -89,6 +117,10 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
         host.follow(Step::Pinned(&pins));
         self.pins = pins.servers.iter().copied().collect();
         self.runner.machine.set_pins(pins);
+    }
+
+    fn statements_replaced(&mut self, current: &Operators, former: &[Statement]) {
+        self.consumer.iter().for_each(|consumer| consumer.statements(current, former));
     }
 
     fn housekeep(&mut self, endpoint: &mut Endpoint<H>, now: Time) {

@@ -56,7 +56,10 @@ impl fmt::Display for Flaw {
             Self::Misplaced => f.write_str("it has records that belong in another file"),
             Self::Lacks(round) => write!(f, "it lacks {round}: it lags, has a gap or is truncated"),
             Self::Forged(round) => write!(f, "its record of {round} is not in the verified chain"),
-            Self::Signatures(round) => write!(f, "the signatures of {round} are invalid or too few"),
+            Self::Signatures(round) => write!(
+                f,
+                "the signatures of {round} are invalid or too few, or its log has other round parameters"
+            ),
         }
     }
 }

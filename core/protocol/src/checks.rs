@@ -145,6 +145,16 @@ pub enum Check {
     FewLeftOut,
     /// A node dials an address again after a failure.
     DialsAgain,
+    /// An archived record is confirmed only if the pinned servers have signed it.
+    PinsConfirm,
+    /// A reader does not go back into a log that the operators have declared ended.
+    EndedLogsRefused,
+    /// A reader delivers the rest of a log, or reports it as missing, before it begins the next one.
+    LogsFinished,
+    /// A reader retries an archive that is unavailable or lags.
+    ArchivesRetried,
+    /// Only a confirmed record takes a reader across a gap, or far ahead.
+    GapsConfirmed,
 }
 
 /// A vector that a keyring has made, and what it made it of: for whoever judges from outside what a run gives away.

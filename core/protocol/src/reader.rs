@@ -12,6 +12,9 @@
 //! Records are shown in the order of their chain. One that lacks its predecessor waits for it; if nobody has it, the gap is
 //! reported, and the chain begins anew behind it. Two records of one round are reported with the servers that signed the other
 //! one, and with both signatures of those who signed both.
+//!
+//! A majority can sign any record. One that is neither confirmed nor followed by a confirmed one therefore crosses no gap,
+//! begins no further log, and is at most [`UNCONFIRMED_MAX`] rounds ahead.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -21,7 +24,7 @@ use core::time::Duration;
 use crate::aggregator::RECORD_BYTES_KEPT;
 use crate::bitmap::index;
 use crate::broadcast;
-use crate::checks::Checks;
+use crate::checks::{Check, Checks};
 use crate::committee::RECORDS_KEPT;
 use crate::descriptor::Pins;
 use crate::evidence::Contradiction;
@@ -58,6 +61,9 @@ pub const GAP_PATIENCE: u32 = 8;
 
 /// So many times [`Config::resend`] the last signatures of a record are waited for before it is shown as provisional.
 pub const CONFIRM_PATIENCE: u32 = 5;
+
+/// How many rounds provisional records may be ahead of the last confirmed one.
+pub const UNCONFIRMED_MAX: u64 = 64;
 
 /// Every n-th request also asks for what was shown as provisional.
 const LATE_PACE: u32 = 4;
@@ -130,8 +136,24 @@ struct Chain {
     kept: BTreeMap<Round, Kept>,
     /// The last record that is chained.
     tip: Option<(Round, Digest)>,
+    /// The tip is a saved position that no record has matched yet.
+    is_resumed: bool,
+    /// The last chained round whose record is confirmed, or precedes a confirmed one.
+    authentic: Round,
     /// Since when a record waits for the one before it.
     waiting: Option<Time>,
+}
+
+/// When a chain takes a record that does not simply follow.
+#[derive(Clone, Copy, Debug)]
+struct Growth {
+    /// How long the first record waits for earlier ones.
+    start: Duration,
+    /// How long a later one does.
+    gap: Duration,
+    is_only_log: bool,
+    /// See [`Check::GapsConfirmed`].
+    is_strict: bool,
 }
 
 /// What is remembered of a record.
@@ -188,13 +210,20 @@ impl<C: Checks> Reader<C> {
     }
 
     /// Continues behind a record that an earlier reader has shown, instead of at [`Config::from`]. The next record of that
-    /// log must follow it, and any other log is wanted from its first round. Called at the start.
+    /// log must follow it, and any other log is wanted from its first round. Called at the start for each log that was
+    /// read, the current one last, and directly before an input if an archive has supplied records.
     pub fn resume_after(&mut self, log: LogId, round: Round, digest: Digest) {
-        let from = Some(Round(round.0.saturating_add(1)));
-        let mut chain = Chain { from, tip: Some((round, digest)), ..Chain::default() };
-        chain.remember(round, Seen { digest, previous: Digest::default(), contradicted: false });
-        self.chains.insert(log, chain);
-        (self.config.from, self.later_from) = (from, Some(Round(1)));
+        let (from, is_resumed) = (Some(Round(round.0.saturating_add(1))), !self.chains.contains_key(&log));
+        if is_resumed {
+            (self.config.from, self.later_from) = (from, Some(Round(1)));
+        }
+        let chain = self.chains.entry(log).or_default();
+        if chain.tip.is_none_or(|(tip, _)| tip < round) {
+            (chain.from, chain.tip, chain.authentic, chain.is_resumed) =
+                (from, Some((round, digest)), round, is_resumed);
+            chain.kept.retain(|kept, _| *kept > round);
+            chain.remember(round, Seen { digest, previous: Digest::default(), contradicted: false });
+        }
     }
 
     /// Replaces [`Config::pins`], after the operators' statements have changed.
@@ -273,8 +302,8 @@ impl<C: Checks> Reader<C> {
     /// an earlier log looks like this.
     #[must_use]
     pub fn behind_start(&self) -> Option<(LogId, Round)> {
-        self.chains.iter().find_map(|(log, chain)| {
-            let (newest, _) = chain.seen.last_key_value()?;
+        self.chains.iter().filter(|(_, chain)| chain.from == self.config.from).find_map(|(log, chain)| {
+            let newest = chain.seen.keys().rfind(|round| !chain.resumes_at(**round))?;
             (newest.0.saturating_add(1) < chain.from?.0).then_some((*log, *newest))
         })
     }
@@ -284,6 +313,15 @@ impl<C: Checks> Reader<C> {
     pub fn held(&self) -> usize {
         let held = |chain: &Chain| chain.kept.values().filter(|kept| kept.stage == Stage::Held).count();
         self.chains.values().map(held).fold(0, usize::saturating_add)
+    }
+
+    /// A log in which a confirmed record waits for earlier ones that are wanted.
+    #[must_use]
+    pub fn lacking(&self) -> Option<LogId> {
+        let waits = |kept: &Kept| kept.stage == Stage::Held && kept.signed.confirmed();
+        let lacks =
+            |chain: &Chain| (chain.tip.is_some() || chain.from.is_some()) && chain.kept.values().any(waits);
+        self.chains.iter().find(|(_, chain)| lacks(chain)).map(|(log, _)| *log)
     }
 
     fn times(&self, patience: u32) -> Duration {
@@ -333,7 +371,7 @@ impl<C: Checks> Reader<C> {
         let mut signed = SignedRecord::new(Arc::new(record));
         let (record, digest) = (Arc::clone(&signed.record), signed.digest);
         let (log, round) = (record.log, record.round);
-        let seen = self.chains.get(&log).and_then(|chain| chain.seen.get(&round)).copied();
+        let seen = self.chains.get_mut(&log).and_then(|chain| chain.compare(round, digest));
         if seen.is_some_and(|seen| seen.digest == digest) {
             self.answered = true;
             return self.more_signatures(log, round, signatures, out);
@@ -357,10 +395,15 @@ impl<C: Checks> Reader<C> {
         self.answered = true;
         if !self.chains.contains_key(&log) {
             if self.chains.len() >= LOGS_MAX {
+                // A majority can invent any number of logs, but cannot begin them.
+                let newest = self.newest.as_ref().map(|newest| newest.log);
+                self.chains.retain(|log, chain| chain.tip.is_some() || newest == Some(*log));
+            }
+            if self.chains.len() >= LOGS_MAX {
                 return refused(Refused::TooMany);
             }
             let from = if self.chains.is_empty() { self.config.from } else { self.later_from };
-            self.chains.insert(log, Chain { from, ..Chain::default() });
+            self.chains.insert(log, Chain { from, authentic: from.unwrap_or_default(), ..Chain::default() });
         }
         let kept_max = self.kept_max();
         let Some(chain) = self.chains.get_mut(&log) else { return Ok(()) };
@@ -437,7 +480,7 @@ impl<C: Checks> Reader<C> {
         for signature in signatures {
             let (log, round, record) = (signature.log, signature.round, signature.record);
             // Of a record that is not here: it is asked for as a whole.
-            let seen = self.chains.get(&log).and_then(|chain| chain.seen.get(&round)).copied();
+            let seen = self.chains.get_mut(&log).and_then(|chain| chain.compare(round, record));
             let Some(seen) = seen else { continue };
             if seen.digest == record {
                 self.more_signatures(log, round, core::slice::from_ref(signature), out)?;
@@ -567,8 +610,9 @@ impl<C: Checks> Reader<C> {
         let (start, gap) = (self.times(START_PATIENCE), self.times(GAP_PATIENCE));
         // Servers do not keep more either, and what waits for signatures must not take all the room.
         let shown_max = RECORDS_KEPT.min(self.kept_max().div_ceil(2));
+        let (is_only_log, is_strict) = (self.chains.len() == 1, self.checks.enforce(Check::GapsConfirmed));
         for (log, chain) in &mut self.chains {
-            chain.grow(*log, now, (start, gap), out);
+            chain.grow(*log, now, Growth { start, gap, is_only_log, is_strict }, out);
             chain.show(now, confirm, shown_max, out);
         }
         if !self.peers.is_empty() && self.ask_due <= self.now {
@@ -649,8 +693,34 @@ impl Chain {
         }
     }
 
+    fn resumes_at(&self, round: Round) -> bool {
+        self.is_resumed && self.tip.is_some_and(|(tip, _)| tip == round)
+    }
+
+    /// What is known of the round of a record. A saved position is not signed, so a record cannot contradict it.
+    fn compare(&mut self, round: Round, digest: Digest) -> Option<Seen> {
+        self.is_resumed &= self.tip != Some((round, digest));
+        self.seen.get(&round).copied().filter(|_| !self.resumes_at(round))
+    }
+
+    /// Whether a kept record or one of its descendants is confirmed.
+    fn is_authentic(&self, round: Round, mut digest: Digest) -> bool {
+        self.kept.range(round..).any(|(_, Kept { signed, .. })| {
+            if signed.record.previous == digest {
+                digest = signed.digest;
+            }
+            signed.digest == digest && signed.confirmed()
+        })
+    }
+
+    /// Drops a held record. It is requested again.
+    fn discard(&mut self, round: Round) {
+        self.kept.remove(&round);
+        self.seen.remove(&round);
+    }
+
     /// Chains what follows the tip.
-    fn grow(&mut self, log: LogId, now: Time, (start, gap): (Duration, Duration), out: &mut Outbox) {
+    fn grow(&mut self, log: LogId, now: Time, growth: Growth, out: &mut Outbox) {
         loop {
             let held = self.kept.iter().find(|(_, kept)| kept.stage == Stage::Held);
             let Some((&round, kept)) = held else {
@@ -658,38 +728,41 @@ impl Chain {
                 return;
             };
             let (previous, digest, from) = (kept.signed.record.previous, kept.signed.digest, kept.from);
-            let first = previous == Digest::default();
             let since = *self.waiting.get_or_insert(now);
-            let mut lost = None;
-            let fits = match self.tip {
-                None => {
-                    let earlier = self.seen.range(..round).any(|(_, earlier)| earlier.digest == previous);
-                    let expected = first || earlier || self.from == Some(round);
-                    let waited = since.after(start) <= now;
-                    lost = self.from.filter(|_| waited && !expected);
-                    expected || waited
-                }
-                Some((_, tip)) if previous == tip => true,
-                Some((tip, _)) => {
-                    let next = tip.0.checked_add(1) == Some(round.0);
-                    let fork = self.seen.range(..tip).any(|(_, earlier)| earlier.digest == previous);
-                    if first || next || fork {
-                        self.kept.remove(&round);
-                        self.seen.remove(&round);
-                        out.refuse("record", Refused::WrongPrevious, from);
-                        continue;
-                    }
-                    let waited = since.after(gap) <= now;
-                    lost = tip.0.checked_add(1).map(Round).filter(|_| waited);
-                    waited
+            let has_no_gap = previous == Digest::default()
+                || self.seen.range(..round).any(|(_, earlier)| earlier.digest == previous);
+            let (follows, forks, wanted, patience) = match self.tip {
+                None => (has_no_gap || self.from == Some(round), false, self.from, growth.start),
+                Some((tip, last)) => {
+                    let next = tip.0.checked_add(1).map(Round);
+                    (
+                        previous == last,
+                        previous != last && (has_no_gap || next == Some(round)),
+                        next,
+                        growth.gap,
+                    )
                 }
             };
-            if !fits {
-                return;
+            if forks && !self.is_resumed {
+                self.discard(round);
+                out.refuse("record", Refused::WrongPrevious, from);
+                continue;
             }
-            if let Some(from) = lost {
+            let has_waited = since.after(patience) <= now;
+            let is_near = round.0.saturating_sub(self.authentic.0) <= UNCONFIRMED_MAX;
+            if (follows || forks || has_waited) && (!growth.is_strict || self.is_authentic(round, digest)) {
+                self.authentic = round;
+            } else if !(follows && is_near && (self.tip.is_some() || growth.is_only_log)) {
+                if !has_waited {
+                    return;
+                }
+                self.discard(round);
+                continue;
+            }
+            if let Some(from) = wanted.filter(|_| !follows) {
                 out.report(Report::RecordsMissing { log, from, oldest: round });
             }
+            self.is_resumed = false;
             self.tip = Some((round, digest));
             self.waiting = None;
             if let Some(kept) = self.kept.get_mut(&round) {
@@ -722,6 +795,7 @@ impl Chain {
             }
         }
         for round in done {
+            self.authentic = self.authentic.max(round);
             self.kept.remove(&round);
         }
         let shown: Vec<Round> = self

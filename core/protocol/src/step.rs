@@ -5,7 +5,7 @@
 use alloc::collections::BTreeSet;
 
 use crate::descriptor::Pins;
-use crate::id::{LogId, PeerId, Round};
+use crate::id::{Digest, LogId, PeerId, Round};
 use crate::machine::{self, Outbox};
 use crate::registry::ClientRegistry;
 use crate::time::Time;
@@ -24,6 +24,8 @@ pub enum Step<'a> {
     Client(&'a client::Config),
     /// A reader begins.
     Reader(&'a reader::Config),
+    /// See [`reader::Reader::resume_after`].
+    Resumed(LogId, Round, Digest),
     /// A client or reader has these pins from now on.
     Pinned(&'a Pins),
     /// A server or aggregator has this client allow-list from now on.

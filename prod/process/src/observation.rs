@@ -24,6 +24,7 @@ use zipnet_node::status::{Nodes, Status, View};
 
 use crate::usage;
 
+pub mod archive;
 mod page;
 
 /// How long the table of nodes waits for their answers, and how often it looks.
@@ -137,14 +138,21 @@ async fn nodes(State(observed): State<Observed>) -> Response {
 
 async fn metrics(State(observed): State<Observed>) -> Response {
     let now = (observed.now)();
-    let mut text = observed.metrics.lock().unwrap_or_else(PoisonError::into_inner).render(now);
-    text.push_str(&usage::render(observed.started));
+    let text = observed.metrics.lock().unwrap_or_else(PoisonError::into_inner).render(now);
+    with_usage(text, observed.started)
+}
+
+fn with_usage(mut text: String, started: Duration) -> Response {
+    text.push_str(&usage::render(started));
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }
 
 /// Without `?verbose` the answer is one word, as the systems that ask expect.
 async fn readiness(State(observed): State<Observed>, RawQuery(query): RawQuery) -> Response {
-    let Some((_, status)) = observed.status().await else { return gone() };
+    observed.status().await.map_or_else(gone, |(_, status)| readiness_of(&status, query))
+}
+
+fn readiness_of(status: &Status, query: Option<String>) -> Response {
     let verbose =
         query.is_some_and(|query| query.split('&').any(|word| word.split('=').next() == Some("verbose")));
     let mut text = String::from(if status.ready { "ready\n" } else { "not ready\n" });
@@ -161,11 +169,11 @@ async fn readiness(State(observed): State<Observed>, RawQuery(query): RawQuery) 
 
 /// Data, or with `?table` what people read.
 async fn status(State(observed): State<Observed>, RawQuery(query): RawQuery) -> Response {
-    match observed.status().await {
-        Some((_, status)) if query.as_deref() == Some("table") => status.to_string().into_response(),
-        Some((_, status)) => json(&status),
-        None => gone(),
-    }
+    observed.status().await.map_or_else(gone, |(_, status)| status_of(&status, query))
+}
+
+fn status_of(status: &Status, query: Option<String>) -> Response {
+    if query.as_deref() == Some("table") { status.to_string().into_response() } else { json(status) }
 }
 
 async fn plan(

@@ -10,8 +10,10 @@ async fn main() -> std::process::ExitCode {
 }
 
 async fn chat() -> Result<(), Box<dyn std::error::Error>> {
-    let path = env::args_os().nth(1).ok_or("usage: chat DESCRIPTOR")?;
-    let config = Config::from_descriptor(path)?.on_warning(|warning| eprintln!("warning: {warning}"));
+    let arguments = env::args().skip(1).collect::<Vec<_>>();
+    arguments.first().ok_or("usage: chat DESCRIPTOR [SECRET_FILE]")?;
+    let variables = ["ZIPNET_DESCRIPTOR", "ZIPNET_SECRET_FILE"].map(String::from).into_iter().zip(arguments);
+    let config = Config::from_variables(&variables.collect())?.on_warning(|it| eprintln!("warning: {it}"));
     let publisher = std::sync::Arc::new(Publisher::connect(config.clone()).await?);
     let mut reader = Reader::connect(config).await?;
     let (writer, runtime) = (publisher.clone(), tokio::runtime::Handle::current());

@@ -19,11 +19,13 @@ use zipnet_link::config::{
 };
 use zipnet_link::status::CONNECT_TIMEOUT;
 use zipnet_link::transport::Address;
+use zipnet_reader::{ARCHIVE_WAIT, Position, Settings};
+use zipnet_transport::archive::Source;
 use zipnet_transport::attestation::Trust;
+use zipnet_transport::http::redacted;
 use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile};
 use zipnet_transport::{environment, platform};
 
-use crate::position::Position;
 use crate::warning::{Warn, Warning};
 
 /// What a [`crate::Publisher`] or a [`crate::Reader`] is told.
@@ -35,15 +37,27 @@ pub struct Config {
     /// Of a client.
     node: NodeConfig,
     pub(crate) connect_timeout: Duration,
-    from: Option<Round>,
-    pub(crate) after: Option<Position>,
-    archives: Vec<String>,
+    pub(crate) from: Option<Round>,
+    after: Option<Position>,
+    earlier: Vec<Position>,
+    archives: Vec<Location>,
+    archive_wait: Duration,
     /// About the variables, before any setter.
     warnings: Vec<NodeWarning>,
     /// About the lines of the configuration file that are ignored.
     file_warnings: Vec<String>,
     pub(crate) warn: Warn,
     pub(crate) trust: Trust,
+}
+
+/// The URL or folder of an archive. Its debug form has no credentials.
+#[derive(Clone, PartialEq)]
+struct Location(String);
+
+impl core::fmt::Debug for Location {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        redacted(&self.0).fmt(f)
+    }
 }
 
 /// Every mistake in a configuration, a line each.
@@ -106,7 +120,9 @@ impl Config {
             connect_timeout: CONNECT_TIMEOUT,
             from: None,
             after: None,
+            earlier: Vec::new(),
             archives: Vec::new(),
+            archive_wait: ARCHIVE_WAIT,
             warnings,
             file_warnings: Vec::new(),
             warn: Warn::default(),
@@ -157,6 +173,7 @@ impl Config {
 
     /// Who this node is. Without it, a fresh identity is drawn: nobody can tell that two runs are of one publisher, and
     /// each run registers anew. [`NodeSecret::from_legacy_text`] gives the identity that a text had in release d345382.
+    /// A reader always draws a fresh identity, so it can share a publisher's configuration.
     #[must_use]
     pub fn secret(mut self, secret: NodeSecret) -> Self {
         self.node.secret = Some(Arc::new(secret));
@@ -253,7 +270,7 @@ impl Config {
     }
 
     /// Where to keep the address book. Without it: below the user's state folder, and removed at the end if there is no
-    /// [`Config::secret`] either.
+    /// [`Config::secret`] either. A reader uses its subfolder `reader`.
     #[must_use]
     pub fn state_dir(mut self, folder: &Path) -> Self {
         self.node.state_dir = Some(folder.to_string_lossy().into_owned());
@@ -285,18 +302,54 @@ impl Config {
         self
     }
 
+    /// The last position in a log before that of [`Config::resume_after`]. Call it for each, oldest first. A node that still
+    /// serves that log then cannot make the reader repeat it, even if the operators have not declared its end.
+    #[must_use]
+    pub fn earlier_position(mut self, position: Position) -> Self {
+        self.earlier.push(position);
+        self
+    }
+
+    /// How long a reader retries archives that are unavailable or lag, before it reports a gap. The default is ten minutes.
+    #[must_use]
+    pub const fn archive_wait(mut self, wait: Duration) -> Self {
+        self.archive_wait = wait;
+        self
+    }
+
     /// An archive from which a reader fetches the records that the nodes no longer keep: an `http://` or `https://` URL, or a
     /// folder. Call it for each. They are tried in order, before those of the descriptor, and need not be trusted.
     #[must_use]
     pub fn archive(mut self, url_or_folder: impl Into<String>) -> Self {
-        self.archives.push(url_or_folder.into());
+        self.archives.push(Location(url_or_folder.into()));
         self
     }
 
-    /// All archives, in the order in which they are tried.
-    pub(crate) fn archives(&self) -> Vec<String> {
+    /// Replaces all archives by one, for `zipnet archive --verify`. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_archive(mut self, url_or_folder: impl Into<String>) -> Self {
+        self.node.descriptor.iter_mut().for_each(|descriptor| Arc::make_mut(descriptor).archives.clear());
+        self.archives.clear();
+        self.archive(url_or_folder)
+    }
+
+    /// The settings of a reader's catch-up, and its archives in the order in which they are tried.
+    pub(crate) fn catch_up(&self) -> (Settings, Vec<Source>) {
+        let own = Vec::from_iter(self.archives.iter().map(|location| &location.0));
         let described = self.node.descriptor.iter().flat_map(|descriptor| &descriptor.archives);
-        self.archives.iter().chain(described.filter(|url| !self.archives.contains(url))).cloned().collect()
+        let locations = own.iter().copied().chain(described.filter(|url| !own.contains(url)));
+        let sources = Vec::from_iter(locations.map(|location| Source::new(location)));
+        let is_earlier = |it: &&Position| self.after.is_some_and(|after| after.parts().0 != it.parts().0);
+        let settings = Settings {
+            instance: self.node.instance.name().to_owned(),
+            params: self.node.build.params,
+            pins: if let Part::Client(part) = &self.node.part { part.pins.clone() } else { [].into() },
+            positions: self.earlier.iter().filter(is_earlier).copied().chain(self.after).collect(),
+            archives: sources.iter().map(Source::to_string).collect(),
+            archive_wait: self.archive_wait,
+        };
+        (settings, sources)
     }
 
     /// The name and round parameters of the instance, for `zipnet archive`. It is not part of the stable API.
@@ -344,11 +397,7 @@ impl Config {
             let warning = if *warning == NodeWarning::NoPins { &NodeWarning::NoPinsToRead } else { warning };
             self.warn.tell(&Warning::new("config", warning));
         }
-        let mut node = self.node.into_reader(self.from);
-        if let (Part::Reader(part), Some(Position { log, round, digest })) = (&mut node.part, self.after) {
-            (part.from, part.after) = (None, Some((log, round, digest)));
-        }
-        node
+        self.node.into_reader(self.from)
     }
 }
 

@@ -36,7 +36,6 @@
 
 mod attestation;
 mod config;
-mod position;
 mod publisher;
 mod reader;
 mod running;
@@ -55,11 +54,11 @@ pub use zipnet_core::tree::Tree;
 pub use zipnet_facts::ExitCode;
 pub use zipnet_link::config::{ConfigError, PeerAddress};
 pub use zipnet_link::frame::Refusal;
+pub use zipnet_reader::{NoPosition, Position};
 pub use zipnet_transport::folder::FolderError;
 pub use zipnet_transport::startup::StartupError;
 
 pub use self::config::{Config, Mistakes};
-pub use self::position::{NoPosition, Position};
 pub use self::publisher::{Delivery, Publication, Publisher, Receipt, SendError};
 pub use self::reader::{Broadcast, Doubt, Message, Reader};
 pub use self::running::{ConnectError, Ended};

@@ -14,7 +14,7 @@ use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_facts::ExitCode;
 use zipnet_link::control;
 use zipnet_link::frame::Refusal;
-use zipnet_transport::client::expire_after;
+use zipnet_transport::client::{Embedded, expire_after};
 
 use crate::config::Config;
 use crate::running::{ConnectError, Ended, Running};
@@ -60,9 +60,14 @@ impl Publisher {
         let (warn, trust) = (config.warn.clone(), config.trust.clone());
         let config = config.publisher();
         let instance = config.instance.name().to_owned();
-        let running =
-            Running::start(config, trust, warn.clone(), timeout, &[Role::Aggregator], Box::new(output))
-                .await?;
+        let running = Running::start(
+            |homes| Embedded::with_trust(config, homes, trust),
+            warn.clone(),
+            timeout,
+            &[Role::Aggregator],
+            Box::new(output),
+        )
+        .await?;
         Ok(Self { running, instance, timeout, counted_in, last: AtomicU64::new(0), rounds, warn })
     }
 

@@ -2,40 +2,37 @@
 
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_core::Stream;
 use tokio::sync::mpsc;
-use zipnet_core::broadcast::{Contents, Delivered};
+use zipnet_core::broadcast::{self, Contents};
 use zipnet_core::checkpoint::Note;
+use zipnet_core::checks::Strict;
 use zipnet_core::evidence::Contradiction;
 use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::inclusion::{InclusionProof, NoProof};
 use zipnet_core::machine::Report;
 use zipnet_core::message::Record;
-use zipnet_core::params::RoundParams;
 use zipnet_core::refused::Refused;
 use zipnet_core::slot::trimmed;
 use zipnet_core::tree::Tree;
-use zipnet_facts::ExitCode;
-use zipnet_link::config::Part;
+use zipnet_facts::variable::{DESCRIPTOR, SERVERS};
+use zipnet_link::config::{Config as NodeConfig, ConfigError};
+use zipnet_link::control::Handle;
+use zipnet_link::reader::Consumer as _;
+use zipnet_reader::{CatchUp, Delivered, Feed, Gap, Item, Position};
+use zipnet_transport::attestation::Trust;
+use zipnet_transport::client::Embedded;
+use zipnet_transport::startup::StartupError;
 
-use self::archives::Archives;
-use self::catch_up::{CatchUp, Node};
 use crate::Decoding;
-use crate::config::Config;
-use crate::position::Position;
+use crate::config::{Config, Mistakes};
 use crate::running::{ConnectError, Ended, Running};
 use crate::warning::{Status, Warn, Warning};
 
-mod archives;
-mod catch_up;
-
-/// The most bytes of broadcasts that wait to be read.
-const WAITING_BYTES: usize = 64 << 20;
-/// The fewest and the most broadcasts that wait to be read.
-const WAITING: (usize, usize) = (16, 4096);
+mod thread;
 
 /// Follows the broadcasts of an instance without taking part, as a stream. Every signature, the chain of records and the
 /// rosters are checked; what does not hold is an item as well, a [`Doubt`], and the stream goes on behind it.
@@ -45,37 +42,22 @@ const WAITING: (usize, usize) = (16, 4096);
 /// of the default size; what came beyond that is reported as [`Doubt::Behind`].
 ///
 /// With [archives](Config::archive), gaps are filled from them, including those that slow reading causes. What they cannot
-/// supply and verify is reported as [`Doubt::Missing`], after a [`Warning`] with the cause.
+/// supply and verify is reported as [`Doubt::Missing`], after a [`Warning`] with the cause. It comes before any later
+/// broadcast, so a program that must not pass a gap stops there, and keeps its saved position.
 ///
 /// The stream is silent while no round finishes. That is reported as a [`Warning`], and by [`Reader::status`].
 ///
 /// Dropping it stops the reader in order, without waiting for that.
 #[derive(Debug)]
 pub struct Reader {
-    running: Running,
-    params: RoundParams,
-    seen: mpsc::Receiver<Seen>,
-    /// What was received and not given out.
-    ready: VecDeque<Sight>,
-    /// Of the last broadcast.
-    log: Option<LogId>,
+    /// `None` offline.
+    running: Option<Running>,
+    feed: Arc<Feed>,
+    items: mpsc::Receiver<Item>,
     warn: Warn,
 }
 
-type Item = Result<(Broadcast, Option<Decoding>), Doubt>;
-
-/// Something the node has seen, and how much was lost before it because nobody read.
-#[derive(Debug)]
-struct Seen {
-    lost: u64,
-    sight: Sight,
-}
-
-#[derive(Debug)]
-enum Sight {
-    Record { record: Arc<Record>, digest: Digest, confirmed: bool, note: Box<Note> },
-    Doubt(Doubt),
-}
+type Open = fn(NodeConfig, &BTreeMap<String, String>, Trust) -> Result<Embedded, StartupError>;
 
 impl Reader {
     /// Starts a reader and waits until it is linked with a server or the aggregator of the instance. Call it within a tokio
@@ -84,57 +66,77 @@ impl Reader {
     /// # Errors
     /// See [`ConnectError`]; after an error nothing runs any more.
     pub async fn connect(config: Config) -> Result<Self, ConnectError> {
+        Self::start(config, Embedded::beside_publisher).await
+    }
+
+    /// Like [`Self::connect`], but with the state folder to itself, for the commands. It is not part of the stable API.
+    #[doc(hidden)]
+    pub async fn connect_alone(config: Config) -> Result<Self, ConnectError> {
+        Self::start(config, Embedded::with_trust).await
+    }
+
+    async fn start(config: Config, open: Open) -> Result<Self, ConnectError> {
         let (timeout, warn, trust) = (config.connect_timeout, config.warn.clone(), config.trust.clone());
-        let (after, archives) = (config.after, config.archives());
-        let config = config.reader();
-        let (params, instance) = (config.build.params, config.instance.name().to_owned());
-        let local_pins =
-            if let Part::Reader(part) = &config.part { part.pins.clone() } else { BTreeSet::new() };
-        let fit = WAITING_BYTES.checked_div(params.vector_bytes()).unwrap_or(WAITING.1);
-        let (sender, mut seen) = mpsc::channel(fit.clamp(WAITING.0, WAITING.1));
-        let mut queue = Queue { sender, lost: 0, has_archives: !archives.is_empty(), newest: None };
-        let output =
-            Box::new(move |report: &Report| Sight::of(report).into_iter().for_each(|it| queue.push(it)));
+        let (settings, sources) = config.catch_up();
+        let feed = Arc::new(Feed::new(&settings));
+        let open = |homes: &_| Ok(open(config.reader(), homes, trust)?.read_with(feed.clone()));
         let roles = [Role::Server, Role::Aggregator];
-        let running = Running::start(config, trust, warn.clone(), timeout, &roles, output).await?;
-        if !archives.is_empty() {
-            let (out, filled) = mpsc::channel(WAITING.0);
-            let (live, warn) = (std::mem::replace(&mut seen, filled), warn.clone());
-            let node = Node {
-                handle: running.handle.clone(),
-                runtime: tokio::runtime::Handle::current(),
-                local_pins,
-            };
-            let catch_up = move || {
-                let archives = Archives::new(&archives, instance, params, warn.clone());
-                CatchUp::new(archives, (live, out), after, node, warn).run();
-            };
-            std::thread::Builder::new().name("zipnet-archives".to_owned()).spawn(catch_up).map_err(
-                |reason| {
-                    ConnectError::Ended(Ended {
-                        code: ExitCode::Failed,
-                        reason: format!("failed to start a thread: {reason}"),
-                    })
-                },
-            )?;
+        let running = Running::start(open, warn.clone(), timeout, &roles, Box::new(|_| {})).await?;
+        let shared = Arc::clone(&feed);
+        let items = thread::spawn(sources, warn.clone(), move |io| {
+            CatchUp::new(&settings, shared, io, Strict).run()
+        })?;
+        Ok(Self { running: Some(running), feed, items, warn })
+    }
+
+    /// Reads only the [archives](Config::archive), so the instance need not run any more. The stream begins at the saved
+    /// position, or else in the oldest archived log, and ends after the newest archived record.
+    ///
+    /// # Errors
+    /// If the configuration has neither a descriptor nor pins, which the records are verified with.
+    pub fn offline(config: Config) -> Result<Self, ConnectError> {
+        let ((settings, sources), warn, from) = (config.catch_up(), config.warn.clone(), config.from);
+        let feed = Arc::new(Feed::new(&settings));
+        if let Some(descriptor) = config.reader().descriptor {
+            feed.statements(&descriptor.operators, &[]);
+        } else if settings.pins.is_empty() {
+            let expected = format!("the servers that have signed the archived records, or {DESCRIPTOR}");
+            return Err(Mistakes(vec![ConfigError::Invalid {
+                variable: SERVERS,
+                value: String::new(),
+                expected,
+            }])
+            .into());
         }
-        Ok(Self {
-            running,
-            params,
-            seen,
-            ready: VecDeque::new(),
-            log: after.map(|position| position.log),
-            warn,
-        })
+        let shared = Arc::clone(&feed);
+        let run = move |io| CatchUp::new(&settings, shared, io, Strict).run_offline(from);
+        Ok(Self { running: None, feed, items: thread::spawn(sources, warn.clone(), run)?, warn })
+    }
+
+    /// Whether the reader knows of a backlog that the program has not received. A program that stops then has not read
+    /// everything.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        self.feed.is_behind() || self.items.len() > 1
+    }
+
+    /// The node and its queue, for the status of `zipnet archive`. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn node(&self) -> Option<(Handle, Arc<Feed>)> {
+        self.running.as_ref().map(|running| (running.handle.clone(), Arc::clone(&self.feed)))
     }
 
     /// Like [`Self::next`], with the whole record, for `zipnet archive`. It is not part of the stable API.
     #[doc(hidden)]
+    pub async fn next_delivered(&mut self) -> Option<Result<Delivered, Doubt>> {
+        core::future::poll_fn(|context| self.poll_delivered(context)).await
+    }
+
+    /// Like [`Self::next_delivered`], with only the record and its signatures.
+    #[doc(hidden)]
     pub async fn next_record(&mut self) -> Option<Result<(Arc<Record>, Note), Doubt>> {
-        Some(match core::future::poll_fn(|context| self.poll_sight(context)).await? {
-            Sight::Record { record, note, .. } => Ok((record, *note)),
-            Sight::Doubt(doubt) => Err(doubt),
-        })
+        Some(self.next_delivered().await?.map(|delivered| (delivered.record, *delivered.note)))
     }
 
     /// The next broadcast or doubt; `None` once the node has ended. Giving the future up loses nothing.
@@ -144,74 +146,47 @@ impl Reader {
 
     /// Like [`Self::next`], with the verdict of a coded round and its place in its series. That is `None` with slots.
     pub async fn next_with_decoding(&mut self) -> Option<Result<(Broadcast, Option<Decoding>), Doubt>> {
-        core::future::poll_fn(|context| self.poll_item(context)).await
+        Some(self.next_delivered().await?.map(Broadcast::of))
     }
 
-    /// Whether broadcasts arrive, and why not. `None` if the reader has ended.
+    /// Whether broadcasts arrive, and why not. `None` if the reader has ended, or is offline.
     pub async fn status(&self) -> Option<Status> {
-        self.running.status().await
+        self.running.as_ref()?.status().await
     }
 
     /// Stops the reader in order and waits for its end.
     ///
     /// # Errors
     /// If it had ended by itself, or did not end in order.
-    pub async fn close(mut self) -> Result<(), Ended> {
-        self.running.end().await
+    pub async fn close(self) -> Result<(), Ended> {
+        drop(self.items);
+        let Some(mut running) = self.running else { return Ok(()) };
+        running.end().await
     }
 
-    fn poll_item(&mut self, context: &mut Context<'_>) -> Poll<Option<Item>> {
-        Poll::Ready(match ready!(self.poll_sight(context)) {
-            Some(Sight::Record { record, digest, confirmed, note }) => {
-                Some(Ok(Broadcast::of(&self.params, &record, digest, confirmed, *note)))
-            }
-            Some(Sight::Doubt(doubt)) => Some(Err(doubt)),
-            None => None,
-        })
-    }
-
-    fn poll_sight(&mut self, context: &mut Context<'_>) -> Poll<Option<Sight>> {
-        if self.ready.is_empty()
-            && let Some(Seen { lost, sight }) = ready!(self.seen.poll_recv(context))
-        {
-            if lost > 0 {
-                self.ready.push_back(Sight::Doubt(Doubt::Behind { lost }));
-            }
-            if let Sight::Record { record, .. } = &sight
-                && let Some(old) = self.log.replace(record.log).filter(|old| *old != record.log)
-            {
-                let (old, new) = (old.short(), record.log.short());
-                let text =
-                    format!("log {new} has replaced log {old}: round numbers of the two are unrelated");
-                self.warn.tell(&Warning::new("new-log", text));
-            }
-            self.ready.push_back(sight);
+    fn poll_delivered(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Delivered, Doubt>>> {
+        while let Some(item) = ready!(self.items.poll_recv(context)) {
+            return Poll::Ready(Some(match item {
+                Item::Record(delivered) => Ok(delivered),
+                Item::Gap(Gap { log, from, oldest }) => Err(Doubt::Missing { log, from, oldest }),
+                Item::Dropped(lost) => Err(Doubt::Behind { lost }),
+                Item::Doubt(report) => match *report {
+                    Report::RecordContradicted { log, round, seen, other, servers, evidence } => {
+                        Err(Doubt::Contradicted { log, round, seen, other, servers, evidence })
+                    }
+                    Report::Refused { reason, from: Some(from), .. } => Err(Doubt::Refused { reason, from }),
+                    _ => continue,
+                },
+                Item::NewLog { old, new } => {
+                    let (old, new) = (old.short(), new.short());
+                    let text =
+                        format!("log {new} has replaced log {old}: round numbers of the two are unrelated");
+                    self.warn.tell(&Warning::new("new-log", text));
+                    continue;
+                }
+            }));
         }
-        Poll::Ready(self.ready.pop_front())
-    }
-}
-
-/// The node's end of the queue. It never blocks.
-struct Queue {
-    sender: mpsc::Sender<Seen>,
-    /// Items that were dropped since the last one that fit.
-    lost: u64,
-    has_archives: bool,
-    /// The newest record, to tell a new one from the confirmation of a provisional one.
-    newest: Option<(LogId, Round)>,
-}
-
-impl Queue {
-    fn push(&mut self, sight: Sight) {
-        let mut is_recoverable = false;
-        if let Sight::Record { record, .. } = &sight
-            && self.newest.is_none_or(|(log, round)| log != record.log || round < record.round)
-        {
-            self.newest = Some((record.log, record.round));
-            is_recoverable = self.has_archives;
-        }
-        let fits = self.sender.try_send(Seen { lost: self.lost, sight }).is_ok();
-        self.lost = if fits { 0 } else { self.lost.saturating_add(u64::from(!is_recoverable)) };
+        Poll::Ready(None)
     }
 }
 
@@ -219,38 +194,7 @@ impl Stream for Reader {
     type Item = Result<Broadcast, Doubt>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.poll_item(context).map_ok(|(broadcast, _)| broadcast)
-    }
-}
-
-impl Sight {
-    /// The stream item for a report, if it has one.
-    fn of(report: &Report) -> Option<Self> {
-        Some(match report {
-            Report::RecordSeen { record, digest, confirmed, note } => Self::Record {
-                record: Arc::clone(record),
-                digest: *digest,
-                confirmed: *confirmed,
-                note: note.clone(),
-            },
-            Report::RecordsMissing { log, from, oldest } => {
-                Self::Doubt(Doubt::Missing { log: *log, from: *from, oldest: *oldest })
-            }
-            Report::RecordContradicted { log, round, seen, other, servers, evidence } => {
-                Self::Doubt(Doubt::Contradicted {
-                    log: *log,
-                    round: *round,
-                    seen: *seen,
-                    other: *other,
-                    servers: servers.clone(),
-                    evidence: evidence.clone(),
-                })
-            }
-            Report::Refused { kind: "record" | "record-signature", reason, from: Some(from) } => {
-                Self::Doubt(Doubt::Refused { reason: *reason, from: *from })
-            }
-            _ => return None,
-        })
+        self.poll_delivered(context).map_ok(|delivered| Broadcast::of(delivered).0)
     }
 }
 
@@ -265,7 +209,7 @@ pub struct Broadcast {
     pub digest: Digest,
     /// Of the record before it; zero for the first of a log.
     pub previous: Digest,
-    /// Every server of the roster has signed it. Otherwise just a majority: it may come again.
+    /// Every server of the roster has signed it, including the pinned ones. Otherwise it is provisional, and may come again.
     pub confirmed: bool,
     /// How many clients took part, with a message or without.
     pub participants: u32,
@@ -302,7 +246,7 @@ impl Broadcast {
     /// What to save in order to [resume](Config::resume_after) behind this broadcast.
     #[must_use]
     pub const fn position(&self) -> Position {
-        Position { log: self.log, round: self.round, digest: self.digest }
+        Position::new(self.log, self.round, self.digest)
     }
 
     /// For each of its messages, a receipt that anybody can verify. Nobody is asked for them. They have the signatures of
@@ -326,16 +270,11 @@ impl Broadcast {
         self.messages.iter().map(Message::trimmed).collect()
     }
 
-    fn of(
-        params: &RoundParams,
-        record: &Record,
-        digest: Digest,
-        confirmed: bool,
-        note: Note,
-    ) -> (Self, Option<Decoding>) {
+    fn of(Delivered { record, digest, confirmed, note, params }: Delivered) -> (Self, Option<Decoding>) {
         // The node and the archives pass on only records that fit the parameters.
-        let contents = Contents::of(params, record).unwrap_or_default();
-        let message = |it: &Delivered<'_>| Message { slot: it.position, bytes: it.payload.to_vec() };
+        let contents = Contents::of(&params, &record).unwrap_or_default();
+        let message =
+            |it: &broadcast::Delivered<'_>| Message { slot: it.position, bytes: it.payload.to_vec() };
         let broadcast = Self {
             log: record.log,
             round: record.round,
@@ -346,7 +285,7 @@ impl Broadcast {
             servers: record.servers.clone(),
             messages: contents.messages.iter().map(message).collect(),
             garbled: contents.garbled,
-            note,
+            note: *note,
         };
         (broadcast, contents.status)
     }

@@ -1,18 +1,17 @@
 //! A node inside this process, from its first link to its end.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use zipnet_core::id::{PeerId, Role};
 use zipnet_facts::ExitCode;
-use zipnet_link::config::Config as NodeConfig;
 use zipnet_link::control::{Exit, Handle, Output};
 use zipnet_link::event::Event;
 use zipnet_link::frame::Refusal;
 use zipnet_link::status;
-use zipnet_transport::attestation::Trust;
 use zipnet_transport::client::Embedded;
 use zipnet_transport::network::Unanswered;
 use zipnet_transport::startup::StartupError;
@@ -98,8 +97,7 @@ enum News {
 impl Running {
     /// Starts a node and waits for its first link with a peer of one of these roles.
     pub(crate) async fn start(
-        config: NodeConfig,
-        trust: Trust,
+        open: impl FnOnce(&BTreeMap<String, String>) -> Result<Embedded, StartupError>,
         warn: Warn,
         timeout: Duration,
         roles: &[Role],
@@ -108,7 +106,7 @@ impl Running {
         let homes = ["HOME", "XDG_STATE_HOME"].into_iter();
         let environment =
             homes.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect();
-        let node = Embedded::with_trust(config, &environment, trust).map_err(ConnectError::Ground)?;
+        let node = open(&environment).map_err(ConnectError::Ground)?;
         let instance = node.config.instance.name().to_owned();
         node.warnings.iter().for_each(|text| warn.tell(&Warning::new("config", text)));
         let unanswered = Arc::new(Unanswered::new(node.link.clone(), &node.config.bootstrap));

@@ -30,7 +30,8 @@ impl Warning {
     /// | `resumed` | rounds finish again |
     /// | `new-log` | a reader has reached the records of another log, whose rounds start at r1 |
     /// | `archive` | an archive is unreachable, lags or has an unusable file; the next one is tried |
-    /// | `unverified` | a reader with archives cannot verify some records, or where a log ended |
+    /// | `unverified` | a reader cannot verify some records, its saved position, or where a log ended |
+    /// | `ended-log` | a node serves a log that has ended, whose records the reader ignores |
     /// | `short-lived` | a publisher was closed within a few rounds of its start |
     /// | `warning` | anything else that a node would log as a warning |
     ///

@@ -2,23 +2,33 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::sync::Arc;
 
-use clap::{Arg, ArgMatches, Command};
+use clap::{Arg, ArgGroup, ArgMatches, Command};
+use tokio::net::TcpListener;
 use tokio::task::block_in_place;
-use zipnet::{ExitCode, Position, Reader};
+use zipnet::{Config, Doubt, ExitCode, Reader};
 use zipnet_core::archive::Entry;
-use zipnet_transport::archive::{Retention, Writer};
+use zipnet_reader::{Catalog, Delivered, Retention, Writer};
+use zipnet_transport::archive::Folder;
 
 use super::{Outcome, reading};
 use crate::flags;
+use crate::observation::archive::{self as monitoring, Counters};
+use crate::observation::serve;
+
+mod inspect;
 
 /// The command line.
 pub(super) fn command() -> Command {
     let command = Command::new("archive")
         .about("Store the signed records in a folder, which any web server can serve to readers")
-        .after_help("Exit codes: 0 stopped by a signal, 1 failure, 2 invalid arguments, 78 invalid value.")
+        .after_help(
+            "Exit codes: 0 success or stopped by a signal, 1 failure or stopped while catching up, \
+             2 invalid arguments, 78 invalid value.",
+        )
         .arg(
             Arg::new("folder")
                 .required(true)
@@ -35,7 +45,19 @@ pub(super) fn command() -> Command {
             flags::option("keep-rounds", "N")
                 .value_parser(clap::value_parser!(u64).range(1..))
                 .help("Delete files that are at least this many rounds old [default: never]"),
-        );
+        )
+        .arg(
+            flags::option("metrics", "ADDR")
+                .help("Serve /metrics, /status, /readyz and /livez at this address"),
+        )
+        .arg(reading::switch("list", "Print the last confirmed position of each log, oldest first, and exit"))
+        .arg(reading::switch("verify", "Verify every record against the descriptor or the pins, and exit"))
+        .arg(reading::switch("reindex", "Rebuild the index from the files, and exit"))
+        .group(ArgGroup::new("task").args(["list", "verify", "reindex"]).conflicts_with_all([
+            "keep",
+            "keep-rounds",
+            "metrics",
+        ]));
     reading::arguments(
         command,
         "Read the current log again from this round, to fill gaps from other archives [default: resume]",
@@ -47,44 +69,100 @@ pub(super) fn command() -> Command {
 /// # Errors
 /// If the folder cannot be written, or no node answers.
 pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let Some(mut config) = reading::checked_config(matches, environment) else {
+    let folder = matches.get_one::<PathBuf>("folder").expect("clap requires it");
+    let [lists, verifies, reindexes] = ["list", "verify", "reindex"].map(|task| matches.get_flag(task));
+    if (lists || verifies || reindexes) && !folder.is_dir() {
+        return Err(format!("{} is not a folder", folder.display()));
+    }
+    if lists {
+        return inspect::list(folder);
+    }
+    let Some(mut config) = reading::checked_config(matches, environment, verifies || reindexes) else {
         return Ok(ExitCode::Config.number());
     };
-    let folder = matches.get_one::<PathBuf>("folder").expect("clap requires it");
+    if verifies {
+        return inspect::verify(folder, config).await;
+    }
     let failed = |reason: io::Error| format!("failed to write the archive in {}: {reason}", folder.display());
-    let retention =
-        Retention { age: matches.get_one("keep").copied(), rounds: matches.get_one("keep-rounds").copied() };
     let mut asked = pin!(super::asked_to_end()?);
-    let (instance, params) = config.instance();
-    let mut writer = Writer::open(folder, instance, params).map_err(failed)?;
-    if let Some(last) = writer.last().map_err(failed)?.filter(|_| !matches.contains_id("from")) {
-        flags::say(&format!("note: resuming after {} of log {}", last.round, last.log.short()));
-        config = config.resume_after(Position::new(last.log, last.round, last.digest));
+    let mut writer = open(folder, &config).map_err(failed)?;
+    if reindexes {
+        return inspect::list(folder);
+    }
+    let positions = writer.catalog().positions().map_err(failed)?;
+    if let Some((log, round, _)) =
+        positions.current().map(|it| it.parts()).filter(|_| !matches.contains_id("from"))
+    {
+        flags::say(&format!("note: resuming after {round} of log {}", log.short()));
+        config = reading::resume(config, &positions);
     }
     let mut reader = tokio::select! {
-        reader = reading::connect(config) => reader?,
+        reader = reading::connect(config, false) => reader?,
         () = &mut asked => return Ok(0),
     };
+    let counters = Arc::new(Counters::default());
+    if let Some((address, (handle, feed))) = matches.get_one::<String>("metrics").zip(reader.node()) {
+        let refused = |reason| format!("failed to listen on --metrics {address}: {reason}");
+        let listener = TcpListener::bind(address).await.map_err(refused)?;
+        flags::say(&format!("note: serving metrics at {}", listener.local_addr().map_err(refused)?));
+        tokio::spawn(serve(
+            listener,
+            monitoring::pages(handle, Arc::clone(&counters), move || feed.is_behind()),
+        ));
+    }
+    let retention =
+        Retention { age: matches.get_one("keep").copied(), rounds: matches.get_one("keep-rounds").copied() };
+    let store = |Delivered { record, note, params, .. }: &Delivered| {
+        let added = writer.add(Entry::new(record, note), params);
+        added.and_then(|()| writer.sync()).and_then(|()| writer.prune(retention)).map_err(failed)
+    };
     let outcome = tokio::select! {
-        outcome = follow(&mut reader, &mut writer, retention) => outcome.map_err(failed),
+        outcome = follow(&mut reader, store, &counters, matches.get_flag("stop-at-gap")) => outcome,
         () = asked => Ok(()),
     };
-    let closed = reader.close().await.map_err(|reason| reason.to_string());
-    outcome.and(closed).map(|()| 0)
+    let is_behind = reader.node().is_some_and(|(_, feed)| feed.is_behind());
+    outcome.and(reader.close().await.map_err(|reason| reason.to_string()))?;
+    if is_behind { Err(reading::BEHIND.to_owned()) } else { Ok(0) }
+}
+
+fn open(folder: &Path, config: &Config) -> io::Result<Writer> {
+    let (instance, params) = config.instance();
+    let catalog = Catalog::open(Box::new(Folder::lock(folder)?), instance, params)?;
+    for log in catalog.unlisted() {
+        flags::say(&format!(
+            "note: adding log {} to the index; check that its lines are in order, oldest log first",
+            log.short()
+        ));
+    }
+    Writer::new(catalog)
 }
 
 /// Stores records until the reader ends.
-async fn follow(reader: &mut Reader, writer: &mut Writer, retention: Retention) -> io::Result<()> {
+async fn follow(
+    reader: &mut Reader,
+    mut store: impl FnMut(&Delivered) -> Result<(), String>,
+    counters: &Counters,
+    stops_at_gap: bool,
+) -> Result<(), String> {
     let mut last_doubt = None;
-    while let Some(item) = reader.next_record().await {
+    while let Some(item) = reader.next_delivered().await {
         match item {
-            Ok((record, note)) => block_in_place(|| {
-                writer.add(Entry::new(&record, &note))?;
-                writer.sync()?;
-                writer.prune(retention)
-            })?,
+            Ok(delivered) => {
+                block_in_place(|| store(&delivered))?;
+                if delivered.confirmed {
+                    counters.count_record(delivered.record.round);
+                }
+            }
             Err(doubt) if last_doubt.as_ref() == Some(&doubt) => {}
-            Err(doubt) => flags::say(&format!("warning: {}", last_doubt.insert(doubt))),
+            Err(doubt) => {
+                flags::say(&format!("warning: {doubt}"));
+                if let Doubt::Missing { .. } = last_doubt.insert(doubt) {
+                    counters.count_gap();
+                    if stops_at_gap {
+                        return Err(reading::STOPPED_AT_GAP.to_owned());
+                    }
+                }
+            }
         }
     }
     Ok(())

@@ -6,13 +6,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use clap::{ArgAction, ArgMatches, Command};
+use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet::{Config, ConnectError, Mistakes, Reader, Round};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     ATTESTATION, BOOTSTRAP, COLLATERAL, DESCRIPTOR, INSTANCE, LAYOUT, MANIFEST, MAX_MESSAGE_BYTES,
     MIN_SERVERS, NUM_SLOTS, RELEASE_KEY, ROW_BYTES, SERVERS, SLOT_BYTES, TAG_LEN, UNIVERSE,
 };
+use zipnet_reader::Positions;
 
 use crate::flags;
 
@@ -64,7 +65,29 @@ pub(super) fn arguments(mut command: Command, from: &'static str) -> Command {
                 .value_parser(clap::builder::NonEmptyStringValueParser::new())
                 .help("URL or folder of an archive to fill gaps from, before those of the descriptor; repeatable"),
         )
+        .arg(flags::option("archive-wait", "TIME").value_parser(humantime::parse_duration).help(
+            "Retry archives that are unavailable or lag for this long before reporting a gap [default: 10m]",
+        ))
+        .arg(switch("stop-at-gap", "Exit with 1 at a gap instead of continuing after it, so that the next run tries again"))
         .arg(flags::option("from", "ROUND").value_parser(round).help(from))
+}
+
+pub(super) fn switch(name: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
+}
+
+/// The error of `--stop-at-gap`.
+pub(super) const STOPPED_AT_GAP: &str = "stopped at the gap; the next run resumes before it";
+
+/// The error of a run that ends while its reader is behind.
+pub(super) const BEHIND: &str = "stopped before catching up: there are rounds that were not read yet";
+
+/// Has a reader continue at these positions.
+pub(super) fn resume(config: Config, positions: &Positions) -> Config {
+    positions
+        .current()
+        .into_iter()
+        .fold(positions.iter().fold(config, Config::earlier_position), Config::resume_after)
 }
 
 pub(super) fn round(text: &str) -> Result<Round, String> {
@@ -78,8 +101,13 @@ pub(super) fn is_set(matches: &ArgMatches, environment: &BTreeMap<String, String
 }
 
 /// The configuration, or `None` after its mistakes have been printed.
-pub(super) fn checked_config(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Option<Config> {
-    if ![BOOTSTRAP, DESCRIPTOR].iter().any(|variable| is_set(matches, environment, variable))
+pub(super) fn checked_config(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+    is_offline: bool,
+) -> Option<Config> {
+    if !is_offline
+        && ![BOOTSTRAP, DESCRIPTOR].iter().any(|variable| is_set(matches, environment, variable))
         && !matches.contains_id("state-dir")
     {
         flags::say("warning: --bootstrap is not set, so this reader has no node to contact");
@@ -108,6 +136,9 @@ pub(super) fn config(
     if let Some(from) = matches.get_one::<Round>("from") {
         config = config.from(*from);
     }
+    if let Some(wait) = matches.get_one("archive-wait") {
+        config = config.archive_wait(*wait);
+    }
     if let Some(folder) = matches.get_one::<String>("state-dir") {
         config = config.state_dir(Path::new(folder));
     }
@@ -115,14 +146,15 @@ pub(super) fn config(
 }
 
 /// Starts a reader that prints its warnings.
-pub(super) async fn connect(config: Config) -> Result<Reader, String> {
+pub(super) async fn connect(config: Config, is_offline: bool) -> Result<Reader, String> {
     let unreachable = Arc::new(AtomicBool::new(false));
     let told = Arc::clone(&unreachable);
     let config = config.on_warning(move |warning| {
         told.fetch_or(warning.name() == "unreachable", Ordering::Relaxed);
         flags::say(&format!("{}: {warning}", if warning.name() == "resumed" { "note" } else { "warning" }));
     });
-    Reader::connect(config).await.map_err(|reason| match reason {
+    let reader = if is_offline { Reader::offline(config) } else { Reader::connect_alone(config).await };
+    reader.map_err(|reason| match reason {
         ConnectError::ConnectTimeout { instance, after, .. } if unreachable.load(Ordering::Relaxed) => {
             format!(
                 "ConnectTimeout: no bootstrap peer of instance {instance} was reached within {} ms; see \

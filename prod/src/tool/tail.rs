@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use clap::{ArgMatches, Command};
 use serde_json::{Value, json};
-use zipnet::{
-    Broadcast, Config, Decoding, Digest, Doubt, ExitCode, Message, Position, Reader, Refused, Round, Verdict,
-};
+use zipnet::{Broadcast, Decoding, Digest, Doubt, ExitCode, Message, Reader, Refused, Round, Verdict};
 use zipnet_facts::variable::DESCRIPTOR;
 
+use self::bookmark::Bookmark;
 use super::{Outcome, evidence, message, reading, receipt};
-use crate::{files, flags};
+use crate::flags;
+
+mod bookmark;
 
 /// How long a link may take, if no other time is said.
 const CONNECT: Duration = Duration::from_secs(30);
@@ -26,8 +27,8 @@ pub(super) fn command() -> Command {
     let command = Command::new("tail")
         .about("Print the messages of each round as they are broadcast, verifying every signature")
         .after_help(
-            "Exit codes: 0 success, 1 a check failed (see standard error) or fewer than --count rounds \
-             arrived, 2 invalid arguments, 78 invalid value.",
+            "Exit codes: 0 success, 1 a check failed (see standard error), fewer than --count rounds \
+             arrived, or a backlog was left unread, 2 invalid arguments, 78 invalid value.",
         );
     let from = "First round to print, such as r7; a gap after it is a failure [default: the oldest that the nodes keep]";
     reading::arguments(command, from)
@@ -42,6 +43,10 @@ pub(super) fn command() -> Command {
         )
         .arg(flags::duration_option("within").help(
             "Stop after this time, such as 500ms, 60s or 2m; with --count, fail if fewer rounds arrived",
+        ))
+        .arg(reading::switch(
+            "offline",
+            "Read only the archives, and stop at their end; the instance need not run",
         ))
         .arg(flags::option("evidence", "FOLDER").help(
             "Write a file to this folder for each server that signed two different records for one round; \
@@ -71,7 +76,8 @@ pub(super) enum Style {
 /// If nobody answers, or the rounds do not come in time.
 pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let within: Option<Duration> = matches.get_one("within").copied();
-    let Some(config) = reading::checked_config(matches, environment) else {
+    let is_offline = matches.get_flag("offline");
+    let Some(config) = reading::checked_config(matches, environment, is_offline) else {
         return Ok(ExitCode::Config.number());
     };
     let config = config.connect_timeout(within.unwrap_or(CONNECT).min(CONNECT));
@@ -80,13 +86,13 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         _ => Style::Human,
     };
     let bookmark = matches.get_one::<PathBuf>("resume").map(|path| Bookmark::open(path)).transpose()?;
-    let position = bookmark.as_ref().and_then(|bookmark| bookmark.position);
-    let config = position.into_iter().fold(config, Config::resume_after);
+    let mut bookmark = bookmark.unwrap_or_default();
+    let config = reading::resume(config, &bookmark.positions);
     let count: Option<u64> = matches.get_one("count").copied();
     let started = tokio::time::Instant::now();
     let mut asked = pin!(super::asked_to_end()?);
     let mut reader = tokio::select! {
-        reader = reading::connect(config) => reader?,
+        reader = reading::connect(config, is_offline) => reader?,
         () = &mut asked => return Ok(u8::from(count.is_some())),
         () = flags::cut_off() => return Ok(0),
     };
@@ -99,22 +105,36 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             None => std::future::pending().await,
         }
     };
-    let has_start = position.is_some() || matches.contains_id("from");
+    let has_start = is_offline || bookmark.positions.current().is_some() || matches.contains_id("from");
     // Programs that use neither flag expect every line to be a record.
     let is_opted_in = matches.contains_id("archive") || reading::is_set(matches, environment, DESCRIPTOR);
     let mut tally = Tally { has_start, lists_gaps: has_start && is_opted_in, ..Tally::default() };
-    let outcome = tokio::select! {
-        outcome = follow(&mut reader, style, folders, bookmark, count, &mut tally) => outcome,
+    let limits = Limits { count, stops_at_gap: matches.get_flag("stop-at-gap"), is_offline };
+    let is_interrupted = tokio::select! {
+        outcome = follow(&mut reader, style, folders, &mut bookmark, limits, &mut tally) => outcome.map(|()| false),
         () = over => match count {
             Some(count) => Err(format!("timed out waiting for rounds: received {} of {count}", tally.rounds)),
-            None => Ok(()),
+            None => Ok(true),
         },
-        () = asked => Ok(()),
+        () = asked => Ok(true),
         // A reader that has seen enough is an end as well.
-        () = flags::cut_off() => Ok(()),
+        () = flags::cut_off() => Ok(false),
     };
+    let is_behind = has_start && reader.is_behind();
     let closed = reader.close().await.map_err(|reason| reason.to_string());
-    outcome.and(closed).and_then(|()| tally.code())
+    let saved = bookmark.finish().await;
+    if is_interrupted? && is_behind {
+        return Err(reading::BEHIND.to_owned());
+    }
+    saved.and(closed).and_then(|()| tally.code())
+}
+
+/// What ends the output, besides time and signals.
+#[derive(Clone, Copy)]
+struct Limits {
+    count: Option<u64>,
+    stops_at_gap: bool,
+    is_offline: bool,
 }
 
 /// Where files are written, besides the output.
@@ -130,13 +150,27 @@ async fn follow(
     reader: &mut Reader,
     style: Style,
     folders: Folders<'_>,
-    mut bookmark: Option<Bookmark>,
-    count: Option<u64>,
+    bookmark: &mut Bookmark,
+    Limits { count, stops_at_gap, is_offline }: Limits,
     tally: &mut Tally,
 ) -> Result<(), String> {
     let mut series = OpenSeries::default();
     while count.is_none_or(|count| tally.rounds < count) {
-        let item = reader.next_with_decoding().await.ok_or("the reader stopped unexpectedly")?;
+        let item = tokio::select! {
+            item = reader.next_with_decoding() => item,
+            reason = bookmark.keep_saving() => return Err(reason),
+        };
+        let item = match (item, count) {
+            (Some(item), _) => item,
+            (None, _) if !is_offline => return Err("the reader stopped unexpectedly".to_owned()),
+            (None, _) if reader.is_behind() => {
+                return Err("no archive has a record; check --archive".to_owned());
+            }
+            (None, Some(count)) => {
+                return Err(format!("the archives end after {} of {count} rounds", tally.rounds));
+            }
+            (None, None) => break,
+        };
         let decoding = item.as_ref().ok().and_then(|(_, decoding)| *decoding);
         let item = item.map(|(broadcast, _)| broadcast);
         tally.take(&item);
@@ -155,13 +189,8 @@ async fn follow(
                         |reason| format!("failed to write messages to {}: {reason}", folder.display()),
                     )?;
                 }
-                flags::print_patiently(style.render(&broadcast, decoding)).await;
-                // What nobody has read is read again next time.
-                if let Some(bookmark) =
-                    bookmark.as_mut().filter(|_| broadcast.confirmed && !flags::is_cut_off())
-                {
-                    bookmark.advance(broadcast.position())?;
-                }
+                let position = broadcast.confirmed.then(|| broadcast.position());
+                bookmark.print(style.render(&broadcast, decoding), position).await?;
             }
             Err(doubt) => {
                 let sentence = format!("{}: {doubt}", tally.weight(&doubt));
@@ -175,7 +204,10 @@ async fn follow(
                 }
                 keep_evidence(&doubt, folders.evidence);
                 if let Some(gap) = gap(&doubt).filter(|_| style == Style::Json && tally.lists_gaps) {
-                    flags::print_patiently(format!("{gap}\n")).await;
+                    bookmark.print(format!("{gap}\n"), None).await?;
+                }
+                if stops_at_gap && matches!(doubt, Doubt::Missing { .. }) {
+                    return Err(reading::STOPPED_AT_GAP.to_owned());
                 }
             }
         }
@@ -196,38 +228,6 @@ impl OpenSeries {
         let open = decoding.continues.then_some((broadcast.round, broadcast.digest));
         let (round, digest) = std::mem::replace(&mut self.0, open)?;
         (digest == broadcast.previous && !decoding.is_repeat).then_some(round)
-    }
-}
-
-/// The file of `--resume`.
-struct Bookmark {
-    path: PathBuf,
-    position: Option<Position>,
-}
-
-impl Bookmark {
-    fn open(path: &Path) -> Result<Self, String> {
-        let failed = |reason: &dyn std::fmt::Display| {
-            format!("failed to read the position in {}: {reason}", path.display())
-        };
-        let position = match std::fs::read_to_string(path) {
-            Ok(text) if text.trim().is_empty() => None,
-            Ok(text) => Some(text.parse().map_err(|reason| failed(&reason))?),
-            Err(reason) if reason.kind() == std::io::ErrorKind::NotFound => None,
-            Err(reason) => return Err(failed(&reason)),
-        };
-        Ok(Self { path: path.to_owned(), position })
-    }
-
-    /// A round that is confirmed late moves nothing back.
-    fn advance(&mut self, to: Position) -> Result<(), String> {
-        if self.position.is_none_or(|reached| to.follows(&reached)) {
-            self.position = Some(to);
-            files::replace(&self.path, format!("{to}\n").as_bytes()).map_err(|reason| {
-                format!("failed to save the position in {}: {reason}", self.path.display())
-            })?;
-        }
-        Ok(())
     }
 }
 

@@ -6,15 +6,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zipnet_core::checks::Strict;
+use zipnet_core::key::Identity;
 use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
 use zipnet_facts::{ExitCode, Fact};
-use zipnet_link::config::{Config, Part};
+use zipnet_link::admit::edition;
+use zipnet_link::config::{Config, Derivations, Part};
 use zipnet_link::control::{Exit, Handle, Output};
+use zipnet_link::descriptor::STATEMENTS_FILE;
 use zipnet_link::event::Event;
 use zipnet_link::host::Host;
-use zipnet_link::{client, reader};
+use zipnet_link::{client, reader, remembered};
 
+use crate::addresses::default_folder;
 use crate::attestation::{Criteria, Trust};
 use crate::folder::{FolderError, StateFolder};
 use crate::network::{FAREWELL, QuicLink};
@@ -33,6 +37,7 @@ pub struct Embedded {
     pub warnings: Vec<String>,
     folder: Option<StateFolder>,
     criteria: Option<Criteria>,
+    consumer: Option<Arc<dyn reader::Consumer>>,
 }
 
 impl Embedded {
@@ -74,7 +79,42 @@ impl Embedded {
             opened => opened?,
         };
         let link = open_link(&mut config, &identity, place.as_deref(), folder.as_ref())?;
-        Ok(Self { config, link, warnings, folder, criteria: criteria.map(|(criteria, _)| criteria) })
+        Ok(Self {
+            config,
+            link,
+            warnings,
+            folder,
+            criteria: criteria.map(|(criteria, _)| criteria),
+            consumer: None,
+        })
+    }
+
+    /// Like [`Self::with_trust`], for a reader whose configuration a publisher may be using too. It gets a fresh identity,
+    /// and a subfolder of the publisher's state folder.
+    ///
+    /// # Errors
+    /// See [`StartupError`].
+    pub fn beside_publisher(
+        mut config: Config,
+        environment: &BTreeMap<String, String>,
+        trust: Trust,
+    ) -> Result<Self, StartupError> {
+        derivation::choose(&mut config, environment, |_| None);
+        let peer = config.secret.take().map(|secret| Identity::from_secret(&secret).peer());
+        config.derivations = Derivations::default();
+        let folder = match &config.state_dir {
+            Some(parent) => Some(reader_folder(Path::new(parent))?),
+            None => peer.and_then(|peer| {
+                reader_folder(&default_folder(environment, config.instance.name(), peer).ok()?).ok()
+            }),
+        };
+        Self::with_trust(Config { state_dir: folder, ..config }, environment, trust)
+    }
+
+    /// Has a reader pass its records on to this consumer.
+    #[must_use]
+    pub fn read_with(self, consumer: Arc<dyn reader::Consumer>) -> Self {
+        Self { consumer: Some(consumer), ..self }
     }
 
     /// Starts the node on the current runtime, and returns its handle and its task. `observe` receives every event, and must
@@ -84,9 +124,10 @@ impl Embedded {
         observe: Arc<dyn Fn(Event) + Send + Sync>,
         output: Output,
     ) -> (Handle, tokio::task::JoinHandle<Exit>) {
-        let Self { config, link, folder, criteria, .. } = self;
+        let Self { config, link, folder, criteria, consumer, .. } = self;
         let host = ClientHost { link, folder, started: Instant::now(), observe };
         let (handle, mut controls) = zipnet_link::control::control();
+        consumer.into_iter().for_each(|consumer| controls.read_with(consumer));
         let observe = Arc::clone(&host.observe);
         let warn = move |fact| {
             if let Fact::Warning { text } = fact {
@@ -111,6 +152,20 @@ impl Embedded {
         });
         (handle, task)
     }
+}
+
+/// Prepares a reader's subfolder. Readers of release 07d5a64b kept their files in the parent, so it starts with copies.
+fn reader_folder(parent: &Path) -> Result<String, FolderError> {
+    let path = parent.join("reader");
+    let folder = StateFolder::open(&path)?;
+    for name in [STATEMENTS_FILE, edition::FILE, remembered::FILE] {
+        if parent.join(name).exists() && !path.join(name).exists() {
+            let copied =
+                std::fs::read_to_string(parent.join(name)).and_then(|text| folder.write(name, &text));
+            copied.map_err(|reason| FolderError::Unusable { path: parent.to_owned(), reason })?;
+        }
+    }
+    Ok(path.to_string_lossy().into_owned())
 }
 
 fn open_folder(path: &Path, config: &Config) -> Result<StateFolder, FolderError> {

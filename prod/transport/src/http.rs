@@ -1,26 +1,232 @@
 //! The HTTP client that fetches collateral and archives.
 
+use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use ureq::Agent;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use percent_encoding::percent_decode_str;
+use ureq::config::Config;
+use ureq::http::{HeaderMap, Response, Uri};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::{Agent, Body, ProxyProtocol};
+
+mod forwarding;
+mod proxy;
+
+/// How long a server may take to accept a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const REDIRECTS_MAX: usize = 10;
 
 /// A blocking client that trusts these DER certificates, or else the system's. `timeout` covers a whole request, and no
 /// status counts as an error.
 #[must_use]
+#[deprecated = "use `Client`, which reads the proxy variables as curl does"]
 pub fn agent(program: &str, roots: Option<Vec<Vec<u8>>>, is_insecure: bool, timeout: Duration) -> Agent {
-    let system = || rustls_native_certs::load_native_certs().certs.iter().map(|der| der.to_vec()).collect();
-    let roots = roots.unwrap_or_else(system);
-    let roots: Vec<_> = roots.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
-    let tls = TlsConfig::builder()
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .root_certs(RootCerts::new_with_certs(&roots))
-        .disable_verification(is_insecure);
-    let config = Agent::config_builder()
-        .tls_config(tls.build())
-        .timeout_global(Some(timeout))
-        .http_status_as_error(false)
-        .user_agent(program);
-    config.build().new_agent()
+    Client::new(program, roots, is_insecure, timeout).agent
+}
+
+/// A blocking client that follows redirects, decodes gzip, and reads the proxy variables as curl does.
+#[derive(Clone)]
+pub struct Client {
+    agent: Agent,
+    forwarding: Agent,
+    variables: BTreeMap<String, String>,
+    has_roots: bool,
+    silence: Option<Duration>,
+}
+
+/// The variables may contain passwords.
+impl std::fmt::Debug for Client {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Client").finish_non_exhaustive()
+    }
+}
+
+impl Client {
+    /// Trusts these DER certificates, or else the system's. `timeout` covers a whole request.
+    #[must_use]
+    pub fn new(program: &str, roots: Option<Vec<Vec<u8>>>, is_insecure: bool, timeout: Duration) -> Self {
+        let system =
+            || rustls_native_certs::load_native_certs().certs.iter().map(|der| der.to_vec()).collect();
+        let roots = roots.unwrap_or_else(system);
+        let roots: Vec<_> = roots.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
+        let tls = TlsConfig::builder()
+            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .root_certs(RootCerts::new_with_certs(&roots))
+            .disable_verification(is_insecure);
+        let config = Config::builder()
+            .tls_config(tls.build())
+            .timeout_global(Some(timeout))
+            .http_status_as_error(false)
+            .user_agent(program)
+            .build();
+        Self {
+            agent: config.new_agent(),
+            forwarding: forwarding::agent(config),
+            variables: proxy::variables(),
+            has_roots: is_insecure || !roots.is_empty(),
+            silence: None,
+        }
+    }
+
+    /// Also gives up when a server accepts no connection, or sends nothing for this long.
+    #[must_use]
+    pub const fn silence(mut self, timeout: Duration) -> Self {
+        self.silence = Some(timeout);
+        self
+    }
+
+    /// Requests a URL.
+    ///
+    /// # Errors
+    /// If there is no response. The error does not contain the URL, which may hold credentials.
+    pub fn get(&self, url: &str) -> io::Result<Response<Body>> {
+        let mut url = url.to_owned();
+        for _ in 0..=REDIRECTS_MAX {
+            let uri: Uri = url.parse().map_err(|_| invalid_url())?;
+            let response = self.request(&uri)?;
+            match response.headers().get("Location").and_then(|location| location.to_str().ok()) {
+                Some(location) if response.status().is_redirection() => url = resolve(&uri, location),
+                _ => return Ok(response),
+            }
+        }
+        Err(io::Error::other("too many redirects"))
+    }
+
+    fn request(&self, uri: &Uri) -> io::Result<Response<Body>> {
+        let (Some(scheme @ ("http" | "https")), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
+            return Err(invalid_url());
+        };
+        if scheme == "https" && !self.has_roots {
+            return Err(io::Error::other(
+                "no CA certificates were found; install ca-certificates, or set SSL_CERT_FILE",
+            ));
+        }
+        let (user, host) = split_user(authority.as_str());
+        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        let url = format!("{scheme}://{host}{}{query}", uri.path());
+        let mut proxy = proxy::choose(&self.variables, scheme, authority.host())?;
+        let route = proxy
+            .as_ref()
+            .map(|it| format!(" (through the proxy {}:{})", it.host(), it.port()))
+            .unwrap_or_default();
+        let forwards = |it: &mut ureq::Proxy| {
+            scheme == "http" && matches!(it.protocol(), ProxyProtocol::Http | ProxyProtocol::Https)
+        };
+        let mut request = match proxy.take_if(forwards) {
+            Some(proxy) => forwarding::get(&self.forwarding, &proxy, &url).header("Host", host),
+            None => self.agent.get(url),
+        };
+        if let Some(user) = user {
+            request = request.header("Authorization", basic(user));
+        }
+        // Each redirect needs its own choice of a proxy.
+        let request = request.config().proxy(proxy).max_redirects(0).timeout_per_read(self.silence);
+        request.timeout_connect(self.silence.and(Some(CONNECT_TIMEOUT))).build().call().map_err(|error| {
+            match error {
+                ureq::Error::BadUri(_) => invalid_url(),
+                error => io::Error::other(format!("{error}{route}")),
+            }
+        })
+    }
+}
+
+/// Reads a body. The limit applies after decompression.
+///
+/// # Errors
+/// The reader's, or [`io::ErrorKind::FileTooLarge`].
+pub fn read_limited(body: impl io::Read, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if io::Read::read_to_end(&mut body.take(bytes_max.saturating_add(1)), &mut bytes)? as u64 > bytes_max {
+        return Err(io::Error::new(
+            io::ErrorKind::FileTooLarge,
+            format!("it is larger than the limit of {bytes_max} bytes"),
+        ));
+    }
+    Ok(bytes)
+}
+
+/// How long a response asks its client to wait, in seconds or as a date.
+#[must_use]
+pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let text = headers.get("Retry-After")?.to_str().ok()?;
+    let until_date = || httpdate::parse_http_date(text).ok()?.duration_since(SystemTime::now()).ok();
+    text.parse().ok().map(Duration::from_secs).or_else(until_date)
+}
+
+/// A URL without its user, password, query and fragment. Any other text is unchanged.
+#[must_use]
+pub fn redacted(url: &str) -> String {
+    let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
+    // A password may contain unescaped delimiters, and a query an `@`.
+    let (public, private) = rest.split_once(['?', '#']).unwrap_or((rest, ""));
+    let is_ambiguous = private.contains('@') && !public.contains('/');
+    format!("{scheme}://{}", if is_ambiguous { "(hidden)" } else { split_user(public).1 })
+}
+
+fn invalid_url() -> io::Error {
+    io::Error::other("the URL is invalid; special characters must be percent-encoded")
+}
+
+fn split_user(authority: &str) -> (Option<&str>, &str) {
+    authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host))
+}
+
+/// The value of an authorization header for a URL's `user:password`.
+fn basic(user: &str) -> String {
+    let colon = (!user.contains(':')).then_some(b':');
+    format!("Basic {}", BASE64_STANDARD.encode(Vec::from_iter(percent_decode_str(user).chain(colon))))
+}
+
+/// The target of a redirect. Credentials go only to the same origin.
+fn resolve(base: &Uri, location: &str) -> String {
+    let (scheme, authority) =
+        (base.scheme_str().unwrap_or_default(), base.authority().map_or("", |it| it.as_str()));
+    let on_origin = location.strip_prefix(&format!("{scheme}://{}/", split_user(authority).1));
+    if let Some(path) = on_origin {
+        format!("{scheme}://{authority}/{path}")
+    } else if location.parse::<Uri>().is_ok_and(|uri| uri.scheme().is_some()) {
+        location.to_owned()
+    } else if location.starts_with("//") {
+        format!("{scheme}:{location}")
+    } else if location.starts_with('/') {
+        format!("{scheme}://{authority}{location}")
+    } else {
+        format!("{scheme}://{authority}{}/{location}", base.path().rsplit_once('/').unwrap_or_default().0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_credential_is_shown() {
+        for (url, shown) in [
+            ("https://u:secret@a.example/x?sig=secret", "https://a.example/x"),
+            ("https://u:sec/ret@a.example/x#secret", "https://a.example/x"),
+            ("https://a.example/x?id=a@secret", "https://a.example/x"),
+            ("https://u:sec?ret@a.example/x", "https://(hidden)"),
+            ("/srv/what?", "/srv/what?"),
+        ] {
+            assert_eq!(redacted(url), shown);
+        }
+    }
+
+    #[test]
+    fn a_redirect_keeps_credentials_only_on_its_origin() {
+        let base = Uri::from_static("https://u:p@a.example/x/index?sig=1");
+        for (location, target) in [
+            ("other", "https://u:p@a.example/x/other"),
+            ("/y?z", "https://u:p@a.example/y?z"),
+            ("https://a.example/y", "https://u:p@a.example/y"),
+            ("http://a.example/y", "http://a.example/y"),
+            ("//b.example/y", "https://b.example/y"),
+        ] {
+            assert_eq!(resolve(&base, location), target);
+        }
+    }
 }

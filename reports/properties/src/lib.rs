@@ -40,6 +40,7 @@
 //! | `model` | [`model`] | each step of a machine, and what disks hold |
 //! | `pace` | [`pace`] | facts, and all that happens to nodes |
 //! | `links` | [`links`] | facts, each step of a machine, and all that happens to nodes |
+//! | `reading` | [`reading`] | what readers deliver and save, and the operators' statements |
 //! | `no-mixed-groups` | [`no_mixed_groups`] | facts, and who was started in which group |
 //! | `never-unblinded` | [`never_unblinded`] | facts |
 //!
@@ -70,6 +71,7 @@ pub mod one_leader;
 pub mod pace;
 pub mod participant_floor;
 pub mod participation;
+pub mod reading;
 pub mod receipts;
 mod recent;
 pub mod remembered;
@@ -156,6 +158,8 @@ pub enum Seen<'a> {
         /// The servers that the node's own settings pin.
         pins: &'a BTreeSet<PeerId>,
     },
+    /// A reader's application has got or done something.
+    Read(&'a reading::Read<'a>),
     /// An operator has signed this statement.
     Declared(&'a Statement),
     /// What the operator of a server that has just begun asks of it as a leader.
@@ -280,6 +284,7 @@ impl<'a> Seen<'a> {
             | Self::Insists { .. }
             | Self::Described { .. }
             | Self::Declared(_)
+            | Self::Read(_)
             | Self::Gauge { .. }
             | Self::HandsOver
             | Self::Misreports(_)
@@ -440,6 +445,7 @@ pub fn all() -> Vec<Box<dyn Property>> {
         Box::new(model::Model::default()),
         Box::new(pace::Pace::default()),
         Box::new(links::Links::default()),
+        Box::new(reading::Reading::default()),
     ]
 }
 

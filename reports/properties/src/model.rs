@@ -100,6 +100,7 @@ impl Model {
             (Step::Allows(clients), Machine::Aggregator(aggregator)) => aggregator.allow(clients),
             (Step::Pinned(pins), Machine::Client(client)) => client.pin(pins),
             (Step::Pinned(pins), Machine::Reader(reader)) => reader.pin(pins),
+            (Step::Resumed(log, round, digest), Machine::Reader(reader)) => reader.resume(log, round, digest),
             (_, Machine::Server(server)) => {
                 let is_known = server.resume(step, node, &mut self.snapshots)?;
                 if !is_known {

@@ -28,7 +28,7 @@ const DIAGRAMS_LEN_MAX: usize = 1_000_000;
 const NOT_MODELED: [(&str, &str); 6] = [
     (
         "Features that no simulation runs",
-        "archives, saved reader positions, audit logs, the databases of state format 1, and the command-line tools.",
+        "HTTP, archives with several files per log, audit logs, the databases of state format 1, and the command-line tools.",
     ),
     ("Network", "single packets, congestion, corruption in transit, the handshake, NAT and DNS."),
     (

@@ -95,6 +95,10 @@ pub struct Deployment {
     pub down: Vec<NodeRef>,
     /// Which of the clients only read: they are in no registry and send no envelopes.
     pub readers: Vec<NodeRef>,
+    /// Further readers, which save their positions like `zipnet tail --resume`.
+    pub resuming: Vec<NodeRef>,
+    /// Further readers, which store the records for all others like `zipnet archive`.
+    pub archives: Vec<NodeRef>,
     /// Which of the aggregators are relays of the others.
     pub relays: Vec<NodeRef>,
     /// What people run in TDX guests, if they do.
@@ -162,7 +166,19 @@ impl Deployment {
     /// Whether the client with this number only reads.
     #[must_use]
     pub fn reads(&self, role: Role, number: u32) -> bool {
-        names(&self.readers, role, number)
+        names(&self.readers, role, number) || self.resumes(role, number) || self.is_archive(role, number)
+    }
+
+    /// Whether the client with this number is a reader that saves its position.
+    #[must_use]
+    pub fn resumes(&self, role: Role, number: u32) -> bool {
+        names(&self.resuming, role, number)
+    }
+
+    /// Whether the client with this number is an archive.
+    #[must_use]
+    pub fn is_archive(&self, role: Role, number: u32) -> bool {
+        names(&self.archives, role, number)
     }
 
     /// Whether the aggregator with this number is a relay.

@@ -211,6 +211,8 @@ fn deployment(more: &[(&str, Json, bool)]) -> Json {
         ("clients", integer(1, 10_000), true),
         ("down", nodes(), false),
         ("readers", nodes(), false),
+        ("resuming", nodes(), false),
+        ("archives", nodes(), false),
         ("relays", nodes(), false),
         ("image", Shape::Image.schema(), false),
         ("guests", nodes(), false),

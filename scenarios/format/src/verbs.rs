@@ -14,8 +14,8 @@ use crate::params::{MessageBytes, RowBytes};
 use crate::reader::{Place, Reader, Value};
 use crate::value::{Draw, Int, Permille, Share, Span, Spread};
 use crate::words::{
-    Apply, Cause, Damage, Deviation, Disk, DiskFate, Foretold, LogEvent, Metric, Outcome, Plan, Platform,
-    Reason, Signal, Since, State, Subject, Update,
+    Apply, Cause, Damage, Deviation, Disk, DiskFate, Foretold, Hosting, LogEvent, Metric, Outcome, Plan,
+    Platform, Reason, Signal, Since, State, Subject, Update,
 };
 
 /// A verb of a place, as the documentation and the schema show it.
@@ -270,6 +270,18 @@ verbs! {
             /// Its servers from now on; without any, it resigns.
             servers: Option<Nodes>,
         }
+        /// Has every operator publish the last record of each ended log. Needs the hardened configuration.
+        EndLogs = "end-logs" {
+            /// The archive or resuming reader whose positions they sign.
+            from: NodeRef,
+        }
+        /// Changes how the web servers of archives answer. They also run while the archive's process is down.
+        Serve = "serve" {
+            /// The archives.
+            node: Nodes,
+            /// How they answer from now on.
+            state: Hosting,
+        }
         /// Replaces the client allow-list of nodes. Needs the hardened configuration.
         AllowClients = "allow-clients" {
             /// The servers and aggregators, up or down.
@@ -476,6 +488,13 @@ verbs! {
             equals: Option<Int<0, 1000000000>>,
             /// At least this value.
             at_least: Option<Int<0, 1000000000>>,
+        }
+        /// Readers have delivered one of the two newest records as confirmed.
+        CaughtUp = "caught-up" {
+            /// Each of these readers or archives.
+            node: Nodes,
+            /// How many gaps each has reported in the whole run. If omitted, any number.
+            gaps: Option<Int<0, 1000>>,
         }
         /// `/readyz` reports the given readiness.
         Readiness = "readiness" {
@@ -707,6 +726,8 @@ verbs! {
         Pace = "pace" {}
         /// A server links with each voter, and a link delivers what is sent.
         Links = "links" {}
+        /// A reader delivers every record once and in order, or reports what is missing.
+        Reading = "reading" {}
         /// Each record names the digest of the one before it.
         Chain = "chain" {}
         /// No record combines contributions from nodes with different group ids or logs.

@@ -237,14 +237,16 @@ fn write_deployment(page: &mut Page, deployment: &Deployment) {
     page.line(&format!("servers = {}", deployment.servers));
     page.line(&format!("aggregators = {}", deployment.aggregators));
     page.line(&format!("clients = {}", deployment.clients));
-    if !deployment.down.is_empty() {
-        page.key("down", Nodes(deployment.down.clone()).write());
-    }
-    if !deployment.relays.is_empty() {
-        page.key("relays", Nodes(deployment.relays.clone()).write());
-    }
-    if !deployment.readers.is_empty() {
-        page.key("readers", Nodes(deployment.readers.clone()).write());
+    let Deployment { down, relays, readers, resuming, archives, .. } = deployment;
+    let groups = [
+        ("down", down),
+        ("relays", relays),
+        ("readers", readers),
+        ("resuming", resuming),
+        ("archives", archives),
+    ];
+    for (key, nodes) in groups.into_iter().filter(|(_, nodes)| !nodes.is_empty()) {
+        page.key(key, Nodes(nodes.clone()).write());
     }
     if let Some(gated) = &deployment.gated {
         page.key("image", gated.image.write());

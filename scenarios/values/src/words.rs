@@ -154,6 +154,26 @@ words! {
 }
 
 words! {
+    /// How the web server of an archive answers.
+    Hosting {
+        /// With the archive's current files.
+        Sound = "sound",
+        /// Not at all.
+        Down = "down",
+        /// To one request in two seconds, and otherwise with `Retry-After`.
+        Throttled = "throttled",
+        /// With the files as they are now.
+        Stale = "stale",
+        /// With only the first half of each record file.
+        Truncated = "truncated",
+        /// With records that are altered, left out, or lack a signature.
+        Forged = "forged",
+        /// That no file exists.
+        Empty = "empty",
+    }
+}
+
+words! {
     /// What is the matter with the disk of a machine.
     Disk {
         /// Nothing.
@@ -289,6 +309,8 @@ words! {
         LeakIdentityKey = "leak-identity-key",
         /// An aggregator uses leaked identity keys to tell clients that broadcast rounds were disclaimed, or left them out.
         ForgeOutcomes = "forge-outcomes",
+        /// An aggregator uses leaked identity keys to add a provisional record of a round far ahead.
+        ForgeFutureRecords = "forge-future-records",
         /// An aggregator folds repeats without one of their participants, and a server accepts such aggregates.
         DropFromRepeats = "drop-from-repeats",
         /// An aggregator withholds the headers of some repeats from one client each.
@@ -524,6 +546,7 @@ impl Deviation {
             | Self::StageRounds
             | Self::LeakIdentityKey
             | Self::ForgeOutcomes
+            | Self::ForgeFutureRecords
             | Self::DropFromRepeats
             | Self::WithholdRepeats
             | Self::WithholdRecords
@@ -636,6 +659,8 @@ words! {
         Pace = "pace",
         /// A server links with each voter, and a link delivers what is sent.
         Links = "links",
+        /// A reader delivers every record once and in order, or reports what is missing.
+        Reading = "reading",
     }
 }
 
@@ -784,6 +809,16 @@ words! {
         FewLeftOut = "few-left-out",
         /// A node dials an address again after a failure.
         DialsAgain = "dials-again",
+        /// An archived record is confirmed only if the pinned servers have signed it.
+        PinsConfirm = "pins-confirm",
+        /// A reader does not go back into a log that the operators have declared ended.
+        EndedLogsRefused = "ended-logs-refused",
+        /// A reader delivers the rest of a log, or reports it as missing, before it begins the next one.
+        LogsFinished = "logs-finished",
+        /// A reader retries an archive that is unavailable or lags.
+        ArchivesRetried = "archives-retried",
+        /// Only a confirmed record takes a reader across a gap, or far ahead.
+        GapsConfirmed = "gaps-confirmed",
     }
 }
 

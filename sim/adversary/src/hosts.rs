@@ -39,6 +39,20 @@ pub(super) fn forge(message: &[u8], ring: &Ring) -> Option<Vec<(Channel, Bytes)>
     ])
 }
 
+/// A record of a round far ahead, signed by those of its roster whose keys have leaked. Every second one names the record in
+/// this message as its predecessor.
+pub(super) fn future_record(message: &[u8], ring: &Ring) -> Option<(Channel, Bytes)> {
+    let Ok(Message::Record { mut record, .. }) = wire::decode(message) else { return None };
+    record.previous = if record.round.0 % 2 == 0 { record.digest() } else { record.header };
+    record.round.0 = record.round.0.checked_add(1_000_000_000_000)?;
+    let (mut forged, _) = without_participants(record);
+    if let Message::Record { signatures, .. } = &mut forged {
+        signatures.retain(|signature| ring.peers().contains(&signature.server));
+    }
+    ring.sign(&mut forged, &PeerId::default());
+    Some(protocol(&forged))
+}
+
 /// An unsigned message, and the digest that each server would have to countersign.
 type Forgery = (Message, BTreeMap<PeerId, Digest>);
 

@@ -353,6 +353,11 @@ impl Liar {
             {
                 return forged;
             }
+            if (shared.deviation, channel) == (Deviation::ForgeFutureRecords, Channel::Protocol)
+                && let Some(forged) = hosts::future_record(&message, &self.ring)
+            {
+                return vec![(channel, message), forged];
+            }
             if stranger::is_one(shared.deviation) {
                 return shared.stranger.says(shared.deviation, to, channel, &message);
             }

@@ -140,7 +140,9 @@ impl<S: Site> Run<'_, S> {
                 }
                 Ok(())
             }
-            Do::PublishStatement { .. } | Do::AllowClients { .. } if !self.site.cast().is_hardened() => {
+            Do::PublishStatement { .. } | Do::EndLogs { .. } | Do::AllowClients { .. }
+                if !self.site.cast().is_hardened() =>
+            {
                 let why = "it needs `[hardened]` in the file, or `hardened = true` in its step";
                 Err(self.impossible(act.verb(), line, Refusal(why.to_owned())))
             }
@@ -151,9 +153,24 @@ impl<S: Site> Run<'_, S> {
                     return Err(self.impossible(act.verb(), line, Refusal(why)));
                 }
                 let servers = self.choose_listed(servers.as_ref()).await?;
-                let published = self.site.publish_statement(operator, &servers);
-                let published = self.wait_for(published).await?;
-                published.map_err(|why| self.failed(Verdict::NotConverged, line, why))
+                self.publish_statement(operator, &servers, line).await
+            }
+            Do::EndLogs { from } => {
+                let from = self.choose_one(from, Purpose::Install).await?;
+                let mut ends =
+                    self.site.positions(from).map_err(|why| self.impossible(act.verb(), line, why))?;
+                // The last log is the live one.
+                ends.pop();
+                for (operator, servers) in self.site.cast_mut().end_logs(from, &ends) {
+                    self.publish_statement(operator, &servers, line).await?;
+                }
+                Ok(())
+            }
+            Do::Serve { node, state } => {
+                for node in self.choose(node, Purpose::Install).await? {
+                    self.site.serve(node, *state).map_err(|why| self.impossible(act.verb(), line, why))?;
+                }
+                Ok(())
             }
             Do::AllowClients { node, clients } => {
                 let clients = self.choose_listed(clients.as_ref()).await?;
@@ -456,6 +473,12 @@ impl<S: Site> Run<'_, S> {
             self.remark(&format!("before {} had regained its vote", self.name(other)));
         }
         self.wipe(node)
+    }
+
+    async fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId], line: u32) -> Going {
+        let published = self.site.publish_statement(operator, servers);
+        let published = self.wait_for(published).await?;
+        published.map_err(|why| self.failed(Verdict::NotConverged, line, why))
     }
 
     /// The release of format 1 cannot link with later ones, so all nodes are upgraded together, and only once.

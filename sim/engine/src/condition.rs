@@ -52,6 +52,10 @@ impl Wait {
             Condition::Refused { reason, .. } => format!("the refusal {reason}"),
             Condition::Outcome { equals, .. } => format!("the outcome {equals}"),
             Condition::Metric { name, .. } => format!("a value of {name}"),
+            Condition::CaughtUp { gaps: None, .. } => "readers to catch up".to_owned(),
+            Condition::CaughtUp { gaps: Some(gaps), .. } => {
+                format!("readers to catch up (gaps: {})", gaps.get())
+            }
             Condition::Readiness { ready, .. } => {
                 if *ready { "readiness" } else { "the end of readiness" }.to_owned()
             }
@@ -94,6 +98,7 @@ impl<S: Site> Run<'_, S> {
             | Condition::Refused { node, .. }
             | Condition::Metric { node, .. }
             | Condition::Readiness { node, .. }
+            | Condition::CaughtUp { node, .. }
             | Condition::Outcome { node, .. } => wait.nodes = self.choose(node, Purpose::Look).await?,
             Condition::Status { node, names, .. } => {
                 wait.nodes = self.choose(node, Purpose::Look).await?;
@@ -186,6 +191,9 @@ impl<S: Site> Run<'_, S> {
             Condition::Metric { name, equals, at_least, .. } => {
                 nodes.iter().all(|node| self.has_metric(*node, *name, *equals, *at_least).is_ok())
             }
+            Condition::CaughtUp { gaps, .. } => nodes.iter().all(|node| {
+                self.site.caught_up(*node).is_ok_and(|count| gaps.is_none_or(|gaps| gaps.get() == count))
+            }),
             Condition::Readiness { ready, .. } => self.unready(nodes, *ready).await.is_none(),
         })
     }
@@ -258,6 +266,11 @@ impl<S: Site> Run<'_, S> {
                 self.has_metric(node, *name, *equals, *at_least)
                     .err()
                     .unwrap_or_else(|| "has the expected value".to_owned())
+            }),
+            Condition::CaughtUp { .. } => each(&|node| {
+                self.site
+                    .caught_up(node)
+                    .map_or_else(|how| how, |gaps| format!("has caught up (gaps: {gaps})"))
             }),
             Condition::Readiness { ready, .. } => self.unready(&wait.nodes, *ready).await.unwrap_or_default(),
         }

@@ -25,6 +25,7 @@ mod hardened;
 mod layout;
 mod maintenance;
 mod mistakes;
+mod readers;
 
 use features::{Features, PINNED};
 use hardened::Operators;
@@ -69,8 +70,10 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
             committee.act();
         }
         committee.maintain();
+        committee.disturb_readers(left == 0);
     }
     committee.settle();
+    committee.await_readers();
     whole.generated = None;
     let steps = committee.into_steps(&whole, generated.place);
     whole.steps.extend(steps);
@@ -168,6 +171,11 @@ struct Committee {
     operators: Option<Operators>,
     /// The client that is refused, and by which server.
     refused: Option<((Role, u32), (Role, u32))>,
+    /// The clients that only read, and the archives among them.
+    readers: Vec<(Role, u32)>,
+    archives: Vec<(Role, u32)>,
+    /// A reader that is down, and stays so while the others are started.
+    away: Option<(Role, u32)>,
     /// A node is partitioned.
     is_cut: bool,
     /// Nothing has happened since all nodes were up and rounds went on.
@@ -188,16 +196,24 @@ impl Committee {
             Role::ALL.into_iter().flat_map(|role| (1..=main.count(role)).map(move |number| (role, number)));
         let (members, spare): (Vec<_>, Vec<_>) = all.partition(|(role, number)| main.starts(*role, *number));
         let is_relay = |(role, number): &(Role, u32)| main.is_relay(*role, *number);
+        let reads = |(role, number): &(Role, u32)| main.reads(*role, *number);
         let founders = members.iter().copied().filter(|(role, _)| *role == Role::Server);
         Self {
             random,
             features: Features::default(),
             relays: members.iter().copied().filter(is_relay).collect(),
+            readers: members.iter().copied().filter(reads).collect(),
+            archives: members
+                .iter()
+                .copied()
+                .filter(|(role, number)| main.is_archive(*role, *number))
+                .collect(),
             operators: scenario.hardened.then(|| Operators::new(founders)),
             up: members.into_iter().map(|node| (node, true)).collect(),
-            spare: spare.into_iter().filter(|node| !is_relay(node)).collect(),
+            spare: spare.into_iter().filter(|node| !is_relay(node) && !reads(node)).collect(),
             added: BTreeSet::new(),
             refused: None,
+            away: None,
             is_cut: false,
             is_settled: false,
             text: String::new(),
@@ -490,6 +506,7 @@ impl Committee {
             &format!("{{ stop = {{ node = {servers} }} }}, {{ set-env = {secret} }}"),
         );
         self.settle();
+        self.end_logs();
         true
     }
 
@@ -603,7 +620,7 @@ impl Committee {
 
     /// Whether a node takes part in rounds as a client, which a reader does not.
     fn is_client(&self, node: (Role, u32)) -> bool {
-        node.0 == Role::Client && self.features.reader != Some(node)
+        node.0 == Role::Client && !self.readers.contains(&node)
     }
 
     /// The committee.

@@ -266,6 +266,7 @@ fn is_fixed(condition: &Condition) -> bool {
         | Condition::Refused { node, .. }
         | Condition::Metric { node, .. }
         | Condition::Readiness { node, .. }
+        | Condition::CaughtUp { node, .. }
         | Condition::Outcome { node, .. } => node.0.iter().all(fixed),
         Condition::Status { node, names, .. } => node.0.iter().chain(names).all(fixed),
         Condition::Voters { includes, excludes, .. } => {

@@ -15,7 +15,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
-use zipnet_core::id::{Digest, GroupId, PeerId};
+use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Round};
 use zipnet_core::machine::RequestId;
 use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
@@ -27,11 +27,13 @@ use zipnet_reports_format::{Checkpoint, Counts, Related};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::scenario::{Deployment, Expectation, Image};
 use zipnet_scenarios_format::verbs::Always;
-use zipnet_scenarios_format::words::{self, Deviation, DiskFate, Update};
+use zipnet_scenarios_format::words::{self, Deviation, DiskFate, Hosting, Update};
 
 use self::cast::{Cast, Hint, NodeId};
 pub use self::images::Upgrade;
 use self::wires::Paths;
+
+const NO_READERS: &str = "only a simulation has archives and resuming readers";
 
 /// The backend that runs a procedure.
 ///
@@ -165,6 +167,30 @@ pub trait Site {
     /// Why that is not possible here.
     fn migrate(&mut self, _: NodeId) -> Result<(), Refusal> {
         Err(Refusal("only a simulation can start a node from state format 1".to_owned()))
+    }
+
+    /// Changes how the web server of an archive answers.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn serve(&mut self, _: NodeId, _: Hosting) -> Result<(), Refusal> {
+        Err(Refusal(NO_READERS.to_owned()))
+    }
+
+    /// The saved positions of an archive or a resuming reader, with its current log last.
+    ///
+    /// # Errors
+    /// Why there are none.
+    fn positions(&self, _: NodeId) -> Result<Vec<(LogId, Round, Digest)>, Refusal> {
+        Err(Refusal(NO_READERS.to_owned()))
+    }
+
+    /// How many gaps a reader has reported, if it has caught up.
+    ///
+    /// # Errors
+    /// How far it is, in words that follow its name.
+    fn caught_up(&self, _: NodeId) -> Result<u64, String> {
+        Err("is not a simulated reader".to_owned())
     }
 
     /// Installs another binary, which the next process runs.

@@ -232,6 +232,7 @@ fn patient(step: &Step) -> Step {
         | Condition::Stalled { .. }
         | Condition::Outcome { .. }
         | Condition::Metric { .. }
+        | Condition::CaughtUp { gaps: Some(_), .. }
         | Condition::Readiness { .. } => false,
         _ => true,
     });

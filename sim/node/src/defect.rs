@@ -98,6 +98,11 @@ const RULES: &[(Check, &str)] = &[
     (Check::OnePath, "zipnet-canary:one-path"),
     (Check::FewLeftOut, "zipnet-canary:few-left-out"),
     (Check::DialsAgain, "zipnet-canary:dials-again"),
+    (Check::PinsConfirm, "zipnet-canary:pins-confirm"),
+    (Check::EndedLogsRefused, "zipnet-canary:ended-logs-refused"),
+    (Check::LogsFinished, "zipnet-canary:logs-finished"),
+    (Check::ArchivesRetried, "zipnet-canary:archives-retried"),
+    (Check::GapsConfirmed, "zipnet-canary:gaps-confirmed"),
 ];
 
 /// The engine reads the clock of the machine that it runs on.

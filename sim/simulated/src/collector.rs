@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use zipnet_core::committee::Transition;
-use zipnet_core::id::{GroupId, PeerId};
+use zipnet_core::id::{Digest, GroupId, PeerId};
 use zipnet_core::key::PublicKey;
 use zipnet_core::machine::Report;
 use zipnet_core::time::Time;
@@ -47,6 +47,8 @@ struct Known {
     /// The faults that currently affect it.
     hindrances: BTreeSet<String>,
     remains: Remains,
+    /// The two newest records that its process has finalized.
+    newest: Vec<Digest>,
 }
 
 #[derive(Debug)]
@@ -101,6 +103,7 @@ impl Collector {
             metrics: None,
             hindrances: BTreeSet::new(),
             remains,
+            newest: Vec::new(),
         });
     }
 
@@ -110,6 +113,7 @@ impl Collector {
         let Some(known) = state.nodes.get_mut(node) else { return };
         known.subject.peer = peer;
         known.group = start.group;
+        known.newest.clear();
         known.metrics = Some(Metrics::new(now, start.instance, peer, &start.build, start.floor));
         let Start { group, key_age_max, reads, server_floor, .. } = start;
         let start = properties::Start { group, key_age_max: Some(key_age_max), server_floor, reads };
@@ -251,6 +255,11 @@ impl Collector {
         .await;
     }
 
+    /// Whether a record is one of the two newest that a server's process has finalized.
+    pub(super) fn is_newest(&self, server: NodeId, record: &Digest) -> bool {
+        self.state().nodes.get(server).is_some_and(|known| known.newest.contains(record))
+    }
+
     /// The group of a node's latest process.
     pub(super) fn group(&self, node: NodeId) -> Option<GroupId> {
         self.state().nodes.get(node)?.group
@@ -301,6 +310,9 @@ impl State {
             }
         }
         let fact = event.fact();
+        if let Some(Fact::RoundFinalized { end }) = &fact {
+            known.newest = vec![end.previous, end.record];
+        }
         for seen in
             opened_repeat(event).into_iter().chain(fact.iter().map(Seen::Fact)).chain(beyond_facts(event))
         {

@@ -16,6 +16,7 @@
 //! - `submissions`: the messages of workloads
 //! - `answers`: what clients tell the steps that publish, which a silent run replays
 //! - `expanding`: compact records, for adversaries
+//! - `readers`, `archive`: the applications of readers, and an archive's folder and web server
 //! - `migration`: a start from state format 1
 //! - `checkpoints`: what members send to the witnesses of their audit logs
 #![forbid(unsafe_code)]
@@ -27,14 +28,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::BufWriter;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use futures_channel::oneshot;
 use futures_util::future::{Either, join_all, select};
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::Check;
 use zipnet_core::committee::{self, MACHINE_VERSION};
-use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::machine::RequestId;
 use zipnet_core::time::Time;
 use zipnet_core::wire::WIRE_VERSION;
@@ -73,6 +74,7 @@ use zipnet_sim_world::{Host, Process, Simulation, WALL_CLOCK_START, decodings, h
 
 mod ailments;
 mod answers;
+mod archive;
 mod checkpoints;
 mod collector;
 mod expanding;
@@ -84,13 +86,16 @@ mod migration;
 mod monitoring;
 mod paths;
 mod platforms;
+mod readers;
 mod remains;
 mod start;
 mod submissions;
 
 use answers::Answers;
+use archive::Archive;
 use collector::Collector;
 use ledger::Ledger;
+use readers::Progress;
 use remains::Remains;
 use submissions::Submissions;
 
@@ -292,6 +297,9 @@ struct Machine {
     /// An orderly stop was asked for.
     told_to_stop: bool,
     liar: Liar,
+    archive: Option<Archive>,
+    /// How far it has read, if it is a reader.
+    progress: Arc<Mutex<Progress>>,
 }
 
 /// All machines.
@@ -381,6 +389,8 @@ impl Machines {
                 refused: BTreeSet::new(),
                 told_to_stop: false,
                 liar: Liar::new(heard, hearsay.clone(), shown.clone(), ring.clone(), remembers),
+                archive: cast.is_archive(node).then(Archive::default),
+                progress: Arc::default(),
             });
         }
         if simulation.recorder().view() == View::Outside {
@@ -500,6 +510,7 @@ impl Machines {
         let machine = self.get_mut(node);
         machine.host.resume();
         machine.host.kill(disk);
+        machine.archive.iter().for_each(|archive| archive.crash(disk));
         machine.handle = None;
         machine.process = None;
         machine.exit = None;
@@ -697,6 +708,7 @@ impl Site for Machines {
         self.collector.hindered(node, self.simulation.now(), "a bad disk", true);
         let machine = self.get_mut(node);
         machine.refused.clear();
+        machine.archive.iter().for_each(Archive::clear);
         machine.host.platter().replace();
         self.collector.disk_lost(node, self.simulation.now());
         Ok(())
@@ -708,6 +720,22 @@ impl Site for Machines {
             .map_err(|error| Refusal(format!("the state cannot be migrated: {error}")))?;
         self.collector.disk_lost(node, self.simulation.now());
         Ok(())
+    }
+
+    fn serve(&mut self, node: NodeId, hosting: words::Hosting) -> Result<(), Refusal> {
+        let archive = self.get(node).archive.as_ref();
+        archive
+            .ok_or_else(|| Refusal(format!("{} is not one of the `archives`", self.cast.name(node))))?
+            .serve(hosting);
+        Ok(())
+    }
+
+    fn positions(&self, node: NodeId) -> Result<Vec<(LogId, Round, Digest)>, Refusal> {
+        self.saved_positions(node)
+    }
+
+    fn caught_up(&self, node: NodeId) -> Result<u64, String> {
+        self.gaps_if_caught_up(node)
     }
 
     fn install(&mut self, node: NodeId, upgrade: &Upgrade) -> Result<(), Refusal> {

@@ -63,14 +63,11 @@ impl Machines {
 /// `zipnet descriptor publish` relies on this answer to say that a statement has arrived.
 async fn flaw_in_statements(handle: &Handle, platter: &Platter) -> Option<&'static str> {
     let in_force = handle.statements().await?.operators;
-    let is_older = |line: &str| {
-        parse_statement(line).is_ok_and(|stored| {
-            in_force
-                .get(&stored.operator)
-                .is_some_and(|used| used.declares.sequence > stored.declares.sequence)
-        })
-    };
-    platter.text(STATEMENTS_FILE)?.lines().any(is_older).then_some("a statement that it has not stored")
+    let stored: Vec<_> = platter.text(STATEMENTS_FILE)?.lines().flat_map(parse_statement).collect();
+    let is_stored = in_force.statements().all(|used| {
+        stored.iter().any(|it| it.operator == used.operator && it.declares.sequence >= used.declares.sequence)
+    });
+    (!is_stored).then_some("a statement that it has not stored")
 }
 
 /// The answer to `zipnet parts`.

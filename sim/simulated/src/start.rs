@@ -105,6 +105,7 @@ impl Machines {
                 part.requires_countersignatures = requires;
             }
         }
+        let application = reads.then(|| self.application(node));
         let machine = self.machines.get_mut(node).expect("machines are never taken away");
         let (handle, controls) = node::control();
         if !machine.refused.is_empty() {
@@ -123,7 +124,11 @@ impl Machines {
                 for warning in warnings {
                     world.observe(Event::Warned(warning.to_string()));
                 }
-                zipnet_sim_node::run(world, checks, Config { tuning, ..config }, controls).await
+                let config = Config { tuning, ..config };
+                match application {
+                    Some(application) => application.run(world, checks, config, controls).await,
+                    None => zipnet_sim_node::run(world, checks, config, controls).await,
+                }
             }
             Err(mistakes) => {
                 let reason = mistakes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");

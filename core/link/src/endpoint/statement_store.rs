@@ -2,15 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::descriptor::{Operators, Statement};
+use zipnet_core::checks::Checks;
+use zipnet_core::descriptor::{Invalid, Operators, Statement};
 use zipnet_core::id::PeerId;
 use zipnet_core::time::Time;
 use zipnet_facts::ExitCode;
 
-use crate::config::Config;
+use crate::config::{Config, Part};
 use crate::control::Exit;
 use crate::descriptor::{STATEMENTS_FILE, parse_statement, statement_line};
 use crate::host::{Files, Host, with_files};
+
+/// The most earlier statements that a reader keeps of one operator.
+const FORMER_MAX: usize = 32;
 
 /// A node's operator statements.
 #[derive(Debug)]
@@ -21,6 +25,8 @@ pub(super) struct Statements {
     pub(super) saving: Option<Operators>,
     /// Includes those that are not stored yet.
     pub(super) newest: Operators,
+    /// Replaced ones, whose servers confirm the archived records of their time. `None` unless this node is a reader.
+    pub(super) former: Option<Vec<Statement>>,
     /// Stored under another descriptor. They are kept in case it is used again.
     foreign: Vec<Statement>,
     /// The sequence numbers that servers and aggregators have reported.
@@ -42,21 +48,23 @@ impl Statements {
         };
         let read = with_files::<H::Runtime, _, _>(host.files(), |files| files.read(STATEMENTS_FILE)).await;
         let text = read.map_err(|why| unreadable(why.to_string()))?.unwrap_or_default();
-        let (mut current, mut foreign) = (descriptor.operators.clone(), Vec::new());
-        for line in text.lines().filter(|line| !line.trim().is_empty()) {
-            let statement = parse_statement(line).map_err(|why| unreadable(why.to_string()))?;
-            if current.update(statement.clone(), host.checks()).is_err() {
-                foreign.push(statement);
-            }
-        }
-        let statements = Self {
-            newest: current.clone(),
-            current,
+        let mut statements = Self {
+            current: descriptor.operators.clone(),
             saving: None,
-            foreign,
+            newest: descriptor.operators.clone(),
+            former: matches!(config.part, Part::Reader(_)).then(Vec::new),
+            foreign: Vec::new(),
             reported: BTreeMap::new(),
             catch_up_until: None,
         };
+        for line in text.lines().filter(|line| !line.trim().is_empty()) {
+            let statement = parse_statement(line).map_err(|why| unreadable(why.to_string()))?;
+            match statements.update(statement.clone(), host.checks()) {
+                Ok(_) => statements.keep_former(statement),
+                Err(_) => statements.foreign.push(statement),
+            }
+        }
+        statements.current = statements.newest.clone();
         // A descriptor's own statements are stored too, or an older copy of it could undo them.
         let wanted = statements.text();
         if wanted != text {
@@ -71,12 +79,39 @@ impl Statements {
         Ok(Some(statements))
     }
 
+    /// Adopts a statement like [`Operators::update`], and keeps the one that it replaces.
+    pub(super) fn update(&mut self, statement: Statement, checks: &impl Checks) -> Result<bool, Invalid> {
+        let before = self.newest.get(&statement.operator).cloned();
+        let is_newer = self.newest.update(statement, checks)?;
+        before.into_iter().for_each(|before| self.keep_former(before));
+        Ok(is_newer)
+    }
+
+    fn keep_former(&mut self, statement: Statement) {
+        let (Some(former), operator) = (&mut self.former, statement.operator) else { return };
+        let is_same =
+            |it: &Statement| it.operator == operator && it.declares.servers == statement.declares.servers;
+        if self.newest.statements().chain(former.iter()).any(is_same) {
+            return;
+        }
+        former.push(statement);
+        let own = Vec::from_iter((0..former.len()).filter(|at| former[*at].operator == operator));
+        if own.len() > FORMER_MAX {
+            former.remove(own[0]);
+        }
+    }
+
     pub(super) const fn is_saving(&self) -> bool {
         self.saving.is_some()
     }
 
     pub(super) fn text(&self) -> String {
-        self.newest.statements().chain(&self.foreign).map(statement_line).collect()
+        self.newest
+            .statements()
+            .chain(self.former.iter().flatten())
+            .chain(&self.foreign)
+            .map(statement_line)
+            .collect()
     }
 
     pub(super) fn is_behind(&self) -> bool {

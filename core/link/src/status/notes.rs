@@ -185,7 +185,7 @@ pub(crate) fn unsafe_settings(view: &View) -> Vec<(&'static str, String)> {
     if let Some((from, log, newest)) = view.behind_start {
         let text = format!(
             "waiting for {from}, but log {} has only reached {newest}: if {from} is a position in an earlier log, the rounds \
-             before it are being skipped; resume from a saved position instead (zipnet tail --resume)",
+             before it are being skipped; resume from a saved, unedited position instead (zipnet tail --resume)",
             log.short()
         );
         found.push(("start-ahead-of-log", text));

@@ -9,11 +9,11 @@ use miniz_oxide::inflate::decompress_to_vec_with_limit;
 
 use super::{Flaw, HEADER, Link, ROUNDS_PER_FILE, file_of};
 use crate::bitmap::index;
-use crate::broadcast::matches_tree;
+use crate::broadcast::{fits, matches_tree};
 use crate::checkpoint::Note;
 use crate::checks::Checks;
 use crate::descriptor::Pins;
-use crate::id::{Digest, LogId, Round};
+use crate::id::{Digest, LogId, PeerId, Round};
 use crate::message::{Message, Record, RecordSignature};
 use crate::params::RoundParams;
 use crate::signed::SignedRecord;
@@ -93,9 +93,38 @@ impl Entry {
     /// If a signature is invalid, fewer than a majority have signed, or the signed messages are not those of the vector.
     pub fn open(&self, params: &RoundParams, checks: &impl Checks) -> Result<SignedRecord, Flaw> {
         let (record, signatures) = decode(&self.bytes, params)?;
-        let is_sound = matches_tree(params, &record);
+        self.verify(record, &signatures, params, checks)
+    }
+
+    /// Like [`Self::open`], but `None` unless the whole roster has signed and contains these servers. Such a record needs
+    /// no span if they are the current pins.
+    ///
+    /// # Errors
+    /// Those of [`Self::open`].
+    pub fn open_confirmed(
+        &self,
+        pins: &[PeerId],
+        params: &RoundParams,
+        checks: &impl Checks,
+    ) -> Result<Option<SignedRecord>, Flaw> {
+        let (record, signatures) = decode(&self.bytes, params)?;
+        if !self.confirmed || !pins.iter().all(|pin| record.servers.contains(pin)) {
+            return Ok(None);
+        }
+        let signed = self.verify(record, &signatures, params, checks)?;
+        Ok((signed.confirmed() && pins.iter().all(|pin| signed.is_signed_by(pin))).then_some(signed))
+    }
+
+    fn verify(
+        &self,
+        record: Record,
+        signatures: &[RecordSignature],
+        params: &RoundParams,
+        checks: &impl Checks,
+    ) -> Result<SignedRecord, Flaw> {
+        let is_sound = fits(params, &record.broadcast) && matches_tree(params, &record);
         let mut signed = SignedRecord::new(Arc::new(record));
-        let is_signed = signed.add(&signatures, checks).is_ok() && signed.provisional();
+        let is_signed = signed.add(signatures, checks).is_ok() && signed.provisional();
         if is_sound && is_signed { Ok(signed) } else { Err(Flaw::Signatures(self.round)) }
     }
 }
@@ -195,11 +224,8 @@ impl File {
         if pins.suspended || pins.servers.is_empty() {
             return None;
         }
-        let is_anchor = |entry: &&Entry| {
-            entry.open(params, checks).is_ok_and(|signed| {
-                signed.confirmed() && pins.servers.iter().all(|pin| signed.is_signed_by(pin))
-            })
-        };
+        let is_anchor =
+            |entry: &&Entry| matches!(entry.open_confirmed(&pins.servers, params, checks), Ok(Some(_)));
         self.entries
             .iter()
             .rev()

@@ -1,12 +1,13 @@
 //! HTTP GET with a timeout, a size limit and retries.
 
+use std::io;
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use ureq::Agent;
 use ureq::http::{HeaderMap, StatusCode, Uri};
 use zipnet_tdx::collateral::COLLATERAL_BYTES_MAX;
+use zipnet_transport::http::{self, retry_after};
 
 use crate::attestation::read;
 use crate::flags;
@@ -31,7 +32,7 @@ pub(super) fn url(text: &str) -> Result<String, &'static str> {
     }
 }
 
-pub(super) struct Client(Agent);
+pub(super) struct Client(http::Client);
 
 /// A successful response.
 pub(super) struct Response {
@@ -44,11 +45,11 @@ impl Client {
     pub(super) fn new(ca: Option<&Path>, is_insecure: bool, timeout: Duration) -> Result<Self, String> {
         let (program, roots) =
             (concat!("zipnet-tdx/", env!("CARGO_PKG_VERSION")), ca.map(certificates).transpose()?);
-        Ok(Self(zipnet_transport::http::agent(program, roots, is_insecure, timeout)))
+        Ok(Self(http::Client::new(program, roots, is_insecure, timeout)))
     }
 
     pub(super) fn get(&self, url: &str) -> Result<Response, String> {
-        let failed = |error: ureq::Error| {
+        let failed = |error: io::Error| {
             let hint = if error.to_string().contains("certificate") {
                 "; install the system's CA certificates, or use --tls-ca or --tls-insecure for a PCCS"
             } else {
@@ -58,18 +59,17 @@ impl Client {
         };
         let mut attempt = 1;
         loop {
-            let (head, body) = self.0.get(url).call().map_err(failed)?.into_parts();
+            let (head, body) = self.0.get(url).map_err(failed)?.into_parts();
             let (status, headers) = (head.status, head.headers);
             // Intel announces the end of an API version this way.
             if let Some(warning) = header(&headers, "Warning") {
                 flags::say(&format!("warning: {url}: {warning}"));
             }
             if status == StatusCode::OK {
-                let body = body.into_with_config().limit(COLLATERAL_BYTES_MAX as u64).read_to_vec();
+                let body = http::read_limited(body.into_reader(), COLLATERAL_BYTES_MAX as u64);
                 return Ok(Response { headers, body: body.map_err(failed)? });
             }
-            let seconds = header(&headers, "Retry-After").and_then(|seconds| seconds.parse().ok());
-            let pause = seconds.map_or(PAUSE, Duration::from_secs);
+            let pause = retry_after(&headers).unwrap_or(PAUSE);
             let is_temporary = status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
             if !is_temporary || attempt == ATTEMPTS || pause > PAUSE_MAX {
                 return Err(format!("{url} answered {}", explain(status, &headers)));

@@ -8,7 +8,8 @@ use clap::{ArgMatches, Command};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use zipnet_core::descriptor::Statement;
-use zipnet_core::id::Role;
+use zipnet_core::id::{LogId, Role, Round};
+use zipnet_core::machine::Report;
 use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR};
 use zipnet_node::config::{Build, Config, content_key};
 use zipnet_node::descriptor::{Descriptor, address_hints, parse_statement};
@@ -20,21 +21,25 @@ use super::create::adopt;
 use super::{file_argument, file_option, read, required_path, show};
 use crate::flags;
 use crate::tool::Outcome;
+use crate::tool::reading::switch;
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long a peer may take to send a newer statement that it has reported. A report is not signed, and may be false.
 const FETCH: Duration = Duration::from_secs(3);
+/// How long a linked reader may take to show the nodes' records.
+const RECORDS: Duration = Duration::from_secs(4);
 
 pub(super) fn command() -> Command {
     Command::new("publish")
         .about("Send a statement to the instance, and wait until an aggregator serves it; works from any machine")
         .after_help(
-            "Exit codes: 0 an aggregator serves the statement, 1 it is invalid, is superseded or did not reach \
-             an aggregator, 2 invalid arguments, 78 invalid value.",
+            "Exit codes: 0 an aggregator serves the statement, 1 it is invalid, is superseded, ends the live log or did not \
+             reach an aggregator, 2 invalid arguments, 78 invalid value.",
         )
         .arg(file_argument("statement", "STATEMENT").required(true).help("File written by zipnet descriptor sign"))
         .arg(file_option("descriptor").required(true).help("The instance's descriptor; an older copy will do"))
         .arg(flags::option("bootstrap", "PEERS").help("Further nodes to contact, as ID@HOST:PORT, separated by commas"))
+        .arg(switch("force", "Publish it even if it ends the log that the nodes serve"))
         .arg(flags::duration_option("within").default_value("30s").help("Timeout, such as 500ms, 60s or 2m"))
 }
 
@@ -45,6 +50,7 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
     if let Some(newer) = adopt(&mut updated.operators, &statement)? {
         return Err(superseded(&statement, newer));
     }
+    let ends_logs = !statement.declares.ended_logs.is_empty() && !matches.get_flag("force");
     let mut config = reader_config(descriptor, matches)?;
     let known = config.bootstrap.clone();
     config
@@ -60,10 +66,30 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
         };
         sender.send(contact).unwrap_or_default();
     };
-    let (handle, task) = node.spawn(Arc::new(observe), Box::new(|_| {}));
+    let (seen, mut records) = mpsc::unbounded_channel();
+    let output = move |report: &Report| {
+        if let Report::RecordSeen { record, confirmed: true, .. } = report {
+            seen.send((record.log, record.round)).unwrap_or_default();
+        }
+    };
+    let (handle, task) = node.spawn(Arc::new(observe), Box::new(output));
     let within: Duration = *matches.get_one("within").expect("it has a default");
     let mut only_servers = false;
-    let outcome = tokio::time::timeout(within, deliver(&handle, &statement, &mut only_servers)).await;
+    let publish = async {
+        if ends_logs {
+            while handle.statements().await?.peers.is_empty() {
+                tokio::time::sleep(POLL).await;
+            }
+            tokio::time::sleep(RECORDS).await;
+            if let Some(refusal) =
+                ends_live_log(&statement, &std::iter::from_fn(|| records.try_recv().ok()).collect())
+            {
+                return Some(Err(refusal));
+            }
+        }
+        deliver(&handle, &statement, &mut only_servers).await
+    };
+    let outcome = tokio::time::timeout(within.saturating_add(RECORDS * u32::from(ends_logs)), publish).await;
     let is_served =
         handle.statements().await.is_some_and(|known| reports(&known, &statement).next().is_some());
     handle.stop();
@@ -108,6 +134,19 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
         flags::say(&format!("warning: {reason}"));
     }
     Ok(0)
+}
+
+/// Why a statement must not be published, given the newest round of each log that the nodes serve. An aggregator may still
+/// serve an ended log beside the servers' new one.
+fn ends_live_log(statement: &Statement, served: &BTreeMap<LogId, Round>) -> Option<String> {
+    served.iter().find_map(|(log, newest)| {
+        let (end, _) = statement.declares.ended_logs.get(log).filter(|(end, _)| end < newest || served.len() == 1)?;
+        Some(format!(
+            "the statement ends log {} at {end}, but the nodes still serve it, up to {newest}. Sign again with \
+             --remove {log}, and take the ended log's position from zipnet archive --list; --force publishes it anyway",
+            log.short()
+        ))
+    })
 }
 
 fn reader_config(descriptor: Descriptor, matches: &ArgMatches) -> Result<Config, String> {

@@ -156,7 +156,7 @@ fn descriptor_rows(descriptor: &Descriptor) -> Vec<String> {
         ),
     ];
     rows.extend(attestation.map(|required| row("release key", &PeerId(required.release_key))));
-    rows.extend(archives.iter().map(|archive| row("archive", archive)));
+    rows.extend(archives.iter().map(|archive| row("archive", &zipnet_transport::http::redacted(archive))));
     for statement in operators.statements() {
         rows.push(String::new());
         rows.extend(statement_rows(statement));

@@ -50,7 +50,7 @@ pub(super) fn command() -> Command {
         )
         .arg(peers("hints").help("Add addresses of other nodes, such as aggregators, as ID@HOST:PORT"))
         .arg(flags::option("ended-log", "POSITION").action(ArgAction::Append).help(
-            "Add the last record of an ended log: a file saved by zipnet tail --resume, or its content",
+            "Add the last record of an ended log: a line of zipnet archive --list, or a file with a position",
         ))
         .arg(flags::peers("remove").value_name("IDS").help("Remove the hints or ended logs with these ids"))
         .arg(

@@ -1,31 +1,29 @@
 //! Fetches the files of an archive from a web server or a folder.
 
-use std::io::{self, Read};
 use std::path::Path;
 use std::time::Duration;
-use std::{fmt, fs};
+use std::{fmt, fs, io};
 
-use ureq::Agent;
 use zipnet_core::archive::{File, Index};
 use zipnet_core::id::LogId;
 use zipnet_core::params::RoundParams;
+use zipnet_reader::FetchError;
+use zipnet_reader::layout::{INDEX, PARTIAL, SEALED, file_name};
 
-use super::{INDEX, PARTIAL, SEALED, file_name};
-use crate::http;
+use crate::http::{Client, read_limited, redacted, retry_after};
 
-/// How long a download may take.
-const TIMEOUT: Duration = Duration::from_secs(120);
-/// How long a server may take to accept a connection, and then to begin its response.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a server may send nothing.
+const SILENCE: Duration = Duration::from_secs(30);
+/// How long a download may take. Without a limit, one archive could keep a reader from the others forever.
+const TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// An archive to read from. Its methods block, and their errors are sentences.
 ///
 /// It only fetches whole files, because a request for one round would reveal interest in it.
-#[derive(Debug)]
 pub struct Source {
     location: String,
     /// `None` for a folder.
-    agent: Option<Agent>,
+    client: Option<Client>,
 }
 
 impl Source {
@@ -34,8 +32,8 @@ impl Source {
     pub fn new(location: &str) -> Self {
         let is_http = |scheme: &str| ["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
         let is_url = location.split_once("://").is_some_and(|(scheme, _)| is_http(scheme));
-        let agent = is_url.then(|| http::agent("zipnet", None, false, TIMEOUT));
-        Self { location: location.to_owned(), agent }
+        let client = is_url.then(|| Client::new("zipnet", None, false, TIMEOUT).silence(SILENCE));
+        Self { location: location.to_owned(), client }
     }
 
     /// Fetches the index.
@@ -66,45 +64,52 @@ impl Source {
     }
 
     fn get(&self, name: &str, bytes_max: u64) -> Result<Option<Vec<u8>>, String> {
-        let read = |body: Box<dyn Read>| {
-            let mut bytes = Vec::new();
-            if body.take(bytes_max + 1).read_to_end(&mut bytes)? as u64 > bytes_max {
-                return Err(io::Error::other(format!("it exceeds {bytes_max} bytes")));
-            }
-            Ok(bytes)
-        };
-        let bytes = self.open(name).and_then(|body| body.map(read).transpose());
-        bytes.map_err(|reason| format!("failed to read {name}: {reason}"))
+        match self.fetch(name, bytes_max) {
+            Err(FetchError::NotFound(_)) => Ok(None),
+            fetched => fetched.map(Some).map_err(|reason| format!("failed to read {name}: {reason}")),
+        }
     }
 
-    fn open(&self, name: &str) -> io::Result<Option<Box<dyn Read>>> {
-        let Some(agent) = &self.agent else {
-            return match fs::File::open(Path::new(&self.location).join(name)) {
-                Ok(file) => Ok(Some(Box::new(file))),
-                Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(None),
-                Err(reason) => Err(reason),
-            };
+    /// Fetches the file with this path below the archive's root.
+    ///
+    /// # Errors
+    /// See [`FetchError`].
+    pub fn fetch(&self, name: &str, bytes_max: u64) -> Result<Vec<u8>, FetchError> {
+        let failed = |error: io::Error| match error.kind() {
+            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => {
+                FetchError::NotFound("no such file".to_owned())
+            }
+            io::ErrorKind::FileTooLarge => FetchError::TooLarge(bytes_max),
+            _ => FetchError::Unavailable { cause: error.to_string(), retry_after: None },
         };
-        let request = agent.get(format!("{}/{name}", self.location.trim_end_matches('/'))).config();
-        let request = request.timeout_connect(Some(RESPONSE_TIMEOUT));
-        let request = request.timeout_recv_response(Some(RESPONSE_TIMEOUT)).build();
-        let response = request.call().map_err(io::Error::other)?;
+        let Some(client) = &self.client else {
+            let file = fs::File::open(Path::new(&self.location).join(name));
+            return file.and_then(|file| read_limited(file, bytes_max)).map_err(failed);
+        };
+        let (base, query) =
+            self.location.split_at(self.location.find(['?', '#']).unwrap_or(self.location.len()));
+        let response =
+            client.get(&format!("{}/{name}{query}", base.trim_end_matches('/'))).map_err(failed)?;
+        let cause = format!("the server answered {}", response.status().as_u16());
         match response.status().as_u16() {
-            200 => Ok(Some(Box::new(response.into_body().into_reader()))),
+            200 => read_limited(response.into_body().into_reader(), bytes_max).map_err(failed),
             // Object stores answer 403 for a missing file unless they allow listing.
-            403 if name != INDEX => Ok(None),
-            404 | 410 => Ok(None),
-            status => Err(io::Error::other(format!("the server answered {status}"))),
+            403 if name != INDEX => Err(FetchError::NotFound(cause)),
+            404 | 410 => Err(FetchError::NotFound(cause)),
+            _ => Err(FetchError::Unavailable { cause, retry_after: retry_after(response.headers()) }),
         }
     }
 }
 
-/// Its location, without a user and password.
+/// Its location, without credentials.
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let url = self.location.split_once("://").filter(|_| self.agent.is_some());
-        let Some((scheme, rest)) = url else { return f.write_str(&self.location) };
-        let authority = rest.split('/').next().unwrap_or(rest);
-        write!(f, "{scheme}://{}", &rest[authority.rfind('@').map_or(0, |at| at + 1)..])
+        f.write_str(&redacted(&self.location))
+    }
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Source({self})")
     }
 }

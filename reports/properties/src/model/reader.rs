@@ -38,6 +38,10 @@ impl Reader {
         (self.config.pins, self.suspended) = (pins.servers.clone(), pins.suspended);
     }
 
+    pub(super) fn resume(&mut self, log: LogId, round: Round, digest: Digest) {
+        self.shown.entry(log).or_default().entry(round).or_insert(digest);
+    }
+
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
         if let Some((_, message)) = &turn.received {
             self.signatures.add(message);

@@ -221,6 +221,7 @@ pub(super) fn condition_fits(reader: &mut Reader<'_>, call: &Value<'_>, conditio
         Condition::Metric { equals, at_least, .. } => metric_fits(reader, call, *equals, *at_least),
         Condition::RoundsFinalized { .. }
         | Condition::Readiness { .. }
+        | Condition::CaughtUp { .. }
         | Condition::LogEvent { .. }
         | Condition::Leader { .. }
         | Condition::Exited { .. }
@@ -332,7 +333,8 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         }
         Do::Suspect { node, by } => expect_role(Role::Server, &[node.clone(), by.clone()]),
         Do::TransferLeadership { to } => expect_role(Role::Server, to.as_slice()),
-        Do::Publish { node, .. } => expect_role(Role::Client, &node.0),
+        Do::EndLogs { from } => expect_role(Role::Client, slice::from_ref(from)),
+        Do::Publish { node, .. } | Do::Serve { node, .. } => expect_role(Role::Client, &node.0),
         Do::Start { .. }
         | Do::Stop { .. }
         | Do::Crash { .. }

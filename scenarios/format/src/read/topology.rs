@@ -65,21 +65,18 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
     let aggregators = count("aggregators", 1, "without an aggregator no round gets its aggregate");
     let clients = count("clients", 1, "without a client there is nothing to broadcast");
     body.reader.sizes.insert(name.clone(), Sizes::new(servers, aggregators, clients));
-    let (down, readers) =
-        (body.take::<Option<Nodes>>("down", None), body.take::<Option<Nodes>>("readers", None));
-    if let Some(Some(readers)) = &readers
-        && let Some(other) = readers.0.iter().find(|node| node.role != Role::Client)
-    {
-        let span = body.value_span("readers");
-        body.reader.error(Kind::UnknownNode, span, "clients", format!("`{other}`"));
-    }
-    let relays = body.take::<Option<Nodes>>("relays", None);
-    if let Some(Some(relays)) = &relays
-        && let Some(other) = relays.0.iter().find(|node| node.role != Role::Aggregator)
-    {
-        let span = body.value_span("relays");
-        body.reader.error(Kind::UnknownNode, span, "aggregators", format!("`{other}`"));
-    }
+    let down = body.take::<Option<Nodes>>("down", None);
+    let mut of_role = |key: &'static str, role: Role| {
+        let nodes = body.take::<Option<Nodes>>(key, None)?.map(|nodes| nodes.0).unwrap_or_default();
+        if let Some(other) = nodes.iter().find(|node| node.role != role) {
+            let span = body.value_span(key);
+            body.reader.error(Kind::UnknownNode, span, format!("{role}s"), format!("`{other}`"));
+        }
+        Some(nodes)
+    };
+    let [readers, resuming, archives] =
+        ["readers", "resuming", "archives"].map(|key| of_role(key, Role::Client));
+    let relays = of_role("relays", Role::Aggregator);
     let gated = gated(body, &name);
     let first = body.take::<Int<1, 64>>("first_voters", Some("3"));
     if let (Some(first), Some(servers)) = (first, servers)
@@ -106,8 +103,10 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
     let client_env = env("client_env", &[Role::Client]);
     let deployment = Deployment {
         down: down?.map(|nodes| nodes.0).unwrap_or_default(),
-        readers: readers?.map(|nodes| nodes.0).unwrap_or_default(),
-        relays: relays?.map(|nodes| nodes.0).unwrap_or_default(),
+        readers: readers?,
+        resuming: resuming?,
+        archives: archives?,
+        relays: relays?,
         gated: gated?,
         name,
         servers: servers?,

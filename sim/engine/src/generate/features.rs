@@ -1,6 +1,6 @@
 //! Features that each seed turns on or off independently, so that every pair of them meets: attestation, attested clients, pins,
 //! new releases, Byzantine nodes, relays, a standby aggregator, the hardened configuration, compact records, message
-//! deadlines and a reader.
+//! deadlines, a reader and archives.
 
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::Setting;
@@ -39,8 +39,6 @@ const RELAY_DEVIATIONS: [&str; 5] =
 #[derive(Clone, Debug, Default)]
 pub(super) struct Features {
     pub(super) pins: bool,
-    /// A client that only reads.
-    pub(super) reader: Option<(Role, u32)>,
     pub(super) maintenance: Option<Maintenance>,
     byzantine: bool,
     /// The roles that run in TDX guests.
@@ -79,15 +77,17 @@ impl Features {
             }
         }
         if is_extended {
-            features.reader = random.permille(500).then(|| add_reader(main, &mut random));
+            if random.permille(600) && main.archives.is_empty() {
+                add_readers(main, &mut random);
+            }
             features.maintenance = Some(Maintenance::new(scenario, random));
         }
         features
     }
 }
 
-/// Where all clients must attest, half of the readers are exempt and run outside a guest.
-fn add_reader(main: &mut Deployment, random: &mut Random) -> (Role, u32) {
+/// Adds a reader, and up to two archives. Where all clients must attest, half of the readers are exempt and run outside a guest.
+fn add_readers(main: &mut Deployment, random: &mut Random) {
     let (client, all) =
         (|number| NodeRef::new(Role::Client, Which::Number(number)), NodeRef::new(Role::Client, Which::All));
     if let Some(gated) = &mut main.gated
@@ -100,9 +100,12 @@ fn add_reader(main: &mut Deployment, random: &mut Random) -> (Role, u32) {
             env.0.insert("ZIPNET_GATED_READERS", Setting::Fixed("false".to_owned()));
         }
     }
-    main.clients += 1;
-    main.readers.push(client(main.clients));
-    (Role::Client, main.clients)
+    let (reader, archives) =
+        (main.clients + 1, *random.pick(&[0, 1, 1, 1, 1, 2, 2]).expect("there are some"));
+    main.clients = reader + archives;
+    if archives > 0 || random.permille(500) { &mut main.resuming } else { &mut main.readers }
+        .push(client(reader));
+    main.archives.extend((reader + 1..=main.clients).map(client));
 }
 
 fn extend_topology(scenario: &mut Scenario, random: &mut Random) {
@@ -170,9 +173,9 @@ impl Committee {
         true
     }
 
-    /// All nodes but the reader.
+    /// All nodes but the readers.
     fn participants(&self) -> impl Iterator<Item = (Role, u32)> {
-        self.up.keys().copied().filter(|node| self.features.reader != Some(*node))
+        self.up.keys().copied().filter(|node| !self.readers.contains(node))
     }
 
     /// Admits a new image, and moves one guest to it.
@@ -238,7 +241,8 @@ mod tests {
             "aggregator-1,aggregator-3",
             "compact_records = true",
             "deadline = { min",
-            "readers = ",
+            "resuming = ",
+            "archives = ",
         ];
         let mut pairs = BTreeSet::new();
         for text in procedures(200) {
@@ -262,6 +266,10 @@ mod tests {
             "unpin",
             "transfer",
             "migrate",
+            "away",
+            "serve",
+            "end-logs",
+            "resume",
         ] {
             assert!(all.contains(&format!("id = \"{id}-")), "{id}");
         }

@@ -222,6 +222,16 @@ impl Cast {
         self.deployment(node).reads(member.role, member.number)
     }
 
+    /// Whether a node is a reader that saves its position.
+    pub fn resumes(&self, node: NodeId) -> bool {
+        self.deployment(node).resumes(self.get(node).role, self.get(node).number)
+    }
+
+    /// Whether a node is an archive.
+    pub fn is_archive(&self, node: NodeId) -> bool {
+        self.deployment(node).is_archive(self.get(node).role, self.get(node).number)
+    }
+
     /// Whether a node is an aggregator that runs as a relay.
     pub fn is_relay(&self, node: NodeId) -> bool {
         let member = self.get(node);

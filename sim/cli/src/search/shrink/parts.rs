@@ -135,6 +135,8 @@ pub(super) fn without(scenario: &Scenario, part: &Part) -> Option<Scenario> {
             };
             main.down.retain(is_there);
             main.readers.retain(is_there);
+            main.resuming.retain(is_there);
+            main.archives.retain(is_there);
             main.relays.retain(is_there);
         }
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use litemap::LiteMap;
 use zipnet_core::checks::Strict;
 use zipnet_core::descriptor::{Declaration, Operators, Statement};
-use zipnet_core::id::PeerId;
+use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::instance::Instance;
 use zipnet_core::params::RoundParams;
 use zipnet_facts::Variable;
@@ -31,6 +31,10 @@ pub(super) struct Hardening {
     founders: LiteMap<NodeId, PeerId>,
     /// How many statements each operator has signed since, by its first server.
     signed: LiteMap<NodeId, u64>,
+    /// The servers in the last of these statements.
+    named: LiteMap<NodeId, Vec<NodeId>>,
+    /// The last records that further statements name.
+    ended_logs: BTreeMap<LogId, (Round, Digest)>,
     /// The identities that the allow-lists start with: each node's own, and a spare for its next `identity = "fresh"`.
     prepared: Vec<(Role, PeerId)>,
     /// The client allow-lists that steps have replaced, by the node that has the file.
@@ -144,10 +148,28 @@ impl Cast {
         servers: &[NodeId],
         address: &dyn Fn(NodeId) -> String,
     ) -> Statement {
-        let signed = self.hardening.as_mut().expect("only then is there an operator").signed.entry(operator);
+        let hardening = self.hardening.as_mut().expect("only then is there an operator");
+        hardening.named.insert(operator, servers.to_vec());
+        let signed = hardening.signed.entry(operator);
         let sequence = *signed.and_modify(|count| *count += 1).or_insert(1) + 1;
         let servers = Vec::from_iter(servers.iter().map(|server| (*server, self.peer(*server))));
         self.statement(operator, sequence, &servers, address)
+    }
+
+    /// Has further statements name these last records. Returns the operators of a node's instance, each with its servers.
+    pub(crate) fn end_logs(
+        &mut self,
+        node: NodeId,
+        ends: &[(LogId, Round, Digest)],
+    ) -> Vec<(NodeId, Vec<NodeId>)> {
+        let operators =
+            Vec::from_iter(self.founders(self.get(node).home, Role::Server).map(|(first, _)| first));
+        let hardening = self.hardening.as_mut().expect("only then are there operators");
+        hardening.ended_logs.extend(ends.iter().map(|(log, round, digest)| (*log, (*round, *digest))));
+        operators
+            .into_iter()
+            .map(|it| (it, hardening.named.get(&it).cloned().unwrap_or_else(|| vec![it])))
+            .collect()
     }
 
     /// Replaces the client allow-list of a node, and returns it.
@@ -175,7 +197,12 @@ impl Cast {
             sequence,
             servers: servers.iter().map(|(_, peer)| *peer).collect(),
             addresses: hinted.map(|(node, peer)| (peer, address(node))).collect(),
-            ended_logs: BTreeMap::new(),
+            ended_logs: self
+                .hardening
+                .iter()
+                .filter(|_| sequence > 1)
+                .flat_map(|it| it.ended_logs.clone())
+                .collect(),
         };
         declaration.sign(&identity_of(&self.secret(&format!("operator of {}", self.name(operator)))))
     }

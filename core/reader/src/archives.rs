@@ -1,0 +1,251 @@
+//! Fetches and caches the files of a reader's archives, and decides when a failure is retried.
+
+use core::time::Duration;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use zipnet_core::archive::{File, Flaw, Index};
+use zipnet_core::id::LogId;
+use zipnet_core::params::RoundParams;
+use zipnet_core::time::Time;
+
+use crate::layout::{INDEX, PARTIAL, SEALED, file_name, parameters_name, parse_parameters};
+use crate::{FetchError, Io, Settings};
+
+/// The pause after the first failure. It doubles up to the maximum.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
+/// How often anything is retried at least. Even a missing or damaged file may only be in the middle of a copy.
+const RETRIES: u32 = 3;
+/// The most files in the cache, and the most bytes beside the newest one.
+const CACHE: (usize, usize) = (4, 32 << 20);
+/// The largest file that an archive can make a reader accept by claiming other round parameters.
+const FOREIGN_BYTES_MAX: u64 = 1 << 30;
+/// The most different warnings of one catch-up.
+const WARNINGS_MAX: usize = 256;
+
+/// The archives of a reader. A method that returns `None` has reported why.
+#[derive(Debug)]
+pub(crate) struct Archives<I> {
+    pub(crate) io: I,
+    sources: Vec<Source>,
+    instance: String,
+    params: RoundParams,
+    wait: Duration,
+    /// The log that the nodes serve, which has this reader's round parameters.
+    pub(crate) live: Option<LogId>,
+    /// The source that is tried first: the last one that worked.
+    pub(crate) preferred: usize,
+    cache: VecDeque<Arc<Fetched>>,
+    warned: BTreeSet<String>,
+    /// When the first attempt since the last progress failed, and how many have.
+    failures: Option<(Time, u32)>,
+    /// The current attempt has met a failure that may pass.
+    may_pass: bool,
+}
+
+#[derive(Debug, Default)]
+struct Source {
+    name: String,
+    index: Option<Arc<Index>>,
+    params: Option<(LogId, RoundParams)>,
+    /// From its last `Retry-After`.
+    not_before: Time,
+    /// It is not asked again in the current attempt.
+    is_down: bool,
+}
+
+/// One archive's copy of a record file. It is empty if the archive has none.
+#[derive(Debug)]
+pub(crate) struct Fetched {
+    key: (usize, LogId, u64),
+    bytes: usize,
+    pub(crate) file: File,
+    pub(crate) params: RoundParams,
+}
+
+impl<I: Io> Archives<I> {
+    pub(crate) fn new(io: I, settings: &Settings) -> Self {
+        let source = |name: &String| Source { name: name.clone(), ..Source::default() };
+        Self {
+            io,
+            sources: settings.archives.iter().map(source).collect(),
+            instance: settings.instance.clone(),
+            params: settings.params,
+            wait: settings.archive_wait,
+            live: None,
+            preferred: 0,
+            cache: VecDeque::new(),
+            warned: BTreeSet::new(),
+            failures: None,
+            may_pass: false,
+        }
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.sources.is_empty()
+    }
+
+    /// The sources in the order in which they are tried.
+    pub(crate) fn order(&self) -> impl Iterator<Item = usize> + use<I> {
+        (self.preferred..self.sources.len()).chain(0..self.preferred)
+    }
+
+    /// Forgets the catch-up that has ended.
+    pub(crate) fn reset(&mut self) {
+        self.forget_answers();
+        self.warned.clear();
+        self.failures = None;
+    }
+
+    /// The next failure gets the whole waiting time again.
+    pub(crate) const fn progressed(&mut self) {
+        (self.failures, self.may_pass) = (None, false);
+    }
+
+    /// Ends an attempt that has failed. Returns true, after a pause, if another one should follow.
+    pub(crate) async fn retry(&mut self) -> bool {
+        let now = self.io.now();
+        let (since, count) = self.failures.unwrap_or((now, 0));
+        if self.is_empty() || since.after(self.wait) <= now || !(self.may_pass || count < RETRIES) {
+            return false;
+        }
+        if count >= RETRIES {
+            self.warn(
+                "archive",
+                format!("retrying for up to {} s before reporting a gap", self.wait.as_secs()),
+            );
+        }
+        self.failures = Some((since, count.saturating_add(1)));
+        self.io.sleep(pause(count).min(since.after(self.wait).since(now))).await;
+        self.forget_answers();
+        true
+    }
+
+    fn forget_answers(&mut self) {
+        self.cache.clear();
+        self.may_pass = false;
+        for source in &mut self.sources {
+            (source.index, source.params, source.is_down) = (None, None, false);
+        }
+    }
+
+    pub(crate) async fn index(&mut self, source: usize) -> Option<Arc<Index>> {
+        if self.sources[source].index.is_none() {
+            let cause = match self.get(source, INDEX, Index::BYTES_MAX).await?.map(|it| Index::parse(&it)) {
+                Err(cause) => format!("it has no index; check the URL or path ({cause})"),
+                Ok(Err(flaw)) => format!("its index is unusable: {flaw}"),
+                Ok(Ok(index)) if index.instance != self.instance => {
+                    format!("it belongs to instance {}", index.instance)
+                }
+                Ok(Ok(index)) => return Some(Arc::clone(self.sources[source].index.insert(Arc::new(index)))),
+            };
+            self.complain(source, &cause);
+        }
+        self.sources[source].index.clone()
+    }
+
+    pub(crate) async fn file(&mut self, source: usize, log: LogId, number: u64) -> Option<Arc<Fetched>> {
+        let key = (source, log, number);
+        if let Some(cached) = self.cache.iter().find(|cached| cached.key == key) {
+            return Some(Arc::clone(cached));
+        }
+        let params = self.params(source, log).await?;
+        let bytes_max = File::bytes_max(&params).min(File::bytes_max(&self.params).max(FOREIGN_BYTES_MAX));
+        let is_last = self.index(source).await?.files(log).is_some_and(|files| *files.end() == number);
+        // A file may be sealed between two requests.
+        let extensions = &[SEALED, PARTIAL, SEALED][usize::from(is_last)..];
+        let (mut fetched, mut absent) = (Fetched { key, bytes: 0, file: File::default(), params }, None);
+        for extension in extensions {
+            absent = match self.get(source, &file_name(log, number, extension), bytes_max).await? {
+                Ok(bytes) => {
+                    (fetched.bytes, fetched.file) = (bytes.len(), File::parse(bytes, log, number, &params));
+                    // Some hosts answer a request for a missing file with their start page.
+                    fetched.file.flaw.take_if(|flaw| *flaw == Flaw::Format).map(|flaw| flaw.to_string())
+                }
+                Err(cause) => Some(cause),
+            };
+            if absent.is_none() {
+                break;
+            }
+        }
+        if let Some(cause) = absent.or_else(|| fetched.file.flaw.map(|flaw| flaw.to_string())) {
+            self.reject(&fetched, &cause);
+        }
+        self.cache.truncate(CACHE.0 - 1);
+        while self.cache.iter().map(|cached| cached.bytes).sum::<usize>() > CACHE.1 {
+            self.cache.pop_back();
+        }
+        self.cache.push_front(Arc::new(fetched));
+        self.cache.front().cloned()
+    }
+
+    /// Archives of release 07d5a64b do not state a log's parameters.
+    async fn params(&mut self, source: usize, log: LogId) -> Option<RoundParams> {
+        if self.live == Some(log) {
+            return Some(self.params);
+        }
+        if self.sources[source].params.is_none_or(|(of, _)| of != log) {
+            let stated = self.get(source, &parameters_name(log), Index::BYTES_MAX).await?.ok();
+            let params = stated.and_then(|bytes| parse_parameters(&bytes)).unwrap_or(self.params);
+            self.sources[source].params = Some((log, params));
+        }
+        self.sources[source].params.map(|(_, params)| params)
+    }
+
+    /// A file, or why the archive has none. A failed request is repeated by itself, because an attempt that began again
+    /// would spend a rate limit on the same first requests.
+    async fn get(&mut self, source: usize, name: &str, bytes_max: u64) -> Option<Result<Vec<u8>, String>> {
+        let end = self.io.now().after(self.wait);
+        let retries = match self.failures {
+            // Another archive may answer at once.
+            None if self.sources.len() > 1 => 0,
+            failures => failures.map_or(0, |(_, count)| count).saturating_add(RETRIES),
+        };
+        for retry in 0..=retries {
+            let (Source { not_before, is_down, .. }, now) = (&self.sources[source], self.io.now());
+            if *is_down || *not_before > if retries == 0 { now } else { end } {
+                break;
+            }
+            if *not_before > now {
+                self.io.sleep(not_before.since(now)).await;
+            }
+            match self.io.fetch(source, name, bytes_max).await {
+                Ok(bytes) => return Some(Ok(bytes)),
+                Err(FetchError::Unavailable { cause, retry_after }) => {
+                    self.complain(source, &format!("it is unavailable: {cause}"));
+                    let pause = pause(retry).max(retry_after.unwrap_or_default().min(self.wait));
+                    self.sources[source].not_before = self.io.now().after(pause);
+                }
+                Err(error) => return Some(Err(error.to_string())),
+            }
+        }
+        (self.sources[source].is_down, self.may_pass) = (true, true);
+        None
+    }
+
+    /// Notes that an archive does not have a log's newest records yet.
+    pub(crate) fn lags(&mut self, source: usize, log: LogId) {
+        self.may_pass = true;
+        self.complain(source, &format!("it lags: it lacks the newest records of log {}", log.short()));
+    }
+
+    pub(crate) fn reject(&mut self, fetched: &Fetched, cause: &dyn core::fmt::Display) {
+        let (source, log, number) = fetched.key;
+        self.complain(source, &format!("file {number} of log {} is unusable: {cause}", log.short()));
+    }
+
+    pub(crate) fn complain(&mut self, source: usize, cause: &str) {
+        self.warn("archive", format!("archive {}: {cause}", self.sources[source].name));
+    }
+
+    /// Reports a warning once in a catch-up.
+    pub(crate) fn warn(&mut self, name: &'static str, text: String) {
+        if self.warned.len() < WARNINGS_MAX && self.warned.insert(text.clone()) {
+            self.io.warn(name, text);
+        }
+    }
+}
+
+fn pause(failures: u32) -> Duration {
+    PAUSE.0.saturating_mul(2_u32.saturating_pow(failures)).min(PAUSE.1)
+}

@@ -1,0 +1,280 @@
+//! Orders a reader's live records, and fills the gaps between them.
+//!
+//! A record that does not follow the last one waits until it or a descendant is confirmed. Then `logs` finishes the logs
+//! before it, and `fill` fetches what is missing from its own.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use zipnet_core::archive::{Link, Start};
+use zipnet_core::checks::{Check, Checks};
+use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::machine::Report;
+use zipnet_core::params::RoundParams;
+use zipnet_core::refused::Refused;
+use zipnet_core::time::Time;
+
+use crate::archives::Archives;
+use crate::feed::Event;
+use crate::{Delivered, Feed, Gap, Io, Item, Position, Positions};
+
+mod fill;
+mod logs;
+
+/// The default of [`Settings::archive_wait`].
+pub const ARCHIVE_WAIT: Duration = Duration::from_secs(600);
+/// The most provisional records that are remembered for their confirmation.
+const PROVISIONAL_MAX: usize = 128;
+/// How long records may lack a pinned server before that is a doubt, unless an acceptable one arrives.
+const PIN_WAIT: Duration = Duration::from_secs(10);
+/// How long the nodes get to fill a gap before the archives are asked too.
+const NODES_FIRST: Duration = Duration::from_secs(1);
+
+/// What a reader is told at its start.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The name of the instance.
+    pub instance: String,
+    /// The round parameters of the live log.
+    pub params: RoundParams,
+    /// The servers that its own settings pin.
+    pub pins: BTreeSet<PeerId>,
+    /// Where it resumes.
+    pub positions: Positions,
+    /// The names of its archives in warnings.
+    pub archives: Vec<String>,
+    /// How long it retries archives that are unavailable or lag, before it reports a gap.
+    pub archive_wait: Duration,
+}
+
+/// Produces a reader's stream. Dropping its future stops it.
+#[derive(Debug)]
+pub struct CatchUp<I, C> {
+    archives: Archives<I>,
+    checks: C,
+    feed: Arc<Feed>,
+    params: RoundParams,
+    /// The log that is being read.
+    log: Option<LogId>,
+    cursors: BTreeMap<LogId, Cursor>,
+    /// Provisional live records that do not follow the last delivered one.
+    held: VecDeque<Delivered>,
+    /// When a record was first refused for a missing pin, since the last one that was accepted.
+    lacked_pin: Option<Time>,
+}
+
+/// How far a log was delivered.
+#[derive(Debug)]
+struct Cursor {
+    /// After the last record that is known to be authentic. A gap is filled from here.
+    start: Start,
+    /// The newest records that were delivered as provisional, in order. Those after `start` may be forged.
+    provisional: VecDeque<Link>,
+    /// `start` is still the saved position.
+    is_resumed: bool,
+}
+
+impl Cursor {
+    const fn new(start: Start) -> Self {
+        Self { start, provisional: VecDeque::new(), is_resumed: matches!(start, Start::After(..)) }
+    }
+
+    /// After the last delivered record.
+    fn tip(&self) -> Start {
+        let last = self.provisional.back().filter(|last| last.round >= self.start.round());
+        last.map_or(self.start, |last| Start::After(last.round, last.digest))
+    }
+}
+
+/// Whether the record with this round and predecessor is certainly the first one from `start` on.
+fn follows(start: Start, round: Round, previous: Digest) -> bool {
+    round >= start.round()
+        && match start {
+            Start::After(_, digest) => previous == digest,
+            Start::From(_) => round == start.round() || previous == Digest::default(),
+        }
+}
+
+impl<I: Io, C: Checks> CatchUp<I, C> {
+    /// A catch-up at the positions of the settings.
+    pub fn new(settings: &Settings, feed: Arc<Feed>, io: I, checks: C) -> Self {
+        let cursor = |at: Position| (at.log, Cursor::new(Start::After(at.round, at.digest)));
+        Self {
+            archives: Archives::new(io, settings),
+            checks,
+            feed,
+            params: settings.params,
+            log: settings.positions.current().map(|at| at.log),
+            cursors: settings.positions.iter().map(cursor).collect(),
+            held: VecDeque::new(),
+            lacked_pin: None,
+        }
+    }
+
+    /// Follows the node until it ends.
+    pub async fn run(mut self) {
+        while let Some(event) = self.feed.next().await {
+            match event {
+                Event::Report(report) => self.take(*report).await,
+                Event::Dropped(count) => self.archives.io.deliver(Item::Dropped(count)).await,
+                Event::Lacks(log) => self.prefetch(log).await,
+            }
+        }
+    }
+
+    async fn take(&mut self, report: Report) {
+        match report {
+            Report::RecordSeen { record, digest, confirmed, note } => {
+                self.lacked_pin = None;
+                self.take_record(Delivered { record, digest, confirmed, note, params: self.params }).await;
+            }
+            // The next record reveals the gap, which is reported if it cannot be filled.
+            Report::RecordsMissing { log, from, .. } => {
+                if self.log.is_none() {
+                    self.cursors.entry(log).or_insert(Cursor::new(Start::From(from)));
+                }
+            }
+            // After a rotation, nodes still offer records of the old roster. Those come from the archives instead.
+            Report::Refused { reason: Refused::PinMissing, .. } if self.awaits_pins() => {}
+            doubt => self.archives.io.deliver(Item::Doubt(Box::new(doubt))).await,
+        }
+    }
+
+    fn awaits_pins(&mut self) -> bool {
+        if self.archives.is_empty() {
+            return false;
+        }
+        if self.lacked_pin.is_none() {
+            self.warn(
+                "a record was refused: pin-missing; waiting for one that the pinned servers have signed"
+                    .to_owned(),
+            );
+        }
+        let now = self.archives.io.now();
+        now < self.lacked_pin.get_or_insert(now).after(PIN_WAIT)
+    }
+
+    async fn take_record(&mut self, live: Delivered) {
+        let (log, round) = (live.record.log, live.record.round);
+        if self.is_replayed(log, round) {
+            return;
+        }
+        let is_current = *self.log.get_or_insert_with(|| {
+            self.cursors.entry(log).or_insert(Cursor::new(Start::From(round)));
+            log
+        }) == log;
+        let cursor = self.cursors.get(&log);
+        let is_old = cursor.is_some_and(|cursor| round < cursor.start.round());
+        let is_next = |cursor: &Cursor| {
+            follows(cursor.tip(), round, live.record.previous)
+                || cursor.provisional.iter().any(|known| known.digest == live.digest)
+        };
+        if is_current && cursor.is_some_and(is_next) {
+            let is_authentic = live.confirmed;
+            self.deliver(live, is_authentic).await;
+        } else if !is_old && (live.confirmed || !self.checks.enforce(Check::GapsConfirmed)) {
+            self.reach(live).await;
+        } else if !is_old {
+            self.held.push_front(live);
+            self.held.truncate(PROVISIONAL_MAX);
+        }
+    }
+
+    /// Delivers a confirmed record, after everything that belongs before it.
+    async fn reach(&mut self, live: Delivered) {
+        let log = live.record.log;
+        let (mut chain, mut later) = (VecDeque::from([live]), Vec::new());
+        for held in core::mem::take(&mut self.held) {
+            if held.digest == chain[0].record.previous {
+                chain.push_front(held);
+            } else if held.record.log == log {
+                later.push(held);
+            }
+        }
+        self.feed.set_filling(true);
+        self.archives.live = Some(log);
+        if self.log == Some(log) || self.change_log(log).await {
+            for next in chain {
+                if next.record.round >= self.cursor(log).start.round() {
+                    self.fill(log, Link::before(next.record.round, next.record.previous)).await;
+                    self.deliver(next, true).await;
+                }
+            }
+            for next in later.into_iter().rev() {
+                if follows(self.cursor(log).tip(), next.record.round, next.record.previous) {
+                    self.deliver(next, false).await;
+                }
+            }
+        }
+        self.archives.reset();
+        self.feed.set_filling(false);
+    }
+
+    /// Delivers what the archives have while the node still waits for it. The node may yet get the rest, so nothing is
+    /// reported as missing.
+    async fn prefetch(&mut self, log: LogId) {
+        if self.log != Some(log) || !self.feed.still_lacks(log) {
+            return;
+        }
+        self.archives.io.sleep(NODES_FIRST).await;
+        if self.feed.still_lacks(log) {
+            self.feed.set_filling(true);
+            self.archives.live = Some(log);
+            self.read_forward(log, None).await;
+            if let Start::After(round, digest) = self.cursor(log).start {
+                self.feed.reach(Position::new(log, round, digest));
+            }
+            self.archives.reset();
+            self.feed.set_filling(false);
+        }
+    }
+
+    /// Delivers a record, unless that would only repeat it. It is authentic if it or a descendant is confirmed.
+    async fn deliver(&mut self, delivered: Delivered, is_authentic: bool) {
+        let link = Link { round: delivered.record.round, digest: delivered.digest };
+        let cursor = self.cursor(delivered.record.log);
+        let known = cursor.provisional.iter().position(|known| *known == link);
+        if is_authentic && link.round >= cursor.start.round() {
+            if known.is_none() && !follows(cursor.tip(), link.round, delivered.record.previous) {
+                // The provisional records since the last authentic one are not in this chain.
+                let first = cursor.start.round();
+                cursor.provisional.retain(|known| known.round < first);
+            }
+            (cursor.start, cursor.is_resumed) = (Start::After(link.round, link.digest), false);
+        }
+        match (known, delivered.confirmed) {
+            (Some(_), false) => return,
+            (Some(at), true) => _ = cursor.provisional.remove(at),
+            (None, false) => cursor.provisional.push_back(link),
+            (None, true) => {}
+        }
+        if cursor.provisional.len() > PROVISIONAL_MAX {
+            cursor.provisional.pop_front();
+        }
+        self.archives.io.deliver(Item::Record(delivered)).await;
+    }
+
+    /// Reports the rounds before `oldest` as missing, and continues with that one.
+    async fn skip(&mut self, log: LogId, oldest: Round) {
+        let from = self.cursor(log).start.round();
+        *self.cursor(log) = Cursor::new(Start::From(oldest));
+        self.archives.io.deliver(Item::Gap(Gap { log, from, oldest })).await;
+    }
+
+    fn cursor(&mut self, log: LogId) -> &mut Cursor {
+        self.cursors.entry(log).or_insert(Cursor::new(Start::From(Round(1))))
+    }
+
+    async fn retry(&mut self) -> bool {
+        self.checks.enforce(Check::ArchivesRetried) && self.archives.retry().await
+    }
+
+    fn warn(&mut self, text: String) {
+        self.archives.io.warn("unverified", text);
+    }
+}
+
+const fn after(round: Round) -> Round {
+    Round(round.0.saturating_add(1))
+}

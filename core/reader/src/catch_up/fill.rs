@@ -1,0 +1,261 @@
+//! Fetches the missing records of one log.
+//!
+//! A record that the currently pinned servers have signed is an *anchor*: it is as good as a live one. Anchors are read
+//! forward, one file at a time. Any other record may be signed with stolen keys, so it is verified backward along the hash
+//! chain from the next anchor.
+
+use std::collections::BTreeSet;
+
+use zipnet_core::archive::{Link, Progress, Span, Start, Walk, file_of};
+use zipnet_core::checks::{Check, Checks};
+use zipnet_core::id::{LogId, PeerId, Round};
+use zipnet_core::params::RoundParams;
+use zipnet_core::signed::SignedRecord;
+
+use super::{CatchUp, after, follows};
+use crate::trust::Trust;
+use crate::{Delivered, Io};
+
+/// If the end of a log is unknown, the search for an anchor stops after this many files, or this many missing ones. An
+/// index can claim any number.
+const SEARCH_MAX: (u32, u32) = (4096, 64);
+
+/// What the archives hold beyond the records that could be read forward.
+#[derive(Default)]
+pub(super) struct Beyond {
+    /// The oldest anchor.
+    pub(super) anchor: Option<Link>,
+    /// The round of the newest record, verified or not.
+    pub(super) claimed: Option<Round>,
+    /// An archive that has gone on to a later log was read to its end.
+    pub(super) is_final: bool,
+    /// The archives that may still get records.
+    pub(super) lagging: Vec<usize>,
+}
+
+impl<I: Io, C: Checks> CatchUp<I, C> {
+    /// Delivers the records up to an authentic one, or reports them as missing.
+    pub(super) async fn fill(&mut self, log: LogId, goal: Link) {
+        while !self.has_reached(log, goal) {
+            let beyond = self.read_forward(log, Some(goal)).await;
+            if self.has_reached(log, goal) {
+                break;
+            }
+            let anchor = beyond.anchor.unwrap_or(goal);
+            let walk = self.walk(log, anchor).await;
+            if matches!(walk.progress(), Progress::Needs(_)) {
+                beyond.lagging.into_iter().for_each(|source| self.archives.lags(source, log));
+                if self.retry().await {
+                    continue;
+                }
+            }
+            self.read_walk(log, &walk, anchor).await;
+            if anchor == goal {
+                break;
+            }
+        }
+    }
+
+    fn has_reached(&mut self, log: LogId, goal: Link) -> bool {
+        let cursor = self.cursor(log);
+        [cursor.start, cursor.tip()]
+            .into_iter()
+            .any(|start| Walk::new(start, goal).progress() == Progress::Complete)
+    }
+
+    /// Delivers the anchors that follow without a gap, from any archive.
+    pub(super) async fn read_forward(&mut self, log: LogId, goal: Option<Link>) -> Beyond {
+        'sources: loop {
+            let mut beyond = Beyond::default();
+            for (place, source) in self.archives.order().enumerate() {
+                let start = self.cursor(log).start;
+                if goal.is_some_and(|goal| !matches!(Walk::new(start, goal).progress(), Progress::Needs(_))) {
+                    break;
+                }
+                self.scan(source, log, goal, &mut beyond).await;
+                if self.cursor(log).start != start && place > 0 {
+                    self.archives.preferred = source;
+                    continue 'sources;
+                }
+            }
+            return beyond;
+        }
+    }
+
+    /// Reads one archive forward, up to the first anchor that does not follow.
+    async fn scan(
+        &mut self,
+        source: usize,
+        log: LogId,
+        goal: Option<Link>,
+        beyond: &mut Beyond,
+    ) -> Option<()> {
+        let pins = self.feed.trust(Trust::anchors);
+        if pins.is_empty() {
+            return None;
+        }
+        let index = self.archives.index(source).await?;
+        let has_later_log = index.logs.iter().skip_while(|(listed, _)| *listed != log).nth(1).is_some();
+        let is_growing = self
+            .archives
+            .live
+            .is_some_and(|live| live == log || !(has_later_log || index.files(live).is_some()));
+        let Some(files) = index.files(log) else {
+            beyond.lagging.extend(is_growing.then_some(source));
+            self.archives.complain(source, &format!("it has no records of log {}", log.short()));
+            return None;
+        };
+        let last = goal.map_or(Round(u64::MAX), |goal| goal.round);
+        let first = file_of(self.cursor(log).start.round()).min(*files.end()).max(*files.start());
+        let (mut searched, mut missing, mut newest, mut is_sound) = (0, 0, None, true);
+        for number in first..=file_of(last).min(*files.end()) {
+            let fetched = self.archives.file(source, log, number).await?;
+            let entries = fetched.file.entries();
+            newest = newest.max(entries.last().map(|entry| entry.round));
+            beyond.claimed = beyond.claimed.max(newest);
+            for entry in entries.iter().filter(|entry| entry.round <= last) {
+                let start = self.cursor(log).start;
+                if entry.round < start.round() {
+                    continue;
+                }
+                match entry.open_confirmed(&pins, &fetched.params, &self.checks) {
+                    Ok(Some(signed)) if follows(start, entry.round, entry.previous) => {
+                        self.deliver_archived(signed, true, fetched.params).await;
+                        (searched, missing) = (0, 0);
+                    }
+                    Ok(Some(_)) => {
+                        let anchor = Link { round: entry.round, digest: entry.digest };
+                        beyond.anchor =
+                            beyond.anchor.filter(|known| known.round < anchor.round).or(Some(anchor));
+                        return None;
+                    }
+                    Ok(None) => {}
+                    Err(flaw) if core::mem::take(&mut is_sound) => self.archives.reject(&fetched, &flaw),
+                    Err(_) => {}
+                }
+            }
+            is_sound &= fetched.file.flaw.is_none() && !entries.is_empty();
+            (searched, missing) = (searched + 1, missing + u32::from(entries.is_empty()));
+            if goal.is_none() && (searched >= SEARCH_MAX.0 || missing >= SEARCH_MAX.1) {
+                return None;
+            }
+        }
+        beyond.is_final |= !is_growing && is_sound;
+        if is_growing && newest < Some(last) && *files.end() <= file_of(last) {
+            beyond.lagging.push(source);
+        }
+        Some(())
+    }
+
+    /// Verifies backward from an anchor as far as any archive allows.
+    async fn walk(&mut self, log: LogId, anchor: Link) -> Walk {
+        let mut walk = Walk::new(self.cursor(log).start, anchor);
+        'steps: while let Progress::Needs(next) = walk.progress() {
+            for source in self.archives.order() {
+                if self.step(source, log, next, &mut walk).await.is_some() {
+                    continue 'steps;
+                }
+            }
+            break;
+        }
+        walk
+    }
+
+    async fn step(&mut self, source: usize, log: LogId, next: Link, walk: &mut Walk) -> Option<()> {
+        let files = self.archives.index(source).await?.files(log)?;
+        // The record is in an earlier file if the rounds up to `next.round` were abandoned.
+        for number in (*files.start()..=file_of(next.round).min(*files.end())).rev() {
+            let fetched = self.archives.file(source, log, number).await?;
+            if fetched.file.entries().first().is_some_and(|entry| entry.round <= next.round) {
+                return walk
+                    .step(&fetched.file)
+                    .inspect_err(|flaw| self.archives.reject(&fetched, flaw))
+                    .ok();
+            }
+        }
+        None
+    }
+
+    /// Delivers what a walk has verified, after a gap for the rest.
+    async fn read_walk(&mut self, log: LogId, walk: &Walk, anchor: Link) {
+        let oldest = walk.spans().next().map_or(after(anchor.round), |span| span.first);
+        let name = log.short();
+        match (walk.progress(), self.cursor(log).start) {
+            (Progress::Forked, Start::After(round, _)) if self.cursor(log).is_resumed => self.warn(format!(
+                "the saved position does not match log {name}, which has another record of {round} or none. To read \
+                 rounds again, start from a round instead of editing the position"
+            )),
+            (Progress::Forked, _) => {
+                self.warn(format!("{oldest} of log {name} does not descend from the last record that was read"));
+            }
+            (Progress::Needs(_), _) if !self.archives.is_empty() => self.warn(format!(
+                "records before {oldest} of log {name} are unverified: no archive links them to the verified chain"
+            )),
+            (Progress::Needs(_) | Progress::Complete, _) => {}
+        }
+        if walk.progress() != Progress::Complete {
+            self.skip(log, oldest).await;
+        }
+        for span in walk.spans() {
+            while !self.read_span(log, span).await {
+                if !self.retry().await {
+                    self.skip(log, after(span.last.round)).await;
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Delivers the rest of a span, and returns whether that was possible. Copies with more signatures come first, because
+    /// an archive could strip some.
+    async fn read_span(&mut self, log: LogId, span: Span) -> bool {
+        let mut copies = Vec::new();
+        for source in self.archives.order() {
+            copies.extend(self.archives.file(source, log, file_of(span.first)).await);
+        }
+        let mut copies: Vec<_> =
+            copies.iter().filter_map(|it| Some((it, span.entries(&it.file).ok()?))).collect();
+        copies.sort_by_key(|(_, entries)| entries.iter().filter(|entry| !entry.confirmed).count());
+        for (fetched, entries) in copies {
+            let first = self.cursor(log).start.round();
+            for entry in entries.iter().filter(|entry| entry.round >= first) {
+                let opened = entry.open(&fetched.params, &self.checks);
+                let Ok(signed) = opened.inspect_err(|flaw| self.archives.reject(fetched, flaw)) else {
+                    break;
+                };
+                let confirmed = self.is_confirmed(&signed);
+                self.deliver_archived(signed, confirmed, fetched.params).await;
+            }
+        }
+        self.cursor(log).start.round() > span.last.round
+    }
+
+    /// The chain alone does not confirm a record: a server that has installed a snapshot signs on top of records that it
+    /// has never seen.
+    fn is_confirmed(&mut self, signed: &SignedRecord) -> bool {
+        let mut missing: BTreeSet<_> =
+            signed.record.servers.iter().filter(|it| !signed.is_signed_by(it)).copied().collect();
+        if self.checks.enforce(Check::PinsConfirm) {
+            missing.extend(self.feed.trust(|trust| trust.missing_signers(signed)));
+        }
+        if !missing.is_empty() {
+            let (log, names) =
+                (signed.record.log.short(), Vec::from_iter(missing.iter().map(PeerId::short)).join(", "));
+            let text = format!(
+                "some archived records of log {log} stay provisional: they are not signed by {names}"
+            );
+            self.archives.warn("unverified", text);
+        }
+        missing.is_empty()
+    }
+
+    async fn deliver_archived(&mut self, signed: SignedRecord, confirmed: bool, params: RoundParams) {
+        self.archives.progressed();
+        let note = Box::new(signed.note());
+        self.deliver(
+            Delivered { record: signed.record, digest: signed.digest, confirmed, note, params },
+            true,
+        )
+        .await;
+    }
+}

@@ -1,0 +1,184 @@
+//! The bounded queue between a reader node, which must never block, and its catch-up, which may.
+
+use core::future::poll_fn;
+use core::task::Poll;
+use std::collections::VecDeque;
+use std::sync::Mutex;
+
+use futures_util::task::AtomicWaker;
+use zipnet_core::descriptor::{Operators, Statement};
+use zipnet_core::id::{Digest, LogId, Round};
+use zipnet_core::machine::Report;
+use zipnet_link::host::lock;
+use zipnet_link::reader::Consumer;
+
+use crate::trust::Trust;
+use crate::{Position, Settings};
+
+/// The most bytes of broadcasts that wait to be read.
+const WAITING_BYTES: usize = 64 << 20;
+/// The fewest and the most broadcasts that wait to be read.
+const WAITING: (usize, usize) = (16, 4096);
+
+/// Takes what a reader node reports. Give it to the node with [`zipnet_link::control::Controls::read_with`].
+#[derive(Debug)]
+pub struct Feed {
+    capacity: usize,
+    has_archives: bool,
+    state: Mutex<State>,
+    waker: AtomicWaker,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    events: VecDeque<Event>,
+    /// Reports that were dropped since the last one that fit.
+    dropped: u64,
+    trust: Trust,
+    /// Positions that the node has not been told yet.
+    reached: Vec<Position>,
+    /// The log in which the node waits for earlier records.
+    lacking: Option<LogId>,
+    is_filling: bool,
+    is_closed: bool,
+}
+
+/// What a catch-up reacts to.
+#[derive(Debug)]
+pub(crate) enum Event {
+    Report(Box<Report>),
+    Dropped(u64),
+    /// The node has begun to wait for earlier records of this log.
+    Lacks(LogId),
+}
+
+impl Feed {
+    /// An empty queue for a reader with these settings.
+    #[must_use]
+    pub fn new(settings: &Settings) -> Self {
+        let fit = WAITING_BYTES.checked_div(settings.params.vector_bytes()).unwrap_or(WAITING.1);
+        let trust = Trust { local: settings.pins.clone(), ..Trust::default() };
+        Self {
+            capacity: fit.clamp(WAITING.0, WAITING.1),
+            has_archives: !settings.archives.is_empty(),
+            state: Mutex::new(State {
+                trust,
+                reached: settings.positions.iter().collect(),
+                ..State::default()
+            }),
+            waker: AtomicWaker::new(),
+        }
+    }
+
+    /// Whether the reader knows of confirmed records that it cannot deliver yet, because earlier ones are missing.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        let state = lock(&self.state);
+        state.is_filling || state.lacking.is_some()
+    }
+
+    /// The next event, or `None` once the node has ended.
+    pub(crate) async fn next(&self) -> Option<Event> {
+        poll_fn(|context| {
+            self.waker.register(context.waker());
+            let mut state = lock(&self.state);
+            match state.events.pop_front() {
+                None if state.dropped > 0 => {
+                    Poll::Ready(Some(Event::Dropped(core::mem::take(&mut state.dropped))))
+                }
+                None if !state.is_closed => Poll::Pending,
+                event => Poll::Ready(event),
+            }
+        })
+        .await
+    }
+
+    pub(crate) fn trust<T>(&self, read: impl FnOnce(&Trust) -> T) -> T {
+        read(&lock(&self.state).trust)
+    }
+
+    /// Whether the node still waits for records of this log, and has reported none meanwhile.
+    pub(crate) fn still_lacks(&self, log: LogId) -> bool {
+        let state = lock(&self.state);
+        state.lacking == Some(log) && !state.events.iter().any(Event::is_record)
+    }
+
+    pub(crate) fn set_filling(&self, is_filling: bool) {
+        lock(&self.state).is_filling = is_filling;
+    }
+
+    /// Tells the node that it need not wait for the records up to this one.
+    pub(crate) fn reach(&self, position: Position) {
+        lock(&self.state).reached.push(position);
+    }
+
+    fn push(&self, state: &mut State, event: Event) {
+        if state.events.len() >= self.capacity {
+            // Archives can supply an old record again, but may never get the newest one.
+            let oldest = state.events.iter().position(Event::is_record).filter(|_| self.has_archives);
+            if oldest.and_then(|oldest| state.events.remove(oldest)).is_none() {
+                state.dropped = state.dropped.saturating_add(1);
+                return;
+            }
+        }
+        if state.dropped > 0 && state.events.len() < self.capacity {
+            state.events.push_back(Event::Dropped(core::mem::take(&mut state.dropped)));
+        }
+        state.events.push_back(event);
+        self.waker.wake();
+    }
+}
+
+impl Event {
+    fn is_record(&self) -> bool {
+        matches!(self, Self::Report(report) if matches!(**report, Report::RecordSeen { .. }))
+    }
+}
+
+impl Consumer for Feed {
+    fn report(&self, report: &Report) {
+        let mut state = lock(&self.state);
+        match report {
+            Report::RecordSeen { record, confirmed: true, .. } => {
+                state.trust.roster.clone_from(&record.servers)
+            }
+            Report::RecordSeen { .. } | Report::RecordsMissing { .. } | Report::RecordContradicted { .. } => {
+            }
+            Report::Refused { kind: "record" | "record-signature", from: from @ Some(_), reason } => {
+                // A peer repeats its answer every second, which must not displace records.
+                let is_same = |event: &Event| {
+                    let Event::Report(queued) = event else { return false };
+                    matches!(&**queued, Report::Refused { from: peer, reason: why, .. } if (peer, why) == (from, reason))
+                };
+                if state.events.iter().any(is_same) {
+                    return;
+                }
+            }
+            _ => return,
+        }
+        self.push(&mut state, Event::Report(Box::new(report.clone())));
+    }
+
+    fn statements(&self, current: &Operators, former: &[Statement]) {
+        let trust = &mut lock(&self.state).trust;
+        (trust.operators, trust.former) = (Some(current.clone()), former.to_vec());
+    }
+
+    fn lacks(&self, log: Option<LogId>) {
+        let mut state = lock(&self.state);
+        if core::mem::replace(&mut state.lacking, log) != log
+            && let Some(log) = log.filter(|_| self.has_archives)
+        {
+            self.push(&mut state, Event::Lacks(log));
+        }
+    }
+
+    fn take_positions(&self) -> Vec<(LogId, Round, Digest)> {
+        lock(&self.state).reached.drain(..).map(|position| position.parts()).collect()
+    }
+
+    fn close(&self) {
+        lock(&self.state).is_closed = true;
+        self.waker.wake();
+    }
+}

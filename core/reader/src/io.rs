@@ -1,0 +1,105 @@
+//! What a catch-up needs from its process, and what it gives to the application.
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use zipnet_core::checkpoint::Note;
+use zipnet_core::id::{Digest, LogId, Round};
+use zipnet_core::machine::Report;
+use zipnet_core::message::Record;
+use zipnet_core::params::RoundParams;
+use zipnet_core::time::Time;
+
+use crate::Position;
+
+/// The environment of a [`CatchUp`](crate::CatchUp).
+pub trait Io: Send {
+    /// Monotonic time.
+    fn now(&self) -> Time;
+    /// Lets time pass.
+    fn sleep(&mut self, duration: Duration) -> impl Future<Output = ()> + Send;
+    /// Fetches a whole file from the archive with this place in [`Settings::archives`](crate::Settings::archives).
+    fn fetch(
+        &mut self,
+        archive: usize,
+        name: &str,
+        bytes_max: u64,
+    ) -> impl Future<Output = Result<Vec<u8>, FetchError>> + Send;
+    /// Passes an item to the application, which may take any time.
+    fn deliver(&mut self, item: Item) -> impl Future<Output = ()> + Send;
+    /// Reports a warning at once. Its name is `archive`, `unverified` or `ended-log`.
+    fn warn(&mut self, name: &'static str, text: String);
+}
+
+/// Why a file was not fetched. Each text says what happened, and contains no credentials.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FetchError {
+    /// The archive says that it has no such file.
+    #[error("{0}")]
+    NotFound(String),
+    /// A later request may succeed.
+    #[error("{cause}")]
+    Unavailable {
+        /// What happened.
+        cause: String,
+        /// How long the server asks its clients to wait.
+        retry_after: Option<Duration>,
+    },
+    /// The file exceeds this many bytes.
+    #[error("it exceeds {0} bytes")]
+    TooLarge(u64),
+}
+
+/// An element of a reader's stream.
+#[derive(Clone, Debug)]
+pub enum Item {
+    /// The next record, or the confirmation of a provisional one.
+    Record(Delivered),
+    /// The next record does not follow the last confirmed one.
+    Gap(Gap),
+    /// The following items belong to another log.
+    NewLog {
+        /// The log that the reader leaves.
+        old: LogId,
+        /// The one that it continues in.
+        new: LogId,
+    },
+    /// The node has seen a contradiction, or has refused a record.
+    Doubt(Box<Report>),
+    /// This many items were dropped, because the application was too slow.
+    Dropped(u64),
+}
+
+/// A verified record.
+#[derive(Clone, Debug)]
+pub struct Delivered {
+    /// The record.
+    pub record: Arc<Record>,
+    /// Its digest.
+    pub digest: Digest,
+    /// Whether its whole roster has signed it, including the pinned servers.
+    pub confirmed: bool,
+    /// Its signatures.
+    pub note: Box<Note>,
+    /// The round parameters of its log.
+    pub params: RoundParams,
+}
+
+impl Delivered {
+    /// What to save in order to resume after it.
+    #[must_use]
+    pub fn position(&self) -> Position {
+        Position::new(self.record.log, self.record.round, self.digest)
+    }
+}
+
+/// Rounds whose records are unavailable. Some of them may have been abandoned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// The log.
+    pub log: LogId,
+    /// The first round.
+    pub from: Round,
+    /// The round after the last one. It equals `from` if the extent of the gap is unknown.
+    pub oldest: Round,
+}

@@ -1,0 +1,39 @@
+//! The names of an archive's files, and the file with a log's round parameters.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::archive::HEADER;
+use zipnet_core::id::LogId;
+use zipnet_core::params::RoundParams;
+use zipnet_link::config::{parameter_settings, read_parameters};
+
+/// The list of logs.
+pub const INDEX: &str = "index";
+/// The extension of a complete file, which never changes again.
+pub const SEALED: &str = "records";
+/// The extension of a file that can still gain records or signatures.
+pub const PARTIAL: &str = "partial";
+
+/// The path of a record file below the archive's root.
+#[must_use]
+pub fn file_name(log: LogId, number: u64, extension: &str) -> String {
+    format!("{log}/{number:08}.{extension}")
+}
+
+pub(crate) fn parameters_name(log: LogId) -> String {
+    format!("{log}/parameters")
+}
+
+pub(crate) fn parameters_text(params: &RoundParams) -> String {
+    let lines = parameter_settings(params).into_iter().map(|(name, value)| format!("{name}={value}\n"));
+    [HEADER.to_owned()].into_iter().chain(lines).collect()
+}
+
+/// The file is not signed. With false parameters, a record's messages do not match its signed tree.
+pub(crate) fn parse_parameters(bytes: &[u8]) -> Option<RoundParams> {
+    let text = str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}');
+    let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    lines.next().filter(|first| *first == HEADER.trim())?;
+    let setting = |line: &str| line.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
+    read_parameters(&lines.map(setting).collect::<Option<BTreeMap<_, _>>>()?, &RoundParams::DEFAULT).ok()
+}

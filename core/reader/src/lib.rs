@@ -1,0 +1,29 @@
+//! Turns a reader node's live records and its archives into one stream, in which every record comes once and in order, or
+//! is reported as missing.
+//!
+//! ```text
+//! reader node ──▶ Feed ──▶ CatchUp ──▶ Item ──▶ the application, which saves Positions or runs a Writer
+//!                             ▲
+//!                          archives
+//! ```
+//!
+//! Time, downloads and files come from [`Io`] and [`Store`], so production and the simulator run the same code.
+#![forbid(unsafe_code)]
+
+mod archives;
+mod catch_up;
+mod feed;
+mod io;
+pub mod layout;
+mod position;
+mod trust;
+mod writer;
+
+pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, Settings};
+pub use self::feed::Feed;
+pub use self::io::{Delivered, FetchError, Gap, Io, Item};
+pub use self::position::{NoPosition, Position, Positions, Saved};
+pub use self::writer::{Catalog, Retention, Store, Writer};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,319 @@
+//! Catch-ups and writers on histories with many files, which simulated runs are too short for.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use futures_util::FutureExt as _;
+use proptest::prelude::*;
+use zipnet_core::archive::Entry;
+use zipnet_core::bitmap::Bitmap;
+use zipnet_core::checks::Strict;
+use zipnet_core::descriptor::{Declaration, Operators};
+use zipnet_core::id::{Digest, LogId, Round};
+use zipnet_core::instance::Instance;
+use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::machine::Report;
+use zipnet_core::message::Record;
+use zipnet_core::params::RoundParams;
+use zipnet_core::signed::SignedRecord;
+use zipnet_core::slot::message_tree;
+use zipnet_core::time::Time;
+use zipnet_link::host::lock;
+use zipnet_link::reader::Consumer as _;
+
+use super::*;
+
+const INSTANCE: &str = "acme.test";
+const PINNED: u8 = 1;
+const RETIRED: u8 = 2;
+
+fn key(number: u8) -> Identity {
+    Identity::from_secret(&NodeSecret::from_bytes([number; 32]))
+}
+
+fn params() -> RoundParams {
+    let text = "zipnet archive 1\nZIPNET_LAYOUT=slots\nZIPNET_NUM_SLOTS=2\nZIPNET_SLOT_BYTES=64\nZIPNET_TAG_LEN=16\n";
+    layout::parse_parameters(text.as_bytes()).unwrap()
+}
+
+/// A log with these rounds, each signed by one server.
+fn history(log: u8, rounds: impl IntoIterator<Item = (u64, u8)>) -> Vec<Delivered> {
+    let (params, header, mut previous) = (params(), Digest([2; 32]), Digest::default());
+    let next = |(round, server)| {
+        let (key, broadcast) = (key(server), vec![0; params.vector_bytes()]);
+        let signed = SignedRecord::new(Arc::new(Record {
+            log: LogId([log; 32]),
+            round: Round(round),
+            header,
+            participants: Bitmap::from_ones(1, [0]).unwrap(),
+            servers: vec![key.peer()],
+            messages: message_tree(&params, &header, &broadcast),
+            broadcast,
+            previous,
+            aggregate: header,
+            partials: Vec::new(),
+            index: round,
+            chain: header,
+        }));
+        let mut note = Box::new(signed.note());
+        note.signatures.push((key.peer(), note.checkpoint.sign(&key)));
+        previous = signed.digest;
+        Delivered { record: signed.record, digest: signed.digest, confirmed: true, note, params }
+    };
+    rounds.into_iter().map(next).collect()
+}
+
+fn pinned(log: u8, rounds: impl IntoIterator<Item = u64>) -> Vec<Delivered> {
+    history(log, rounds.into_iter().map(|round| (round, PINNED)))
+}
+
+type Files = BTreeMap<String, Vec<u8>>;
+
+/// A folder, and its contents after each change.
+#[derive(Clone, Debug, Default)]
+struct Memory(Arc<Mutex<Vec<Files>>>);
+
+impl Memory {
+    fn files(&self) -> Files {
+        lock(&self.0).last().cloned().unwrap_or_default()
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Files) -> T) -> io::Result<()> {
+        let mut files = self.files();
+        change(&mut files);
+        lock(&self.0).push(files);
+        Ok(())
+    }
+
+    fn write<'a>(&self, records: impl IntoIterator<Item = &'a Delivered>) -> Writer {
+        let mut writer =
+            Writer::new(Catalog::open(Box::new(self.clone()), INSTANCE, RoundParams::DEFAULT).unwrap())
+                .unwrap();
+        records.into_iter().for_each(|it| writer.add(Entry::new(&it.record, &it.note), &it.params).unwrap());
+        writer
+    }
+}
+
+impl Store for Memory {
+    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        let child = |name: &String| {
+            name.strip_prefix(folder)?.split('/').find(|it| !it.is_empty()).map(str::to_owned)
+        };
+        Ok(Vec::from_iter(self.files().keys().filter_map(child).collect::<BTreeSet<_>>()))
+    }
+
+    fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
+        Ok(self.files().remove(name))
+    }
+
+    fn age(&self, _: &str) -> Option<Duration> {
+        Some(Duration::MAX)
+    }
+
+    fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        self.change(|files| files.insert(name.to_owned(), bytes.to_vec()))
+    }
+
+    fn append(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        bytes
+            .chunks(bytes.len() - 1)
+            .try_for_each(|part| self.change(|files| files.get_mut(name).unwrap().extend(part)))
+    }
+
+    fn sync(&self, _: &str) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.change(|files| files.remove(from).map(|bytes| files.insert(to.to_owned(), bytes)).unwrap())
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.change(|files| files.remove(name))
+    }
+}
+
+fn archive<'a>(records: impl IntoIterator<Item = &'a Delivered>) -> Files {
+    let memory = Memory::default();
+    memory.write(records);
+    memory.files()
+}
+
+/// Web servers that together answer one request in each `spacing`, and what a reader says.
+#[derive(Default)]
+struct World {
+    archives: Vec<Files>,
+    spacing: Duration,
+    busy_until: Time,
+    now: Time,
+    items: Vec<String>,
+    warnings: String,
+}
+
+impl Io for &mut World {
+    fn now(&self) -> Time {
+        self.now
+    }
+
+    async fn sleep(&mut self, duration: Duration) {
+        self.now = self.now.after(duration);
+    }
+
+    async fn fetch(&mut self, archive: usize, name: &str, _: u64) -> Result<Vec<u8>, FetchError> {
+        if self.now < self.busy_until {
+            return Err(FetchError::Unavailable { cause: "busy".to_owned(), retry_after: None });
+        }
+        self.busy_until = self.now.after(self.spacing);
+        self.archives[archive].get(name).cloned().ok_or_else(|| FetchError::NotFound("absent".to_owned()))
+    }
+
+    async fn deliver(&mut self, item: Item) {
+        self.items.push(match item {
+            Item::Record(it) => format!("{}{}", it.record.round, if it.confirmed { "" } else { "?" }),
+            Item::Gap(gap) => format!("{}..{}", gap.from, gap.oldest),
+            Item::NewLog { new, .. } => format!("log{}", new.0[0]),
+            other => format!("{other:?}"),
+        });
+    }
+
+    fn warn(&mut self, _: &'static str, text: String) {
+        self.warnings += &(text + "\n");
+    }
+}
+
+impl World {
+    fn new(archives: impl Into<Vec<Files>>) -> Self {
+        Self { archives: archives.into(), ..Self::default() }
+    }
+
+    /// The stream of a reader whose one operator has replaced the retired server, and has declared these ends.
+    fn read(&mut self, after: &[Position], live: &[&Delivered], ends: &[&Delivered]) -> String {
+        let settings = Settings {
+            instance: INSTANCE.to_owned(),
+            params: live[0].params,
+            pins: BTreeSet::new(),
+            positions: after.iter().copied().collect(),
+            archives: (0..self.archives.len()).map(|number| number.to_string()).collect(),
+            archive_wait: ARCHIVE_WAIT,
+        };
+        let statement = |server| {
+            let ended_logs = ends.iter().map(|it| (it.record.log, (it.record.round, it.digest))).collect();
+            let (instance, servers) = (INSTANCE.to_owned(), [key(server).peer()].into());
+            Declaration { instance, servers, ended_logs, ..Declaration::default() }.sign(&key(100))
+        };
+        let operators =
+            Operators::new(Instance::new(INSTANCE).unwrap(), vec![statement(PINNED)], None, &Strict);
+        let feed = Arc::new(Feed::new(&settings));
+        feed.statements(&operators.unwrap(), &[statement(RETIRED)]);
+        for Delivered { record, digest, confirmed, note, .. } in live.iter().copied().cloned() {
+            feed.report(&Report::RecordSeen { record, digest, confirmed, note });
+        }
+        feed.close();
+        CatchUp::new(&settings, feed, &mut *self, Strict).run().now_or_never().unwrap();
+        core::mem::take(&mut self.items).join(" ")
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 128, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    /// Each record has a distance from the last one, a signer, and a bit for each archive that holds it.
+    #[test]
+    fn every_verifiable_record_comes_and_the_rest_is_reported(
+        records in prop::collection::vec((prop_oneof![Just(1), 1..1500_u64], 1..=3_u8, 0..8_u8), 3..14),
+        spacing in prop_oneof![Just(0), 0..1500_u64],
+    ) {
+        let (mut round, last) = (0, records.len() - 1);
+        let log = history(1, records.iter().enumerate().map(|(at, (distance, signer, _))| {
+            round += distance;
+            (round, if at == last { PINNED } else { *signer })
+        }));
+        let holding = |bit: u8| archive(log.iter().zip(&records).filter(|(_, it)| it.2 & bit > 0).map(|(it, _)| it));
+        let mut world = World { spacing: Duration::from_millis(spacing), ..World::new([1, 2, 4].map(holding)) };
+        let mut verifiable = vec![last];
+        for at in (1..last).rev().filter(|at| records[*at].2 > 0) {
+            if records[at].1 == PINNED || verifiable[0] == at + 1 {
+                verifiable.insert(0, at);
+            }
+        }
+        let (mut expected, mut before) = (Vec::new(), 0);
+        for at in verifiable {
+            let round = log[at].record.round;
+            expected.extend((before + 1 < at).then(|| format!("{}..{round}", log[before].record.round.next())));
+            expected.push(format!("{round}{}", if at < last && records[at].1 > RETIRED { "?" } else { "" }));
+            before = at;
+        }
+        prop_assert_eq!(world.read(&[log[0].position()], &[&log[last]], &[]), expected.join(" "), "{}", world.warnings);
+    }
+}
+
+#[test]
+fn a_stale_copy_is_read_as_far_as_it_goes_and_awaited_before_the_gap() {
+    let log = pinned(1, 1..=5);
+    let mut world = World::new([archive(&log[..3])]);
+    assert_eq!(world.read(&[log[0].position()], &[&log[4]], &[]), "r2 r3 r4..r5 r5");
+    assert_eq!(world.now, Time::default().after(ARCHIVE_WAIT));
+}
+
+#[test]
+fn a_log_is_finished_with_its_own_parameters_and_never_repeated() {
+    let (old, between) = (pinned(1, 1..=4), pinned(2, 1..=1));
+    let new = Delivered { params: RoundParams::DEFAULT, ..pinned(3, 1..=1).remove(0) };
+    let mut world = World::new([archive(old.iter().chain(&between).chain([&new]))]);
+    assert_eq!(world.read(&[old[0].position()], &[&new, &old[3]], &[&old[1]]), "r2 r3 r4 log2 r1 log3 r1");
+    assert!(world.warnings.contains("has records after r2"), "{}", world.warnings);
+
+    let mut alone = World::default();
+    assert_eq!(alone.read(&[old[0].position()], &[&new], &[&old[3]]), "r2..r5 log3 r1");
+    assert_eq!(alone.read(&[new.position()], &[&old[0]], &[&old[3]]), "");
+    assert_eq!(alone.read(&[old[3].position(), new.position()], &[&old[0], &old[3]], &[]), "");
+}
+
+#[test]
+fn confirmed_records_replace_forged_provisional_ones() {
+    let log = pinned(1, 1..=4);
+    let provisional = |mut log: Vec<Delivered>| Delivered { confirmed: false, ..log.pop().unwrap() };
+    let (near, other_log) = (provisional(pinned(1, [1, 3])), provisional(pinned(2, [1])));
+    assert_eq!(
+        World::new([archive(&log)]).read(&[], &[&log[0], &near, &other_log, &log[3]], &[]),
+        "r1 r3? r2 r3 r4"
+    );
+}
+
+#[test]
+fn an_edited_position_is_named() {
+    let (log, mut world) = (pinned(1, 1..=7), World::default());
+    let edited = Position::new(log[0].record.log, Round(3), log[6].digest);
+    assert_eq!(world.read(&[edited], &[&log[3]], &[]), "r4..r4 r4");
+    assert!(world.warnings.starts_with("the saved position does not match"), "{}", world.warnings);
+}
+
+#[test]
+fn a_writer_that_is_killed_at_any_change_loses_nothing() {
+    let (all, memory) =
+        ([pinned(1, [1, 2, 1024, 1025, 1026]), pinned(2, [1, 2])].concat(), Memory::default());
+    memory.write(&all);
+    for files in lock(&memory.0).iter() {
+        let restarted = Memory(Arc::new(Mutex::new(vec![files.clone()])));
+        let resumed = restarted.write([]).catalog().positions().unwrap().current();
+        restarted
+            .write(&all[all.iter().position(|it| Some(it.position()) == resumed).map_or(0, |at| at + 1)..]);
+        assert!(restarted.files().keys().any(|name| name.ends_with("00000000.records")), "{resumed:?}");
+        let read = World::new([restarted.files()]).read(&[all[0].position()], &[&all[6]], &[]);
+        assert_eq!(read, "r2 r1024 r1025 r1026 log2 r1 r2");
+    }
+}
+
+#[test]
+fn provisional_records_neither_move_an_archive_nor_delete_from_it() {
+    let (memory, genuine) = (Memory::default(), pinned(1, 1..=2));
+    let mut forged = pinned(1, (1..=4).map(|number| number << 40));
+    forged.iter_mut().for_each(|it| Arc::make_mut(&mut it.record).servers.push(key(3).peer()));
+    for mut writer in [memory.write(genuine.iter().chain(&forged)), memory.write([])] {
+        writer.prune(Retention { age: Some(Duration::ZERO), rounds: Some(1) }).unwrap();
+        assert_eq!(writer.catalog().positions().unwrap().current(), Some(genuine[1].position()));
+        assert_eq!(writer.catalog().index().files(LogId([1; 32])), Some(0..=0));
+    }
+}

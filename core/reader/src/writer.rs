@@ -1,0 +1,231 @@
+//! Keeps an archive.
+//!
+//! Records are appended to a partial file, which is renamed once it is complete. Every other change replaces a whole file
+//! atomically. A crash can therefore only leave an incomplete last entry, which readers ignore and the next start removes.
+//! Only confirmed records decide where the archive resumes and what it deletes, because a majority can forge any other.
+
+use core::fmt::Debug;
+use core::time::Duration;
+use std::io;
+
+use zipnet_core::archive::{Entry, File, Flaw, ROUNDS_PER_FILE, file_of};
+use zipnet_core::id::{Digest, LogId};
+use zipnet_core::params::RoundParams;
+
+use crate::layout::{INDEX, PARTIAL, SEALED, file_name, parameters_name, parameters_text};
+
+mod catalog;
+
+pub use self::catalog::Catalog;
+
+/// The folder of an archive. Names are relative paths, and errors are those of the file system.
+#[expect(clippy::missing_errors_doc, reason = "the trait's own comment covers them")]
+pub trait Store: Debug + Send + Sync {
+    /// The names in a subfolder, or in the root for `""`. A missing folder is empty.
+    fn list(&self, folder: &str) -> io::Result<Vec<String>>;
+    /// A whole file, or `None` if it does not exist.
+    fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>>;
+    /// How long ago a file was last written.
+    fn age(&self, name: &str) -> Option<Duration>;
+    /// Creates or replaces a file and its folder, atomically and durably.
+    fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()>;
+    /// Appends to a file. That is durable after [`Self::sync`].
+    fn append(&self, name: &str, bytes: &[u8]) -> io::Result<()>;
+    /// Makes a file durable.
+    fn sync(&self, name: &str) -> io::Result<()>;
+    /// Renames a file atomically.
+    fn rename(&self, from: &str, to: &str) -> io::Result<()>;
+    /// Deletes a file if it exists.
+    fn remove(&self, name: &str) -> io::Result<()>;
+}
+
+/// How much history an archive keeps at least. A file is deleted as a whole, once it is beyond either limit.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Retention {
+    /// Since the file was last written.
+    pub age: Option<Duration>,
+    /// Round numbers, over all logs.
+    pub rounds: Option<u64>,
+}
+
+/// The only writer of an archive.
+#[derive(Debug)]
+pub struct Writer {
+    catalog: Catalog,
+    open: Option<Open>,
+}
+
+/// The file that received the last record.
+#[derive(Debug)]
+struct Open {
+    log: LogId,
+    number: u64,
+    file: File,
+    is_sealed: bool,
+    /// The stored file equals `file`, and has no incomplete last entry.
+    is_appendable: bool,
+}
+
+impl Writer {
+    /// Takes over an archive, and rewrites its index from its files.
+    ///
+    /// # Errors
+    /// The store's.
+    pub fn new(catalog: Catalog) -> io::Result<Self> {
+        let writer = Self { catalog, open: None };
+        writer.write_index()?;
+        Ok(writer)
+    }
+
+    /// What the archive holds.
+    #[must_use]
+    pub const fn catalog(&self) -> &Catalog {
+        &self.catalog
+    }
+
+    /// Stores a record of a log with these parameters, unless the archive has it. It is durable after [`Self::sync`].
+    ///
+    /// # Errors
+    /// The store's.
+    pub fn add(&mut self, entry: Entry, params: &RoundParams) -> io::Result<()> {
+        let (log, number, confirmed) = (entry.log, file_of(entry.round), entry.confirmed);
+        self.begin(log, params)?;
+        // After a restart, the previous file may still need its seal.
+        if self.open.is_none()
+            && let Some(previous) = self.catalog.numbers(log).into_iter().rfind(|other| *other < number)
+        {
+            self.open = Some(self.load(log, previous)?);
+        }
+        let left = self.open.take_if(|open| (open.log, open.number) != (log, number));
+        if let Some(left) = &left {
+            self.sync_file(left)?;
+        }
+        let mut open = self.open.take().map_or_else(|| self.load(log, number), Ok)?;
+        let (name, count) = (file_name(log, number, PARTIAL), open.file.entries().len());
+        match if open.is_sealed { None } else { open.file.insert(entry) } {
+            None => {}
+            Some(at) if at == count && open.is_appendable => {
+                self.catalog.store.append(&name, open.file.entries()[at].as_bytes())?;
+            }
+            Some(_) => {
+                self.catalog.store.replace(&name, &open.file.to_bytes())?;
+                open.is_appendable = true;
+            }
+        }
+        self.open = Some(open);
+        let files = &mut self.catalog.log_mut(log).files;
+        if files.get(&number) < Some(&confirmed) {
+            files.insert(number, confirmed);
+            self.write_index()?;
+        }
+        left.map_or(Ok(()), |left| self.seal(&left))
+    }
+
+    /// Makes the added records durable.
+    ///
+    /// # Errors
+    /// The store's.
+    pub fn sync(&self) -> io::Result<()> {
+        self.open.as_ref().map_or(Ok(()), |open| self.sync_file(open))
+    }
+
+    /// Deletes the oldest files that are beyond the retention, but never the open one or the last confirmed record.
+    ///
+    /// # Errors
+    /// The store's.
+    pub fn prune(&mut self, retention: Retention) -> io::Result<()> {
+        while let Some((log, number)) = self.expired(retention) {
+            // A kill must not leave a listed file that does not exist.
+            self.catalog.log_mut(log).files.remove(&number);
+            self.write_index()?;
+            for extension in [SEALED, PARTIAL] {
+                self.catalog.store.remove(&file_name(log, number, extension))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn expired(&self, retention: Retention) -> Option<(LogId, u64)> {
+        let logs = &self.catalog.logs;
+        let oldest = logs.iter().find_map(|log| Some((log.id, *log.files.keys().next()?)))?;
+        let newer = logs.iter().map(|log| {
+            log.files.iter().filter(|(number, confirmed)| **confirmed && (log.id, **number) != oldest).count()
+                as u64
+        });
+        if self.open.as_ref().is_some_and(|open| (open.log, open.number) == oldest)
+            || newer.clone().sum::<u64>() == 0
+        {
+            return None;
+        }
+        // The last file of each log may be nearly empty, so it does not count.
+        let rounds = newer.map(|files| files.saturating_sub(1)).sum::<u64>() * ROUNDS_PER_FILE;
+        let is_old = retention.age.is_some_and(|limit| self.catalog.age(oldest.0, oldest.1) >= Some(limit));
+        (is_old || retention.rounds.is_some_and(|limit| rounds >= limit)).then_some(oldest)
+    }
+
+    /// Lists a log before it has a folder, so that a crash cannot lose its place in the order.
+    fn begin(&mut self, log: LogId, params: &RoundParams) -> io::Result<()> {
+        if self.catalog.log_mut(log).params.as_ref() != Some(params) {
+            self.write_index()?;
+            self.catalog.store.replace(&parameters_name(log), parameters_text(params).as_bytes())?;
+            self.catalog.log_mut(log).params = Some(*params);
+        }
+        Ok(())
+    }
+
+    fn load(&self, log: LogId, number: u64) -> io::Result<Open> {
+        let store = &self.catalog.store;
+        let (mut file, mut is_sealed) = self.catalog.read(log, number)?;
+        if let Some(flaw) = file.flaw.take() {
+            let name = file_name(log, number, if is_sealed { SEALED } else { PARTIAL });
+            if flaw == Flaw::Format {
+                return Err(io::Error::other(format!("{name}: {flaw}; move it away")));
+            }
+            // The records after the damage may be the only copy.
+            store.replace(&file_name(log, number, "damaged"), &store.read(&name)?.unwrap_or_default())?;
+            store.replace(&file_name(log, number, PARTIAL), &file.to_bytes())?;
+            store.remove(&file_name(log, number, SEALED))?;
+            is_sealed = false;
+        }
+        Ok(Open { log, number, file, is_sealed, is_appendable: false })
+    }
+
+    fn sync_file(&self, open: &Open) -> io::Result<()> {
+        if open.is_appendable {
+            self.catalog.store.sync(&file_name(open.log, open.number, PARTIAL))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Seals a file if all its records are confirmed, and none is missing inside it or at either end.
+    fn seal(&self, open: &Open) -> io::Result<()> {
+        let Open { log, number, .. } = *open;
+        let entries = open.file.entries();
+        let (Some(first), Some(last), false) = (entries.first(), entries.last(), open.is_sealed) else {
+            return Ok(());
+        };
+        let numbers = self.catalog.numbers(log);
+        let neighbor = |number: Option<&u64>| match number {
+            Some(number) => self.catalog.read(log, *number).map(|(file, _)| file),
+            None => Ok(File::default()),
+        };
+        let starts = first.previous == Digest::default() || first.round.0 % ROUNDS_PER_FILE == 1 || {
+            let before = neighbor(numbers.iter().rfind(|other| **other < number))?;
+            before.entries().last().is_some_and(|entry| entry.digest == first.previous)
+        };
+        let ends = last.round.0.is_multiple_of(ROUNDS_PER_FILE) || {
+            let after = neighbor(numbers.iter().find(|other| **other > number))?;
+            after.entries().first().is_some_and(|entry| entry.confirmed && entry.previous == last.digest)
+        };
+        let is_chain = entries.array_windows().all(|[one, next]| next.previous == one.digest);
+        if starts && ends && is_chain && entries.iter().all(|entry| entry.confirmed) {
+            self.catalog.store.rename(&file_name(log, number, PARTIAL), &file_name(log, number, SEALED))?;
+        }
+        Ok(())
+    }
+
+    fn write_index(&self) -> io::Result<()> {
+        self.catalog.store.replace(INDEX, self.catalog.index().to_string().as_bytes())
+    }
+}

@@ -1,0 +1,164 @@
+//! Finds out which logs and files an archive holds, without changing it.
+
+use core::cmp::Reverse;
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::io;
+
+use zipnet_core::archive::{Entry, File, Index};
+use zipnet_core::id::LogId;
+use zipnet_core::params::RoundParams;
+use zipnet_link::config::parse_peer;
+
+use super::Store;
+use crate::layout::{INDEX, PARTIAL, SEALED, file_name, parameters_name, parse_parameters};
+use crate::{Position, Positions};
+
+/// The contents of an archive by its files. The stored index only gives the order of the logs.
+#[derive(Debug)]
+pub struct Catalog {
+    pub(super) store: Box<dyn Store>,
+    instance: String,
+    /// For logs that do not state theirs.
+    params: RoundParams,
+    /// Oldest first.
+    pub(super) logs: Vec<Log>,
+    unlisted: Vec<LogId>,
+}
+
+#[derive(Debug)]
+pub(super) struct Log {
+    pub(super) id: LogId,
+    pub(super) params: Option<RoundParams>,
+    /// By number, whether the file has a confirmed record.
+    pub(super) files: BTreeMap<u64, bool>,
+}
+
+impl Catalog {
+    /// Reads an archive, which may be empty.
+    ///
+    /// # Errors
+    /// If it cannot be read, has a malformed index, or belongs to another instance.
+    pub fn open(store: Box<dyn Store>, instance: &str, params: RoundParams) -> io::Result<Self> {
+        let mut listed = Vec::new();
+        if let Some(bytes) = store.read(INDEX)? {
+            let unusable = |flaw| {
+                io::Error::other(format!("its file `{INDEX}` is unusable: {flaw}; delete it to rebuild it"))
+            };
+            let index = Index::parse(&bytes).map_err(unusable)?;
+            if index.instance != instance {
+                return Err(io::Error::other(format!("it belongs to instance {}", index.instance)));
+            }
+            listed.extend(index.logs.into_iter().map(|(log, _)| log));
+        }
+        let folders = store.list("")?.into_iter().filter_map(|name| Some(LogId(parse_peer(&name)?.0)));
+        let mut unlisted: Vec<_> = folders.filter(|log| !listed.contains(log)).collect();
+        let mut catalog =
+            Self { store, instance: instance.to_owned(), params, logs: Vec::new(), unlisted: Vec::new() };
+        for log in unlisted.iter().chain(&listed) {
+            catalog.scan(*log)?;
+        }
+        // Unlisted logs count as the oldest. Between two listed ones, they could be delivered to readers a second time.
+        unlisted.sort_by_cached_key(|log| {
+            Reverse(catalog.numbers(*log).last().and_then(|last| catalog.age(*log, *last)))
+        });
+        catalog.logs.sort_by_key(|log| unlisted.iter().chain(&listed).position(|id| *id == log.id));
+        Ok(Self { unlisted, ..catalog })
+    }
+
+    fn scan(&mut self, log: LogId) -> io::Result<()> {
+        self.log_mut(log).params =
+            self.store.read(&parameters_name(log))?.and_then(|bytes| parse_parameters(&bytes));
+        for name in self.store.list(&log.to_string())? {
+            if let Some((number, extension @ (SEALED | PARTIAL))) = name.split_once('.')
+                && let Ok(number) = number.parse()
+            {
+                // A file that cannot be decoded stays listed: its log may have other parameters.
+                let is_forged = |(file, _): (File, bool)| {
+                    file.flaw.is_none() && file.entries().iter().all(|it| !it.confirmed)
+                };
+                let is_confirmed = extension == SEALED || !is_forged(self.read(log, number)?);
+                self.log_mut(log).files.insert(number, is_confirmed);
+            }
+        }
+        Ok(())
+    }
+
+    /// The logs that have a folder, but were not in the index.
+    #[must_use]
+    pub fn unlisted(&self) -> &[LogId] {
+        &self.unlisted
+    }
+
+    /// The index of these files. It ends one file after a log's last confirmed record, so that readers do not look for the
+    /// files before a forged round.
+    #[must_use]
+    pub fn index(&self) -> Index {
+        let range = |log: &Log| {
+            let first = *log.files.keys().next()?;
+            let confirmed =
+                log.files.iter().rfind(|(_, confirmed)| **confirmed).map_or(first, |(number, _)| *number);
+            Some(first..=*log.files.range(..=confirmed.saturating_add(1)).next_back()?.0)
+        };
+        Index {
+            instance: self.instance.clone(),
+            logs: self.logs.iter().map(|log| (log.id, range(log))).collect(),
+        }
+    }
+
+    /// The last confirmed record of each log that has one, oldest log first.
+    ///
+    /// # Errors
+    /// The store's.
+    pub fn last_records(&self) -> io::Result<Vec<Entry>> {
+        let mut entries = Vec::new();
+        for log in &self.logs {
+            for (number, _) in log.files.iter().rev().filter(|(_, confirmed)| **confirmed) {
+                if let Some(entry) =
+                    self.read(log.id, *number)?.0.entries().iter().rfind(|entry| entry.confirmed)
+                {
+                    entries.push(entry.clone());
+                    break;
+                }
+            }
+        }
+        Ok(entries)
+    }
+
+    /// Where the archive resumes.
+    ///
+    /// # Errors
+    /// The store's.
+    pub fn positions(&self) -> io::Result<Positions> {
+        Ok(self.last_records()?.iter().map(|last| Position::new(last.log, last.round, last.digest)).collect())
+    }
+
+    /// A log, which is added as the newest one if it is unknown.
+    pub(super) fn log_mut(&mut self, id: LogId) -> &mut Log {
+        let at = self.logs.iter().position(|log| log.id == id).unwrap_or_else(|| {
+            self.logs.push(Log { id, params: None, files: BTreeMap::new() });
+            self.logs.len() - 1
+        });
+        &mut self.logs[at]
+    }
+
+    pub(super) fn numbers(&self, id: LogId) -> Vec<u64> {
+        self.logs.iter().filter(|log| log.id == id).flat_map(|log| log.files.keys().copied()).collect()
+    }
+
+    pub(super) fn age(&self, log: LogId, number: u64) -> Option<Duration> {
+        [SEALED, PARTIAL].iter().find_map(|extension| self.store.age(&file_name(log, number, extension)))
+    }
+
+    /// A file, which is empty if it does not exist, and whether it is sealed.
+    pub(super) fn read(&self, id: LogId, number: u64) -> io::Result<(File, bool)> {
+        let params =
+            self.logs.iter().find(|log| log.id == id).and_then(|log| log.params).unwrap_or(self.params);
+        for extension in [SEALED, PARTIAL] {
+            if let Some(bytes) = self.store.read(&file_name(id, number, extension))? {
+                return Ok((File::parse(bytes, id, number, &params), extension == SEALED));
+            }
+        }
+        Ok((File::default(), false))
+    }
+}

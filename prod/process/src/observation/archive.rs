@@ -1,0 +1,104 @@
+//! The metrics, readiness and status of `zipnet archive`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use axum::Router;
+use axum::extract::{RawQuery, State};
+use axum::routing::get;
+use zipnet_core::id::Round;
+use zipnet_node::node::Handle;
+use zipnet_node::status::{Matter, Status};
+
+use super::{gone, readiness_of, status_of, with_usage};
+use crate::usage;
+
+/// What an archive's process has done.
+#[derive(Debug, Default)]
+pub struct Counters {
+    records: AtomicU64,
+    round: AtomicU64,
+    gaps: AtomicU64,
+}
+
+impl Counters {
+    /// A confirmed record was stored.
+    pub fn count_record(&self, round: Round) {
+        self.records.fetch_add(1, Ordering::Relaxed);
+        self.round.store(round.0, Ordering::Relaxed);
+    }
+
+    /// A gap could not be filled.
+    pub fn count_gap(&self) {
+        self.gaps.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+struct Archive {
+    handle: Handle,
+    counters: Arc<Counters>,
+    is_behind: Box<dyn Fn() -> bool + Send + Sync>,
+}
+
+impl Archive {
+    async fn status(&self) -> Option<Status> {
+        let mut status = Status::of(&self.handle.view().await?);
+        let matter = |name: &'static str, text: &str| Matter {
+            name: name.into(),
+            peers: Vec::new(),
+            text: text.to_owned(),
+        };
+        if (self.is_behind)() {
+            status.ready = false;
+            status
+                .causes
+                .push(matter("archive-behind", "the archive is fetching records that it has missed"));
+        }
+        if self.counters.gaps.load(Ordering::Relaxed) > 0 {
+            status
+                .notes
+                .push(matter("archive-gap", "some records are missing; zipnet archive --verify lists them"));
+        }
+        Some(status)
+    }
+
+    fn metrics(&self) -> String {
+        let Counters { records, round, gaps } = &*self.counters;
+        let [records, round, gaps] = [records, round, gaps].map(|value| value.load(Ordering::Relaxed));
+        [
+            ("zipnet_archive_records_total", "counter", "Confirmed records that were stored.", records),
+            ("zipnet_archive_gaps_total", "counter", "Gaps that could not be filled.", gaps),
+            ("zipnet_archive_round", "gauge", "The round of the last stored confirmed record.", round),
+            (
+                "zipnet_archive_behind",
+                "gauge",
+                "1 while missed records are being fetched.",
+                (self.is_behind)().into(),
+            ),
+        ]
+        .map(|(name, kind, help, value)| {
+            format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n")
+        })
+        .concat()
+    }
+}
+
+/// The pages of an archive whose reader has this handle.
+pub fn pages(
+    handle: Handle,
+    counters: Arc<Counters>,
+    is_behind: impl Fn() -> bool + Send + Sync + 'static,
+) -> Router {
+    let started = usage::started();
+    let page = |render: fn(&Status, Option<String>) -> axum::response::Response| {
+        get(move |State(archive): State<Arc<Archive>>, RawQuery(query): RawQuery| async move {
+            archive.status().await.map_or_else(gone, |status| render(&status, query))
+        })
+    };
+    Router::new()
+        .route("/livez", get(async || "ok\n"))
+        .route("/readyz", page(readiness_of))
+        .route("/status", page(status_of))
+        .route("/metrics", get(move |State(archive): State<Arc<Archive>>| async move { with_usage(archive.metrics(), started) }))
+        .with_state(Arc::new(Archive { handle, counters, is_behind: Box::new(is_behind) }))
+}

@@ -1,0 +1,77 @@
+//! Runs a reader's catch-up on a thread of its own, because downloads and their verification block.
+
+use core::time::Duration;
+use std::time::Instant;
+
+use tokio::sync::mpsc;
+use zipnet_core::time::Time;
+use zipnet_facts::ExitCode;
+use zipnet_reader::{FetchError, Io, Item};
+use zipnet_transport::archive::Source;
+use zipnet_transport::system::time_since;
+
+use crate::running::{ConnectError, Ended};
+use crate::warning::{Warn, Warning};
+
+/// How many items the thread may be ahead of the application.
+const AHEAD: usize = 16;
+
+pub(super) struct RealIo {
+    sources: Vec<Source>,
+    started: Instant,
+    items: mpsc::Sender<Item>,
+    warn: Warn,
+}
+
+/// Starts the thread, which ends with `run` or when the receiver is dropped.
+pub(super) fn spawn<F: Future<Output = ()>>(
+    sources: Vec<Source>,
+    warn: Warn,
+    run: impl FnOnce(RealIo) -> F + Send + 'static,
+) -> Result<mpsc::Receiver<Item>, ConnectError> {
+    let (items, receiver) = mpsc::channel(AHEAD);
+    let io = RealIo { sources, started: Instant::now(), items: items.clone(), warn };
+    let work = move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
+        runtime.expect("a runtime without I/O needs no resource").block_on(async {
+            tokio::select! {
+                biased;
+                () = items.closed() => {}
+                () = run(io) => {}
+            }
+        });
+    };
+    match std::thread::Builder::new().name("zipnet-reader".to_owned()).spawn(work) {
+        Ok(_) => Ok(receiver),
+        Err(reason) => Err(ConnectError::Ended(Ended {
+            code: ExitCode::Failed,
+            reason: format!("failed to start a thread: {reason}"),
+        })),
+    }
+}
+
+impl Io for RealIo {
+    fn now(&self) -> Time {
+        time_since(self.started)
+    }
+
+    async fn sleep(&mut self, duration: Duration) {
+        tokio::time::sleep(duration).await;
+    }
+
+    async fn fetch(&mut self, archive: usize, name: &str, bytes_max: u64) -> Result<Vec<u8>, FetchError> {
+        // This lets the thread notice that the application has gone.
+        tokio::task::yield_now().await;
+        self.sources[archive].fetch(name, bytes_max)
+    }
+
+    async fn deliver(&mut self, item: Item) {
+        if self.items.send(item).await.is_err() {
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn warn(&mut self, name: &'static str, text: String) {
+        self.warn.tell(&Warning::new(name, text));
+    }
+}

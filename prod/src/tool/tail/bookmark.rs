@@ -1,0 +1,119 @@
+//! The files of `--resume`. A position is saved only once its round has left the pipe of standard output.
+
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use rustix::fs::{FileType, fstat};
+use zipnet_reader::{Position, Positions};
+
+use crate::{files, flags};
+
+/// How often a pipe is checked while it holds a round.
+const POLL: Duration = Duration::from_millis(20);
+/// How long the end of a run waits for a consumer that reads nothing. Some read only after this process has ended.
+const DRAIN: Duration = Duration::from_secs(5);
+
+/// Without a file, it only prints.
+#[derive(Default)]
+pub(super) struct Bookmark {
+    path: Option<PathBuf>,
+    pub(super) positions: Positions,
+    /// How many bytes were printed.
+    printed: u64,
+    /// Unsaved positions, each with the value of `printed` after its round.
+    pending: VecDeque<(u64, Position)>,
+}
+
+impl Bookmark {
+    pub(super) fn open(path: &Path) -> Result<Self, String> {
+        let failed = |path: &Path, reason: &dyn std::fmt::Display| {
+            format!("failed to read the position in {}: {reason}", path.display())
+        };
+        let read = |path: &Path| match fs::read_to_string(path) {
+            Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(String::new()),
+            text => text.map_err(|reason| failed(path, &reason)),
+        };
+        let (current, earlier) = (read(path)?, earlier_path(path));
+        Positions::parse(&current, "").map_err(|reason| failed(path, &reason))?;
+        let positions =
+            Positions::parse(&current, &read(&earlier)?).map_err(|reason| failed(&earlier, &reason))?;
+        Ok(Self { path: Some(path.to_owned()), positions, ..Self::default() })
+    }
+
+    /// Prints text, after which reading has reached this position.
+    pub(super) async fn print(&mut self, text: String, position: Option<Position>) -> Result<(), String> {
+        let length = text.len() as u64;
+        flags::print_patiently(text).await;
+        if !flags::is_cut_off() {
+            self.printed += length;
+            self.pending.extend(position.map(|position| (self.printed, position)));
+        }
+        self.save()
+    }
+
+    /// Saves positions as the consumer reads their rounds. Returns only an error.
+    pub(super) async fn keep_saving(&mut self) -> String {
+        while !self.pending.is_empty() {
+            tokio::time::sleep(POLL).await;
+            if let Err(reason) = self.save() {
+                return reason;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Waits until the consumer has read everything, has gone, or has stopped reading.
+    pub(super) async fn finish(&mut self) -> Result<(), String> {
+        let mut progress = (unread(), Instant::now());
+        loop {
+            let is_gone = flags::is_cut_off();
+            self.save()?;
+            if self.pending.is_empty() || is_gone {
+                return Ok(());
+            } else if unread() != progress.0 {
+                progress = (unread(), Instant::now());
+            } else if progress.1.elapsed() >= DRAIN {
+                flags::say("note: the last rounds are still in the pipe, so the next run repeats them");
+                return Ok(());
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    fn save(&mut self) -> Result<(), String> {
+        let Some(path) = &self.path else {
+            self.pending.clear();
+            return Ok(());
+        };
+        let write = |path: &Path, text: &str| {
+            files::replace(path, text.as_bytes())
+                .map_err(|reason| format!("failed to save the position in {}: {reason}", path.display()))
+        };
+        let (consumed, mut current) = (self.printed.saturating_sub(unread()), None);
+        while let Some((_, position)) = self.pending.pop_front_if(|(printed, _)| *printed <= consumed) {
+            let Some(saved) = self.positions.advance(position) else { continue };
+            // The position may be the only writable file of its folder.
+            if let Some(earlier) =
+                saved.earlier.filter(|text| !text.is_empty() || earlier_path(path).exists())
+                && let Err(reason) = write(&earlier_path(path), &earlier)
+            {
+                flags::say(&format!("warning: {reason}"));
+            }
+            current = Some(saved.current);
+        }
+        current.map_or(Ok(()), |text| write(path, &text))
+    }
+}
+
+fn earlier_path(path: &Path) -> PathBuf {
+    path.with_added_extension("logs")
+}
+
+/// How many bytes wait in standard output, if that is a pipe.
+fn unread() -> u64 {
+    let is_pipe =
+        fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo);
+    if is_pipe { rustix::io::ioctl_fionread(io::stdout()).unwrap_or(0) } else { 0 }
+}

@@ -1,0 +1,103 @@
+//! The folder of an archive on a real file system.
+
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use zipnet_link::config::parse_peer;
+use zipnet_reader::Store;
+use zipnet_reader::layout::INDEX;
+
+use crate::file_lock::FileLock;
+
+const LOCK: &str = ".lock";
+const TEMPORARY: &str = ".new";
+
+/// Its methods block.
+#[derive(Debug)]
+pub struct Folder {
+    path: PathBuf,
+    _lock: Option<FileLock>,
+}
+
+impl Folder {
+    /// For reading, also while a writer runs.
+    #[must_use]
+    pub fn unlocked(path: &Path) -> Self {
+        Self { path: path.to_owned(), _lock: None }
+    }
+
+    /// Opens or creates a folder as its only writer.
+    ///
+    /// # Errors
+    /// If it is unusable, has another writer, or holds something other than an archive.
+    pub fn lock(path: &Path) -> io::Result<Self> {
+        fs::create_dir_all(path)?;
+        // The folder is served publicly. A mount point has `lost+found`.
+        let names = Self::unlocked(path).list("")?;
+        let is_foreign = |name: &String| name != "lost+found" && parse_peer(name).is_none();
+        if !names.iter().any(|name| name == LOCK || name == INDEX) && names.iter().any(is_foreign) {
+            return Err(io::Error::other("it has other files, which would be published with the archive"));
+        }
+        let lock = OpenOptions::new().append(true).create(true).open(path.join(LOCK))?;
+        let lock = FileLock::exclusive(lock).map_err(|reason| match reason {
+            TryLockError::WouldBlock => io::Error::other("another process is writing to it"),
+            TryLockError::Error(reason) => reason,
+        })?;
+        Ok(Self { path: path.to_owned(), _lock: Some(lock) })
+    }
+}
+
+impl Store for Folder {
+    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        let entries = optional(fs::read_dir(self.path.join(folder)))?.into_iter().flatten();
+        entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+    }
+
+    fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
+        optional(fs::read(self.path.join(name)))
+    }
+
+    fn age(&self, name: &str) -> Option<Duration> {
+        fs::metadata(self.path.join(name)).ok()?.modified().ok()?.elapsed().ok()
+    }
+
+    fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        let (path, temporary) = (self.path.join(name), self.path.join(TEMPORARY));
+        let parent = path.parent().unwrap_or(&self.path);
+        if !parent.exists() {
+            fs::create_dir(parent)?;
+            File::open(&self.path)?.sync_all()?;
+        }
+        let mut file = File::create(&temporary)?;
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        fs::rename(temporary, &path)?;
+        File::open(parent)?.sync_all()
+    }
+
+    fn append(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        OpenOptions::new().append(true).open(self.path.join(name))?.write_all(bytes)
+    }
+
+    fn sync(&self, name: &str) -> io::Result<()> {
+        File::open(self.path.join(name))?.sync_data()
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        fs::rename(self.path.join(from), self.path.join(to))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        optional(fs::remove_file(self.path.join(name))).map(drop)
+    }
+}
+
+/// Turns "not found" into `None`.
+fn optional<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}

@@ -1,0 +1,384 @@
+//! What an application may rely on in a reader's stream, across restarts, archives and logs.
+//!
+//! | rule | what holds |
+//! | --- | --- |
+//! | `confirmed` | the pinned servers signed each confirmed record, and readers that pin an honest one agree on it |
+//! | `order` | each record comes once and follows the last one, unless a gap was reported |
+//! | `position` | a restart continues after a delivered record, and not before a saved one |
+//! | `ended-log` | a log with a declared end is read up to that end, and is not entered again |
+//! | `retry` | a record that an archive holds is not given up before the waiting time is over |
+//! | `unconfirmed` | a forged provisional record does not lead across a gap, or far ahead |
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use litemap::LiteMap;
+use zipnet_core::descriptor::Statement;
+use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::message::Record;
+use zipnet_core::time::Time;
+use zipnet_facts::Fact;
+
+use super::{Property, Seen, Subject};
+
+/// How many rounds the manual lets provisional records be ahead.
+const AHEAD_MAX: u64 = 64;
+
+/// What a reader's application gets or does.
+#[derive(Debug)]
+pub enum Read<'a> {
+    /// Its process begins.
+    Begins {
+        /// What it has loaded, with the current log last.
+        positions: &'a [(LogId, Round, Digest)],
+        /// The servers that its own settings pin.
+        pins: &'a BTreeSet<PeerId>,
+        /// How long it retries archives.
+        wait: Duration,
+    },
+    /// It gets a record.
+    Record {
+        /// Which.
+        record: &'a Record,
+        /// Whether the reader calls it confirmed.
+        confirmed: bool,
+        /// The servers whose signatures are valid.
+        signers: &'a [PeerId],
+    },
+    /// It is told of a gap.
+    Gap {
+        /// In which log.
+        log: LogId,
+        /// The first round, and the one after the last.
+        rounds: (Round, Round),
+        /// Fully signed records of these rounds, in archives whose web servers are at worst slow or down.
+        archived: &'a [Record],
+    },
+    /// It is told that this log comes next.
+    Enters(LogId),
+    /// It has durably stored a confirmed record or its position.
+    Saved(LogId, Round),
+}
+
+/// The rule, and what the reader did.
+type Verdict = Result<(), (&'static str, String)>;
+
+fn need(holds: bool, rule: &'static str, what: impl FnOnce() -> String) -> Verdict {
+    if holds { Ok(()) } else { Err((rule, what())) }
+}
+
+/// Follows every reader's stream.
+#[derive(Debug, Default)]
+pub struct Reading {
+    readers: LiteMap<usize, Reader>,
+    /// Every statement that an operator has signed.
+    statements: Vec<Statement>,
+    /// Servers that have deviated, or lost their state.
+    faulty: BTreeSet<PeerId>,
+    /// The records that servers have finalized, and the newest round of any log.
+    genuine: BTreeSet<Digest>,
+    newest: Round,
+    /// The first confirmed record of each round, with the pins of its reader.
+    confirmed: BTreeMap<(LogId, Round), (Digest, Vec<PeerId>)>,
+    broken: Option<&'static str>,
+    cases: u64,
+}
+
+#[derive(Debug, Default)]
+struct Reader {
+    pins: BTreeSet<PeerId>,
+    /// The sequence number of each operator's statement that it has accepted.
+    sequences: LiteMap<PeerId, u64>,
+    wait: Duration,
+    /// Of its start, or of its last new record.
+    progress: Time,
+    log: Option<LogId>,
+    logs: LiteMap<LogId, Log>,
+    saved: Option<(LogId, Round)>,
+    /// What any of its processes has delivered.
+    delivered: BTreeSet<Digest>,
+}
+
+/// What the current process knows of a log.
+#[derive(Debug, Default)]
+struct Log {
+    /// The last confirmed record. The default stands before a log's first one.
+    last: (Round, Digest),
+    provisional: Vec<(Round, Digest)>,
+    /// The round at which the last reported gap ends, until a record follows it.
+    gap: Option<Round>,
+}
+
+impl Log {
+    /// The last round that was delivered or reported.
+    fn reached(&self) -> u64 {
+        let gap = self.gap.map(|end| end.0.saturating_sub(1));
+        self.provisional.iter().map(|(round, _)| round.0).chain(gap).fold(self.last.0.0, u64::max)
+    }
+}
+
+impl Reading {
+    /// The statements in force at a reader, without resignations.
+    fn in_force<'a>(&'a self, reader: &'a Reader) -> impl Iterator<Item = &'a Statement> {
+        self.statements
+            .iter()
+            .filter(|it| !it.resigns() && reader.sequences.get(&it.operator) == Some(&it.declares.sequence))
+    }
+
+    fn pins(&self, reader: &Reader) -> Vec<PeerId> {
+        self.in_force(reader).flat_map(|it| &it.declares.servers).chain(&reader.pins).copied().collect()
+    }
+
+    fn end(&self, reader: &Reader, log: LogId) -> Option<Round> {
+        let ends: Vec<_> = self.in_force(reader).map(|it| it.declares.ended_logs.get(&log)).collect();
+        let first = (*ends.first()?)?;
+        ends.iter().all(|end| *end == Some(first)).then_some(first.0)
+    }
+
+    fn judge(&mut self, reader: &mut Reader, now: Time, read: &Read<'_>) -> Verdict {
+        match *read {
+            Read::Begins { positions, pins, wait } => {
+                (reader.pins, reader.wait, reader.progress) = (pins.clone(), wait, now);
+                reader.log = positions.last().map(|(log, ..)| *log);
+                let resumed =
+                    |&(log, round, digest): &_| (log, Log { last: (round, digest), ..Log::default() });
+                reader.logs = positions.iter().map(resumed).collect();
+                let is_kept = |(log, saved): &(LogId, Round)| {
+                    reader.logs.get(log).is_some_and(|it| it.last.0 >= *saved)
+                };
+                need(reader.saved.iter().all(is_kept), "position", || {
+                    "resumes before its saved position".to_owned()
+                })?;
+                let is_known = positions.iter().all(|(.., digest)| reader.delivered.contains(digest));
+                need(is_known, "position", || "resumes after a record that it never delivered".to_owned())
+            }
+            Read::Record { record, confirmed, signers } => {
+                self.cases += 1;
+                if confirmed {
+                    self.judge_confirmed(reader, record, signers)?
+                } else {
+                    self.judge_provisional(reader, record)?
+                }
+                reader.take(now, record, confirmed)
+            }
+            Read::Gap { log, rounds: (from, oldest), archived } => {
+                let (pins, has_waited) = (self.pins(reader), reader.progress.after(reader.wait) <= now);
+                let known = reader.logs.entry(log).or_default();
+                let is_usable = |it: &Record| {
+                    it.previous == known.last.1 && pins.iter().all(|pin| it.servers.contains(pin))
+                };
+                let is_final = has_waited || pins.is_empty() || !archived.iter().any(is_usable);
+                need(is_final, "retry", || format!("gives up {from} early, although an archive holds it"))?;
+                let reached = known.reached();
+                need(from.0 <= reached + 1, "order", || {
+                    format!("reports a gap from {from}, but has only reached r{reached}")
+                })?;
+                known.gap = Some(oldest);
+                Ok(())
+            }
+            Read::Enters(new) => {
+                let Some(old) = reader.log.replace(new) else { return Ok(()) };
+                let (reached, end) = (
+                    reader.logs.entry(old).or_default().reached(),
+                    self.end(reader, old).unwrap_or_default(),
+                );
+                need(end.0 <= reached, "ended-log", || {
+                    format!("leaves a log at r{reached} without a gap, but it ended at {end}")
+                })?;
+                let is_back = reader.logs.contains_key(&new) && self.end(reader, new).is_some();
+                need(!is_back, "ended-log", || format!("goes back into the ended log {}", new.short()))
+            }
+            Read::Saved(log, round) => {
+                reader.saved = Some((log, round));
+                Ok(())
+            }
+        }
+    }
+
+    fn judge_confirmed(&mut self, reader: &Reader, record: &Record, signers: &[PeerId]) -> Verdict {
+        let (round, has_signed) = (record.round, |server: &PeerId| signers.contains(server));
+        // A record may wait in the queue while a resigned operator returns, so an earlier resignation counts too.
+        let is_vouched = |current: &Statement| {
+            let is_own = |it: &&Statement| {
+                it.operator == current.operator && it.declares.sequence <= current.declares.sequence
+            };
+            self.statements.iter().filter(is_own).any(|it| it.declares.servers.iter().all(has_signed))
+        };
+        let is_signed = record.servers.iter().chain(&reader.pins).all(has_signed)
+            && self.in_force(reader).all(is_vouched);
+        need(is_signed, "confirmed", || {
+            format!("calls {round} confirmed, which a pinned server has not signed")
+        })?;
+        let (digest, pins) = (record.digest(), self.pins(reader));
+        if pins.is_empty() {
+            return Ok(());
+        }
+        let (first, theirs) = self.confirmed.entry((record.log, round)).or_insert((digest, pins.clone()));
+        let shares_honest = pins.iter().any(|pin| theirs.contains(pin) && !self.faulty.contains(pin));
+        need(*first == digest || !shares_honest, "confirmed", || {
+            format!("confirms another record of {round} than another reader")
+        })
+    }
+
+    fn judge_provisional(&self, reader: &Reader, record: &Record) -> Verdict {
+        let leaps = record.round.0 > self.newest.0 + AHEAD_MAX
+            || reader.logs.get(&record.log).is_some_and(|it| it.gap.is_some());
+        let pins_honest = self.pins(reader).iter().any(|pin| !self.faulty.contains(pin));
+        let is_sound = !leaps || !pins_honest || self.genuine.contains(&record.digest());
+        need(is_sound, "unconfirmed", || format!("follows a forged provisional record to {}", record.round))
+    }
+}
+
+impl Reader {
+    fn take(&mut self, now: Time, record: &Record, confirmed: bool) -> Verdict {
+        let (round, digest, is_first) = (record.round, record.digest(), self.log.is_none());
+        need(*self.log.get_or_insert(record.log) == record.log, "order", || {
+            "changes the log without notice".to_owned()
+        })?;
+        self.delivered.insert(digest);
+        let log = self.logs.entry(record.log).or_default();
+        if is_first {
+            log.last = (Round(round.0 - 1), record.previous);
+        }
+        let ends_gap = log.gap.take().is_some_and(|end| end == round || record.previous == Digest::default());
+        if let Some(at) = log.provisional.iter().position(|known| *known == (round, digest)) {
+            need(confirmed || ends_gap, "order", || format!("delivers {round} twice as provisional"))?;
+            log.provisional.remove(at);
+        } else {
+            need(round > log.last.0, "order", || {
+                format!("delivers {round} after {} was confirmed", log.last.0)
+            })?;
+            let follows =
+                log.provisional.iter().chain([&log.last]).any(|(_, known)| *known == record.previous);
+            need(follows || ends_gap, "order", || {
+                format!("skips the records before {round}, and reports no gap")
+            })?;
+            self.progress = now;
+        }
+        if confirmed {
+            log.last = log.last.max((round, digest));
+        } else {
+            log.provisional.push((round, digest));
+        }
+        Ok(())
+    }
+}
+
+impl Property for Reading {
+    fn name(&self) -> &'static str {
+        "reading"
+    }
+
+    fn sentence(&self) -> &'static str {
+        "A reader delivers every record once and in order, or reports what is missing."
+    }
+
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        let mut accept = |operator: PeerId, sequence: u64| {
+            let known = self.readers.entry(subject.node).or_default().sequences.entry(operator).or_default();
+            *known = sequence.max(*known);
+        };
+        match (seen, seen.fact()) {
+            (Seen::Described { operators, .. }, _) => {
+                for statement in operators.statements() {
+                    accept(statement.operator, statement.declares.sequence);
+                    if !self.statements.contains(statement) {
+                        self.statements.push(statement.clone());
+                    }
+                }
+            }
+            (Seen::Declared(statement), _) => self.statements.push(statement.clone()),
+            (Seen::Deviates, _) => _ = self.faulty.insert(subject.peer),
+            (Seen::DiskLost, _) => {
+                self.faulty.insert(subject.peer);
+                let reader = self.readers.entry(subject.node).or_default();
+                (reader.saved, reader.sequences) = Default::default();
+            }
+            (Seen::Read(read), _) => {
+                let mut reader = self.readers.remove(&subject.node).unwrap_or_default();
+                let verdict = self.judge(&mut reader, now, read);
+                self.readers.insert(subject.node, reader);
+                if let Err((rule, what)) = verdict {
+                    self.broken = Some(rule);
+                    return Err(format!("{} {what}", subject.name));
+                }
+            }
+            (_, Some(Fact::StatementAccepted { operator, sequence, .. })) => accept(*operator, *sequence),
+            (_, Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end })) => {
+                self.genuine.insert(end.record);
+                self.newest = self.newest.max(end.round);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn rule(&self) -> Option<String> {
+        self.broken.map(str::to_owned)
+    }
+
+    fn forget(&mut self) {
+        self.genuine.clear();
+    }
+
+    fn cannot_tell(&self) -> Option<&'static str> {
+        (self.cases == 0).then_some("no simulated reader delivered a record")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::sample::{Judge, record};
+    use super::*;
+
+    fn deliver(judge: &mut Judge<Reading>, record: &Record) -> Result<(), String> {
+        judge.see("client-1", Seen::Read(&Read::Record { record, confirmed: true, signers: &record.servers }))
+    }
+
+    fn after_first() -> (Judge<Reading>, Record) {
+        let (mut judge, first) = (Judge::new(Reading::default()), record(1, Digest::default()).0);
+        deliver(&mut judge, &first).expect("the first record");
+        (judge, first)
+    }
+
+    #[test]
+    fn a_record_follows_the_last_one_or_a_gap_that_covers_the_rounds_between() {
+        let (mut judge, first) = after_first();
+        deliver(&mut judge, &first).expect_err("it comes twice");
+        for (gap, holds) in
+            [(None, false), (Some((2, 5)), true), (Some((3, 5)), false), (Some((2, 4)), false)]
+        {
+            let (mut judge, _) = after_first();
+            let gap = gap.map(|(from, oldest)| Read::Gap {
+                log: first.log,
+                rounds: (Round(from), Round(oldest)),
+                archived: &[],
+            });
+            let reported = gap.iter().try_for_each(|gap| judge.see("client-1", Seen::Read(gap)));
+            assert_eq!(
+                reported.and(deliver(&mut judge, &record(5, Digest([4; 32])).0)).is_ok(),
+                holds,
+                "{gap:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_restart_continues_at_the_saved_position() {
+        let (mut judge, first) = after_first();
+        judge.see("client-1", Seen::Read(&Read::Saved(first.log, first.round))).expect("a position");
+        let mut restart = |positions: &[_]| {
+            judge.see(
+                "client-1",
+                Seen::Read(&Read::Begins { positions, pins: &BTreeSet::new(), wait: Duration::ZERO }),
+            )
+        };
+        restart(&[(first.log, first.round, first.digest())]).expect("the saved one");
+        restart(&[]).expect_err("it is lost");
+        restart(&[(first.log, Round(2), Digest([4; 32]))]).expect_err("it is ahead");
+    }
+}
