@@ -2,6 +2,7 @@
 
 import asyncio
 import sys
+from pathlib import Path
 from signal import SIG_DFL, SIGINT, signal
 
 import zipnet
@@ -33,7 +34,8 @@ async def chat(config: zipnet.Config) -> None:
 
 signal(SIGINT, SIG_DFL)  # Otherwise Ctrl-C would wait for the thread that reads input.
 try:
-    path = sys.argv[1] if len(sys.argv) == 2 else sys.exit("usage: chat.py DESCRIPTOR")
-    asyncio.run(chat(zipnet.Config.from_descriptor(path)))
-except zipnet.ZipnetError as error:
+    path = sys.argv[1] if len(sys.argv) > 1 else sys.exit("usage: chat.py DESCRIPTOR [SECRET_FILE]")
+    secret = Path(sys.argv[2]).read_text().strip() if len(sys.argv) > 2 else None
+    asyncio.run(chat(zipnet.Config.from_descriptor(path, secret=secret)))
+except (zipnet.ZipnetError, OSError) as error:
     sys.exit(f"error: {error}")

@@ -30,6 +30,7 @@ impl Config {
     #[pyo3(signature = (
         *, bootstrap = None, servers = None, min_servers = None, min_participants = None, cadence = None,
         listen = None, state_dir = None, connect_timeout = None, tdx_attestation = false, archives = None,
+        archive_wait = None, relays = None,
     ))]
     #[expect(clippy::too_many_arguments, reason = "these are Python keyword arguments")]
     fn with_options(
@@ -44,6 +45,8 @@ impl Config {
         connect_timeout: Option<f64>,
         tdx_attestation: bool,
         archives: Option<Vec<PathBuf>>,
+        archive_wait: Option<f64>,
+        relays: Option<Vec<String>>,
     ) -> PyResult<Self> {
         let mut config = self.0.clone();
         for text in bootstrap.unwrap_or_default() {
@@ -77,8 +80,15 @@ impl Config {
         }
         // A `PathBuf` accepts both `str` and `os.PathLike`, and leaves a URL unchanged.
         for location in archives.unwrap_or_default() {
-            let invalid = || errors::config(format!("archives: {location:?} is not valid UTF-8"));
+            let invalid = || errors::config("archives: a location is not valid UTF-8");
             config = config.archive(location.to_str().ok_or_else(invalid)?);
+        }
+        if let Some(value) = archive_wait {
+            config = config.archive_wait(seconds("archive_wait", value)?);
+        }
+        for text in relays.unwrap_or_default() {
+            let relay = Some(peer("relays", &text)?).filter(|relay| relay.address.is_some());
+            config = config.relay(relay.ok_or_else(|| errors::config("relays: expected ID@HOST:PORT"))?);
         }
         Ok(Self(config))
     }

@@ -15,6 +15,7 @@ type Item = Result<(Broadcast, Option<Decoding>), Doubt>;
 
 enum Request {
     Status(oneshot::Sender<Option<Status>>),
+    IsBehind(oneshot::Sender<bool>),
     Close(oneshot::Sender<Result<(), Ended>>),
 }
 
@@ -33,17 +34,24 @@ impl Reader {
         warnings: &Warnings,
         after: Option<&str>,
         from_round: Option<i64>,
+        earlier: Vec<String>,
+        offline: bool,
     ) -> PyResult<Bound<'py, PyAny>> {
         let mut config = warnings.attach(config);
         if let Some(text) = after {
             config = config.resume_after(position(text)?);
+        }
+        for text in earlier {
+            config = config.earlier_position(position(&text)?);
         }
         if let Some(round) = from_round {
             let negative = |_| errors::config(format!("from_round must not be negative, but is {round}"));
             config = config.from(Round(round.try_into().map_err(negative)?));
         }
         awaitable(py, async move {
-            let reader = zipnet::Reader::connect(config).await.map_err(errors::connect)?;
+            let reader =
+                if offline { zipnet::Reader::offline(config) } else { zipnet::Reader::connect(config).await };
+            let reader = reader.map_err(errors::connect)?;
             let (items, (requests, received)) = (Inbox::new(), mpsc::unbounded_channel());
             tokio::spawn(serve(reader, items.sender(), received));
             Ok(Self { items, requests })
@@ -61,6 +69,11 @@ impl Reader {
     fn status<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         let reply = self.ask(Request::Status);
         awaitable(py, async { Ok(reply.await.ok().flatten().map(ToPython)) })
+    }
+
+    fn is_behind<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let reply = self.ask(Request::IsBehind);
+        awaitable(py, async { Ok(reply.await.unwrap_or_default()) })
     }
 
     fn close<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
@@ -89,6 +102,7 @@ async fn serve(
             () = forward(&mut reader, items.as_ref()) => items = None,
             request = requests.recv() => match request {
                 Some(Request::Status(reply)) => _ = reply.send(reader.status().await),
+                Some(Request::IsBehind(reply)) => _ = reply.send(reader.is_behind()),
                 Some(Request::Close(reply)) => {
                     reply.send(reader.close().await).ok();
                     return;

@@ -5,6 +5,7 @@ import pickle
 import socket
 import sys
 import threading
+from importlib import metadata
 
 import pytest
 
@@ -115,3 +116,13 @@ def test_the_layout_sets_the_message_limit():
     assert zipnet.Config("acme", layout="coded", max_message_bytes=4096).payload_bytes == 4096
     with pytest.raises(zipnet.ConfigError, match="ZIPNET_ROW_BYTES"):
         zipnet.Config("acme", row_bytes=64)
+
+
+@pytest.mark.parametrize("name", ["bootstrap", "servers", "archives", "relays", "archive_wait"])
+def test_a_value_of_the_wrong_type_names_its_option(name):
+    with pytest.raises(TypeError, match=f"^{name}: "):
+        zipnet.Config("acme.test", **{name: "text"})
+
+
+def test_the_package_has_its_licenses():
+    assert {"LICENSE-APACHE", "LICENSE-MIT"} <= {file.name for file in metadata.files("zipnet")}

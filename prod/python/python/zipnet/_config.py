@@ -1,8 +1,9 @@
 """The settings of a publisher or reader."""
 
 import os
+import re
 from collections.abc import Sequence
-from typing import Literal, Self, TypedDict, Unpack
+from typing import Literal, Self, TypedDict, Unpack, cast
 
 from . import _native
 from ._errors import ConfigError
@@ -22,6 +23,8 @@ class Options(TypedDict, total=False):
     connect_timeout: float | None
     tdx_attestation: bool
     archives: Sequence[str | os.PathLike[str]] | None
+    archive_wait: float | None
+    relays: Sequence[str] | None
 
 
 class Config:
@@ -41,10 +44,12 @@ class Config:
     - `connect_timeout`: in seconds, by default 30.
     - `tdx_attestation`: present quotes of the TDX guest that the program runs in.
     - `archives`: URLs or folders from which a reader fetches records that nodes no longer keep.
+    - `archive_wait`: seconds for which a reader retries archives before a gap, by default 600.
+    - `relays`: relays through which a publisher reaches the aggregator, each as "ID@HOST:PORT".
 
     `secret` gives a lasting identity instead of a random one: 64 hexadecimal digits, or a
     passphrase. Stretching a passphrase is slow and releases the GIL, so `asyncio.to_thread`
-    keeps the event loop responsive.
+    keeps the event loop responsive. A reader ignores it, so it can share a publisher's settings.
     """
 
     def __init__(
@@ -66,7 +71,7 @@ class Config:
         `layout` and the five sizes must be those of the instance. They are the settings
         `ZIPNET_LAYOUT`, `ZIPNET_NUM_SLOTS` and so on.
         """
-        self._native = _load(
+        native = _load(
             instance=instance,
             universe=universe,
             secret=secret,
@@ -76,19 +81,20 @@ class Config:
             tag_len=tag_len,
             row_bytes=row_bytes,
             max_message_bytes=max_message_bytes,
-        ).with_options(**options)
+        )
+        self._native = _with_options(native, options)
 
     @classmethod
     def from_descriptor(
         cls, path: str | os.PathLike[str], *, secret: str | None = None, **options: Unpack[Options]
     ) -> Self:
         """Take the instance, its layout, addresses, pins and floors from a descriptor file."""
-        return cls._wrap(_load(descriptor=os.fspath(path), secret=secret).with_options(**options))
+        return cls._wrap(_with_options(_load(descriptor=os.fspath(path), secret=secret), options))
 
     @classmethod
     def from_env(cls, **options: Unpack[Options]) -> Self:
         """Read the `ZIPNET_*` variables and files as `zipnet-client` does."""
-        return cls._wrap(_native.Config.from_env().with_options(**options))
+        return cls._wrap(_with_options(_native.Config.from_env(), options))
 
     @classmethod
     def _wrap(cls, native: _native.Config) -> Self:
@@ -107,12 +113,29 @@ class Config:
         return self._native.payload_bytes()
 
 
+def _with_options(native: _native.Config, options: Options) -> _native.Config:
+    """Apply one option at a time, so that an error can name it."""
+    for name, value in options.items():
+        if name not in Options.__annotations__:
+            raise TypeError(f"there is no option {name!r}")
+        try:
+            native = native.with_options(**cast(Options, {name: value}))
+        except TypeError as error:
+            is_list = name in ("bootstrap", "servers", "archives", "relays")
+            reason = "expected a list of strings" if is_list else error
+            raise TypeError(f"{name}: {reason}") from None
+    return native
+
+
 def _load(**settings: str | int | None) -> _native.Config:
     variables = {}
     for name, value in settings.items():
         # The library would treat it as unset, and for example draw a random identity.
         if value == "":
             raise ConfigError(f"{name} must not be empty")
+        # The contents of a key file end with a line break. In a passphrase, that counts.
+        if name == "secret" and (key := re.fullmatch(r"\ufeff?([0-9a-fA-F]{64})\s*", str(value))):
+            value = key[1]
         if value is not None:
             variables[f"ZIPNET_{name.upper()}"] = str(value)
     return _native.Config.from_variables(variables)

@@ -1,6 +1,6 @@
 """Reading broadcasts."""
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Sequence
 from typing import Self
 
 from . import _native
@@ -16,8 +16,10 @@ class Reader(Connection[_native.Reader]):
     raises `StoppedError` if the reader fails. Cancelling a wait for the next item loses nothing.
 
     It starts after the position `after`, else at `from_round`, else at the oldest available
-    round. `on_warning` is called on the event loop; without it, warnings go to the logger
-    "zipnet".
+    round. `earlier` has its last position in each earlier log, which it then never repeats. With
+    `offline`, it reads only the archives, and ends after their newest record.
+
+    `on_warning` is called on the event loop; without it, warnings go to the logger "zipnet".
     """
 
     def __init__(
@@ -27,14 +29,29 @@ class Reader(Connection[_native.Reader]):
         after: Position | None = None,
         from_round: int | None = None,
         on_warning: WarningHandler | None = None,
+        earlier: Sequence[Position] = (),
+        offline: bool = False,
     ) -> None:
         super().__init__(on_warning)
         self._config = config
         self._after = None if after is None else str(after)
         self._from_round = from_round
+        self._earlier = [str(position) for position in earlier]
+        self._offline = offline
+
+    async def is_behind(self) -> bool:
+        """Whether the reader knows of a backlog that the program has not received."""
+        return await self._connected().is_behind()
 
     def _start(self, warnings: _native.Warnings) -> Awaitable[_native.Reader]:
-        return _native.Reader.connect(self._config._native, warnings, self._after, self._from_round)
+        return _native.Reader.connect(
+            self._config._native,
+            warnings,
+            self._after,
+            self._from_round,
+            self._earlier,
+            self._offline,
+        )
 
     def __aiter__(self) -> Self:
         return self

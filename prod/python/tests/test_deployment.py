@@ -1,0 +1,74 @@
+"""The library and both chat examples on the output of `zipnet init`, which has an allow-list."""
+
+import contextlib
+import socket
+import subprocess
+import sys
+from pathlib import Path
+from subprocess import DEVNULL, PIPE
+
+import pytest
+
+import zipnet
+
+ROOT = Path(__file__).parents[1]
+FIXTURE_SERVER = "77e799b7951fae6582536c9cd6da9b99ff8d47aa84edb52d8aaee25991f7b4dd"
+
+
+@pytest.fixture(scope="module")
+def deployment(binaries, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("init") / "acme"
+    with contextlib.ExitStack() as sockets:
+        addresses = []
+        for _ in range(4):
+            reserved = sockets.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+            reserved.bind(("127.0.0.1", 0))
+            addresses.append(f"127.0.0.1:{reserved.getsockname()[1]}")
+    init = [binaries / "zipnet", "init", folder, "--instance=acme.test", "--clients=4"]
+    init += ["--servers", ",".join(addresses[:3]), "--aggregators", addresses[3]]
+    subprocess.run(init, check=True, capture_output=True)
+    with contextlib.ExitStack() as nodes:
+        for name in ["server-1", "server-2", "server-3", "aggregator-1", "client-1"]:
+            command = [binaries / f"zipnet-{name[:-2]}", "--config", "node.env"]
+            node = subprocess.Popen(command, cwd=folder / name, stdout=DEVNULL, stderr=DEVNULL)
+            nodes.callback(nodes.enter_context(node).kill)
+        yield folder
+
+
+async def test_a_publisher_and_a_reader_share_a_configuration(deployment, tmp_path):
+    secret = (deployment / "client-2/secret").read_text()
+    config = zipnet.Config.from_descriptor(
+        deployment / "descriptor.json", secret=secret, state_dir=tmp_path, connect_timeout=120
+    )
+    async with zipnet.Reader(config) as reader, zipnet.Publisher(config) as publisher:
+        delivery = await (await publisher.send("hello", within=120))
+        assert delivery.outcome is zipnet.Outcome.LANDED
+        while not (broadcast := await anext(reader)).messages:
+            pass
+        assert broadcast.messages[0].data == b"hello"
+
+
+@pytest.mark.parametrize(("language", "client"), [("python", "client-3"), ("rust", "client-4")])
+def test_the_chat_takes_a_secret(language, client, deployment, binaries, tmp_path):
+    python = [sys.executable, ROOT / "examples/chat.py"]
+    command = python if language == "python" else [binaries / "examples/chat"]
+    command += [deployment / "descriptor.json", deployment / client / "secret"]
+    with subprocess.Popen(
+        command, stdin=PIPE, stdout=PIPE, text=True, env={"HOME": tmp_path}
+    ) as chat:
+        try:
+            # A round is lost if it still counts on the client of the previous test.
+            print(f"from {language}\n" * 3, end="", file=chat.stdin, flush=True)
+            assert any(f"from {language}" in line for line in chat.stdout)
+        finally:
+            chat.kill()
+
+
+async def test_an_archive_of_format_1_is_read_offline():
+    config = zipnet.Config(
+        "test.publisher", servers=[FIXTURE_SERVER], archives=[ROOT / "../tests/fixtures/archive-1"]
+    )
+    async with zipnet.Reader(config, offline=True) as reader:
+        assert [(it.round, it.confirmed) async for it in reader] == [
+            (r, True) for r in (1023, 1024, 1025)
+        ]
