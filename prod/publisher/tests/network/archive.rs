@@ -80,7 +80,9 @@ fn path(folder: &Path, name: &str) -> PathBuf {
 
 fn names(folder: &Path) -> Vec<String> {
     let name = |entry: std::io::Result<fs::DirEntry>| entry.unwrap().file_name().into_string().unwrap();
-    fs::read_dir(path(folder, "")).unwrap().map(name).collect::<BTreeSet<_>>().into_iter().collect()
+    let mut names: BTreeSet<_> = fs::read_dir(path(folder, "")).unwrap().map(name).collect();
+    assert!(names.remove("parameters"));
+    names.into_iter().collect()
 }
 
 fn pinned(config: Config) -> Config {
@@ -110,7 +112,8 @@ async fn read_old(config: Config, archives: &[&Path]) -> (Vec<String>, String) {
     let told = Arc::clone(&warnings);
     let config = config.on_warning(move |warning| told.lock().unwrap().push_str(&format!("{warning}\n")));
     let config = archives.iter().map(|folder| folder.to_str().unwrap()).fold(config, Config::archive);
-    let (mut reader, mut items) = (Reader::connect(config).await.unwrap(), Vec::new());
+    let (mut reader, mut items) =
+        (Reader::connect(config.archive_wait(Duration::from_secs(1))).await.unwrap(), Vec::new());
     loop {
         match next(&mut reader).await {
             Ok(broadcast) if broadcast.log == OLD => items.extend(texts(&broadcast)),
@@ -160,7 +163,10 @@ async fn a_reader_that_was_away_for_5000_rounds_and_a_new_log_gets_every_message
     let (mut said, mut last) = (Vec::new(), (OLD, old[9].digest));
     while said.last().is_none_or(|text| text != "live") {
         let broadcast = next(&mut reader).await.expect("nothing to doubt");
-        if broadcast.confirmed {
+        if broadcast.log == OLD {
+            assert_eq!(broadcast.confirmed, broadcast.round > Round(2000), "only the pinned servers confirm");
+        }
+        if broadcast.confirmed || broadcast.log == OLD {
             assert_eq!(broadcast.previous, if broadcast.log == last.0 { last.1 } else { Digest::default() });
             last = (broadcast.log, broadcast.digest);
             said.extend(texts(&broadcast));
@@ -179,9 +185,12 @@ async fn a_reader_that_was_away_for_5000_rounds_and_a_new_log_gets_every_message
 async fn bad_archives_are_named_and_nothing_unverified_is_delivered() {
     let network = Network::start(Build::CURRENT).await;
     let _cover = publishers(&network).await;
+    let live = next(&mut Reader::connect(network.config("live")).await.unwrap()).await.unwrap().log;
     let archive = |name: &str, entries: &[Entry]| {
         let folder = network.scratch.path().join(name);
         write(&folder, entries);
+        let index = fs::read_to_string(folder.join("index")).unwrap();
+        fs::write(folder.join("index"), format!("{index}{live} 0 0\n")).unwrap();
         folder
     };
     let retired = [key(9)];
@@ -202,7 +211,6 @@ async fn bad_archives_are_named_and_nothing_unverified_is_delivered() {
         (&forged, "its record of r1024 is not in the verified chain"),
         (&truncated, "it lacks r1024"),
         (&swapped, "records that belong in another file"),
-        (&archive("lagging", &old[..6]), "it lacks r1028"),
         (&network.scratch.path().join("absent"), "it has no index"),
     ] {
         let (items, warnings) = read_old(config(), &[bad, &good]).await;
@@ -210,6 +218,12 @@ async fn bad_archives_are_named_and_nothing_unverified_is_delivered() {
         let name = format!("archive {}: ", bad.display());
         assert!(warnings.lines().any(|line| line.starts_with(&name) && line.contains(cause)), "{warnings}");
     }
+    let lagging = network.scratch.path().join("lagging");
+    write(&lagging, &old[..6]);
+    assert_eq!(read_old(config(), &[&lagging, &good]).await.0, real(1021..=1028));
+    let (items, warnings) = read_old(config(), &[&lagging]).await;
+    assert_eq!(items, [real(1021..=1025), vec!["gap r1026 r1026".to_owned()]].concat());
+    assert!(warnings.contains("lagging: it lags"), "{warnings}");
     let (items, _) = read_old(config(), &[&network.scratch.path().join("absent")]).await;
     assert_eq!(items, ["gap r1021 r1021"], "without any archive, the rest of the old log is missing");
 
@@ -222,11 +236,11 @@ async fn bad_archives_are_named_and_nothing_unverified_is_delivered() {
     };
     let stripped = archive("stripped", &Vec::from_iter(old.iter().map(strip)));
     let index = fs::read_to_string(stripped.join("index")).unwrap();
-    fs::write(stripped.join("index"), format!("{index}{} 0 0\n", LogId([3; 32]))).unwrap();
+    fs::write(stripped.join("index"), index.replace(&live.to_string(), &LogId([3; 32]).to_string())).unwrap();
     let (items, warnings) = read_old(config(), &[&stripped, &good]).await;
     assert_eq!(items, real(1021..=1028), "{warnings}");
     assert!(warnings.contains("disagree on whether log 0303030303"), "{warnings}");
-    assert!(!warnings.contains("stay provisional"), "{warnings}");
+    assert_eq!(warnings.matches("stay provisional").count(), 1, "only for the retired key: {warnings}");
 
     let (items, warnings) = read_old(config(), &[&forged]).await;
     assert_eq!(items, [vec!["gap r1021 r1025".to_owned()], real(1025..=1028)].concat());
