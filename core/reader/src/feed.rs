@@ -39,6 +39,8 @@ struct State {
     reached: Vec<Position>,
     /// The log in which the node waits for earlier records.
     lacking: Option<LogId>,
+    /// The saved position, until reading has gone on from it.
+    resumed: Option<Position>,
     is_filling: bool,
     is_closed: bool,
 }
@@ -63,6 +65,7 @@ impl Feed {
             has_archives: !settings.archives.is_empty(),
             state: Mutex::new(State {
                 trust,
+                resumed: settings.positions.current(),
                 reached: settings.positions.iter().collect(),
                 ..State::default()
             }),
@@ -74,7 +77,8 @@ impl Feed {
     #[must_use]
     pub fn is_behind(&self) -> bool {
         let state = lock(&self.state);
-        state.is_filling || state.lacking.is_some()
+        let has_later_end = |at: Position| state.trust.end_of(at.log).is_some_and(|end| end.round > at.round);
+        state.is_filling || state.lacking.is_some() || state.resumed.is_some_and(has_later_end)
     }
 
     /// The next event, or `None` once the node has ended.
@@ -104,7 +108,8 @@ impl Feed {
     }
 
     pub(crate) fn set_filling(&self, is_filling: bool) {
-        lock(&self.state).is_filling = is_filling;
+        let mut state = lock(&self.state);
+        (state.is_filling, state.resumed) = (is_filling, None);
     }
 
     /// Tells the node that it need not wait for the records up to this one.
@@ -140,7 +145,8 @@ impl Consumer for Feed {
         let mut state = lock(&self.state);
         match report {
             Report::RecordSeen { record, confirmed: true, .. } => {
-                state.trust.roster.clone_from(&record.servers)
+                state.resumed.take_if(|at| at.log == record.log);
+                state.trust.roster.clone_from(&record.servers);
             }
             Report::RecordSeen { .. } | Report::RecordsMissing { .. } | Report::RecordContradicted { .. } => {
             }

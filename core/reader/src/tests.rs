@@ -317,3 +317,13 @@ fn provisional_records_neither_move_an_archive_nor_delete_from_it() {
         assert_eq!(writer.catalog().index().files(LogId([1; 32])), Some(0..=0));
     }
 }
+
+#[test]
+fn an_incomplete_copy_of_a_sealed_file_is_completed() {
+    let (log, memory) = (pinned(1, 1..=3), Memory::default());
+    memory.write(&log[..1]);
+    let [partial, sealed] =
+        [layout::PARTIAL, layout::SEALED].map(|it| layout::file_name(LogId([1; 32]), 0, it));
+    memory.rename(&partial, &sealed).unwrap();
+    assert_eq!(memory.write(&log[1..]).catalog().positions().unwrap().current(), Some(log[2].position()));
+}

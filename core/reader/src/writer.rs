@@ -102,6 +102,11 @@ impl Writer {
         }
         let mut open = self.open.take().map_or_else(|| self.load(log, number), Ok)?;
         let (name, count) = (file_name(log, number, PARTIAL), open.file.entries().len());
+        // A sealed file that lacks a confirmed record is an incomplete copy.
+        if open.is_sealed && confirmed && open.file.entries().iter().all(|known| known.round != entry.round) {
+            self.catalog.store.rename(&file_name(log, number, SEALED), &name)?;
+            open.is_sealed = false;
+        }
         match if open.is_sealed { None } else { open.file.insert(entry) } {
             None => {}
             Some(at) if at == count && open.is_appendable => {

@@ -13,6 +13,7 @@ use zipnet::{Config, Doubt, ExitCode, Reader};
 use zipnet_core::archive::Entry;
 use zipnet_reader::{Catalog, Delivered, Retention, Writer};
 use zipnet_transport::archive::Folder;
+use zipnet_transport::http::redacted;
 
 use super::{Outcome, reading};
 use crate::flags;
@@ -72,7 +73,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let folder = matches.get_one::<PathBuf>("folder").expect("clap requires it");
     let [lists, verifies, reindexes] = ["list", "verify", "reindex"].map(|task| matches.get_flag(task));
     if (lists || verifies || reindexes) && !folder.is_dir() {
-        return Err(format!("{} is not a folder", folder.display()));
+        return Err(format!("{} is not a folder", redacted(&folder.to_string_lossy())));
     }
     if lists {
         return inspect::list(folder);

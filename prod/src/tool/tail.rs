@@ -164,7 +164,7 @@ async fn follow(
             (Some(item), _) => item,
             (None, _) if !is_offline => return Err("the reader stopped unexpectedly".to_owned()),
             (None, _) if reader.is_behind() => {
-                return Err("no archive has a record; check --archive".to_owned());
+                return Err("no record could be read from any archive; check --archive".to_owned());
             }
             (None, Some(count)) => {
                 return Err(format!("the archives end after {} of {count} rounds", tally.rounds));

@@ -145,6 +145,17 @@ fn an_archive_is_listed_verified_and_reindexed_and_a_reader_can_stop_at_its_gap(
     fs::rename(scratch.path().join("lost"), lost).unwrap();
     assert_eq!(positions(resume().assert_code(0)), all[4..]);
     assert_eq!(saved(&format!("{at}.logs")), all[3]);
+
+    let (newer, _) = small_archive();
+    let only_second = format!("zipnet archive 1\ninstance {NAME}\n{} 0 1\n", all[4].parts().0);
+    fs::write(newer.path().join("archive/index"), only_second).unwrap();
+    assert_eq!(
+        positions(&zipnet(&offline(&pins, &name(newer.path(), "archive"), &["--archive", &folder]))),
+        all
+    );
+
+    fs::write(scratch.path().join(format!("archive/{}/00000001.partial", all[0].parts().0)), "").unwrap();
+    archive("--list").assert_code(1).assert_stderr("log 0101010101 may end later");
 }
 
 #[test]

@@ -106,6 +106,9 @@ impl Client {
             ));
         }
         let (user, host) = split_user(authority.as_str());
+        if has_invalid_port(uri) {
+            return Err(invalid_url());
+        }
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         let url = format!("{scheme}://{host}{}{query}", uri.path());
         let mut proxy = proxy::choose(&self.variables, scheme, authority.host())?;
@@ -157,18 +160,30 @@ pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     text.parse().ok().map(Duration::from_secs).or_else(until_date)
 }
 
-/// A URL without its user, password, query and fragment. Any other text is unchanged.
+/// A URL without its user, password, query and fragment. A path loses only what looks like a query.
 #[must_use]
 pub fn redacted(url: &str) -> String {
-    let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
+    let Some((scheme, rest)) = url.split_once("://") else {
+        return url
+            .split_once('?')
+            .filter(|(_, query)| query.contains('='))
+            .map_or(url, |(path, _)| path)
+            .to_owned();
+    };
     // A password may contain unescaped delimiters, and a query an `@`.
     let (public, private) = rest.split_once(['?', '#']).unwrap_or((rest, ""));
     let is_ambiguous = private.contains('@') && !public.contains('/');
     format!("{scheme}://{}", if is_ambiguous { "(hidden)" } else { split_user(public).1 })
 }
 
+/// ureq would dial the default port instead.
+fn has_invalid_port(uri: &Uri) -> bool {
+    uri.authority()
+        .is_some_and(|it| it.port().is_none() && split_user(it.as_str()).1.trim_end_matches(':') != it.host())
+}
+
 fn invalid_url() -> io::Error {
-    io::Error::other("the URL is invalid; special characters must be percent-encoded")
+    io::Error::other("the URL is invalid; check its port, and percent-encode special characters")
 }
 
 fn split_user(authority: &str) -> (Option<&str>, &str) {
@@ -210,6 +225,7 @@ mod tests {
             ("https://u:sec/ret@a.example/x#secret", "https://a.example/x"),
             ("https://a.example/x?id=a@secret", "https://a.example/x"),
             ("https://u:sec?ret@a.example/x", "https://(hidden)"),
+            ("a.example/x?sig=secret", "a.example/x"),
             ("/srv/what?", "/srv/what?"),
         ] {
             assert_eq!(redacted(url), shown);

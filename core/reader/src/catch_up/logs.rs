@@ -3,7 +3,7 @@
 //! No record names the log before its own. Only the operators' statements prove that a log has ended, and only the archives'
 //! unsigned indexes give the order of logs.
 
-use zipnet_core::archive::{Index, Start};
+use zipnet_core::archive::{Index, ROUNDS_PER_FILE, Start};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::{LogId, Round};
 
@@ -30,21 +30,25 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         self.feed.set_filling(false);
     }
 
-    /// The first record of the first archive that has one.
+    /// The oldest record that any archive lists. If its file is lost, the first round of that file.
     async fn oldest(&mut self) -> Option<(LogId, Round)> {
+        let mut oldest: Option<(LogId, Round)> = None;
         loop {
             for source in self.archives.order() {
                 let Some(index) = self.archives.index(source).await else { continue };
                 let first = index.logs.iter().find_map(|(log, files)| Some((*log, *files.as_ref()?.start())));
-                if let Some((log, number)) = first
-                    && let Some(fetched) = self.archives.file(source, log, number).await
-                    && let Some(entry) = fetched.file.entries().first()
-                {
-                    return Some((log, entry.round));
+                let Some((log, number)) = first else { continue };
+                let Some(fetched) = self.archives.file(source, log, number).await else { continue };
+                let listed = after(Round(number.saturating_mul(ROUNDS_PER_FILE)));
+                let round = fetched.file.entries().first().map_or(listed, |entry| entry.round);
+                let is_later =
+                    |(known, from)| if known == log { from > round } else { index.files(known).is_some() };
+                if oldest.is_none_or(is_later) {
+                    oldest = Some((log, round));
                 }
             }
-            if !self.retry().await {
-                return None;
+            if oldest.is_some() || !self.retry().await {
+                return oldest;
             }
         }
     }

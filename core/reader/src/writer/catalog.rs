@@ -151,7 +151,10 @@ impl Catalog {
     }
 
     /// A file, which is empty if it does not exist, and whether it is sealed.
-    pub(super) fn read(&self, id: LogId, number: u64) -> io::Result<(File, bool)> {
+    ///
+    /// # Errors
+    /// The store's.
+    pub fn read(&self, id: LogId, number: u64) -> io::Result<(File, bool)> {
         let params =
             self.logs.iter().find(|log| log.id == id).and_then(|log| log.params).unwrap_or(self.params);
         for extension in [SEALED, PARTIAL] {

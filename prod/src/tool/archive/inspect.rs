@@ -29,13 +29,22 @@ fn catalog(folder: &Path) -> Result<Catalog, String> {
     }
 }
 
+/// Operators sign these positions, so damage that may hide a later one is an error.
 pub(super) fn list(folder: &Path) -> Outcome {
-    let last = catalog(folder)?
-        .last_records()
-        .map_err(|reason| format!("failed to read {}: {reason}", folder.display()))?;
-    last.iter().for_each(|entry| {
-        flags::print(&format!("{}\n", Position::new(entry.log, entry.round, entry.digest)))
-    });
+    let (catalog, failed) =
+        (catalog(folder)?, |reason| format!("failed to read {}: {reason}", folder.display()));
+    for entry in catalog.last_records().map_err(failed)? {
+        flags::print(&format!("{}\n", Position::new(entry.log, entry.round, entry.digest)));
+    }
+    for (log, files) in catalog.index().logs {
+        let last = files.map(|files| catalog.read(log, *files.end())).transpose().map_err(failed)?;
+        if let Some(flaw) = last.and_then(|(file, _)| file.flaw) {
+            return Err(format!(
+                "log {} may end later, because its last file is unusable: {flaw}",
+                log.short()
+            ));
+        }
+    }
     Ok(0)
 }
 

@@ -38,7 +38,7 @@ pub(super) fn choose(
         ["http_proxy", "all_proxy", "ALL_PROXY", "HTTP_PROXY"]
     };
     let Some((name, value)) = first(&names) else { return Ok(None) };
-    Proxy::new(value).map(Some).map_err(|_| {
+    Proxy::new(value).ok().filter(|proxy| !super::has_invalid_port(proxy.uri())).map(Some).ok_or_else(|| {
         io::Error::other(format!(
             "{name} is invalid: expected an http, https, socks4, socks4a, socks5 or socks5h URL"
         ))
@@ -75,7 +75,7 @@ mod tests {
         assert_eq!(chosen(&all, "http").unwrap().unwrap(), "any");
         assert_eq!(chosen(&all[..2], "http").unwrap().unwrap(), "last");
         assert_eq!(chosen(&all[..1], "http"), Ok(None));
-        for invalid in ["gopher://u:secret@proxy", "not a url", " "] {
+        for invalid in ["gopher://u:secret@proxy", "not a url", "http://proxy:99999", " "] {
             let error = chosen(&[("all_proxy", invalid)], "http").unwrap_err();
             assert!(error.starts_with("all_proxy is invalid") && !error.contains("secret"), "{error}");
         }
