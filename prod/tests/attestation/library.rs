@@ -117,11 +117,11 @@ fn exempt_readers_read_but_get_no_rights_of_a_client() {
             assert_refused(&error);
         };
 
-        // The secret of a registered client does not work without evidence.
+        // The secret of a registered client does not work without evidence. `Reader::connect` would not use it.
         let outside = async |node: &Node| {
             let outside = config(node).secret(secret(&instance.clients[0].name));
             let outside = outside.state_dir(&desk.path(&node.name)).connect_timeout(REFUSED_FOR);
-            assert_refused(&Reader::connect(outside).await.unwrap_err());
+            assert_refused(&Reader::connect_alone(outside).await.unwrap_err());
         };
         tokio::join!(unattested, outside(server), outside(aggregator));
     });
