@@ -51,9 +51,12 @@ pub(super) fn command() -> Command {
             flags::option("metrics", "ADDR")
                 .help("Serve /metrics, /status, /readyz and /livez at this address"),
         )
-        .arg(reading::switch("list", "Print the last confirmed position of each log, oldest first, and exit"))
-        .arg(reading::switch("verify", "Verify every record against the descriptor or the pins, and exit"))
-        .arg(reading::switch("reindex", "Rebuild the index from the files, and exit"))
+        .arg(
+            flags::switch("list")
+                .help("Print the last confirmed position of each log, oldest first, and exit"),
+        )
+        .arg(flags::switch("verify").help("Verify every record against the descriptor or the pins, and exit"))
+        .arg(flags::switch("reindex").help("Rebuild the index from the files, and exit"))
         .group(ArgGroup::new("task").args(["list", "verify", "reindex"]).conflicts_with_all([
             "keep",
             "keep-rounds",

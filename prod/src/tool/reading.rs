@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::{ArgAction, ArgMatches, Command};
 use zipnet::{Config, ConnectError, Mistakes, Reader, Round};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
@@ -68,12 +68,8 @@ pub(super) fn arguments(mut command: Command, from: &'static str) -> Command {
         .arg(flags::option("archive-wait", "TIME").value_parser(humantime::parse_duration).help(
             "Retry archives that are unavailable or lag for this long before reporting a gap [default: 10m]",
         ))
-        .arg(switch("stop-at-gap", "Exit with 1 at a gap instead of continuing after it, so that the next run tries again"))
+        .arg(flags::switch("stop-at-gap").help("Exit with 1 at a gap instead of continuing after it, so that the next run tries again"))
         .arg(flags::option("from", "ROUND").value_parser(round).help(from))
-}
-
-pub(super) fn switch(name: &'static str, help: &'static str) -> Arg {
-    Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
 }
 
 /// The error of `--stop-at-gap`.

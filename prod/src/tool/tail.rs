@@ -44,10 +44,10 @@ pub(super) fn command() -> Command {
         .arg(flags::duration_option("within").help(
             "Stop after this time, such as 500ms, 60s or 2m; with --count, fail if fewer rounds arrived",
         ))
-        .arg(reading::switch(
-            "offline",
-            "Read only the archives, and stop at their end; the instance need not run",
-        ))
+        .arg(
+            flags::switch("offline")
+                .help("Read only the archives, and stop at their end; the instance need not run"),
+        )
         .arg(flags::option("evidence", "FOLDER").help(
             "Write a file to this folder for each server that signed two different records for one round; \
              check it with zipnet evidence verify",

@@ -21,7 +21,6 @@ use super::create::adopt;
 use super::{file_argument, file_option, read, required_path, show};
 use crate::flags;
 use crate::tool::Outcome;
-use crate::tool::reading::switch;
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long a peer may take to send a newer statement that it has reported. A report is not signed, and may be false.
@@ -39,7 +38,7 @@ pub(super) fn command() -> Command {
         .arg(file_argument("statement", "STATEMENT").required(true).help("File written by zipnet descriptor sign"))
         .arg(file_option("descriptor").required(true).help("The instance's descriptor; an older copy will do"))
         .arg(flags::option("bootstrap", "PEERS").help("Further nodes to contact, as ID@HOST:PORT, separated by commas"))
-        .arg(switch("force", "Publish it even if it ends the log that the nodes serve"))
+        .arg(flags::switch("force").help("Publish it even if it ends the log that the nodes serve"))
         .arg(flags::duration_option("within").default_value("30s").help("Timeout, such as 500ms, 60s or 2m"))
 }
 
