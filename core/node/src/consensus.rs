@@ -231,6 +231,11 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         self.0.calls.receive(&self.0.taker, from, &message)
     }
 
+    /// How many messages this node has received that only a leader sends. A deposed leader still sends others.
+    pub(crate) fn replications(&self) -> u64 {
+        self.0.calls.replications()
+    }
+
     /// The link with a peer is gone: nothing that it was asked over it is waited for any more.
     pub fn parted(&self, peer: RaftId) {
         self.0.calls.parted(peer);

@@ -9,6 +9,7 @@
 
 mod heartbeats;
 pub(crate) mod identity;
+mod leader_contact;
 mod links;
 mod member;
 mod membership;
@@ -38,6 +39,7 @@ use zipnet_link::endpoint::Mailbox;
 use zipnet_link::host::{Conn, Host, lock};
 
 use self::heartbeats::{HEARTBEAT, Heartbeats};
+use self::leader_contact::LeaderContact;
 use self::links::{LinkedServer, Routes};
 use self::member::Member;
 use self::membership::Strangers;
@@ -156,6 +158,7 @@ struct ServerDriver<W: Observer, C: Checks> {
     /// The leader, as the machine was last told.
     leader: Option<PeerId>,
     led_since: Time,
+    leader_contact: LeaderContact,
     /// A membership change is under way.
     changing: bool,
     /// The voters that the linked servers were last told, and the index of the entry that made them voters.
@@ -306,7 +309,11 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
     }
 
     fn consensus(&mut self, now: Time, from: RaftId, message: Bytes) -> Result<(), &'static str> {
+        let replications = self.raft.replications();
         let received = self.raft.receive(from, message);
+        if self.leader == Some(from.peer) && self.raft.replications() > replications {
+            self.leader_contact.hear(now);
+        }
         if received == Err(consensus::Refusal::NotMember) {
             self.strangers.speak(now);
         }

@@ -460,15 +460,26 @@ fn awaited(view: &View, round: Round, awaits: &Awaits) -> Vec<Cause> {
     let is_stuck = |missing: &[PeerId]| {
         missing.len() > 1 && view.voters.iter().all(|voter| missing.contains(voter) || !view.answers(voter))
     };
+    let silent_leader = view.leader.filter(|_| view.leader_is_silent);
+    // A server that answers is not named while its part cannot reach the log.
     let linked = |missing: &[PeerId]| {
-        let spares = is_stuck(missing) && !missing.iter().all(|peer| view.answers(peer));
+        let spares =
+            silent_leader.is_some() || is_stuck(missing) && !missing.iter().all(|peer| view.answers(peer));
         let named = missing.iter().map(|peer| (*peer, view.answers(peer)));
-        named.filter(|(_, answers)| !(spares && *answers)).collect::<Vec<_>>()
+        named
+            .filter(|(peer, answers)| !(spares && *answers) || silent_leader == Some(*peer))
+            .collect::<Vec<_>>()
     };
     // A server that others reach but this one does not indicates a cut link.
     let cut = |missing: &[PeerId]| missing.iter().find_map(|peer| cut_to(view, *peer));
     let servers = |cause: Cause, missing: &[PeerId]| [cause].into_iter().chain(cut(missing)).collect();
+    let of_leader = || vec![cut(silent_leader.as_slice()).unwrap_or(Cause::NoRounds)];
     match awaits {
+        Awaits::HeaderSignatures(missing) | Awaits::Partials(missing)
+            if silent_leader.is_some() && linked(missing).is_empty() =>
+        {
+            of_leader()
+        }
         Awaits::HeaderSignatures(missing)
             if is_stuck(missing) && missing.iter().all(|peer| view.answers(peer)) =>
         {
@@ -488,6 +499,8 @@ fn awaited(view: &View, round: Round, awaits: &Awaits) -> Vec<Cause> {
             _ if view.aggregator.is_some_and(|aggregator| !view.linked.contains(&aggregator)) => Vec::new(),
             // The round has waited for the link, not for the aggregator.
             _ if view.aggregator_just_linked => Vec::new(),
+            // The aggregate may have gone to the leader alone.
+            _ if silent_leader.is_some() => of_leader(),
             _ => vec![Cause::NoAggregate { round, aggregator: view.aggregator }],
         },
         Awaits::Servers(missing) => vec![Cause::AggregateNotApplied { round, missing: missing.clone() }],

@@ -248,6 +248,24 @@ fn a_cut_link_is_named_by_every_server_that_sees_it() {
 }
 
 #[test]
+fn servers_that_answer_are_not_named_while_the_leader_is_silent() {
+    let waiting = |missing: &[u8], linked: &[u8]| View {
+        finalized: STALLED,
+        leader: Some(peer(2)),
+        leader_is_silent: true,
+        linked: linked.iter().copied().map(peer).collect(),
+        open: open(Awaits::Partials(missing.iter().copied().map(peer).collect())),
+        ..healthy()
+    };
+    let named = |view: &View| Status::of(view).causes.remove(0).peers;
+    assert_eq!(names(&waiting(&[1, 3], &[2, 3, 9])), ["no-rounds"]);
+    assert_eq!(names(&View { open: open(Awaits::Aggregate), ..waiting(&[], &[2, 3, 9]) }), ["no-rounds"]);
+    assert_eq!(named(&waiting(&[1, 2, 3], &[2, 3, 9])).len(), 1, "the leader");
+    assert_eq!(named(&waiting(&[1, 3], &[2, 9])).len(), 1, "the server that is away");
+    assert_eq!(named(&View { leader_is_silent: false, ..waiting(&[1, 3], &[2, 3, 9]) }).len(), 2);
+}
+
+#[test]
 fn what_else_keeps_rounds_from_being_opened_has_a_name() {
     let without = View { finalized: STALLED, linked: [peer(2), peer(3)].into(), ..healthy() };
     assert_eq!(names(&without), ["aggregator-away"]);

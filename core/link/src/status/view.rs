@@ -35,6 +35,8 @@ pub struct View {
     pub members_settled: bool,
     /// The leader, as far as this node knows.
     pub leader: Option<PeerId>,
+    /// Whether a follower has not heard from it for several heartbeats.
+    pub leader_is_silent: bool,
     /// Servers whose vote counts. Empty on clients and the aggregator.
     pub voters: BTreeSet<PeerId>,
     /// Servers that receive the log without a vote.
@@ -282,6 +284,7 @@ impl View {
             log: None,
             members_settled: true,
             leader: None,
+            leader_is_silent: false,
             voters: BTreeSet::new(),
             learners: BTreeSet::new(),
             old_disks: BTreeSet::new(),

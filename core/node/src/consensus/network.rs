@@ -84,6 +84,8 @@ struct State {
     /// The last term in which this process stood for election. It may have voted for another one since, and answers from
     /// before may still come.
     stood: u64,
+    /// How many requests with entries, heartbeats and snapshots were admitted.
+    replications: u64,
     /// How many requests of whom are worked on.
     serving: BTreeMap<RaftId, usize>,
     /// Whom this node believes beside the voters in its log.
@@ -139,6 +141,7 @@ impl<T: Transport> Calls<T> {
             waiting: BTreeMap::new(),
             declined: false,
             stood: 0,
+            replications: 0,
             serving: BTreeMap::new(),
             believed: Believed::default(),
             round_trips: BTreeMap::new(),
@@ -207,6 +210,9 @@ impl<T: Transport> Calls<T> {
                     self.reply(from, Channel::Consensus, number, Reply::Conflict);
                     return Ok(());
                 };
+                if matches!(request, Request::Append { .. } | Request::Snapshot(..)) {
+                    lock(&self.0.state).replications += 1;
+                }
                 let channel = channel(&request);
                 // Without an answer, the leader would take the path for narrow, and wait for minutes.
                 let busy = || {
@@ -238,6 +244,10 @@ impl<T: Transport> Calls<T> {
     /// A lost reply is a lost message; the peer asks again.
     fn reply(&self, to: RaftId, channel: Channel, number: u64, reply: Reply) {
         self.0.transport.send(to, channel, codec::encode_frame(&Frame::Reply(number, reply)).into()).ok();
+    }
+
+    pub(super) fn replications(&self) -> u64 {
+        lock(&self.0.state).replications
     }
 
     fn is_installing(&self) -> bool {

@@ -197,6 +197,8 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
             lock(&self.routes.0).remove(&id);
             self.raft.parted(id);
             self.update_trusted(node);
+            // If this waited for a timer that is late, the others would take a dead server for a cut link.
+            self.tell_reach(node);
         }
     }
 

@@ -13,6 +13,7 @@ use zipnet_link::control::NoTransfer;
 use zipnet_link::endpoint::HOUSEKEEPING;
 use zipnet_link::host::{Host, lock};
 
+use super::leader_contact::LeaderContact;
 use super::{ServerDriver, ServerEvent, view};
 use crate::admit::ConnectionId;
 use crate::believed::{Pointers, named};
@@ -98,6 +99,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             self.led_since = node.host.now();
         }
         self.leader = leader;
+        self.leader_contact = LeaderContact::new(node.host.now());
         let mut member = lock(&self.member);
         if leader == Some(node.own.peer) && member.server.committee().log().is_none() {
             member.handle(server::Input::StartLog { log: LogId(node.random.bytes()) });

@@ -76,22 +76,32 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
     pub(super) fn reach(&self) -> BTreeMap<PeerId, BTreeSet<PeerId>> {
         let mut reach: BTreeMap<_, _> =
             self.servers.iter().map(|(peer, it)| (*peer, it.reach.clone())).collect();
-        reach.insert(self.me.peer, self.servers.keys().copied().take(VOTERS_LEN_MAX).collect());
+        reach.insert(self.me.peer, self.own_reach());
         reach
     }
 
-    /// Sends this server's links to the linked servers if they have changed. A leader transfers leadership to the best
-    /// connected server if that one reaches more voters.
-    pub(super) fn review_reach(&mut self, node: &Node<W, C>, now: Time) {
-        let mut reach = self.reach();
-        let own = reach.remove(&node.own.peer).unwrap_or_default();
+    /// Sends this server's links to the linked servers if they have changed.
+    pub(super) fn tell_reach(&mut self, node: &Node<W, C>) {
+        let own = self.own_reach();
         if own != self.reach.told {
             self.reach.told.clone_from(&own);
-            let frame = Frame::Reach { servers: own.clone() };
+            let frame = Frame::Reach { servers: own };
             for id in node.links.of_role(Role::Server) {
                 node.links.send(id, &frame);
             }
         }
+    }
+
+    fn own_reach(&self) -> BTreeSet<PeerId> {
+        self.servers.keys().copied().take(VOTERS_LEN_MAX).collect()
+    }
+
+    /// Tells this server's links. A leader transfers leadership to the best connected server if that one reaches more
+    /// voters.
+    pub(super) fn review_reach(&mut self, node: &Node<W, C>, now: Time) {
+        self.tell_reach(node);
+        let mut reach = self.reach();
+        let own = reach.remove(&node.own.peer).unwrap_or_default();
         let state = self.raft.state();
         if state.role != consensus::Role::Leader || node.stopping {
             self.reach.outreached_since = None;

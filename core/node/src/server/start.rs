@@ -15,6 +15,7 @@ use zipnet_link::host::{Host, lock};
 
 use super::heartbeats::Heartbeats;
 use super::identity::{self, Settled};
+use super::leader_contact::LeaderContact;
 use super::links::Routes;
 use super::member::Member;
 use super::membership::Strangers;
@@ -136,6 +137,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         servers: BTreeMap::new(),
         leader: None,
         led_since: now,
+        leader_contact: LeaderContact::new(now),
         changing: false,
         told_voters: (None, BTreeSet::new()),
         reach: Reach::default(),

@@ -49,7 +49,9 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
         view.leader = server.leader();
         self.describe_voters(node, view);
         describe_registry(node, server, view);
-        describe_rounds(node, server, now, view);
+        view.leader_is_silent =
+            view.leader.is_some_and(|leader| leader != view.me) && self.leader_contact.is_lost(now);
+        describe_rounds(node, server, now, node.stalls.unagreed_at.max(self.leader_contact.since), view);
         describe_clients(server, view);
         self.describe_floors(server.committee(), view);
         view.cut = self.reach.cut(now);
@@ -106,11 +108,12 @@ fn describe_registry<W: Observer, C: Checks>(node: &Node<W, C>, server: &Server<
     view.declines_aggregator = view.aggregator.is_some_and(|it| !server.accepts_aggregator(it));
 }
 
-/// The open round and the last ones. `view.leader` must be set.
+/// The open round and the last ones. `view.leader` must be set. A round has not waited for any peer before `agreed_since`.
 fn describe_rounds<W: Observer, C: Checks>(
     node: &Node<W, C>,
     server: &Server<C>,
     now: Time,
+    agreed_since: Time,
     view: &mut View,
 ) {
     let committee = server.committee();
@@ -134,7 +137,7 @@ fn describe_rounds<W: Observer, C: Checks>(
         }
         OpenRound {
             round: open.header.round,
-            age: now.since(server.waits_since().max(node.stalls.unagreed_at)),
+            age: now.since(server.waits_since().max(agreed_since)),
             awaits: awaits(lacks, missing),
         }
     });
