@@ -48,6 +48,8 @@ struct Client {
     sealed: BTreeMap<RequestId, (Digest, u32)>,
     /// The repeats of that header that hold it.
     repeats: BTreeMap<RequestId, Vec<Digest>>,
+    /// A message whose outcome is due at this moment, and the violation if the moment passes without it.
+    overdue: Option<(Time, RequestId, String)>,
 }
 
 /// The newest things of a kind, by their digests.
@@ -109,8 +111,15 @@ impl Receipts {
     }
 
     /// A client seals a message. Whoever has to wait for another round goes first, so there is a word about each earlier one, or
-    /// it was sealed not long ago.
-    fn sealed(&mut self, subject: &Subject, request: RequestId, header: Digest) -> Result<(), String> {
+    /// it was sealed not long ago. The first header after a long absence causes both the envelope and that outcome, in either
+    /// order.
+    fn sealed(
+        &mut self,
+        at: Time,
+        subject: &Subject,
+        request: RequestId,
+        header: Digest,
+    ) -> Result<(), String> {
         let sealed = |header: &Digest| self.headers.get(header);
         let client = self.clients.entry(subject.node).or_default();
         // A deadline may pass while the envelope is made, or between two repeats. No further outcome is due then.
@@ -135,13 +144,14 @@ impl Receipts {
         if *attempts > ATTEMPTS_MAX && !subject.liar {
             return Err(format!("{} seals message {} for the {attempts}th time", subject.name, request.0));
         }
-        match owed {
-            Some((owed, round, now)) if !subject.liar => Err(format!(
-                "{} seals a message in {now}, but never reported the outcome of message {}, which it sealed in {round}",
+        if let Some((owed, round, now)) = owed.filter(|_| !subject.liar) {
+            let violation = format!(
+                "{} sealed a message in {now}, but never reported the outcome of message {}, which it sealed in {round}",
                 subject.name, owed.0
-            )),
-            Some(_) | None => Ok(()),
+            );
+            client.overdue.get_or_insert((at, owed, violation));
         }
+        Ok(())
     }
 
     /// Whether what was told of this message is so.
@@ -198,6 +208,7 @@ impl Receipts {
         self.cases += 1;
         let client = self.clients.entry(subject.node).or_default();
         let name = &subject.name;
+        client.overdue.take_if(|(_, owed, _)| *owed == request);
         if !client.outcomes.insert(request) {
             return Err(format!("{name} reported the outcome of message {} twice", request.0));
         }
@@ -264,12 +275,17 @@ impl Property for Receipts {
         "A client reports the outcome of each message correctly, once and promptly."
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         self.liars |= subject.liar && subject.role == Role::Server;
         if seen.begins() || seen.is_gap() {
             // The numbers of requests begin anew.
             let whole = seen.begins();
             self.clients.insert(subject.node, Client { whole, ..Client::default() });
+        }
+        if let Some(Client { overdue: Some((at, _, violation)), .. }) = self.clients.get(&subject.node)
+            && *at < now
+        {
+            return Err(violation.clone());
         }
         match seen {
             Seen::Mixed(mixed) => self.mixed(subject.peer, mixed),
@@ -281,7 +297,7 @@ impl Property for Receipts {
                 _ = self.clients.entry(subject.node).or_default().expired.insert(request)
             }
             Seen::Sealed { request, header } => {
-                return self.sealed(subject, request, header);
+                return self.sealed(now, subject, request, header);
             }
             _ => match seen.fact() {
                 Some(Fact::RecordSeen { log, round, record, confirmed: true, .. }) => {
@@ -310,6 +326,8 @@ impl Property for Receipts {
 
 #[cfg(test)]
 mod tests {
+    use core::time::Duration;
+
     use zipnet_core::params::RoundParams;
     use zipnet_core::slot::write_slot;
 
@@ -384,7 +402,15 @@ mod tests {
         let mut owes = judge();
         show(&mut owes, &broadcast(true));
         seals(&mut owes, 2, TOLD_AFTER).expect("it may take a while");
-        seals(&mut owes, 3, TOLD_AFTER + 1).expect_err("that is too long");
+        seals(&mut owes, 3, TOLD_AFTER + 1).expect("the outcome may follow at once");
+        owes.pass(Duration::from_nanos(1));
+        owes.fact("client-1", told(Outcome::Unknown)).expect_err("that is too long");
+        let mut returns = judge();
+        show(&mut returns, &broadcast(true));
+        seals(&mut returns, 2, TOLD_AFTER + 1).expect("it was away");
+        returns.fact("client-1", told(Outcome::Unknown)).expect("the same header ends the wait");
+        returns.pass(Duration::from_secs(3));
+        seals(&mut returns, 3, TOLD_AFTER + 2).expect("nothing is owed");
         let mut tells = judge();
         show(&mut tells, &broadcast(true));
         tells.fact("client-1", told(Outcome::Unknown)).expect("a word");
