@@ -10,12 +10,14 @@ use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
 
 use crate::layout::{INDEX, PARTIAL, SEALED, file_name, parameters_name, parse_parameters};
-use crate::{FetchError, Io, Settings};
+use crate::{FetchError, Io, Limits, Settings};
 
 /// The pause after the first failure. It doubles up to the maximum.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
 /// How often anything is retried at least. Even a missing or damaged file may only be in the middle of a copy.
 const RETRIES: u32 = 3;
+/// How long a download may take while another archive may be faster, in addition to twice the slowest necessary one.
+const IMPATIENCE: Duration = Duration::from_secs(60);
 /// The most files in the cache, and the most bytes beside the newest one.
 const CACHE: (usize, usize) = (4, 32 << 20);
 /// The largest file that an archive can make a reader accept by claiming other round parameters.
@@ -41,6 +43,8 @@ pub(crate) struct Archives<I> {
     failures: Option<(Time, u32)>,
     /// The current attempt has met a failure that may pass.
     may_pass: bool,
+    /// The longest download that a retry has needed. If the reader's own link is slow, every archive takes that long.
+    slowest: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -78,6 +82,7 @@ impl<I: Io> Archives<I> {
             warned: BTreeSet::new(),
             failures: None,
             may_pass: false,
+            slowest: Duration::ZERO,
         }
     }
 
@@ -201,6 +206,10 @@ impl<I: Io> Archives<I> {
             None if self.sources.len() > 1 => 0,
             failures => failures.map_or(0, |(_, count)| count).saturating_add(RETRIES),
         };
+        let mut limits = Limits::patient(bytes_max);
+        if retries == 0 {
+            limits.time = limits.time.min(IMPATIENCE + 2 * self.slowest);
+        }
         for retry in 0..=retries {
             let (Source { not_before, is_down, .. }, now) = (&self.sources[source], self.io.now());
             if *is_down || *not_before > if retries == 0 { now } else { end } {
@@ -209,10 +218,23 @@ impl<I: Io> Archives<I> {
             if *not_before > now {
                 self.io.sleep(not_before.since(now)).await;
             }
-            match self.io.fetch(source, name, bytes_max).await {
-                Ok(bytes) => return Some(Ok(bytes)),
+            let began = self.io.now();
+            let fetched = self.io.fetch(source, name, limits).await;
+            let took = self.io.now().since(began);
+            match fetched {
+                Ok(bytes) => {
+                    if retries > 0 {
+                        self.slowest = self.slowest.max(took);
+                    }
+                    return Some(Ok(bytes));
+                }
                 Err(FetchError::Unavailable { cause, retry_after }) => {
-                    self.complain(source, &format!("it is unavailable: {cause}"));
+                    let cause = if took < limits.time {
+                        format!("it is unavailable: {cause}")
+                    } else {
+                        format!("it is too slow: a download took over {} s", limits.time.as_secs())
+                    };
+                    self.complain(source, &cause);
                     let pause = pause(retry).max(retry_after.unwrap_or_default().min(self.wait));
                     self.sources[source].not_before = self.io.now().after(pause);
                 }

@@ -23,12 +23,29 @@ pub trait Io: Send {
         &mut self,
         archive: usize,
         name: &str,
-        bytes_max: u64,
+        limits: Limits,
     ) -> impl Future<Output = Result<Vec<u8>, FetchError>> + Send;
     /// Passes an item to the application, which may take any time.
     fn deliver(&mut self, item: Item) -> impl Future<Output = ()> + Send;
     /// Reports a warning at once. Its name is `archive`, `unverified` or `ended-log`.
     fn warn(&mut self, name: &'static str, text: String);
+}
+
+/// When a download is given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// A larger file is [`FetchError::TooLarge`].
+    pub bytes: u64,
+    /// A slower one is [`FetchError::Unavailable`].
+    pub time: Duration,
+}
+
+impl Limits {
+    /// For a file of at most this size that no other archive can supply sooner.
+    #[must_use]
+    pub const fn patient(bytes: u64) -> Self {
+        Self { bytes, time: Duration::from_secs(3600) }
+    }
 }
 
 /// Why a file was not fetched. Each text says what happened, and contains no credentials.

@@ -1,11 +1,11 @@
-//! The names of an archive's files, and the file with a log's round parameters.
+//! The names of an archive's files, and the small files that describe a log.
 
 use std::collections::BTreeMap;
 
 use zipnet_core::archive::HEADER;
 use zipnet_core::id::LogId;
 use zipnet_core::params::RoundParams;
-use zipnet_link::config::{parameter_settings, read_parameters};
+use zipnet_link::config::{parameter_settings, parse_peer, read_parameters};
 
 /// The list of logs.
 pub const INDEX: &str = "index";
@@ -31,9 +31,33 @@ pub(crate) fn parameters_text(params: &RoundParams) -> String {
 
 /// The file is not signed. With false parameters, a record's messages do not match its signed tree.
 pub(crate) fn parse_parameters(bytes: &[u8]) -> Option<RoundParams> {
+    let setting = |line: &str| line.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
+    read_parameters(&body(bytes)?.map(setting).collect::<Option<BTreeMap<_, _>>>()?, &RoundParams::DEFAULT)
+        .ok()
+}
+
+/// The file that names the log before this one. It keeps the order of logs when their folders are copied.
+pub(crate) fn previous_name(log: LogId) -> String {
+    format!("{log}/previous")
+}
+
+pub(crate) fn previous_text(previous: LogId) -> String {
+    format!("{HEADER}{previous}\n")
+}
+
+pub(crate) fn parse_previous(bytes: &[u8]) -> Option<LogId> {
+    parse_log(body(bytes)?.next()?)
+}
+
+/// The log with this id, which is also the name of its folder.
+#[must_use]
+pub fn parse_log(id: &str) -> Option<LogId> {
+    Some(LogId(parse_peer(id)?.0))
+}
+
+/// The lines after the header, without blank ones.
+fn body(bytes: &[u8]) -> Option<impl Iterator<Item = &str>> {
     let text = str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}');
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    lines.next().filter(|first| *first == HEADER.trim())?;
-    let setting = |line: &str| line.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
-    read_parameters(&lines.map(setting).collect::<Option<BTreeMap<_, _>>>()?, &RoundParams::DEFAULT).ok()
+    (lines.next()? == HEADER.trim()).then_some(lines)
 }

@@ -21,7 +21,7 @@ mod writer;
 
 pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, Settings};
 pub use self::feed::Feed;
-pub use self::io::{Delivered, FetchError, Gap, Io, Item};
+pub use self::io::{Delivered, FetchError, Gap, Io, Item, Limits};
 pub use self::position::{NoPosition, Position, Positions, Saved};
 pub use self::writer::{Catalog, Retention, Store, Writer};
 

@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use zipnet_core::archive::Entry;
 use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
-use zipnet_core::descriptor::{Declaration, Operators};
+use zipnet_core::descriptor::{Declaration, Operators, Statement};
 use zipnet_core::id::{Digest, LogId, Round};
 use zipnet_core::instance::Instance;
 use zipnet_core::key::{Identity, NodeSecret};
@@ -146,6 +146,8 @@ fn archive<'a>(records: impl IntoIterator<Item = &'a Delivered>) -> Files {
 struct World {
     archives: Vec<Files>,
     spacing: Duration,
+    /// How long each of the first archives takes for a file.
+    delays: Vec<Duration>,
     busy_until: Time,
     now: Time,
     items: Vec<String>,
@@ -161,8 +163,10 @@ impl Io for &mut World {
         self.now = self.now.after(duration);
     }
 
-    async fn fetch(&mut self, archive: usize, name: &str, _: u64) -> Result<Vec<u8>, FetchError> {
-        if self.now < self.busy_until {
+    async fn fetch(&mut self, archive: usize, name: &str, limits: Limits) -> Result<Vec<u8>, FetchError> {
+        let delay = self.delays.get(archive).copied().unwrap_or_default();
+        self.now = self.now.after(delay.min(limits.time));
+        if self.now < self.busy_until || delay > limits.time {
             return Err(FetchError::Unavailable { cause: "busy".to_owned(), retry_after: None });
         }
         self.busy_until = self.now.after(self.spacing);
@@ -190,23 +194,9 @@ impl World {
 
     /// The stream of a reader whose one operator has replaced the retired server, and has declared these ends.
     fn read(&mut self, after: &[Position], live: &[&Delivered], ends: &[&Delivered]) -> String {
-        let settings = Settings {
-            instance: INSTANCE.to_owned(),
-            params: live[0].params,
-            pins: BTreeSet::new(),
-            positions: after.iter().copied().collect(),
-            archives: (0..self.archives.len()).map(|number| number.to_string()).collect(),
-            archive_wait: ARCHIVE_WAIT,
-        };
-        let statement = |server| {
-            let ended_logs = ends.iter().map(|it| (it.record.log, (it.record.round, it.digest))).collect();
-            let (instance, servers) = (INSTANCE.to_owned(), [key(server).peer()].into());
-            Declaration { instance, servers, ended_logs, ..Declaration::default() }.sign(&key(100))
-        };
-        let operators =
-            Operators::new(Instance::new(INSTANCE).unwrap(), vec![statement(PINNED)], None, &Strict);
+        let settings = settings(live[0].params, after, self.archives.len());
         let feed = Arc::new(Feed::new(&settings));
-        feed.statements(&operators.unwrap(), &[statement(RETIRED)]);
+        feed.statements(&operators(ends), &[statement(RETIRED, ends)]);
         for Delivered { record, digest, confirmed, note, .. } in live.iter().copied().cloned() {
             feed.report(&Report::RecordSeen { record, digest, confirmed, note });
         }
@@ -214,6 +204,27 @@ impl World {
         CatchUp::new(&settings, feed, &mut *self, Strict).run().now_or_never().unwrap();
         core::mem::take(&mut self.items).join(" ")
     }
+}
+
+fn settings(params: RoundParams, after: &[Position], archives: usize) -> Settings {
+    Settings {
+        instance: INSTANCE.to_owned(),
+        params,
+        pins: BTreeSet::new(),
+        positions: after.iter().copied().collect(),
+        archives: (0..archives).map(|number| number.to_string()).collect(),
+        archive_wait: ARCHIVE_WAIT,
+    }
+}
+
+fn statement(server: u8, ends: &[&Delivered]) -> Statement {
+    let ended_logs = ends.iter().map(|it| (it.record.log, (it.record.round, it.digest))).collect();
+    let (instance, servers) = (INSTANCE.to_owned(), [key(server).peer()].into());
+    Declaration { instance, servers, ended_logs, ..Declaration::default() }.sign(&key(100))
+}
+
+fn operators(ends: &[&Delivered]) -> Operators {
+    Operators::new(Instance::new(INSTANCE).unwrap(), vec![statement(PINNED, ends)], None, &Strict).unwrap()
 }
 
 proptest! {
@@ -326,4 +337,77 @@ fn an_incomplete_copy_of_a_sealed_file_is_completed() {
         [layout::PARTIAL, layout::SEALED].map(|it| layout::file_name(LogId([1; 32]), 0, it));
     memory.rename(&partial, &sealed).unwrap();
     assert_eq!(memory.write(&log[1..]).catalog().positions().unwrap().current(), Some(log[2].position()));
+}
+
+#[test]
+fn a_slow_archive_delays_a_fast_one_by_a_minute_and_is_awaited_if_all_are_slow() {
+    let (log, slow) = (pinned(1, 1..=3), Duration::from_secs(1000));
+    let world =
+        |delays: &[Duration]| World { delays: delays.to_vec(), ..World::new([archive(&log), archive(&log)]) };
+    let (mut one, mut both) = (world(&[slow]), world(&[slow, slow]));
+    assert_eq!(one.read(&[log[0].position()], &[&log[2]], &[]), "r2 r3");
+    assert_eq!(one.now, Time::default().after(Duration::from_secs(60)));
+    assert_eq!(one.warnings, "archive 0: it is too slow: a download took over 60 s\n");
+    assert_eq!(both.read(&[log[0].position()], &[&log[2]], &[]), "r2 r3");
+}
+
+#[test]
+fn an_index_cannot_keep_a_reader_looking_for_files_before_its_own() {
+    let log = pinned(1, [1, 2, 1 << 40]);
+    let mut files = archive(&log[..1]);
+    files.insert(
+        layout::INDEX.to_owned(),
+        format!("zipnet archive 1\ninstance {INSTANCE}\n{} {} {}\n", log[0].record.log, 1 << 20, u64::MAX)
+            .into(),
+    );
+    let after = Position::new(log[0].record.log, Round((1 << 40) - 2), log[0].digest);
+    let read = World::new([files]).read(&[after], &[&log[2]], &[]);
+    assert_eq!(read, "r1099511627775..r1099511627776 r1099511627776");
+}
+
+#[test]
+fn logs_keep_their_order_when_a_folder_is_copied_or_the_index_is_lost() {
+    let logs = [3, 1, 4, 2].map(|log| pinned(log, [1]).remove(0));
+    let order = |files: Files| {
+        let index = Memory(Arc::new(Mutex::new(vec![files]))).write([]).catalog().index();
+        Vec::from_iter(index.logs.iter().map(|(log, _)| log.0[0]))
+    };
+    let mut whole = archive(&logs);
+    whole.remove(layout::INDEX);
+    assert_eq!(order(whole.clone()), [3, 1, 4, 2]);
+    for missed in 0..logs.len() {
+        let mut repaired = archive(logs[..missed].iter().chain(&logs[missed + 1..]));
+        let folder = logs[missed].record.log.to_string();
+        repaired.extend(whole.clone().into_iter().filter(|(name, _)| name.starts_with(&folder)));
+        assert_eq!(order(repaired), [3, 1, 4, 2], "without log {missed}");
+    }
+    let (first, last) = (logs[0].record.log, logs[3].record.log);
+    whole.insert(layout::previous_name(first), layout::previous_text(last).into());
+    assert_eq!(order(whole).len(), 4, "a cycle loses no log");
+}
+
+#[test]
+fn the_parameters_of_a_log_change_only_for_a_record_that_does_not_fit_them() {
+    let (log, memory) = (pinned(1, 1..=2), Memory::default());
+    let stated = |memory: &Memory| {
+        layout::parse_parameters(&memory.files()[&layout::parameters_name(log[0].record.log)])
+    };
+    let same_size = RoundParams::new(1, 128, 16).unwrap();
+    memory.write([&log[0], &Delivered { params: same_size, ..log[1].clone() }]);
+    assert_eq!(stated(&memory), Some(params()));
+
+    let misled = Memory::default();
+    misled.write([&Delivered { params: RoundParams::DEFAULT, ..log[0].clone() }, &log[1]]);
+    assert_eq!(stated(&misled), Some(params()));
+}
+
+#[test]
+fn a_reader_is_behind_while_its_position_precedes_the_declared_end() {
+    let log = pinned(1, 1..=2);
+    let is_behind = |at: &Delivered| {
+        let feed = Feed::new(&settings(params(), &[at.position()], 0));
+        feed.statements(&operators(&[&log[1]]), &[]);
+        feed.is_behind()
+    };
+    assert!(is_behind(&log[0]) && !is_behind(&log[1]));
 }

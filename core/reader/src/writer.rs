@@ -12,7 +12,9 @@ use zipnet_core::archive::{Entry, File, Flaw, ROUNDS_PER_FILE, file_of};
 use zipnet_core::id::{Digest, LogId};
 use zipnet_core::params::RoundParams;
 
-use crate::layout::{INDEX, PARTIAL, SEALED, file_name, parameters_name, parameters_text};
+use crate::layout::{
+    INDEX, PARTIAL, SEALED, file_name, parameters_name, parameters_text, previous_name, previous_text,
+};
 
 mod catalog;
 
@@ -89,7 +91,7 @@ impl Writer {
     /// The store's.
     pub fn add(&mut self, entry: Entry, params: &RoundParams) -> io::Result<()> {
         let (log, number, confirmed) = (entry.log, file_of(entry.round), entry.confirmed);
-        self.begin(log, params)?;
+        self.begin(&entry, params)?;
         // After a restart, the previous file may still need its seal.
         if self.open.is_none()
             && let Some(previous) = self.catalog.numbers(log).into_iter().rfind(|other| *other < number)
@@ -169,12 +171,21 @@ impl Writer {
     }
 
     /// Lists a log before it has a folder, so that a crash cannot lose its place in the order.
-    fn begin(&mut self, log: LogId, params: &RoundParams) -> io::Result<()> {
-        if self.catalog.log_mut(log).params.as_ref() != Some(params) {
-            self.write_index()?;
-            self.catalog.store.replace(&parameters_name(log), parameters_text(params).as_bytes())?;
-            self.catalog.log_mut(log).params = Some(*params);
+    fn begin(&mut self, entry: &Entry, params: &RoundParams) -> io::Result<()> {
+        let log = entry.log;
+        match self.catalog.log_mut(log).params {
+            // Another archive's parameters are only a claim, and a record without messages fits many.
+            Some(stored) if stored == *params || entry.fits(&stored) => return Ok(()),
+            Some(_) => {}
+            None => {
+                self.write_index()?;
+                if let Some(previous) = self.catalog.logs.iter().take_while(|it| it.id != log).last() {
+                    self.catalog.store.replace(&previous_name(log), previous_text(previous.id).as_bytes())?;
+                }
+            }
         }
+        self.catalog.store.replace(&parameters_name(log), parameters_text(params).as_bytes())?;
+        self.catalog.log_mut(log).params = Some(*params);
         Ok(())
     }
 

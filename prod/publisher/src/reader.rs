@@ -296,7 +296,7 @@ impl Broadcast {
 pub enum Doubt {
     /// Nobody has given records that are wanted. The next broadcast does not follow the one before it. Rounds in between
     /// may have been abandoned as well.
-    #[error("records from {from} on are missing in log {}: the oldest available record is {oldest}", .log.short())]
+    #[error("{} in log {}", missing(*.from, *.oldest), .log.short())]
     Missing {
         /// The log.
         log: LogId,
@@ -340,4 +340,13 @@ pub enum Doubt {
         /// How many items were lost.
         lost: u64,
     },
+}
+
+/// The rounds of a gap. `oldest` need not have a record, because the log may end before it.
+fn missing(from: Round, oldest: Round) -> String {
+    match Round(oldest.0.saturating_sub(1)) {
+        last if last < from => format!("records from {from} on may be missing"),
+        last if last == from => format!("the record of {from} is missing"),
+        last => format!("the records of {from} to {last} are missing"),
+    }
 }

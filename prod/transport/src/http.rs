@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -35,6 +35,7 @@ pub struct Client {
     forwarding: Agent,
     variables: BTreeMap<String, String>,
     has_roots: bool,
+    timeout: Duration,
     silence: Option<Duration>,
 }
 
@@ -68,6 +69,7 @@ impl Client {
             forwarding: forwarding::agent(config),
             variables: proxy::variables(),
             has_roots: is_insecure || !roots.is_empty(),
+            timeout,
             silence: None,
         }
     }
@@ -84,10 +86,16 @@ impl Client {
     /// # Errors
     /// If there is no response. The error does not contain the URL, which may hold credentials.
     pub fn get(&self, url: &str) -> io::Result<Response<Body>> {
+        self.get_within(url, self.timeout)
+    }
+
+    /// Like [`Self::get`], with another timeout.
+    pub(crate) fn get_within(&self, url: &str, timeout: Duration) -> io::Result<Response<Body>> {
+        let started = Instant::now();
         let mut url = url.to_owned();
         for _ in 0..=REDIRECTS_MAX {
             let uri: Uri = url.parse().map_err(|_| invalid_url())?;
-            let response = self.request(&uri)?;
+            let response = self.request(&uri, timeout.saturating_sub(started.elapsed()))?;
             match response.headers().get("Location").and_then(|location| location.to_str().ok()) {
                 Some(location) if response.status().is_redirection() => url = resolve(&uri, location),
                 _ => return Ok(response),
@@ -96,7 +104,7 @@ impl Client {
         Err(io::Error::other("too many redirects"))
     }
 
-    fn request(&self, uri: &Uri) -> io::Result<Response<Body>> {
+    fn request(&self, uri: &Uri, timeout: Duration) -> io::Result<Response<Body>> {
         let (Some(scheme @ ("http" | "https")), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
             return Err(invalid_url());
         };
@@ -127,7 +135,8 @@ impl Client {
             request = request.header("Authorization", basic(user));
         }
         // Each redirect needs its own choice of a proxy.
-        let request = request.config().proxy(proxy).max_redirects(0).timeout_per_read(self.silence);
+        let request = request.config().proxy(proxy).max_redirects(0);
+        let request = request.timeout_global(Some(timeout)).timeout_per_read(self.silence);
         request.timeout_connect(self.silence.and(Some(CONNECT_TIMEOUT))).build().call().map_err(|error| {
             match error {
                 ureq::Error::BadUri(_) => invalid_url(),

@@ -13,11 +13,11 @@ use zipnet_core::params::RoundParams;
 use zipnet_core::signed::SignedRecord;
 
 use super::{CatchUp, after, follows};
+use crate::archives::Fetched;
 use crate::trust::Trust;
 use crate::{Delivered, Io};
 
-/// If the end of a log is unknown, the search for an anchor stops after this many files, or this many missing ones. An
-/// index can claim any number.
+/// A search with no known end stops after this many files, or this many missing ones. An index can claim any number.
 const SEARCH_MAX: (u32, u32) = (4096, 64);
 
 /// What the archives hold beyond the records that could be read forward.
@@ -164,7 +164,8 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     async fn step(&mut self, source: usize, log: LogId, next: Link, walk: &mut Walk) -> Option<()> {
         let files = self.archives.index(source).await?.files(log)?;
         // The record is in an earlier file if the rounds up to `next.round` were abandoned.
-        for number in (*files.start()..=file_of(next.round).min(*files.end())).rev() {
+        let numbers = (*files.start()..=file_of(next.round).min(*files.end())).rev();
+        for (number, _) in numbers.zip(0..SEARCH_MAX.1) {
             let fetched = self.archives.file(source, log, number).await?;
             if fetched.file.entries().first().is_some_and(|entry| entry.round <= next.round) {
                 return walk
@@ -209,23 +210,34 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     /// Delivers the rest of a span, and returns whether that was possible. Copies with more signatures come first, because
     /// an archive could strip some.
     async fn read_span(&mut self, log: LogId, span: Span) -> bool {
-        let mut copies = Vec::new();
+        let mut incomplete = Vec::new();
         for source in self.archives.order() {
-            copies.extend(self.archives.file(source, log, file_of(span.first)).await);
-        }
-        let mut copies: Vec<_> =
-            copies.iter().filter_map(|it| Some((it, span.entries(&it.file).ok()?))).collect();
-        copies.sort_by_key(|(_, entries)| entries.iter().filter(|entry| !entry.confirmed).count());
-        for (fetched, entries) in copies {
-            let first = self.cursor(log).start.round();
-            for entry in entries.iter().filter(|entry| entry.round >= first) {
-                let opened = entry.open(&fetched.params, &self.checks);
-                let Ok(signed) = opened.inspect_err(|flaw| self.archives.reject(fetched, flaw)) else {
-                    break;
-                };
-                let confirmed = self.is_confirmed(&signed);
-                self.deliver_archived(signed, confirmed, fetched.params).await;
+            let Some(copy) = self.archives.file(source, log, file_of(span.first)).await else { continue };
+            let Ok(entries) = span.entries(&copy.file) else { continue };
+            match entries.iter().filter(|entry| !entry.confirmed).count() {
+                0 if self.read_copy(log, span, &copy).await => return true,
+                0 => {}
+                provisional => incomplete.push((provisional, copy)),
             }
+        }
+        incomplete.sort_by_key(|(provisional, _)| *provisional);
+        for (_, copy) in incomplete {
+            if self.read_copy(log, span, &copy).await {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Delivers the rest of a span from one copy of its file, and returns whether it reached the end.
+    async fn read_copy(&mut self, log: LogId, span: Span, copy: &Fetched) -> bool {
+        let first = self.cursor(log).start.round();
+        for entry in span.entries(&copy.file).unwrap_or_default().iter().filter(|entry| entry.round >= first)
+        {
+            let opened = entry.open(&copy.params, &self.checks);
+            let Ok(signed) = opened.inspect_err(|flaw| self.archives.reject(copy, flaw)) else { break };
+            let confirmed = self.is_confirmed(&signed);
+            self.deliver_archived(signed, confirmed, copy.params).await;
         }
         self.cursor(log).start.round() > span.last.round
     }

@@ -8,10 +8,12 @@ use std::io;
 use zipnet_core::archive::{Entry, File, Index};
 use zipnet_core::id::LogId;
 use zipnet_core::params::RoundParams;
-use zipnet_link::config::parse_peer;
 
 use super::Store;
-use crate::layout::{INDEX, PARTIAL, SEALED, file_name, parameters_name, parse_parameters};
+use crate::layout::{
+    INDEX, PARTIAL, SEALED, file_name, parameters_name, parse_log, parse_parameters, parse_previous,
+    previous_name,
+};
 use crate::{Position, Positions};
 
 /// The contents of an archive by its files. The stored index only gives the order of the logs.
@@ -30,6 +32,8 @@ pub struct Catalog {
 pub(super) struct Log {
     pub(super) id: LogId,
     pub(super) params: Option<RoundParams>,
+    /// The log before it, as its folder said when the archive was opened.
+    previous: Option<LogId>,
     /// By number, whether the file has a confirmed record.
     pub(super) files: BTreeMap<u64, bool>,
 }
@@ -51,24 +55,45 @@ impl Catalog {
             }
             listed.extend(index.logs.into_iter().map(|(log, _)| log));
         }
-        let folders = store.list("")?.into_iter().filter_map(|name| Some(LogId(parse_peer(&name)?.0)));
+        let folders = store.list("")?.into_iter().filter_map(|name| parse_log(&name));
         let mut unlisted: Vec<_> = folders.filter(|log| !listed.contains(log)).collect();
         let mut catalog =
             Self { store, instance: instance.to_owned(), params, logs: Vec::new(), unlisted: Vec::new() };
         for log in unlisted.iter().chain(&listed) {
             catalog.scan(*log)?;
         }
-        // Unlisted logs count as the oldest. Between two listed ones, they could be delivered to readers a second time.
         unlisted.sort_by_cached_key(|log| {
             Reverse(catalog.numbers(*log).last().and_then(|last| catalog.age(*log, *last)))
         });
-        catalog.logs.sort_by_key(|log| unlisted.iter().chain(&listed).position(|id| *id == log.id));
+        let order = catalog.order(listed, &unlisted);
+        catalog.logs.sort_by_key(|log| order.iter().position(|id| *id == log.id));
         Ok(Self { unlisted, ..catalog })
+    }
+
+    /// Places each unlisted log, oldest first, after the one that its folder names. The others count as the oldest: between
+    /// two listed ones, they could be delivered to readers a second time.
+    fn order(&self, listed: Vec<LogId>, unlisted: &[LogId]) -> Vec<LogId> {
+        let previous = |id: LogId| {
+            let named = self.logs.iter().find(|log| log.id == id)?.previous;
+            named.filter(|named| self.logs.iter().any(|log| log.id == *named))
+        };
+        let (mut waiting, mut order): (Vec<_>, Vec<_>) =
+            unlisted.iter().partition(|id| previous(**id).is_some());
+        order.extend(listed);
+        // The newest goes first, so that an older log with the same predecessor ends up before it.
+        while let Some((next, after)) = waiting.iter().enumerate().rev().find_map(|(next, id)| {
+            Some((next, order.iter().position(|placed| Some(*placed) == previous(*id))?))
+        }) {
+            order.insert(after + 1, waiting.remove(next));
+        }
+        [waiting, order].concat()
     }
 
     fn scan(&mut self, log: LogId) -> io::Result<()> {
         self.log_mut(log).params =
             self.store.read(&parameters_name(log))?.and_then(|bytes| parse_parameters(&bytes));
+        self.log_mut(log).previous =
+            self.store.read(&previous_name(log))?.and_then(|bytes| parse_previous(&bytes));
         for name in self.store.list(&log.to_string())? {
             if let Some((number, extension @ (SEALED | PARTIAL))) = name.split_once('.')
                 && let Ok(number) = number.parse()
@@ -136,7 +161,7 @@ impl Catalog {
     /// A log, which is added as the newest one if it is unknown.
     pub(super) fn log_mut(&mut self, id: LogId) -> &mut Log {
         let at = self.logs.iter().position(|log| log.id == id).unwrap_or_else(|| {
-            self.logs.push(Log { id, params: None, files: BTreeMap::new() });
+            self.logs.push(Log { id, params: None, previous: None, files: BTreeMap::new() });
             self.logs.len() - 1
         });
         &mut self.logs[at]

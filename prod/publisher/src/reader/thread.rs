@@ -6,7 +6,7 @@ use std::time::Instant;
 use tokio::sync::mpsc;
 use zipnet_core::time::Time;
 use zipnet_facts::ExitCode;
-use zipnet_reader::{FetchError, Io, Item};
+use zipnet_reader::{FetchError, Io, Item, Limits};
 use zipnet_transport::archive::Source;
 use zipnet_transport::system::time_since;
 
@@ -59,10 +59,10 @@ impl Io for RealIo {
         tokio::time::sleep(duration).await;
     }
 
-    async fn fetch(&mut self, archive: usize, name: &str, bytes_max: u64) -> Result<Vec<u8>, FetchError> {
+    async fn fetch(&mut self, archive: usize, name: &str, limits: Limits) -> Result<Vec<u8>, FetchError> {
         // This lets the thread notice that the application has gone.
         tokio::task::yield_now().await;
-        self.sources[archive].fetch(name, bytes_max)
+        self.sources[archive].fetch(name, limits)
     }
 
     async fn deliver(&mut self, item: Item) {

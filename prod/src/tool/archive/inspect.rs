@@ -9,7 +9,7 @@ use zipnet::{Config, LogId, Position, Reader, Round};
 use zipnet_core::archive::Index;
 use zipnet_core::params::RoundParams;
 use zipnet_reader::layout::INDEX;
-use zipnet_reader::{Catalog, Delivered};
+use zipnet_reader::{Catalog, Delivered, Limits};
 use zipnet_transport::archive::{Folder, Source};
 
 use crate::flags;
@@ -18,7 +18,7 @@ use crate::tool::Outcome;
 fn catalog(folder: &Path) -> Result<Catalog, String> {
     let unusable =
         |why: String| format!("the index of {} is unusable: {why}; --reindex rebuilds it", folder.display());
-    let bytes = Source::new(&folder.to_string_lossy()).fetch(INDEX, Index::BYTES_MAX);
+    let bytes = Source::new(&folder.to_string_lossy()).fetch(INDEX, Limits::patient(Index::BYTES_MAX));
     let index = Index::parse(&bytes.map_err(|it| unusable(it.to_string()))?)
         .map_err(|it| unusable(it.to_string()))?;
     let catalog = Catalog::open(Box::new(Folder::unlocked(folder)), &index.instance, RoundParams::DEFAULT);

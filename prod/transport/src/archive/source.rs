@@ -7,15 +7,13 @@ use std::{fmt, fs, io};
 use zipnet_core::archive::{File, Index};
 use zipnet_core::id::LogId;
 use zipnet_core::params::RoundParams;
-use zipnet_reader::FetchError;
 use zipnet_reader::layout::{INDEX, PARTIAL, SEALED, file_name};
+use zipnet_reader::{FetchError, Limits};
 
 use crate::http::{Client, read_limited, redacted, retry_after};
 
 /// How long a server may send nothing.
 const SILENCE: Duration = Duration::from_secs(30);
-/// How long a download may take. Without a limit, one archive could keep a reader from the others forever.
-const TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// An archive to read from. Its methods block, and their errors are sentences.
 ///
@@ -32,7 +30,8 @@ impl Source {
     pub fn new(location: &str) -> Self {
         let is_http = |scheme: &str| ["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
         let is_url = location.split_once("://").is_some_and(|(scheme, _)| is_http(scheme));
-        let client = is_url.then(|| Client::new("zipnet", None, false, TIMEOUT).silence(SILENCE));
+        let client =
+            is_url.then(|| Client::new("zipnet", None, false, Limits::patient(0).time).silence(SILENCE));
         Self { location: location.to_owned(), client }
     }
 
@@ -64,7 +63,7 @@ impl Source {
     }
 
     fn get(&self, name: &str, bytes_max: u64) -> Result<Option<Vec<u8>>, String> {
-        match self.fetch(name, bytes_max) {
+        match self.fetch(name, Limits::patient(bytes_max)) {
             Err(FetchError::NotFound(_)) => Ok(None),
             fetched => fetched.map(Some).map_err(|reason| format!("failed to read {name}: {reason}")),
         }
@@ -74,7 +73,8 @@ impl Source {
     ///
     /// # Errors
     /// See [`FetchError`].
-    pub fn fetch(&self, name: &str, bytes_max: u64) -> Result<Vec<u8>, FetchError> {
+    pub fn fetch(&self, name: &str, limits: Limits) -> Result<Vec<u8>, FetchError> {
+        let bytes_max = limits.bytes;
         let failed = |error: io::Error| match error.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => {
                 FetchError::NotFound("no such file".to_owned())
@@ -88,8 +88,8 @@ impl Source {
         };
         let (base, query) =
             self.location.split_at(self.location.find(['?', '#']).unwrap_or(self.location.len()));
-        let response =
-            client.get(&format!("{}/{name}{query}", base.trim_end_matches('/'))).map_err(failed)?;
+        let url = format!("{}/{name}{query}", base.trim_end_matches('/'));
+        let response = client.get_within(&url, limits.time).map_err(failed)?;
         let cause = format!("the server answered {}", response.status().as_u16());
         match response.status().as_u16() {
             200 => read_limited(response.into_body().into_reader(), bytes_max).map_err(failed),
