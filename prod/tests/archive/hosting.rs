@@ -5,12 +5,16 @@ use std::io::{self, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Stdio;
+use std::time::Duration;
 use std::{fs, thread};
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 use zipnet::Position;
+use zipnet_reader::layout::{SEALED, file_name};
+use zipnet_reader::{FetchError, Limits};
+use zipnet_transport::archive::Source;
 
 use super::objects;
 use super::site::{nginx, pins, write_archive};
@@ -80,6 +84,15 @@ fn ordinary_web_hosting_works_and_no_token_is_printed() {
 }
 
 #[test]
+fn a_download_that_trickles_ends_at_its_time_limit() {
+    let (scratch, all) = small_archive();
+    let Some((_nginx, address)) = nginx(scratch.path(), "limit_rate 20;") else { return };
+    let (name, time) = (file_name(all[0].parts().0, 0, SEALED), Duration::from_secs(2));
+    let fetched = Source::new(&format!("http://{address}")).fetch(&name, Limits { bytes: u64::MAX, time });
+    assert!(matches!(fetched, Err(FetchError::Unavailable { .. })), "{fetched:?}");
+}
+
+#[test]
 fn a_proxy_is_used_and_never_bypassed() {
     let ((scratch, all), pins) = (small_archive(), pins());
     let Some((_nginx, address)) = nginx(scratch.path(), "") else { return };
@@ -139,7 +152,9 @@ fn an_archive_is_listed_verified_and_reindexed_and_a_reader_can_stop_at_its_gap(
 
     let lost = scratch.path().join(format!("archive/{}/00000000.records", all[4].parts().0));
     fs::rename(&lost, scratch.path().join("lost")).unwrap();
-    archive("--verify").assert_code(1).assert_stderr("are missing in log 0202020202");
+    archive("--verify")
+        .assert_code(1)
+        .assert_stderr("the records of r1 to r1024 are missing in log 0202020202");
     let resume = || zipnet(&offline(&pins, &folder, &["--resume", &at, "--stop-at-gap"]));
     assert_eq!((positions(resume().assert_code(1)), saved(&at)), (all[..4].to_vec(), all[3]));
     fs::rename(scratch.path().join("lost"), lost).unwrap();
@@ -240,6 +255,7 @@ fn a_reader_that_is_killed_ten_times_misses_nothing_of_a_throttled_and_stale_arc
         tail
     };
     let mut tail = waiting();
+    zipnet(&arguments).assert_code(1).assert_stderr("another reader is using the position");
     tail.signal(Signal::SIGTERM);
     tail.assert_exits(1);
     let tail = waiting();

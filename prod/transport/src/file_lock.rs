@@ -4,10 +4,14 @@ use std::fs::{File, TryLockError};
 
 /// Closing the file would not be enough: a child process that another thread is spawning shares the lock until its `exec`.
 #[derive(Debug)]
-pub(crate) struct FileLock(File);
+pub struct FileLock(File);
 
 impl FileLock {
-    pub(crate) fn exclusive(file: File) -> Result<Self, TryLockError> {
+    /// Locks a file without waiting.
+    ///
+    /// # Errors
+    /// If it is locked already, or cannot be locked.
+    pub fn exclusive(file: File) -> Result<Self, TryLockError> {
         file.try_lock().map(|()| Self(file))
     }
 

@@ -4,6 +4,7 @@
 //! - [`network`]: authenticated connections over QUIC.
 //! - [`runtime`], [`system`]: tasks, clocks and randomness.
 //! - [`folder`]: the state folder's lock and small files; [`addresses`]: the port and the peers that it remembers.
+//! - [`file_lock`]: keeps two processes from writing the same files.
 //! - [`environment`], [`settings`], [`derivation`], [`attestation`]: settings, secrets and the attestation policy.
 //! - [`platform`]: quotes of the TDX guest that this process runs in.
 //! - [`archive`]: writes and fetches archives; [`http`]: the HTTP client.
@@ -15,7 +16,7 @@ pub mod attestation;
 pub mod client;
 pub mod derivation;
 pub mod environment;
-mod file_lock;
+pub mod file_lock;
 pub mod folder;
 pub mod http;
 pub mod network;

@@ -1,12 +1,14 @@
 //! The files of `--resume`. A position is saved only once its round has left the pipe of standard output.
 
 use std::collections::VecDeque;
+use std::fs::{OpenOptions, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use rustix::fs::{FileType, fstat};
 use zipnet_reader::{Position, Positions};
+use zipnet_transport::file_lock::FileLock;
 
 use crate::{files, flags};
 
@@ -19,6 +21,7 @@ const DRAIN: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(super) struct Bookmark {
     path: Option<PathBuf>,
+    _lock: Option<FileLock>,
     pub(super) positions: Positions,
     /// How many bytes were printed.
     printed: u64,
@@ -31,7 +34,8 @@ impl Bookmark {
         let failed = |path: &Path, reason: &dyn std::fmt::Display| {
             format!("failed to read the position in {}: {reason}", path.display())
         };
-        let read = |path: &Path| match fs::read_to_string(path) {
+        let lock = lock(path)?;
+        let read = |path: &Path| match fs::read(path).map(|bytes| files::decode(&bytes)) {
             Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(String::new()),
             text => text.map_err(|reason| failed(path, &reason)),
         };
@@ -39,7 +43,7 @@ impl Bookmark {
         Positions::parse(&current, "").map_err(|reason| failed(path, &reason))?;
         let positions =
             Positions::parse(&current, &read(&earlier)?).map_err(|reason| failed(&earlier, &reason))?;
-        Ok(Self { path: Some(path.to_owned()), positions, ..Self::default() })
+        Ok(Self { path: Some(path.to_owned()), _lock: lock, positions, ..Self::default() })
     }
 
     /// Prints text, after which reading has reached this position.
@@ -104,6 +108,22 @@ impl Bookmark {
             current = Some(saved.current);
         }
         current.map_or(Ok(()), |text| write(path, &text))
+    }
+}
+
+/// Each save replaces the position file, so the lock is a file beside it. A read-only folder has no room for one.
+fn lock(path: &Path) -> Result<Option<FileLock>, String> {
+    if fs::metadata(path).is_ok_and(|there| !there.is_file()) {
+        return Ok(None);
+    }
+    let name = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()).with_added_extension("lock");
+    let Ok(file) = OpenOptions::new().append(true).create(true).open(name) else { return Ok(None) };
+    match FileLock::exclusive(file) {
+        Err(TryLockError::WouldBlock) => Err(format!(
+            "another reader is using the position in {}; give each one its own file",
+            path.display()
+        )),
+        lock => Ok(lock.ok()),
     }
 }
 
