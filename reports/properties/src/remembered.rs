@@ -7,8 +7,8 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
-use zipnet_core::checks::{Check, Checks};
-use zipnet_core::coded::{self, Code, Decoded, LotRange};
+use zipnet_core::checks::{Check, Checks, Strict};
+use zipnet_core::coded::{Code, Decoded, LotRange};
 use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::key::{self, Signature};
 
@@ -54,7 +54,7 @@ impl Checks for Remembering {
             if let Some((_, decoded)) = known.iter().find(|(asked, _)| *asked == question) {
                 return decoded.clone();
             }
-            let decoded = coded::decode(code, header, lots, vector);
+            let decoded = Strict.decode(code, header, lots, vector);
             known.truncate(VECTORS_MAX - 1);
             known.push_front((question, decoded.clone()));
             decoded

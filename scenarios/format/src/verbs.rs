@@ -611,6 +611,15 @@ verbs! {
             /// Whether it must differ.
             changed: bool,
         }
+        /// `zipnet archive --verify` finds neither damage nor a gap.
+        ArchiveIntact = "archive-intact" {
+            /// In each of these archives.
+            node: Nodes,
+            /// The servers that it pins.
+            pins: Nodes,
+            /// How many logs each archive holds.
+            logs: Int<1, 1000>,
+        }
         /// The servers are all in one group and share one log.
         SameLog = "same-log" {
             /// The servers.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::id::PeerId;
 use zipnet_core::time::Time;
+use zipnet_reports_format::words::counted;
 use zipnet_scenarios_format::node::{Nodes, Role};
 use zipnet_scenarios_format::scenario::StepId;
 use zipnet_scenarios_format::value::{Int, Span};
@@ -144,6 +145,14 @@ impl<S: Site> Run<'_, S> {
                     groups.insert(*node, self.site.group(*node).await);
                 }
                 self.compare_ids("group", &groups, self.groups.get(since), *changed)
+            }
+            Check::ArchiveIntact { node, pins, logs } => {
+                let nodes = self.choose(node, Purpose::Look).await?;
+                let pins = self.choose(pins, Purpose::Look).await?;
+                self.each_of(&nodes, |node| match self.site.verify_archive(node, &pins)? {
+                    held if held == logs.get() => Ok(()),
+                    held => Err(format!("holds {}", counted(held, "log"))),
+                })
             }
             Check::LogId { node, since: StepId(since), changed } => {
                 let mut logs = BTreeMap::new();

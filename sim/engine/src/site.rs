@@ -177,6 +177,14 @@ pub trait Site {
         Err(Refusal(NO_READERS.to_owned()))
     }
 
+    /// How many logs an archive holds, if a reader with these pins can read all of it offline.
+    ///
+    /// # Errors
+    /// Its first flaw, in words that follow its name.
+    fn verify_archive(&self, _: NodeId, _pins: &[NodeId]) -> Result<u64, String> {
+        Err("is not a simulated archive".to_owned())
+    }
+
     /// The saved positions of an archive or a resuming reader, with its current log last.
     ///
     /// # Errors

@@ -12,10 +12,9 @@ use zipnet_core::id::LogId;
 use zipnet_core::message::Record;
 use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
-use zipnet_node::config::parse_peer;
 use zipnet_node::world::Disk as _;
 use zipnet_properties::remembered::Remembering;
-use zipnet_reader::layout::{PARTIAL, SEALED, file_name};
+use zipnet_reader::layout::{PARTIAL, SEALED, file_name, parse_log};
 use zipnet_reader::{FetchError, Gap, Store};
 use zipnet_scenarios_format::words::Hosting;
 use zipnet_sim_world::disk::{Crash, SimDisk};
@@ -116,7 +115,7 @@ impl Archive {
 /// The log and the number of a record file.
 fn place(name: &str) -> Option<(LogId, u64)> {
     let (log, file) = name.split_once('/')?;
-    Some((LogId(parse_peer(log)?.0), file.split_once('.')?.0.parse().ok()?))
+    Some((parse_log(log)?, file.split_once('.')?.0.parse().ok()?))
 }
 
 fn forged(entry: Entry, params: &RoundParams) -> Option<Entry> {
@@ -136,7 +135,8 @@ fn forged(entry: Entry, params: &RoundParams) -> Option<Entry> {
 #[derive(Debug)]
 pub(super) struct Folder {
     pub(super) archive: Archive,
-    pub(super) disk: SimDisk,
+    /// `None` for a command that only reads.
+    pub(super) disk: Option<SimDisk>,
 }
 
 impl Folder {
@@ -146,7 +146,7 @@ impl Folder {
         what: &str,
         change: impl FnOnce(&mut BTreeMap<String, Stored>) -> Option<()>,
     ) -> io::Result<()> {
-        self.disk.write("archive", what)?;
+        self.disk.as_ref().ok_or(io::ErrorKind::PermissionDenied)?.write("archive", what)?;
         change(&mut lock(&self.archive.0).files).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 }

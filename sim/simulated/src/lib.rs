@@ -55,7 +55,7 @@ use zipnet_scenarios_format::verbs::{Always, Do, FaultDo};
 use zipnet_scenarios_format::words::{self, Apply, Deviation, DiskFate, Metric, Word as _};
 use zipnet_sim_adversary::{self as adversary, Hearsay, Liar, Overheard, Ring, Shown};
 use zipnet_sim_engine as engine;
-use zipnet_sim_engine::site::cast::{Cast, Hint, NodeId};
+use zipnet_sim_engine::site::cast::{Cast, Hint, NodeId, instance_of};
 use zipnet_sim_engine::site::platforms::Platforms;
 use zipnet_sim_engine::site::tuning;
 use zipnet_sim_engine::site::wires::{self, Paths};
@@ -90,6 +90,7 @@ mod readers;
 mod remains;
 mod start;
 mod submissions;
+mod verification;
 
 use answers::Answers;
 use archive::Archive;
@@ -723,11 +724,13 @@ impl Site for Machines {
     }
 
     fn serve(&mut self, node: NodeId, hosting: words::Hosting) -> Result<(), Refusal> {
-        let archive = self.get(node).archive.as_ref();
-        archive
-            .ok_or_else(|| Refusal(format!("{} is not one of the `archives`", self.cast.name(node))))?
-            .serve(hosting);
-        Ok(())
+        self.archive(node).map(|archive| archive.serve(hosting))
+    }
+
+    fn verify_archive(&self, node: NodeId, pins: &[NodeId]) -> Result<u64, String> {
+        let (archive, machine) = (self.archive(node).map_err(|_| "is not an archive")?, self.get(node));
+        let pins = pins.iter().map(|server| self.cast.peer(*server)).collect();
+        verification::verify(archive, &instance_of(self.cast.deployment(node)), machine.build.params, pins)
     }
 
     fn positions(&self, node: NodeId) -> Result<Vec<(LogId, Round, Digest)>, Refusal> {

@@ -23,7 +23,8 @@ use zipnet_properties::Seen;
 use zipnet_properties::reading::Read;
 use zipnet_properties::remembered::Remembering;
 use zipnet_reader::{
-    Catalog, CatchUp, Delivered, Feed, FetchError, Io, Item, Position, Positions, Retention, Settings, Writer,
+    Catalog, CatchUp, Delivered, Feed, FetchError, Io, Item, Limits, Position, Positions, Retention,
+    Settings, Writer,
 };
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::{Refusal, Site as _};
@@ -68,8 +69,10 @@ pub(super) struct Application {
 }
 
 impl Machines {
+    /// The program of a process that is about to start.
     pub(super) fn application(&self, node: NodeId) -> Application {
         let (member, machine) = (self.cast.get(node), self.get(node));
+        lock(&machine.progress).feed = None;
         let others = self.cast.of_role(member.home, Role::Client).filter(|other| *other != node);
         Application {
             node,
@@ -83,12 +86,16 @@ impl Machines {
         }
     }
 
+    pub(super) fn archive(&self, node: NodeId) -> Result<&Archive, Refusal> {
+        let refusal = || Refusal(format!("{} is not one of the `archives`", self.cast.name(node)));
+        self.get(node).archive.as_ref().ok_or_else(refusal)
+    }
+
     pub(super) fn saved_positions(&self, node: NodeId) -> Result<Vec<(LogId, Round, Digest)>, Refusal> {
-        let Application { resumes, own, progress, .. } = self.application(node);
-        if !resumes && own.is_none() {
+        if !self.cast.resumes(node) && !self.cast.is_archive(node) {
             return Err(Refusal(format!("{} is in neither `archives` nor `resuming`", self.cast.name(node))));
         }
-        Ok(lock(&progress).saved.iter().map(|position| position.parts()).collect())
+        Ok(lock(&self.get(node).progress).saved.iter().map(|position| position.parts()).collect())
     }
 
     pub(super) fn gaps_if_caught_up(&self, node: NodeId) -> Result<u64, String> {
@@ -131,7 +138,11 @@ impl Application {
         let Part::Reader(part) = &config.part else { unreachable!("only readers have an application") };
         let (instance, params, disk) = (config.instance.name(), config.build.params, world.disk());
         let open = |archive| {
-            Writer::new(Catalog::open(Box::new(Folder { archive, disk: disk.clone() }), instance, params)?)
+            Writer::new(Catalog::open(
+                Box::new(Folder { archive, disk: Some(disk.clone()) }),
+                instance,
+                params,
+            )?)
         };
         let writer = self.own.clone().map(open).transpose()?;
         let text = |name| disk.read(name).map(Option::unwrap_or_default);
@@ -226,7 +237,7 @@ impl Io for Process {
         SimRuntime::sleep(duration).await;
     }
 
-    async fn fetch(&mut self, archive: usize, name: &str, _: u64) -> Result<Vec<u8>, FetchError> {
+    async fn fetch(&mut self, archive: usize, name: &str, _: Limits) -> Result<Vec<u8>, FetchError> {
         SimRuntime::sleep(REQUEST).await;
         self.application.archives[archive].1.get(name, &self.params)
     }

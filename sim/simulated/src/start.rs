@@ -126,7 +126,8 @@ impl Machines {
                 }
                 let config = Config { tuning, ..config };
                 match application {
-                    Some(application) => application.run(world, checks, config, controls).await,
+                    // Unboxed, its state would count toward the memory of every node.
+                    Some(application) => Box::pin(application.run(world, checks, config, controls)).await,
                     None => zipnet_sim_node::run(world, checks, config, controls).await,
                 }
             }

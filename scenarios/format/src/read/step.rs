@@ -259,6 +259,7 @@ fn check_fits(reader: &mut Reader<'_>, call: &Value<'_>, check: &Check) {
         | Check::GroupId { .. }
         | Check::LogId { .. }
         | Check::SameLog { .. }
+        | Check::ArchiveIntact { .. }
         | Check::Refused { .. }
         | Check::Wiped { .. }
         | Check::OpensNoPastRound { .. }
