@@ -139,7 +139,7 @@ impl<I: Io> Archives<I> {
             let cause = match self.get(source, INDEX, Index::BYTES_MAX).await?.map(|it| Index::parse(&it)) {
                 Err(cause) => format!("it has no index; check the URL or path ({cause})"),
                 Ok(Err(flaw)) => format!("its index is unusable: {flaw}"),
-                Ok(Ok(index)) if index.instance != self.instance => {
+                Ok(Ok(index)) if !index.is_of(&self.instance) => {
                     format!("it belongs to instance {}", index.instance)
                 }
                 Ok(Ok(index)) => return Some(Arc::clone(self.sources[source].index.insert(Arc::new(index)))),

@@ -36,17 +36,17 @@ pub(crate) fn parse_parameters(bytes: &[u8]) -> Option<RoundParams> {
         .ok()
 }
 
-/// The file that names the log before this one. It keeps the order of logs when their folders are copied.
-pub(crate) fn previous_name(log: LogId) -> String {
-    format!("{log}/previous")
+/// The file that lists a log with those before and after it. It keeps their order when the folder is copied.
+pub(crate) fn order_name(log: LogId) -> String {
+    format!("{log}/order")
 }
 
-pub(crate) fn previous_text(previous: LogId) -> String {
-    format!("{HEADER}{previous}\n")
+pub(crate) fn order_text(logs: &[LogId]) -> String {
+    [HEADER.to_owned()].into_iter().chain(logs.iter().map(|log| format!("{log}\n"))).collect()
 }
 
-pub(crate) fn parse_previous(bytes: &[u8]) -> Option<LogId> {
-    parse_log(body(bytes)?.next()?)
+pub(crate) fn parse_order(bytes: &[u8]) -> Option<Vec<LogId>> {
+    body(bytes)?.map(parse_log).collect()
 }
 
 /// The log with this id, which is also the name of its folder.

@@ -379,10 +379,12 @@ fn logs_keep_their_order_when_a_folder_is_copied_or_the_index_is_lost() {
         let mut repaired = archive(logs[..missed].iter().chain(&logs[missed + 1..]));
         let folder = logs[missed].record.log.to_string();
         repaired.extend(whole.clone().into_iter().filter(|(name, _)| name.starts_with(&folder)));
-        assert_eq!(order(repaired), [3, 1, 4, 2], "without log {missed}");
+        assert_eq!(order(repaired.clone()), [3, 1, 4, 2], "without log {missed}");
+        repaired.remove(layout::INDEX);
+        assert_eq!(order(repaired), [3, 1, 4, 2], "without log {missed} and the index");
     }
     let (first, last) = (logs[0].record.log, logs[3].record.log);
-    whole.insert(layout::previous_name(first), layout::previous_text(last).into());
+    whole.insert(layout::order_name(first), layout::order_text(&[last, first]).into());
     assert_eq!(order(whole).len(), 4, "a cycle loses no log");
 }
 
@@ -410,4 +412,23 @@ fn a_reader_is_behind_while_its_position_precedes_the_declared_end() {
         feed.is_behind()
     };
     assert!(is_behind(&log[0]) && !is_behind(&log[1]));
+}
+
+#[test]
+fn a_missed_log_is_named_with_the_archive_that_lacks_it() {
+    let [old, missed, live] = [1, 2, 3].map(|log| pinned(log, [1]).remove(0));
+    let (whole, mut lacking) = (archive([&old, &missed, &live]), archive([&old, &live]));
+    let edited = String::from_utf8_lossy(&lacking[layout::INDEX]).replace('\n', " \r\n");
+    lacking.insert(layout::INDEX.to_owned(), edited.into());
+    let mut both = World::new([whole.clone(), lacking.clone()]);
+    assert_eq!(both.read(&[old.position()], &[&live], &[]), "r1..r1 log3 r1");
+    assert!(both.warnings.contains("archive 1: it disagrees"), "{}", both.warnings);
+
+    for (files, after, is_named) in
+        [(lacking, &old, true), (whole.clone(), &old, false), (whole, &missed, false)]
+    {
+        let mut world = World::new([files]);
+        world.read(&[after.position()], &[&live], &[&old, &missed]);
+        assert_eq!(world.warnings.contains("has ended, but was not read"), is_named, "{}", world.warnings);
+    }
 }

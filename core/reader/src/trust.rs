@@ -42,6 +42,17 @@ impl Trust {
         pins.filter(|server| !has_signed(server)).copied().collect()
     }
 
+    /// The logs whose last record all operators name.
+    pub(crate) fn ended_logs(&self) -> Vec<LogId> {
+        let named = self
+            .operators
+            .iter()
+            .flat_map(Operators::active)
+            .take(1)
+            .flat_map(|it| it.declares.ended_logs.keys());
+        named.copied().filter(|log| self.end_of(*log).is_some()).collect()
+    }
+
     /// The last record of a log, if all operators name it.
     pub(crate) fn end_of(&self, log: LogId) -> Option<Link> {
         self.operators.as_ref()?.end_of(&log).map(|(round, digest)| Link { round, digest })

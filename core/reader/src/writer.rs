@@ -13,7 +13,7 @@ use zipnet_core::id::{Digest, LogId};
 use zipnet_core::params::RoundParams;
 
 use crate::layout::{
-    INDEX, PARTIAL, SEALED, file_name, parameters_name, parameters_text, previous_name, previous_text,
+    INDEX, PARTIAL, SEALED, file_name, order_name, order_text, parameters_name, parameters_text,
 };
 
 mod catalog;
@@ -179,8 +179,11 @@ impl Writer {
             Some(_) => {}
             None => {
                 self.write_index()?;
-                if let Some(previous) = self.catalog.logs.iter().take_while(|it| it.id != log).last() {
-                    self.catalog.store.replace(&previous_name(log), previous_text(previous.id).as_bytes())?;
+                let order = Vec::from_iter(self.catalog.logs.iter().map(|it| it.id));
+                // Either folder may later be copied into an archive that has missed its log.
+                let previous = order.iter().copied().take_while(|id| *id != log).last();
+                for id in previous.into_iter().chain([log]) {
+                    self.catalog.store.replace(&order_name(id), order_text(&order).as_bytes())?;
                 }
             }
         }

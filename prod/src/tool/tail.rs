@@ -120,7 +120,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         // A reader that has seen enough is an end as well.
         () = flags::cut_off() => Ok(false),
     };
-    let is_behind = has_start && reader.is_behind();
+    let is_behind = (has_start || matches.contains_id("resume")) && reader.is_behind();
     let closed = reader.close().await.map_err(|reason| reason.to_string());
     let saved = bookmark.finish().await;
     if is_interrupted? && is_behind {

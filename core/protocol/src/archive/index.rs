@@ -48,6 +48,12 @@ impl Index {
         Ok(index)
     }
 
+    /// Whether it belongs to this instance. An editor may have left spaces around the name.
+    #[must_use]
+    pub fn is_of(&self, instance: &str) -> bool {
+        self.instance.trim() == instance.trim()
+    }
+
     fn position(&self, log: LogId) -> Option<usize> {
         self.logs.iter().position(|(listed, _)| *listed == log)
     }

@@ -8,6 +8,7 @@ use zipnet_core::checks::{Check, Checks};
 use zipnet_core::id::{LogId, Round};
 
 use super::{CatchUp, Cursor, after};
+use crate::trust::Trust;
 use crate::{Gap, Io, Item};
 
 /// The most logs that are read between two others. An index can invent them, and each one costs the reader time.
@@ -91,11 +92,19 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                 continue;
             }
             old = loop {
-                let Some((log, is_agreed)) = between.next() else { return };
-                if is_agreed && entered < LOGS_MAX {
-                    break log;
+                let Some((log, dissenter)) = between.next() else { return };
+                match dissenter {
+                    None if entered < LOGS_MAX => break log,
+                    None => self.warn(format!("the archives list more than {LOGS_MAX} logs to catch up on")),
+                    Some(source) => {
+                        let cause = format!(
+                            "it disagrees with another archive on whether log {} comes next, so that log is skipped. If \
+                             this one has missed the log, repair it or read without it",
+                            log.short()
+                        );
+                        self.archives.complain(source, &cause);
+                    }
                 }
-                self.warn(format!("the archives disagree on whether log {} comes next", log.short()));
                 self.skip(log, Round(1)).await;
             };
             self.warn(format!("only the archives' indexes say that log {} comes next", old.short()));
@@ -111,28 +120,41 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         }
     }
 
-    /// The unread logs between the old one and the live one, each with whether the indexes agree on it. One archive could
+    /// The unread logs between the old one and the live one, each with an archive whose index disagrees. One archive could
     /// otherwise have a reader repeat an older log.
-    async fn between(&mut self, old: LogId) -> Vec<(LogId, bool)> {
+    async fn between(&mut self, old: LogId) -> Vec<(LogId, Option<usize>)> {
         let (live, mut indexes) = (self.archives.live.unwrap_or_default(), Vec::new());
         loop {
             for source in self.archives.order() {
-                indexes.extend(self.archives.index(source).await);
+                indexes.extend(self.archives.index(source).await.map(|index| (source, index)));
             }
             if !indexes.is_empty() || !self.retry().await {
                 break;
             }
         }
-        let lists = indexes.iter().filter_map(|index| index.between(old, live));
+        let lists = indexes.iter().filter_map(|(_, index)| index.between(old, live));
         let mut logs = lists.max_by_key(Vec::len).unwrap_or_default();
         logs.retain(|log| !self.cursors.contains_key(log));
+        for ended in self.feed.trust(Trust::ended_logs) {
+            let is_earlier = indexes.iter().any(|(_, index)| {
+                index.logs.iter().map(|(log, _)| *log).take_while(|log| *log != old).any(|log| log == ended)
+            });
+            if !(is_earlier || logs.contains(&ended) || self.cursors.contains_key(&ended)) {
+                self.warn(format!(
+                    "log {} has ended, but was not read, and no archive lists it before this reader's logs or between them",
+                    ended.short()
+                ));
+            }
+        }
         // An archive that lags has no opinion.
         let agrees = |log: LogId, index: &Index| match index.between(old, live) {
             Some(between) if between.contains(&log) => true,
             Some(_) => index.logs.iter().all(|(listed, _)| ![log, live].contains(listed)),
             None => true,
         };
-        logs.into_iter().map(|log| (log, indexes.iter().all(|index| agrees(log, index)))).collect()
+        let dissenter =
+            |log| indexes.iter().find(|(_, index)| !agrees(log, index)).map(|(source, _)| *source);
+        logs.into_iter().map(|log| (log, dissenter(log))).collect()
     }
 
     /// Delivers the rest of a log, or says what is missing from it.

@@ -11,8 +11,7 @@ use zipnet_core::params::RoundParams;
 
 use super::Store;
 use crate::layout::{
-    INDEX, PARTIAL, SEALED, file_name, parameters_name, parse_log, parse_parameters, parse_previous,
-    previous_name,
+    INDEX, PARTIAL, SEALED, file_name, order_name, parameters_name, parse_log, parse_order, parse_parameters,
 };
 use crate::{Position, Positions};
 
@@ -32,8 +31,6 @@ pub struct Catalog {
 pub(super) struct Log {
     pub(super) id: LogId,
     pub(super) params: Option<RoundParams>,
-    /// The log before it, as its folder said when the archive was opened.
-    previous: Option<LogId>,
     /// By number, whether the file has a confirmed record.
     pub(super) files: BTreeMap<u64, bool>,
 }
@@ -50,7 +47,7 @@ impl Catalog {
                 io::Error::other(format!("its file `{INDEX}` is unusable: {flaw}; delete it to rebuild it"))
             };
             let index = Index::parse(&bytes).map_err(unusable)?;
-            if index.instance != instance {
+            if !index.is_of(instance) {
                 return Err(io::Error::other(format!("it belongs to instance {}", index.instance)));
             }
             listed.extend(index.logs.into_iter().map(|(log, _)| log));
@@ -65,35 +62,41 @@ impl Catalog {
         unlisted.sort_by_cached_key(|log| {
             Reverse(catalog.numbers(*log).last().and_then(|last| catalog.age(*log, *last)))
         });
-        let order = catalog.order(listed, &unlisted);
+        let order = catalog.order(&listed, &unlisted)?;
         catalog.logs.sort_by_key(|log| order.iter().position(|id| *id == log.id));
         Ok(Self { unlisted, ..catalog })
     }
 
-    /// Places each unlisted log, oldest first, after the one that its folder names. The others count as the oldest: between
-    /// two listed ones, they could be delivered to readers a second time.
-    fn order(&self, listed: Vec<LogId>, unlisted: &[LogId]) -> Vec<LogId> {
-        let previous = |id: LogId| {
-            let named = self.logs.iter().find(|log| log.id == id)?.previous;
-            named.filter(|named| self.logs.iter().any(|log| log.id == *named))
-        };
-        let (mut waiting, mut order): (Vec<_>, Vec<_>) =
-            unlisted.iter().partition(|id| previous(**id).is_some());
-        order.extend(listed);
-        // The newest goes first, so that an older log with the same predecessor ends up before it.
-        while let Some((next, after)) = waiting.iter().enumerate().rev().find_map(|(next, id)| {
-            Some((next, order.iter().position(|placed| Some(*placed) == previous(*id))?))
-        }) {
-            order.insert(after + 1, waiting.remove(next));
+    /// Merges the order of the listed logs with what the folders of the others say. Where they say nothing, an unlisted log
+    /// counts as older: between two listed ones, it could be delivered to readers a second time.
+    fn order(&self, listed: &[LogId], unlisted: &[LogId]) -> io::Result<Vec<LogId>> {
+        let mut waiting = [unlisted, listed].concat();
+        let mut claims = Vec::new();
+        for log in unlisted {
+            claims.extend(self.store.read(&order_name(*log))?.and_then(|bytes| parse_order(&bytes)));
         }
-        [waiting, order].concat()
+        let must_precede = |one: &LogId, other: &LogId| {
+            let precedes =
+                |order: &[LogId]| order.iter().skip_while(|log| *log != one).skip(1).any(|log| log == other);
+            if listed.contains(one) && listed.contains(other) {
+                precedes(listed)
+            } else {
+                claims.iter().any(|claim| precedes(claim))
+            }
+        };
+        let mut order = Vec::new();
+        while !claims.is_empty() && !waiting.is_empty() {
+            let is_next = |log: &LogId| !waiting.iter().any(|other| must_precede(other, log));
+            // Without one, the folders contradict each other.
+            let next = waiting.iter().position(is_next).unwrap_or(0);
+            order.push(waiting.remove(next));
+        }
+        Ok([order, waiting].concat())
     }
 
     fn scan(&mut self, log: LogId) -> io::Result<()> {
         self.log_mut(log).params =
             self.store.read(&parameters_name(log))?.and_then(|bytes| parse_parameters(&bytes));
-        self.log_mut(log).previous =
-            self.store.read(&previous_name(log))?.and_then(|bytes| parse_previous(&bytes));
         for name in self.store.list(&log.to_string())? {
             if let Some((number, extension @ (SEALED | PARTIAL))) = name.split_once('.')
                 && let Ok(number) = number.parse()
@@ -161,7 +164,7 @@ impl Catalog {
     /// A log, which is added as the newest one if it is unknown.
     pub(super) fn log_mut(&mut self, id: LogId) -> &mut Log {
         let at = self.logs.iter().position(|log| log.id == id).unwrap_or_else(|| {
-            self.logs.push(Log { id, params: None, previous: None, files: BTreeMap::new() });
+            self.logs.push(Log { id, params: None, files: BTreeMap::new() });
             self.logs.len() - 1
         });
         &mut self.logs[at]

@@ -16,16 +16,15 @@ use crate::flags;
 use crate::tool::Outcome;
 
 fn catalog(folder: &Path) -> Result<Catalog, String> {
-    let unusable =
-        |why: String| format!("the index of {} is unusable: {why}; --reindex rebuilds it", folder.display());
+    let unusable = |why: String| format!("the index of {} is unusable: {why}", folder.display());
     let bytes = Source::new(&folder.to_string_lossy()).fetch(INDEX, Limits::patient(Index::BYTES_MAX));
-    let index = Index::parse(&bytes.map_err(|it| unusable(it.to_string()))?)
-        .map_err(|it| unusable(it.to_string()))?;
+    let bytes = bytes.map_err(|it| unusable(format!("{it}; --reindex rebuilds it")))?;
+    let index = Index::parse(&bytes).map_err(|it| unusable(format!("{it}; delete it, and run --reindex")))?;
     let catalog = Catalog::open(Box::new(Folder::unlocked(folder)), &index.instance, RoundParams::DEFAULT);
     let catalog = catalog.map_err(|reason| format!("failed to read {}: {reason}", folder.display()))?;
     match catalog.unlisted() {
         [] => Ok(catalog),
-        [log, ..] => Err(unusable(format!("it lacks log {}", log.short()))),
+        [log, ..] => Err(unusable(format!("it lacks log {}; --reindex adds it", log.short()))),
     }
 }
 

@@ -42,7 +42,7 @@ impl Source {
     pub fn index(&self, instance: &str) -> Result<Index, String> {
         let bytes = self.get(INDEX, Index::BYTES_MAX)?.ok_or("it has no index; check the URL or path")?;
         let index = Index::parse(&bytes).map_err(|flaw| format!("its index is unusable: {flaw}"))?;
-        if index.instance != instance {
+        if !index.is_of(instance) {
             return Err(format!("it belongs to instance {}", index.instance));
         }
         Ok(index)
