@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use litemap::LiteMap;
-use zipnet_core::id::{PeerId, Round};
+use zipnet_core::id::{PeerId, Role, Round};
 use zipnet_core::refused::Refused;
 use zipnet_core::time::Time;
 use zipnet_facts::{Fact, Refusal};
@@ -100,6 +100,8 @@ impl Property for Blame {
             ));
         }
         match seen {
+            // No cause is about a client. One names it only if its id was mistaken for that of a server, as in a pin.
+            Seen::Started(_) if subject.role == Role::Client => {}
             Seen::Started(_) => {
                 self.well.entry(subject.peer).or_insert(Some(now));
             }
@@ -200,6 +202,15 @@ mod tests {
         real.see("server-2", started()).expect("it starts");
         real.pass(SETTLED);
         real.fact("server-1", stalled("unsigned", "server-2")).expect("a real machine may be slow");
+    }
+
+    #[test]
+    fn a_pin_that_is_the_id_of_a_client_may_be_named() {
+        let mut judge = judge(Duration::ZERO);
+        judge.see("client-1", started()).expect("it starts");
+        judge.pass(SETTLED);
+        judge.fact("client-2", stalled("declines", "client-1")).expect("no roster has it");
+        judge.fact("client-2", stalled("declines", "server-2")).expect_err("it is well");
     }
 
     /// Both servers open round 1. Then the first rejects an opening every 3 s, and the second one opens a round or not.

@@ -26,7 +26,8 @@ impl Property for Gauges {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        if seen.begins() {
+        // A frozen process is not read, so two readings around a freeze say nothing about the time between them.
+        if seen.begins() || matches!(seen, Seen::Hindered { over: true }) {
             self.read.retain(|(node, _), _| *node != subject.node);
         }
         if let (Seen::Misreports(what), false) = (seen, subject.liar) {
@@ -76,5 +77,17 @@ mod tests {
             read(shown, held).expect("it follows");
         }
         read(2, 3).expect_err("it is stuck");
+    }
+
+    #[test]
+    fn the_lag_is_measured_from_the_end_of_a_freeze() {
+        let (mut judge, wrong) =
+            (Judge::new(Gauges::default()), Seen::Gauge { name: "leader", shown: 0, held: 1 });
+        judge.see("server-1", wrong).expect("it lags");
+        judge.pass(Duration::from_secs(LAG_S));
+        judge.see("server-1", Seen::Hindered { over: true }).expect("it resumes");
+        judge.see("server-1", wrong).expect("it may have been right in between");
+        judge.pass(Duration::from_secs(LAG_S));
+        judge.see("server-1", wrong).expect_err("it is stuck");
     }
 }
