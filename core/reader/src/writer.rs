@@ -9,6 +9,7 @@ use core::time::Duration;
 use std::io;
 
 use zipnet_core::archive::{Entry, File, Flaw, ROUNDS_PER_FILE, file_of};
+use zipnet_core::checks::Strict;
 use zipnet_core::id::{Digest, LogId};
 use zipnet_core::params::RoundParams;
 
@@ -175,7 +176,7 @@ impl Writer {
         let log = entry.log;
         match self.catalog.log_mut(log).params {
             // Another archive's parameters are only a claim, and a record without messages fits many.
-            Some(stored) if stored == *params || entry.fits(&stored) => return Ok(()),
+            Some(stored) if stored == *params || entry.open(&stored, &Strict).is_ok() => return Ok(()),
             Some(_) => {}
             None => {
                 self.write_index()?;

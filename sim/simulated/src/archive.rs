@@ -54,6 +54,13 @@ impl Archive {
         (state.hosting, state.copy) = (Some(hosting), state.files.clone());
     }
 
+    /// A copy of its files without this one.
+    pub(super) fn without(&self, name: &str) -> Self {
+        let mut files = lock(&self.0).files.clone();
+        files.remove(name);
+        Self(Arc::new(Mutex::new(State { files, ..State::default() })))
+    }
+
     pub(super) fn clear(&self) {
         lock(&self.0).files.clear();
     }

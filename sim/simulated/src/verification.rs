@@ -11,6 +11,7 @@ use zipnet_core::id::{LogId, PeerId};
 use zipnet_core::params::RoundParams;
 use zipnet_core::time::Time;
 use zipnet_properties::remembered::Remembering;
+use zipnet_reader::layout::INDEX;
 use zipnet_reader::{Catalog, CatchUp, Feed, FetchError, Io, Item, Limits, Positions, Settings, Store as _};
 
 use crate::archive::{Archive, Folder};
@@ -27,6 +28,10 @@ pub(super) fn verify(
     let catalog = Catalog::open(Box::new(folder()), instance, params).map_err(unreadable)?;
     if let Some(log) = catalog.unlisted().first() {
         return Err(format!("does not list log {}", log.short()));
+    }
+    let copy = Box::new(Folder { archive: archive.without(INDEX), disk: None });
+    if Catalog::open(copy, instance, params).map_err(unreadable)?.index() != catalog.index() {
+        return Err("would get another index if that were rebuilt".to_owned());
     }
     let anchors = Pins { servers: pins.iter().copied().collect(), ..Pins::default() };
     let settings = Settings {

@@ -86,12 +86,6 @@ impl Entry {
         &self.bytes
     }
 
-    /// Whether these round parameters decode the record to the messages that its tree names.
-    #[must_use]
-    pub fn fits(&self, params: &RoundParams) -> bool {
-        decode(&self.bytes, params).is_ok_and(|(record, _)| is_decodable(params, &record))
-    }
-
     /// Decodes the record and verifies its signatures against its own roster. That does not make it trustworthy: it must
     /// also be in a [`super::Span`].
     ///
@@ -128,15 +122,11 @@ impl Entry {
         params: &RoundParams,
         checks: &impl Checks,
     ) -> Result<SignedRecord, Flaw> {
-        let is_sound = is_decodable(params, &record);
+        let is_sound = fits(params, &record.broadcast) && matches_tree(params, &record);
         let mut signed = SignedRecord::new(Arc::new(record));
         let is_signed = signed.add(signatures, checks).is_ok() && signed.provisional();
         if is_sound && is_signed { Ok(signed) } else { Err(Flaw::Signatures(self.round)) }
     }
-}
-
-fn is_decodable(params: &RoundParams, record: &Record) -> bool {
-    fits(params, &record.broadcast) && matches_tree(params, record)
 }
 
 fn decode(bytes: &[u8], params: &RoundParams) -> Result<(Record, Vec<RecordSignature>), Flaw> {
