@@ -302,7 +302,7 @@ pub enum Doubt {
         log: LogId,
         /// The first round that was wanted.
         from: Round,
-        /// The oldest record that can be had.
+        /// The round after the last missing one. It equals `from` if the extent of the gap is unknown.
         oldest: Round,
     },
     /// Servers have signed two records of one round. This must never happen: the committee, or some of it, lies.

@@ -75,8 +75,8 @@ pub struct Reading {
     statements: Vec<Statement>,
     /// Servers that have deviated, or lost their state.
     faulty: BTreeSet<PeerId>,
-    /// The records that servers have finalized, and the newest round of any log.
-    genuine: BTreeSet<Digest>,
+    /// The records that servers have finalized, with their rounds, and the newest round of any log.
+    genuine: BTreeMap<Digest, Round>,
     newest: Round,
     /// The first confirmed record of each round, with the pins of its reader.
     confirmed: BTreeMap<(LogId, Round), (Digest, Vec<PeerId>)>,
@@ -159,7 +159,7 @@ impl Reading {
                 } else {
                     self.judge_provisional(reader, record)?
                 }
-                reader.take(now, record, confirmed)
+                reader.take(now, record, confirmed, self.genuine.get(&record.previous).copied())
             }
             Read::Gap { log, rounds: (from, oldest), archived } => {
                 let (pins, has_waited) = (self.pins(reader), reader.progress.after(reader.wait) <= now);
@@ -224,13 +224,14 @@ impl Reading {
         let leaps = record.round.0 > self.newest.0 + AHEAD_MAX
             || reader.logs.get(&record.log).is_some_and(|it| it.gap.is_some());
         let pins_honest = self.pins(reader).iter().any(|pin| !self.faulty.contains(pin));
-        let is_sound = !leaps || !pins_honest || self.genuine.contains(&record.digest());
+        let is_sound = !leaps || !pins_honest || self.genuine.contains_key(&record.digest());
         need(is_sound, "unconfirmed", || format!("follows a forged provisional record to {}", record.round))
     }
 }
 
 impl Reader {
-    fn take(&mut self, now: Time, record: &Record, confirmed: bool) -> Verdict {
+    /// `before` is the round of the record's predecessor. The rounds between the two were abandoned, so a gap need not cover them.
+    fn take(&mut self, now: Time, record: &Record, confirmed: bool, before: Option<Round>) -> Verdict {
         let (round, digest, is_first) = (record.round, record.digest(), self.log.is_none());
         need(*self.log.get_or_insert(record.log) == record.log, "order", || {
             "changes the log without notice".to_owned()
@@ -240,7 +241,11 @@ impl Reader {
         if is_first {
             log.last = (Round(round.0 - 1), record.previous);
         }
-        let ends_gap = log.gap.take().is_some_and(|end| end == round || record.previous == Digest::default());
+        let ends_gap = log.gap.take().is_some_and(|end| {
+            end == round
+                || record.previous == Digest::default()
+                || before.is_some_and(|before| before < end && end < round)
+        });
         if let Some(at) = log.provisional.iter().position(|known| *known == (round, digest)) {
             need(confirmed || ends_gap, "order", || format!("delivers {round} twice as provisional"))?;
             log.provisional.remove(at);
@@ -305,7 +310,7 @@ impl Property for Reading {
             }
             (_, Some(Fact::StatementAccepted { operator, sequence, .. })) => accept(*operator, *sequence),
             (_, Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end })) => {
-                self.genuine.insert(end.record);
+                self.genuine.insert(end.record, end.round);
                 self.newest = self.newest.max(end.round);
             }
             _ => {}
@@ -364,6 +369,18 @@ mod tests {
                 holds,
                 "{gap:?}"
             );
+        }
+    }
+
+    #[test]
+    fn a_gap_need_not_cover_abandoned_rounds_after_it() {
+        for (lost, holds) in [(3, true), (4, false)] {
+            let (mut judge, first) = after_first();
+            let lost = record(lost, first.digest());
+            judge.fact("server-1", lost.finalized()).expect("a record");
+            let gap = Read::Gap { log: first.log, rounds: (Round(2), Round(4)), archived: &[] };
+            judge.see("client-1", Seen::Read(&gap)).expect("a gap");
+            assert_eq!(deliver(&mut judge, &record(5, lost.0.digest()).0).is_ok(), holds);
         }
     }
 
