@@ -81,7 +81,7 @@ fn path(folder: &Path, name: &str) -> PathBuf {
 fn names(folder: &Path) -> Vec<String> {
     let name = |entry: std::io::Result<fs::DirEntry>| entry.unwrap().file_name().into_string().unwrap();
     let mut names: BTreeSet<_> = fs::read_dir(path(folder, "")).unwrap().map(name).collect();
-    assert!(names.remove("parameters"));
+    assert!(names.remove("parameters") && names.remove("order"));
     names.into_iter().collect()
 }
 
@@ -239,7 +239,10 @@ async fn bad_archives_are_named_and_nothing_unverified_is_delivered() {
     fs::write(stripped.join("index"), index.replace(&live.to_string(), &LogId([3; 32]).to_string())).unwrap();
     let (items, warnings) = read_old(config(), &[&stripped, &good]).await;
     assert_eq!(items, real(1021..=1028), "{warnings}");
-    assert!(warnings.contains("disagree on whether log 0303030303"), "{warnings}");
+    assert!(
+        warnings.contains("good: it disagrees with another archive on whether log 0303030303"),
+        "{warnings}"
+    );
     assert_eq!(warnings.matches("stay provisional").count(), 1, "only for the retired key: {warnings}");
 
     let (items, warnings) = read_old(config(), &[&forged]).await;
