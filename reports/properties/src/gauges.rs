@@ -54,7 +54,7 @@ impl Property for Gauges {
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {
-        self.read.is_empty().then_some("no gauge was compared")
+        (self.cases == 0).then_some("no gauge was compared")
     }
 }
 
