@@ -85,6 +85,14 @@ pub struct Config {
     pub key_age_max: Duration,
 }
 
+impl Config {
+    /// How much earlier than `rekey_after` the round key is replaced if a round ends then: five default round periods.
+    #[must_use]
+    pub fn rekey_lead(&self) -> Duration {
+        self.rekey_after.checked_div(8).unwrap_or_default().min(Duration::from_secs(15))
+    }
+}
+
 /// What happens to a client. Together, these hold the messages that it publishes: production writes no log of them.
 #[derive(Clone)]
 #[expect(clippy::large_enum_variant, reason = "an input lives for one call")]

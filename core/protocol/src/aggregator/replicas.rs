@@ -81,11 +81,16 @@ impl Replicas {
         self.versions.len() < before
     }
 
-    /// Until when no change of the registry is proposed, if there were many since the newest header.
+    /// Until when no change of the registry is proposed, if there were several since the newest header. The pause doubles
+    /// with each change, so that a burst of new keys fills a few large batches before the versions run out.
     pub(super) fn pause_ends(&self, resend: Duration) -> Option<Time> {
         let fresh = self.versions.iter().filter(|replica| !replica.settled).count();
-        let end = self.changed_at.after(resend.saturating_mul(CHANGE_PAUSE));
-        (fresh.saturating_add(1) >= REPLICAS_KEPT).then_some(end)
+        let pause = match REPLICAS_KEPT.saturating_sub(fresh) {
+            0 | 1 => resend.saturating_mul(CHANGE_PAUSE),
+            left @ 2..=5 => resend.checked_div(1 << left.saturating_sub(1))?,
+            _ => return None,
+        };
+        Some(self.changed_at.after(pause))
     }
 
     pub(super) fn check(&self) {

@@ -43,6 +43,11 @@ impl<C: Checks> Client<C> {
             && current.envelope.is_some()
         {
             current.over = true;
+            // A key that is replaced just before the next round opens is not registered in time, and the client misses that
+            // round. Now is the longest time until then.
+            if self.rekey_at <= self.now.after(self.config.rekey_lead()) {
+                self.rekey_at = self.rekey_at.min(self.now);
+            }
         }
         if self.records.len() == ROUNDS_KEPT {
             self.records.pop_first();

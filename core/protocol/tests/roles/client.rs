@@ -771,6 +771,20 @@ fn rounds_that_are_shown_all_at_once_cost_the_oldest_message_and_not_the_client(
     assert_eq!(outcomes(&effects).iter().filter(|(_, outcome)| *outcome == Outcome::Unknown).count(), 1);
 }
 
+#[test]
+fn a_key_that_is_nearly_due_is_replaced_when_a_round_ends_and_not_just_before_the_next() {
+    for (age, is_replaced) in [(104, false), (106, true)] {
+        let mut play = linked(Strict, |_, config| config.rekey_after = Duration::from_secs(120));
+        let (key, plan) = (play.cast.clients[0].keyring.round_key(), Plan::round(1));
+        play.wait(Duration::from_secs(age));
+        let (live, effects) = join(&mut play, &plan);
+        assert_eq!(play.cast.clients[0].keyring.round_key(), key);
+        let record = record(&mut play, &plan, &live, &bodies(&effects)[0]);
+        hear_record(&mut play, &record, &[0, 1, 2]);
+        assert_eq!(play.cast.clients[0].keyring.round_key() != key, is_replaced, "at {age} s");
+    }
+}
+
 /// The aggregator keeps old bundles of a client, and can show them one after the other.
 #[test]
 fn a_key_ends_at_its_age_under_whatever_epochs_it_is_announced() {

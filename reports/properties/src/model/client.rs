@@ -77,6 +77,8 @@ struct Told {
 struct Own {
     bundle: Option<Bundle>,
     key_drawn: Time,
+    /// Whether a record has arrived shortly before the key is due, so that it may be replaced early.
+    is_key_due_soon: bool,
     awaits_bundle: bool,
     enrolled: bool,
     sealed: LiteMap<LogId, Round>,
@@ -287,7 +289,7 @@ impl Client {
         match (done, &mut own.current) {
             (Done::BundleMade(bundle), _) => {
                 if own.bundle.replace(bundle.clone()).is_none_or(|last| last.round_key != bundle.round_key) {
-                    own.key_drawn = now;
+                    (own.key_drawn, own.is_key_due_soon) = (now, false);
                 }
                 (own.awaits_bundle, own.enrolled) = (false, false);
             }
@@ -649,7 +651,11 @@ impl Client {
         } else if !has_no_key && !own.awaits_bundle {
             let is_busy = own.is_needed || self.series.iter().any(|series| series.is_open);
             let age = if is_busy { self.config.key_age_max } else { self.config.rekey_after };
-            turn.at(own.key_drawn.after(age), makes.is_some(), "replace its round key")?;
+            own.is_key_due_soon |= matches!(turn.received, Some((_, Message::Record { .. })))
+                && own.key_drawn.after(self.config.rekey_after) <= turn.now.after(self.config.rekey_lead());
+            if is_busy || !own.is_key_due_soon || makes.is_none() {
+                turn.at(own.key_drawn.after(age), makes.is_some(), "replace its round key")?;
+            }
             own.is_needed &= makes.is_none();
         }
         own.awaits_bundle |= makes.is_some();
