@@ -163,6 +163,37 @@ fn collateral_is_fetched_from_the_pcs_and_from_a_pccs() {
 }
 
 #[test]
+fn new_folders_are_readable_by_nodes_whatever_the_umask() {
+    let (folder, service) = (Folder::new(), Service::start(Kind::Pccs, genuine()));
+    let fetched = std::process::Command::new("sh")
+        .args([
+            "-c",
+            "umask 077; exec \"$@\"",
+            "sh",
+            crate::support::binary("zipnet-tdx"),
+            "collateral",
+            "fetch",
+        ])
+        .args([
+            "--from",
+            &service.url,
+            "--at",
+            THEN,
+            "--fmspc",
+            "B0C06F000000",
+            "--to",
+            &folder.path("a/b/c.json"),
+        ])
+        .env_clear()
+        .output()
+        .unwrap();
+    assert!(fetched.status.success(), "{fetched:?}");
+    for made in ["a", "a/b"] {
+        assert_eq!(fs::metadata(folder.path(made)).unwrap().mode() & 0o777, 0o755);
+    }
+}
+
+#[test]
 fn a_quote_names_the_platform_and_a_folder_names_the_file() {
     let (folder, service) = (Folder::new(), Service::start(Kind::Pccs, genuine()));
     let (quote, to) = (format!("{DATA}/v4_td10.quote.bin"), folder.path("collateral"));

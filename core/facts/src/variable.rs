@@ -202,7 +202,8 @@ variables! {
         "Run as a relay of this aggregator and its standbys, given with their addresses";
     ALLOWED_SERVERS = "ZIPNET_ALLOWED_SERVERS", SERVER, Holds::Peers,
         Unset::Words("any server with the committee secret"),
-        "Peer ids of the servers that may join this committee";
+        "Peer ids of the servers that may join this committee, or a path like ./FILE with one per line; reloaded \
+         when that file or the --config file changes";
     ALLOWED_CLIENTS = "ZIPNET_ALLOWED_CLIENTS", DIALLED, Holds::File, Unset::Words("any client"),
         "File with the peer ids of the clients that may take part, one per line; reloaded when it changes";
     LAYOUT = "ZIPNET_LAYOUT", ALL, Holds::Layout, Unset::Value("slots"),
@@ -222,6 +223,8 @@ variables! {
         "Interval between rounds";
     ROUND_DEADLINE = "ZIPNET_ROUND_DEADLINE", SERVER, Holds::Time, Unset::Value("15s"),
         "Time after which an unfinished round is abandoned";
+    KEY_LIFETIME = "ZIPNET_KEY_LIFETIME", &[Role::Server, Role::Client], Holds::Time, Unset::Value("24h"),
+        "Age at which a round key is replaced, from 2m to 24h; a stolen key opens the rounds of that time";
     FOLD_DEADLINE = "ZIPNET_FOLD_DEADLINE", AGGREGATOR_ONLY, Holds::Time, Unset::Value("2s"),
         "How long the aggregator collects envelopes in each round";
     ANNOUNCE_INTERVAL = "ZIPNET_ANNOUNCE_INTERVAL", ALL, Holds::Time, Unset::Value("15s"),

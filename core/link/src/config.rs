@@ -50,12 +50,15 @@ pub use self::derivation::{Derivation, Derivations};
 pub use self::files::{content_key, read_files};
 pub use self::mistake::{ConfigError, Warning};
 pub use self::parameters::{PARAMETER_VARIABLES, parameter_differences, parameter_settings, read_parameters};
-pub use self::peer_list::{parse_allowed_clients, parse_peer_line, parse_peer_list};
+pub use self::peer_list::{
+    list_lines, parse_allowed_clients, parse_allowed_servers, parse_peer_line, parse_peer_list,
+};
 pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
 use self::reader::Reader;
 use self::value::has_no_port;
 pub use self::value::{
     PeerAddress, is_wildcard, parse_address, parse_duration, parse_peer, parse_peer_address,
+    parse_peer_addresses,
 };
 use crate::attestation::Attestation;
 use crate::descriptor::{Descriptor, address_hints};
@@ -135,7 +138,7 @@ pub struct Config {
     pub attestation: Attestation,
     /// The parts of `attestation` that need files or a platform, which the caller supplies.
     pub wanted: Wanted,
-    /// Internal values that operators cannot set. The caller may override them.
+    /// `ZIPNET_KEY_LIFETIME`, and internal values that operators cannot set. The caller may override them.
     pub tuning: Tuning,
     /// The role's own settings.
     pub part: Part,
@@ -323,6 +326,7 @@ impl Config {
             }
         };
         let (attestation, wanted) = reader.attestation();
+        let tuning = reader.tuning();
         let part = match role {
             Role::Server => reader.server(instance.as_ref()).map(Part::Server),
             Role::Aggregator => {
@@ -362,7 +366,7 @@ impl Config {
                     format,
                     attestation,
                     wanted,
-                    tuning: Tuning::default(),
+                    tuning,
                     part,
                 },
                 warnings,

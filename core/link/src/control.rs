@@ -40,6 +40,7 @@ pub enum Control {
     Approve(PeerId),
     Refuse(BTreeSet<PeerId>),
     AllowClients(Arc<BTreeSet<PeerId>>),
+    AllowServers(BTreeSet<PeerId>),
     ShowCheckpoint(Checkpoint, Signature),
     Clients { begins: String, reply: oneshot::Sender<Vec<PeerId>> },
     Parts { round: Round, reply: oneshot::Sender<Option<Made>> },
@@ -252,6 +253,11 @@ impl Handle {
     /// client.
     pub fn allow_clients(&self, clients: BTreeSet<PeerId>) {
         self.send(Control::AllowClients(Arc::new(clients)));
+    }
+
+    /// Replaces the server allow-list of a server, for the lifetime of the process. Voters keep their votes.
+    pub fn allow_servers(&self, servers: BTreeSet<PeerId>) {
+        self.send(Control::AllowServers(servers));
     }
 
     /// Asks the servers to witness a checkpoint of this node's audit log. The entries that it covers must already be

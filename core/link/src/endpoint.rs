@@ -8,7 +8,7 @@
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
 //! - `readers`: what a peer may do that is exempt from attestation as a reader
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
-//! - `statements`, `statement_store`: the operators' statements
+//! - `statements`, `statement_store`: the operators' statements; `lists`: which peers have allow-lists
 //! - `view`: the status page; `written`: small files
 
 mod check;
@@ -20,6 +20,7 @@ mod handshake;
 mod inbox;
 mod last_seen;
 mod links;
+mod lists;
 mod peers;
 mod readers;
 mod records;
@@ -287,6 +288,7 @@ impl<H: Host> Endpoint<H> {
             | Control::Approve(_)
             | Control::Refuse(_)
             | Control::AllowClients(_)
+            | Control::AllowServers(_)
             | Control::ShowCheckpoint(..) => {}
         }
     }

@@ -15,7 +15,7 @@
 //! | pong | | | | | read | read |
 //! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
 //! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
-//! | compact-records-wanted, relay-wanted, relay-offered | | | | | | read |
+//! | compact-records-wanted, relay-wanted, relay-offered, lists | | | | | | read |
 //!
 //! A welcome is said once, so it is read while this end has not decided: whether what the other one has shown of its platform
 //! will do, or which of two connections to use. In the second case the other end may use the connection already, and ask over
@@ -138,6 +138,17 @@ pub enum Frame {
     Statement(Box<Statement>),
     /// The sender accepts [compact records](zipnet_core::compact) on this link. Only on `zipnet/2`.
     CompactRecordsWanted,
+    /// Between servers and aggregators: the sender's allow-lists, if it has any. Only on `zipnet/2`.
+    Lists(Lists),
+}
+
+/// Which allow-lists a node has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lists {
+    /// `ZIPNET_ALLOWED_SERVERS`.
+    pub servers: bool,
+    /// `ZIPNET_ALLOWED_CLIENTS`.
+    pub clients: bool,
 }
 
 /// The nonce of a ping that asks for [`Frame::Vitals`].
@@ -277,6 +288,7 @@ const STATEMENT: u8 = 18;
 const COMPACT_RECORDS_WANTED: u8 = 19;
 const RELAY_WANTED: u8 = 20;
 const RELAY_OFFERED: u8 = 21;
+const LISTS: u8 = 22;
 
 impl Frame {
     /// The bytes of this frame.
@@ -305,6 +317,7 @@ impl Frame {
             Self::Statement(statement) => body(STATEMENT, statement),
             Self::Welcome => body(WELCOME, &()),
             Self::CompactRecordsWanted => body(COMPACT_RECORDS_WANTED, &()),
+            Self::Lists(lists) => body(LISTS, lists),
             Self::Members { log, index, voters } => body(MEMBERS, &(log, index, voters)),
             Self::Reach { servers } => body(REACH, servers),
             Self::QuotesWanted { peers } => body(QUOTES_WANTED, peers),
@@ -380,6 +393,7 @@ impl Frame {
             RELAY_OFFERED if link > LinkVersion::V1 => {
                 Self::Exchange(Exchange::RelayOffered { gates_clients: fields(rest, link)? })
             }
+            LISTS if link > LinkVersion::V1 => Self::Lists(fields(rest, link)?),
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -393,6 +407,7 @@ impl Frame {
             Self::HelloRefused { .. } => "hello-refused",
             Self::Welcome => "welcome",
             Self::CompactRecordsWanted => "compact-records-wanted",
+            Self::Lists(_) => "lists",
             Self::Ping { .. } => "ping",
             Self::Pong { .. } => "pong",
             Self::Goodbye { .. } => "goodbye",
@@ -430,6 +445,7 @@ impl Frame {
             | Self::Checkpoint { .. }
             | Self::Vitals(_)
             | Self::CompactRecordsWanted
+            | Self::Lists(_)
             | Self::Exchange(_)
             | Self::StatementsKnown(_)
             | Self::Statement(_) => matches!(stage, Stage::Linked),
@@ -458,6 +474,7 @@ impl Frame {
             | Self::HelloRefused { .. }
             | Self::Welcome
             | Self::CompactRecordsWanted
+            | Self::Lists(_)
             | Self::Ping { .. }
             | Self::Pong { .. }
             | Self::Checkpoint { .. }
@@ -525,6 +542,14 @@ mod tests {
             },
             Frame::Vitals(Vitals::new("0.1.0+8f9bb1c", 90, Some(7))),
         ]
+    }
+
+    #[test]
+    fn lists_exist_only_on_the_second_link_version() {
+        let frame = Frame::Lists(Lists { servers: true, clients: false });
+        assert_eq!(frame.encode(), [FRAME_VERSION, 22, 1, 0]);
+        assert_eq!(Frame::decode(&frame.encode()), Err(FrameError::Kind(22)));
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &frame.encode()), Ok(Some(frame)));
     }
 
     fn voters(count: usize) -> BTreeSet<RaftId> {

@@ -244,6 +244,14 @@ impl Status {
         }
     }
 
+    /// The participant floor, if this node knows it. An aggregator learns it from a header, which a standby never gets.
+    #[must_use]
+    pub fn known_floor(&self) -> Option<u32> {
+        let has_header =
+            self.role == Role::Aggregator.name() && self.servers.iter().any(|server| server.in_roster);
+        (self.role == Role::Server.name() || has_header).then_some(self.min_participants)
+    }
+
     /// Whether rounds finish and hide their participants, as far as this node knows.
     ///
     /// # Errors

@@ -1,6 +1,6 @@
 //! Internal intervals, batch sizes and queue lengths.
 //!
-//! No guarantee depends on these values as long as each is in range. Nodes use the defaults. The simulator also draws
+//! No guarantee depends on these values as long as each is in range. Nodes use the defaults, except for the key lifetime. The simulator also draws
 //! others, especially small ones, to expose bugs at the limits.
 
 use core::fmt;
@@ -8,6 +8,9 @@ use core::time::Duration;
 
 /// When a client considers a round abandoned. It does not know the servers' deadline, so it uses their default.
 pub const ROUND_DEADLINE: Duration = Duration::from_secs(15);
+
+/// The shortest `ZIPNET_KEY_LIFETIME`.
+pub const KEY_LIFETIME_MIN: Duration = Duration::from_secs(120);
 
 /// How far a round key may outlive `rekey_s` if there is no pause between rounds.
 const REKEY_GRACE: Duration = Duration::from_secs(60 * 60);
@@ -98,7 +101,7 @@ pub const KNOBS: [Knob; 10] = [
     knob("requests_per_peer", 4, 65_536, |tuning| &mut tuning.requests_per_peer),
     knob("arrivals_max", 0, 65_536, |tuning| &mut tuning.arrivals_max),
     knob("messages_max", 4, 65_536, |tuning| &mut tuning.messages_max),
-    knob("rekey_s", 120, 24 * 60 * 60, |tuning| &mut tuning.rekey_s),
+    knob("rekey_s", KEY_LIFETIME_MIN.as_secs(), 24 * 60 * 60, |tuning| &mut tuning.rekey_s),
 ];
 
 const fn knob(name: &'static str, least: u64, most: u64, field: fn(&mut Tuning) -> &mut u64) -> Knob {

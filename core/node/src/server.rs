@@ -99,12 +99,12 @@ pub(crate) async fn run<W: Observer, C: Checks>(
     part: &ServerPart,
     controls: &mut Controls,
 ) -> Result<Exit, Exit> {
-    let mut bootstrap = config.bootstrap.clone();
+    let (mut part, mut bootstrap) = (part.clone(), config.bootstrap.clone());
     let (mut yields, mut orders) = (0_u32, Orders::default());
     loop {
         // The databases are closed at the end of this block.
         let (me, restart) = {
-            let (mut node, mut driver) = start::start(host, &config, part, &bootstrap, yields).await?;
+            let (mut node, mut driver) = start::start(host, &config, &part, &bootstrap, yields).await?;
             for order in
                 orders.approved.map(Control::Approve).into_iter().chain(orders.refused.map(Control::Refuse))
             {
@@ -114,6 +114,7 @@ pub(crate) async fn run<W: Observer, C: Checks>(
             let Some(restart) = driver.restart.take() else { return Ok(exit) };
             config.attestation.gate = node.config.attestation.gate.take();
             config.allowed_clients = node.config.allowed_clients.take();
+            part.allowed = driver.part.allowed.take();
             orders = core::mem::take(&mut driver.orders);
             (driver.me, restart)
         };
@@ -276,6 +277,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
                 member.server.allow_clients(clients);
                 member.handle(Input::Tick);
             }
+            Control::AllowServers(servers) => self.allow_servers(node, servers),
             other => return Some(other),
         }
         None

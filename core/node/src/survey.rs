@@ -73,6 +73,7 @@ impl Survey {
         let mut all: Vec<_> = servers.iter().map(|server| (*server, Role::Server)).collect();
         let aggregator = if view.role == Role::Aggregator { Some(view.me) } else { view.aggregator };
         all.extend(aggregator.map(|aggregator| (aggregator, Role::Aggregator)));
+        all.extend(view.standbys.iter().map(|standby| (*standby, Role::Aggregator)));
         all.extend(view.relays.iter().map(|(relay, _)| (*relay, Role::Aggregator)));
         if self.asked_at.is_none_or(|at| now.since(at) >= CACHED_FOR) {
             let answers = [(view.me, vitals(node, applied))].into();

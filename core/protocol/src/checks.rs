@@ -155,6 +155,8 @@ pub enum Check {
     ArchivesRetried,
     /// Only a confirmed record takes a reader across a gap, or far ahead.
     GapsConfirmed,
+    /// A running server uses its newest server allow-list.
+    ServersReloaded,
 }
 
 /// A vector that a keyring has made, and what it made it of: for whoever judges from outside what a run gives away.

@@ -33,6 +33,7 @@ use zipnet_core::id::{PeerId, Role, Round};
 use zipnet_node::config::parse_peer;
 use zipnet_node::members::{NoRemoval, ServerState};
 use zipnet_node::node::Handle;
+use zipnet_node::status::View;
 use zipnet_world::network::DEAD_AFTER;
 
 pub use self::publishing::{PENDING, Published};
@@ -151,7 +152,12 @@ async fn retire(State(desk): State<Desk>) -> Response {
 }
 
 async fn retired(desk: &Desk, dead: Option<PeerId>) -> Response {
-    match desk.observed.handle.retire(dead, tokio::time::sleep(DEAD_AFTER), &Strict).await {
+    let handle = &desk.observed.handle;
+    // A server that has announced its retirement has waited for dead links already.
+    let is_announced =
+        |view: View| dead.is_none() && view.servers.get(&view.me) == Some(&ServerState::Leaving);
+    let pause = if handle.view().await.is_some_and(is_announced) { Duration::ZERO } else { DEAD_AFTER };
+    match handle.retire(dead, tokio::time::sleep(pause), &Strict).await {
         Some(Ok(advice)) => json(&serde_json::json!({ "advice": advice })),
         Some(Err(refusal)) => not_removed(refusal),
         None => gone(),

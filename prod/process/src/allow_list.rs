@@ -1,48 +1,96 @@
-//! Reloads the client allow-list when its file changes.
+//! Reloads an allow-list when its file changes.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use zipnet_core::id::PeerId;
-use zipnet_facts::variable::ALLOWED_CLIENTS;
-use zipnet_node::config::parse_allowed_clients;
+use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
+use zipnet_node::config::{parse_allowed_clients, parse_allowed_servers, parse_peer_addresses};
 use zipnet_node::node::Handle;
+use zipnet_transport::settings;
 
 /// How often the file is read.
 const POLL: Duration = Duration::from_secs(1);
 
-/// The text of the file, or why it cannot be read.
+/// The text of the list, or why it cannot be read.
 type Content = Result<String, String>;
 
-/// Gives the node each new valid list, for as long as the process runs. `clients` is the list that it started with.
+/// Where a list is stored.
+#[derive(Clone, Debug)]
+pub(crate) enum Source {
+    /// A file with one client per line.
+    Clients(PathBuf),
+    /// A file with one server per line.
+    Servers(PathBuf),
+    /// A configuration file that has the server list as a value.
+    Settings(PathBuf),
+}
+
+impl Source {
+    fn read(&self) -> Content {
+        match self {
+            Self::Clients(path) | Self::Servers(path) => {
+                zipnet_input::verbatim(path).map_err(|reason| reason.to_string())
+            }
+            Self::Settings(path) => {
+                let all = settings::read(path).map_err(|unreadable| unreadable.reasons.join("; "))?;
+                let last = all.into_iter().rfind(|setting| setting.name == ALLOWED_SERVERS);
+                last.map(|setting| setting.value).ok_or_else(|| "it is no longer set".to_owned())
+            }
+        }
+    }
+
+    fn parse(&self, text: &str) -> Result<BTreeSet<PeerId>, String> {
+        match self {
+            Self::Clients(_) => parse_allowed_clients(text),
+            Self::Servers(_) => parse_allowed_servers(text),
+            Self::Settings(_) => parse_peer_addresses(text)
+                .map(|servers| servers.into_iter().map(|server| server.peer).collect())
+                .map_err(|form| format!("expected {form}")),
+        }
+    }
+
+    fn name(&self) -> String {
+        match self {
+            Self::Clients(path) => format!("{ALLOWED_CLIENTS}={}", path.display()),
+            Self::Servers(path) => format!("{ALLOWED_SERVERS}={}", path.display()),
+            Self::Settings(path) => format!("{ALLOWED_SERVERS} from {}", path.display()),
+        }
+    }
+}
+
+/// Gives the node each new valid list, for as long as the process runs. `peers` is the list that it started with.
 pub(crate) async fn watch(
-    path: String,
-    mut clients: BTreeSet<PeerId>,
+    source: Source,
+    mut peers: BTreeSet<PeerId>,
     handle: Handle,
     warn: impl Fn(String),
 ) {
-    let warn_if_empty = |clients: &BTreeSet<PeerId>| {
-        if clients.is_empty() {
-            warn(format!("{ALLOWED_CLIENTS}={path} is empty, so no client may take part"));
+    let name = source.name();
+    let warn_if_empty = |peers: &BTreeSet<PeerId>| {
+        if peers.is_empty() {
+            warn(format!("{name} is empty, so no client may take part"));
         }
     };
-    warn_if_empty(&clients);
+    warn_if_empty(&peers);
     let mut debouncer = Debouncer::default();
     loop {
         tokio::time::sleep(POLL).await;
-        let file = path.clone();
-        let Ok(content) = tokio::task::spawn_blocking(|| std::fs::read_to_string(file)).await else { return };
-        let Some(content) = debouncer.settled(content.map_err(|reason| reason.to_string())) else { continue };
-        match content.and_then(|text| parse_allowed_clients(&text)) {
-            Ok(new) if new == clients => {}
+        let file = source.clone();
+        let Ok(content) = tokio::task::spawn_blocking(move || file.read()).await else { return };
+        let Some(content) = debouncer.settled(content) else { continue };
+        match content.and_then(|text| source.parse(&text)) {
+            Ok(new) if new == peers => {}
             Ok(new) => {
                 warn_if_empty(&new);
-                clients = new;
-                handle.allow_clients(clients.clone());
+                peers = new;
+                match source {
+                    Source::Clients(_) => handle.allow_clients(peers.clone()),
+                    Source::Servers(_) | Source::Settings(_) => handle.allow_servers(peers.clone()),
+                }
             }
-            Err(why) => warn(format!(
-                "failed to reload {ALLOWED_CLIENTS}={path}: {why}; the previous list remains in effect"
-            )),
+            Err(why) => warn(format!("failed to reload {name}: {why}; the previous list remains in effect")),
         }
     }
 }

@@ -16,7 +16,7 @@ use textwrap::{Options, WordSplitter};
 use zipnet_core::id::Role;
 use zipnet_facts::variable::Holds;
 use zipnet_facts::{ExitCode, VARIABLES, Variable};
-use zipnet_node::config::{is_harmless, is_hidden, is_plain_name};
+use zipnet_node::config::{PeerAddress, is_harmless, is_hidden, is_plain_name, parse_peer_addresses};
 
 /// What is printed behind the flags.
 fn after_help() -> String {
@@ -225,8 +225,10 @@ pub fn parse(command: Command) -> Result<ArgMatches, ExitCode> {
                  spaces, write flags like --secret, or use --secret-file",
                 refusal.kind()
             ));
-        } else {
+        } else if asked_for_help || refusal.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
             note(refusal.print());
+        } else {
+            say(refusal.to_string().trim_end());
         }
         match refusal.kind() {
             _ if asked_for_help => ExitCode::Stopped,
@@ -386,6 +388,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 }
 
 /// A flag with a list of peers, in any form that `ZIPNET_SERVERS` takes. Addresses are ignored.
+#[deprecated = "use `peer_list`, which accepts every list that a node accepts"]
 pub fn peers(name: &'static str) -> Arg {
     let peer = |text: &str| {
         zipnet_node::config::parse_peer_address(text.trim())
@@ -393,6 +396,17 @@ pub fn peers(name: &'static str) -> Arg {
             .map_err(|form| format!("write {form}"))
     };
     option(name, "PEERS").action(ArgAction::Append).value_delimiter(',').value_parser(peer)
+}
+
+/// A flag with a list of peers, parsed as a node parses its variables. Read it with [`listed`].
+pub fn peer_list(name: &'static str) -> Arg {
+    let parser = |text: &str| parse_peer_addresses(text).map_err(|form| format!("write {form}"));
+    option(name, "PEERS").action(ArgAction::Append).value_parser(parser)
+}
+
+/// The peers of a [`peer_list`].
+pub fn listed<'a>(matches: &'a ArgMatches, name: &str) -> impl Iterator<Item = &'a PeerAddress> + use<'a> {
+    matches.get_many::<Vec<PeerAddress>>(name).into_iter().flatten().flatten()
 }
 
 /// The longest time that is waited for anything.

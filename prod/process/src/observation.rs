@@ -1,6 +1,7 @@
 //! Metrics, readiness and status over HTTP: the same on the address of `ZIPNET_METRICS` and on the admin socket.
 
 use std::collections::VecDeque;
+use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -13,6 +14,8 @@ use axum::serve::Listener;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use nix::errno::Errno;
+use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 use zipnet_core::time::Time;
 use zipnet_node::config::parse_peer;
@@ -30,6 +33,19 @@ mod page;
 /// How long the table of nodes waits for their answers, and how often it looks.
 const SURVEY: Duration = Duration::from_millis(800);
 const SURVEY_LOOK: Duration = Duration::from_millis(20);
+
+/// Listens for HTTP requests. On a kernel without IPv6, `[::]` means every IPv4 interface, as it does for `ZIPNET_LISTEN`.
+///
+/// # Errors
+/// If the address cannot be resolved or bound.
+pub async fn listen(address: &str) -> io::Result<TcpListener> {
+    match (TcpListener::bind(address).await, address.strip_prefix("[::]:")) {
+        (Err(reason), Some(port)) if reason.raw_os_error() == Some(Errno::EAFNOSUPPORT as i32) => {
+            TcpListener::bind(format!("0.0.0.0:{port}")).await
+        }
+        (bound, _) => bound,
+    }
+}
 
 /// What a process knows of its node. Clones are the same.
 #[derive(Clone)]

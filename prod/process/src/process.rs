@@ -7,7 +7,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
-use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 use zipnet_core::id::Role;
@@ -31,6 +30,7 @@ use self::stdin::{Stdin, publish_lines};
 use self::supervisor::Signals;
 use crate::about::About;
 use crate::admin::Listening;
+use crate::allow_list::Source;
 use crate::journal::Journal;
 use crate::observation::{self, Observed, pages};
 use crate::refusals::Refusals;
@@ -95,6 +95,7 @@ struct Task {
     warnings: Vec<String>,
     environment: BTreeMap<String, String>,
     stdin: Option<Stdin>,
+    server_list: Option<Source>,
 }
 
 /// Answers what can be answered without a running node; otherwise, the node that is to run.
@@ -120,15 +121,20 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
         flags::print(&settings.show(role, matches.get_flag("origin")));
         return Ok(ExitCode::Stopped);
     }
+    let warn_of_folder = || settings.other_folder().inspect(|text| flags::say(&format!("warning: {text}")));
     let (mut config, warnings) = match settings.config(role) {
         Ok(config) => config,
-        Err(mistakes) => return Ok(refuse(&mistakes)),
+        Err(mistakes) => {
+            warn_of_folder();
+            return Ok(refuse(&mistakes));
+        }
     };
     let stdin = role == Role::Client && matches.get_flag("stdin");
     let stdin = stdin.then(|| Stdin { within: matches.get_one("within").copied() });
     Ok(match matches.subcommand() {
         Some(("keys", _)) => {
-            // The identity that a start would have. Its warnings are left to `check`.
+            // The identity that a start would have. Its other warnings are left to `check`.
+            warn_of_folder();
             derivation::choose(&mut config, &environment);
             match &config.secret {
                 Some(secret) => {
@@ -144,7 +150,15 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
             let checked = runtime.block_on(check::run(config, &warnings, &environment, trust));
             checked.map_or_else(|refusal| fail(&refusal), |()| ExitCode::Stopped)
         }
-        _ => return Err(Box::new(Task { config, warnings, environment, stdin })),
+        _ => {
+            return Err(Box::new(Task {
+                config,
+                warnings,
+                environment,
+                stdin,
+                server_list: settings.server_list(),
+            }));
+        }
     })
 }
 
@@ -203,7 +217,7 @@ fn fail(refusal: &NoStart) -> ExitCode {
 
 /// Runs the node.
 fn run(task: Task, trust: &Trust, runtime: Runtime, signals: &Signals) -> u8 {
-    let Task { config, warnings, environment, stdin } = task;
+    let Task { config, warnings, environment, stdin, server_list } = task;
     let journal = match Journal::start(config.format, &config.log_filter) {
         Ok(journal) => journal,
         Err(sentence) => return refuse(&[sentence]).number(),
@@ -211,7 +225,7 @@ fn run(task: Task, trust: &Trust, runtime: Runtime, signals: &Signals) -> u8 {
     stop_on_panic(&journal);
     let code = runtime.block_on(async {
         let ground = Ground::take(config, &environment, trust.clone())?;
-        serve(ground, &warnings, &journal, signals, stdin).await
+        serve(ground, &warnings, &journal, signals, stdin, server_list).await
     });
     let written = journal.close();
     // Blocking work that is under way must not hold up the end: what it was for is over.
@@ -248,6 +262,7 @@ async fn serve(
     journal: &Journal,
     signals: &Signals,
     stdin: Option<Stdin>,
+    server_list: Option<Source>,
 ) -> Result<ExitCode, NoStart> {
     journal.identify(ground.me);
     let plan = Plan::of(ground.folder.path(), &ground.config, ground.me)?;
@@ -324,7 +339,7 @@ async fn serve(
         Listening { udp_port: link.local_address().ok().map(|local| local.port()), metrics_port: None };
     if let Some(address) = &config.metrics {
         let listener =
-            TcpListener::bind(&address.0).await.map_err(|reason| NoStart::metrics(address, &reason))?;
+            observation::listen(&address.0).await.map_err(|reason| NoStart::metrics(address, &reason))?;
         listening.metrics_port = listener.local_addr().ok().map(|local| local.port());
         drop(tokio::spawn(observation::serve(listener, pages().with_state(observed.clone()))));
     }
@@ -339,10 +354,14 @@ async fn serve(
         let warn = move |text| lines.tell(Fact::Warning { text });
         drop(tokio::spawn(refusals.watch(warn)));
     }
-    if let (Some(path), Some(clients)) = (&config.allowed_clients_file, config.allowed_clients.as_deref()) {
+    let client_list = config.allowed_clients_file.as_ref().map(|path| Source::Clients(path.into()));
+    let servers = if let Part::Server(part) = &config.part { part.allowed.as_ref() } else { None };
+    for (source, peers) in
+        client_list.zip(config.allowed_clients.as_deref()).into_iter().chain(server_list.zip(servers))
+    {
         let lines = journal.clone();
         let warn = move |text| lines.tell(Fact::Warning { text });
-        drop(tokio::spawn(allow_list::watch(path.clone(), clients.clone(), handle.clone(), warn)));
+        drop(tokio::spawn(allow_list::watch(source, peers.clone(), handle.clone(), warn)));
     }
     if let Some((criteria, fact)) = criteria {
         journal.tell(fact);

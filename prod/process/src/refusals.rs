@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use zipnet_core::id::PeerId;
-use zipnet_node::config::{parse_peer_line, parse_peer_list};
+use zipnet_node::config::{list_lines, parse_peer_line, parse_peer_list};
 use zipnet_node::node::Handle;
 use zipnet_world::disk::Folder;
 
@@ -35,7 +35,7 @@ fn with(text: &str, client: &PeerId) -> String {
 
 /// The text without the lines of a client; everything else stays as it is.
 fn without(text: &str, client: &PeerId) -> String {
-    text.split_inclusive('\n').filter(|line| parse_peer_line(line) != Ok(Some(*client))).collect()
+    list_lines(text).filter(|line| parse_peer_line(line) != Ok(Some(*client))).collect()
 }
 
 /// The list of a server that runs. Clones are the same.
@@ -72,7 +72,7 @@ impl Refusals {
     /// The same for a folder that this process does not hold, and that need not exist.
     pub(crate) fn check_in(folder: &Path) -> Result<BTreeSet<PeerId>, String> {
         let path = folder.join(FILE);
-        match std::fs::read_to_string(&path) {
+        match zipnet_input::verbatim(&path) {
             Ok(text) => Self::read_at(&path.display().to_string(), &text),
             Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(BTreeSet::new()),
             Err(reason) => Err(format!("failed to read {}: {reason}", path.display())),

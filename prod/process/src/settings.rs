@@ -8,13 +8,12 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use zipnet_core::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR, Holds};
-use zipnet_node::config::{
-    Build, Config, ConfigError, PARAMETER_VARIABLES, content_key, is_path, is_plain_value, read_files,
-};
+use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR, Holds};
+use zipnet_node::config::{Build, Config, ConfigError, PARAMETER_VARIABLES, is_path, is_plain_value};
 pub use zipnet_transport::settings::Origin;
-use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile};
+use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile, read_named_files};
 
+use crate::allow_list::Source;
 use crate::flags::variables;
 
 /// Every value that was set.
@@ -52,20 +51,28 @@ impl Settings {
     /// Every mistake.
     pub fn config(&self, role: Role) -> Result<(Config, Vec<String>), Vec<String>> {
         let mut values = self.0.variables();
-        if role == Role::Client {
-            // Clients do not use the allow-list, so its file need not exist here.
-            values.insert(content_key(ALLOWED_CLIENTS), String::new());
-        }
-        let read = |path: &str| std::fs::read_to_string(path).map_err(|reason| reason.to_string());
-        let (config, warnings) = read_files(&mut values, read)
+        let (config, warnings) = read_named_files(role, &mut values)
             .and_then(|()| Config::from_env(role, &values, Build::CURRENT))
             .map_err(|mistakes| {
                 mistakes.into_iter().map(|mistake| self.sentence(mistake)).collect::<Vec<_>>()
             })?;
-        Ok((
-            config,
-            self.0.warnings.iter().cloned().chain(warnings.iter().map(ToString::to_string)).collect(),
-        ))
+        let of_file = self.other_folder().into_iter().chain(self.0.warnings.iter().cloned());
+        Ok((config, of_file.chain(warnings.iter().map(ToString::to_string)).collect()))
+    }
+
+    /// See [`Sources::other_folder`].
+    pub(crate) fn other_folder(&self) -> Option<String> {
+        self.0.other_folder()
+    }
+
+    /// The file with the server allow-list. A flag or a variable cannot change while the process runs.
+    pub(crate) fn server_list(&self) -> Option<Source> {
+        match self.0.values.get(ALLOWED_SERVERS)? {
+            (value, _) if is_path(value) => Some(Source::Servers(value.into())),
+            // A pipe can be read only once.
+            (_, Origin::File(path, _)) => path.is_file().then(|| Source::Settings(path.clone())),
+            (_, Origin::Credential(_) | Origin::Variable | Origin::Flag) => None,
+        }
     }
 
     /// What is wrong, and where it was set.

@@ -11,11 +11,11 @@ use zipnet_core::id::{PeerId, Role, Round, UniqueId};
 use zipnet_core::key::NodeSecret;
 use zipnet_core::params::{Layout, RoundParams};
 use zipnet_facts::variable::{
-    ALLOWED_CLIENTS, DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN,
+    DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN,
 };
 use zipnet_link::config::{
     Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
-    content_key, parameter_settings, read_files, read_parameters,
+    parameter_settings, read_parameters,
 };
 use zipnet_link::status::CONNECT_TIMEOUT;
 use zipnet_link::transport::Address;
@@ -23,7 +23,7 @@ use zipnet_reader::{ARCHIVE_WAIT, Position, Settings};
 use zipnet_transport::archive::Source;
 use zipnet_transport::attestation::Trust;
 use zipnet_transport::http::redacted;
-use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile};
+use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile, read_named_files};
 use zipnet_transport::{environment, platform};
 
 use crate::warning::{Warn, Warning};
@@ -100,7 +100,8 @@ impl Config {
         let config = Self::from_variables(&sources.variables()).map_err(|Mistakes(mistakes)| {
             Mistakes(mistakes.into_iter().map(|mistake| sources.locate(mistake).1).collect())
         })?;
-        Ok(Self { file_warnings: sources.warnings, ..config })
+        let file_warnings = sources.other_folder().into_iter().chain(sources.warnings).collect();
+        Ok(Self { file_warnings, ..config })
     }
 
     /// From a map of variables alone. An empty value counts as unset; `…_FILE` variables are read.
@@ -109,10 +110,7 @@ impl Config {
     /// Every mistake in it.
     pub fn from_variables(variables: &BTreeMap<String, String>) -> Result<Self, Mistakes> {
         let mut variables = variables.clone();
-        let read = |path: &str| std::fs::read_to_string(path).map_err(|reason| reason.to_string());
-        // Clients do not use the allow-list, so its file need not exist here.
-        variables.insert(content_key(ALLOWED_CLIENTS), String::new());
-        read_files(&mut variables, read).map_err(Mistakes)?;
+        read_named_files(Role::Client, &mut variables).map_err(Mistakes)?;
         let (node, warnings) =
             NodeConfig::from_env(Role::Client, &variables, Build::CURRENT).map_err(Mistakes)?;
         Ok(Self {

@@ -230,7 +230,10 @@ fn check_successor(old: &Collateral, new: &Collateral) -> Result<(), String> {
 fn replace(path: &Path, text: &str) -> io::Result<()> {
     let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
     let folder = path.parent().ok_or(io::ErrorKind::IsADirectory)?;
+    // The umask of a root shell would hide new folders from the nodes.
+    let missing = Vec::from_iter(folder.ancestors().take_while(|folder| !folder.exists()));
     fs::create_dir_all(folder)?;
+    missing.iter().try_for_each(|folder| fs::set_permissions(folder, Permissions::from_mode(0o755)))?;
     // Nodes read only *.json, and run as other users.
     let mut file = tempfile::Builder::new().prefix(".fetch-").suffix(".tmp").tempfile_in(folder)?;
     file.write_all(text.as_bytes())?;

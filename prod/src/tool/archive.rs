@@ -7,7 +7,6 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use clap::{Arg, ArgGroup, ArgMatches, Command};
-use tokio::net::TcpListener;
 use tokio::task::block_in_place;
 use zipnet::{Config, Doubt, ExitCode, Reader};
 use zipnet_core::archive::Entry;
@@ -18,7 +17,7 @@ use zipnet_transport::http::redacted;
 use super::{Outcome, reading};
 use crate::flags;
 use crate::observation::archive::{self as monitoring, Counters};
-use crate::observation::serve;
+use crate::observation::{listen, serve};
 
 mod inspect;
 
@@ -107,7 +106,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let counters = Arc::new(Counters::default());
     if let Some((address, (handle, feed))) = matches.get_one::<String>("metrics").zip(reader.node()) {
         let refused = |reason| format!("failed to listen on --metrics {address}: {reason}");
-        let listener = TcpListener::bind(address).await.map_err(refused)?;
+        let listener = listen(address).await.map_err(refused)?;
         flags::say(&format!("note: serving metrics at {}", listener.local_addr().map_err(refused)?));
         tokio::spawn(serve(
             listener,

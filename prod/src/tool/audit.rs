@@ -35,9 +35,9 @@ pub(super) fn command() -> Command {
                 .value_parser(value_parser!(PathBuf))
                 .help("ZIPNET_AUDIT_LOG files or folders of all nodes; files may be compressed with gzip"),
         )
-        .arg(flags::peers("servers").help("Servers that must be in every roster, separated by commas"))
+        .arg(flags::peer_list("servers").help("Servers that must be in every roster, separated by commas"))
         .arg(
-            flags::peers("aggregator")
+            flags::peer_list("aggregator")
                 .help("Expected aggregator of every round; after a replacement, name both"),
         )
         .arg(
@@ -73,7 +73,7 @@ pub(super) fn run(matches: &ArgMatches) -> u8 {
 
 fn audit(matches: &ArgMatches) -> Result<Exit, (Exit, String)> {
     let Inputs { logs, skipped, unreadable } = Inputs::find(matches.get_many("log").expect("it is required"));
-    let peers = |name| matches.get_many(name).into_iter().flatten().copied().collect();
+    let peers = |name| flags::listed(matches, name).map(|node| node.peer).collect();
     let expected = Expected {
         servers: peers("servers"),
         aggregators: peers("aggregator"),

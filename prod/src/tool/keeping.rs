@@ -51,7 +51,7 @@ fn given<'a>(matches: &'a ArgMatches, flag: &str) -> &'a String {
 /// If the folder is none of a node or cannot be read, or the file cannot be written.
 pub(super) fn backup(folder: &Path, matches: &ArgMatches) -> Outcome {
     let failed = |reason: String| format!("failed to back up {}: {reason}", folder.display());
-    let read = |name: &str| match std::fs::read_to_string(folder.join(name)) {
+    let read = |name: &str| match zipnet_input::verbatim(folder.join(name)) {
         Ok(text) => Ok(Some(text)),
         Err(reason) if reason.kind() == ErrorKind::NotFound => Ok(None),
         Err(reason) => Err(failed(format!("{name}: {reason}"))),
@@ -87,7 +87,8 @@ pub(super) fn backup(folder: &Path, matches: &ArgMatches) -> Outcome {
 pub(super) fn restore(matches: &ArgMatches) -> Outcome {
     let (from, path) = (given(matches, "from"), PathBuf::from(given(matches, "state-dir")));
     let failed = |reason: String| format!("failed to restore {from} into {}: {reason}", path.display());
-    let text = std::fs::read_to_string(from).map_err(|reason| failed(reason.to_string()))?;
+    let text = zipnet_input::text(Path::new(from), zipnet_input::FILE_BYTES_MAX)
+        .map_err(|reason| failed(reason.to_string()))?;
     let backup = read(&text).map_err(failed)?;
     let folder = Folder::open(&path).map_err(|reason| format!("failed to {reason}"))?;
     let entries = std::fs::read_dir(&path).map_err(|reason| failed(reason.to_string()))?;

@@ -12,7 +12,7 @@ use crate::flags;
 
 /// The command line.
 pub(super) fn command() -> Command {
-    let servers = flags::peers("servers").required_unless_present("descriptor");
+    let servers = flags::peer_list("servers").required_unless_present("descriptor");
     let descriptor = flags::option("descriptor", "FILE")
         .help("Use the servers that this instance descriptor pins, besides any in --servers");
     Command::new("receipt")
@@ -38,7 +38,7 @@ pub(super) fn command() -> Command {
 /// Judges files, or prints keys.
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let Some((name, matches)) = matches.subcommand() else { unreachable!("clap requires a command") };
-    let mut servers: Vec<PeerId> = matches.get_many("servers").into_iter().flatten().copied().collect();
+    let mut servers: Vec<PeerId> = flags::listed(matches, "servers").map(|server| server.peer).collect();
     if let Some(path) = matches.get_one::<String>("descriptor") {
         let pinned = descriptor::pinned_servers(Path::new(path))?;
         servers.retain(|server| !pinned.contains(server));

@@ -86,12 +86,15 @@ async fn members(target: &Target, json: bool) -> Result<String, String> {
         return Ok(format!("{}\n", page["servers"]));
     }
     let members = members_of(&page)?;
-    let mut text = format!("{:<66}{:<9}{:<12}{:<8}{:<8}\n", "server", "vote", "standing", "linked", "roster");
+    // Whole peer ids need 108 columns. Pipes and files always get them.
+    let is_narrow = Term::stdout().size_checked().is_some_and(|(_, columns)| columns < 108);
+    let width = if is_narrow { 12 } else { 66 };
+    let mut text = format!("{:<width$}{:<9}{:<12}{:<8}roster\n", "server", "vote", "standing", "linked");
     for member in members {
         let yes = |yes| if yes { "yes" } else { "no" };
         let line = format!(
-            "{:<66}{:<9}{:<12}{:<8}{:<8}{}",
-            member.peer,
+            "{:<width$}{:<9}{:<12}{:<8}{:<8}{}",
+            if is_narrow { &member.server } else { &member.peer },
             member.vote,
             member.standing,
             yes(member.linked),

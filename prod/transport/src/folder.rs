@@ -66,7 +66,13 @@ impl StateFolder {
     /// If another process holds the lock, or the folder is not writable.
     pub fn open(path: &Path) -> Result<Self, FolderError> {
         let unusable = |reason| FolderError::Unusable { path: path.to_owned(), reason };
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(unusable)?;
+        // systemd's link to a state folder dangles after an operator has moved that folder aside.
+        let target = fs::read_link(path).ok().zip(path.parent()).map(|(target, parent)| parent.join(target));
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(target.as_deref().unwrap_or(path))
+            .map_err(unusable)?;
         let lock = writable().create(true).open(path.join(LOCK)).map_err(unusable)?;
         let lock = locked(path, FileLock::exclusive(lock))?;
         Ok(Self(Arc::new(Held { path: path.to_owned(), lock })))
@@ -106,7 +112,7 @@ impl StateFolder {
     /// # Errors
     /// If the file system reports an error.
     pub fn read(&self, name: &str) -> io::Result<Option<String>> {
-        match fs::read_to_string(self.0.path.join(name)) {
+        match zipnet_input::verbatim(self.0.path.join(name)) {
             Ok(text) => Ok(Some(text)),
             Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(reason) => Err(reason),

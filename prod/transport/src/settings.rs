@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 
 use zipnet_core::id::Role;
 use zipnet_facts::Variable;
+use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, Holds};
+use zipnet_input::FILE_BYTES_MAX;
 use zipnet_link::config::{ConfigError, is_plain_name, is_plain_value};
+use zipnet_link::config::{content_key, read_files};
 
 use crate::environment::{self, Setting};
 
@@ -135,6 +138,24 @@ impl Sources {
         self.values.iter().map(|(name, (value, _))| (name.clone(), value.clone())).collect()
     }
 
+    /// A warning if the file names a relative path that exists beside it, but is resolved in another working folder. The
+    /// node would then use another node's secret or state.
+    #[must_use]
+    pub fn other_folder(&self) -> Option<String> {
+        self.values.iter().find_map(|(name, (value, origin))| {
+            let Origin::File(file, _) = origin else { return None };
+            let is_file = matches!(Variable::named(name)?.holds, Holds::File | Holds::Folder | Holds::SecretFile);
+            let beside = file.parent()?.join(value).canonicalize().ok().filter(|_| is_file && !value.is_empty())?;
+            (Path::new(value).canonicalize().ok() != Some(beside)).then(|| {
+                format!(
+                    "{} has relative paths, such as {name}, which are resolved in the working folder: run this command \
+                     in the folder of that file",
+                    shown(file)
+                )
+            })
+        })
+    }
+
     /// For a mistake in the file, returns its line and removes the value, which may be a secret from another line.
     #[must_use]
     pub fn locate(&self, mistake: ConfigError) -> (Option<&Origin>, ConfigError) {
@@ -155,10 +176,30 @@ impl Sources {
     }
 }
 
-/// The variables that a file sets.
-fn read(path: &Path) -> Result<Vec<Setting>, UnreadableFile> {
+/// Reads the files that the variables name, as [`read_files`] describes. A list that this role does not use need not exist.
+///
+/// # Errors
+/// Every file that cannot be read.
+pub fn read_named_files(
+    role: Role,
+    variables: &mut BTreeMap<String, String>,
+) -> Result<(), Vec<ConfigError>> {
+    for list in [ALLOWED_CLIENTS, ALLOWED_SERVERS].into_iter().filter_map(Variable::named) {
+        if !list.roles.contains(&role) {
+            variables.insert(content_key(list.name), String::new());
+        }
+    }
+    read_files(variables, |path| zipnet_input::verbatim(path).map_err(|reason| reason.to_string()))
+}
+
+/// The variables that a configuration file sets.
+///
+/// # Errors
+/// If it cannot be read, or has syntax errors.
+pub fn read(path: &Path) -> Result<Vec<Setting>, UnreadableFile> {
     let unreadable = |reasons| UnreadableFile { path: shown(path), reasons };
-    let text = std::fs::read(path).map_err(|reason| unreadable(vec![reason.to_string()]))?;
+    let text =
+        zipnet_input::bytes(path, FILE_BYTES_MAX).map_err(|reason| unreadable(vec![reason.to_string()]))?;
     environment::read(&text)
         .map_err(|mistakes| unreadable(mistakes.iter().map(ToString::to_string).collect()))
 }

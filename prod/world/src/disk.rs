@@ -280,6 +280,14 @@ mod tests {
     }
 
     #[test]
+    fn the_target_of_a_dangling_link_is_created() {
+        let scratch = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink("private/state", scratch.path().join("link")).unwrap();
+        Folder::open(&scratch.path().join("link")).unwrap();
+        assert!(scratch.path().join("private/state/lock").is_file());
+    }
+
+    #[test]
     fn a_folder_that_can_not_be_written_says_so() {
         let refused = Folder::open(Path::new("/proc/zipnet")).expect_err("not there").to_string();
         assert!(refused.starts_with("use the state folder /proc/zipnet: "), "{refused}");

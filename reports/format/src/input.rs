@@ -1,4 +1,4 @@
-//! The one way in which commands read the text files that users name.
+//! Reads the results, baselines and other line-based files that users name.
 //!
 //! A byte order mark, CRLF line ends and blank lines are accepted. Every reader has a limit, and refuses what exceeds it
 //! without reading the rest.
@@ -9,27 +9,11 @@ use std::path::Path;
 
 use flate2::bufread::MultiGzDecoder;
 use serde_json::error::Category;
-
-/// One mebibyte: limits are given in these.
-pub const MIB: u64 = 1 << 20;
+use zipnet_input::decode;
+pub use zipnet_input::{MIB, text};
 
 /// The longest line that [`lines`] accepts.
 const LINE_BYTES_MAX: u64 = 64 * MIB;
-
-/// A whole file of at most `limit` bytes, without its byte order mark.
-///
-/// # Errors
-/// If it cannot be read. The kind is [`io::ErrorKind::InvalidData`] if it is too large or not UTF-8.
-pub fn text(path: &Path, limit: u64) -> io::Result<String> {
-    let file = File::open(path)?;
-    let mut bytes = Vec::new();
-    // A pipe has no length.
-    if file.metadata()?.len() > limit || file.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
-        let limit = if limit < MIB { format!("{} KiB", limit >> 10) } else { format!("{} MiB", limit / MIB) };
-        return Err(invalid(format!("it is larger than the limit of {limit}")));
-    }
-    decode(bytes)
-}
 
 /// The lines of a file that are not blank, with their numbers and without their ends. The file may be compressed with gzip.
 /// Nothing follows an error.
@@ -74,20 +58,6 @@ fn line(from: &mut impl BufRead) -> io::Result<Option<String>> {
         1..=LINE_BYTES_MAX => Ok(Some(decode(bytes)?.trim_ascii().to_owned())),
         _ => Err(invalid(format!("it is longer than the limit of {} MiB", LINE_BYTES_MAX / MIB))),
     }
-}
-
-fn decode(mut bytes: Vec<u8>) -> io::Result<String> {
-    let zeros: Vec<bool> = bytes.iter().take(4).map(|byte| *byte == 0).collect();
-    let alternates = zeros == [true, false, true, false] || zeros == [false, true, false, true];
-    if alternates || matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
-        return Err(invalid("it is UTF-16: save it as UTF-8".to_owned()));
-    }
-    if bytes.starts_with("\u{feff}".as_bytes()) {
-        bytes.drain(..3);
-    }
-    String::from_utf8(bytes).map_err(|wrong| {
-        invalid(format!("it is not UTF-8 from byte {} on", wrong.utf8_error().valid_up_to()))
-    })
 }
 
 fn invalid(reason: String) -> io::Error {

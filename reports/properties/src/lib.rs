@@ -169,6 +169,8 @@ pub enum Seen<'a> {
         /// From an opening until the round is given up.
         deadline: Duration,
     },
+    /// A server's operator allows only these servers from now on.
+    AllowsServers(&'a BTreeSet<PeerId>),
     /// The node's `ZIPNET_STRANGERS_MAX` has no room for all nodes of the scenario.
     Cramped,
     /// A process that has just begun lets peers without attestation evidence read.
@@ -290,6 +292,7 @@ impl<'a> Seen<'a> {
             | Self::Misreports(_)
             | Self::Drifts { .. }
             | Self::Paces { .. }
+            | Self::AllowsServers(_)
             | Self::Cramped
             | Self::ExemptsReaders
             | Self::Expires(_)

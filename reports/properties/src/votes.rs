@@ -1,11 +1,12 @@
 //! A server has one vote, and keeps it until it leaves for good.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 use zipnet_core::id::{Digest, LogId, PeerId, Role, StoreId};
 use zipnet_core::time::Time;
-use zipnet_facts::Fact;
+use zipnet_facts::{Change, Fact};
 
 use super::faults::Faults;
 use super::recent::Recent;
@@ -25,9 +26,14 @@ pub struct Votes {
     members_of: LiteMap<usize, u64>,
     /// Every server that has had a vote.
     ever: BTreeSet<PeerId>,
+    /// For each process with a server allow-list: until when it may admit each server.
+    allowed: LiteMap<usize, LiteMap<PeerId, Time>>,
     faults: Faults,
     cases: u64,
 }
+
+/// How long a server may take to notice a new allow-list. This outlasts every injected freeze.
+const RELOAD_MAX: Duration = Duration::from_secs(60);
 
 /// A leader decides by what it has applied. So many entries may be behind that, and before the change that it decides on.
 const ON_THE_WAY: u64 = 16;
@@ -106,8 +112,8 @@ impl Property for Votes {
     }
 
     fn sentence(&self) -> &'static str {
-        "A server gets one vote once it has the log, and keeps it until it leaves permanently or a majority \
-         declares it dead."
+        "A server gets one vote once the leader allows it and it has the log, and keeps it until it leaves \
+         permanently or a majority declares it dead."
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
@@ -118,6 +124,13 @@ impl Property for Votes {
         if seen.begins() || seen.is_gap() {
             self.servers.remove(&subject.node);
             self.members_of.remove(&subject.node);
+        }
+        if let Seen::Started(_) = seen {
+            self.allowed.remove(&subject.node);
+        } else if let Seen::AllowsServers(servers) = seen {
+            let allowed = self.allowed.entry(subject.node).or_default();
+            allowed.iter_mut().for_each(|(_, until)| *until = now.after(RELOAD_MAX).min(*until));
+            allowed.extend(servers.iter().map(|server| (*server, Time::NEVER)));
         }
         let Some(fact) = seen.fact() else { return Ok(()) };
         let reached = match fact {
@@ -149,6 +162,17 @@ impl Property for Votes {
                     }
                 }
                 return applied.members(voters, *joint, *index, &subject.name);
+            }
+            // A voter with a new disk needs no entry.
+            Fact::MembershipChange { change: Change::AddLearner(new) } if !self.ever.contains(&new.peer) => {
+                let list = self.allowed.get(&subject.node);
+                if list.is_some_and(|list| list.get(&new.peer).is_none_or(|until| *until < now)) {
+                    return Err(format!(
+                        "{} admits {}, which is not on its list",
+                        subject.name,
+                        new.peer.short()
+                    ));
+                }
             }
             Fact::Founding { voters } if self.faults.simulated && !self.ever.is_empty() => {
                 if let Some(stranger) =
@@ -299,6 +323,20 @@ mod tests {
         judge.fact("server-1", members(&["a", "b"], false)).expect("the new disk");
         judge.fact("server-1", Fact::ServerLeaving { server: peer("b") }).expect("a farewell");
         judge.fact("server-1", members(&["a"], false)).expect("it has left");
+    }
+
+    #[test]
+    fn a_leader_admits_only_servers_on_its_list() {
+        let admits = |name| {
+            let id = zipnet_core::id::RaftId { peer: peer(name), store: StoreId(9) };
+            Fact::MembershipChange { change: Change::AddLearner(id) }
+        };
+        let mut judge = judge();
+        judge.fact("server-1", admits("d")).expect("it has no list");
+        judge.see("server-1", Seen::AllowsServers(&[peer("c")].into())).expect("a list");
+        judge.fact("server-1", admits("c")).expect("c is listed");
+        judge.fact("server-1", admits("b")).expect("b has a vote");
+        judge.fact("server-1", admits("d")).expect_err("d is not listed");
     }
 
     #[test]

@@ -289,6 +289,13 @@ verbs! {
             /// The whole new list.
             clients: Option<Nodes>,
         }
+        /// Replaces the server allow-list of servers, without a restart. Needs the hardened configuration.
+        AllowServers = "allow-servers" {
+            /// The servers whose lists are replaced, up or down.
+            node: Nodes,
+            /// The whole new list. Each server is also listed with its next fresh identity.
+            servers: Nodes,
+        }
         /// Gives clients a payload to publish.
         Publish = "publish" {
             /// The clients.

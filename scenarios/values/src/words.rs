@@ -819,6 +819,8 @@ words! {
         ArchivesRetried = "archives-retried",
         /// Only a confirmed record takes a reader across a gap, or far ahead.
         GapsConfirmed = "gaps-confirmed",
+        /// A running server uses its newest server allow-list.
+        ServersReloaded = "servers-reloaded",
     }
 }
 

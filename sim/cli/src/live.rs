@@ -565,6 +565,8 @@ impl Site for Machines<'_> {
         let config = config.map(|(config, _)| config);
         let group = config.as_ref().and_then(Config::group);
         let server_floor = config.as_ref().and_then(Config::server_floor);
+        self.move_server_list(node, &mut env)
+            .map_err(|reason| Refusal(format!("failed to write the server allow-list: {reason}")))?;
         let machine = self.get_mut(node);
         machine.exit = None;
         machine.told_to_stop = false;
@@ -759,6 +761,12 @@ impl Site for Machines<'_> {
     fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
         let written = self.put_file(node, zipnet_facts::variable::ALLOWED_CLIENTS, &list_text(&clients));
         written.map(drop).map_err(|reason| broken("write an allow-list", &reason))
+    }
+
+    fn allow_servers(&mut self, node: NodeId, servers: BTreeSet<PeerId>) -> Result<(), Stop> {
+        let list = Vec::from_iter(servers.iter().map(PeerId::to_string)).join(",");
+        self.put_server_list(node, &list).map_err(|reason| broken("write an allow-list", &reason))?;
+        self.show(node, Seen::AllowsServers(&servers))
     }
 
     async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired> {

@@ -140,7 +140,10 @@ impl<S: Site> Run<'_, S> {
                 }
                 Ok(())
             }
-            Do::PublishStatement { .. } | Do::EndLogs { .. } | Do::AllowClients { .. }
+            Do::PublishStatement { .. }
+            | Do::EndLogs { .. }
+            | Do::AllowClients { .. }
+            | Do::AllowServers { .. }
                 if !self.site.cast().is_hardened() =>
             {
                 let why = "it needs `[hardened]` in the file, or `hardened = true` in its step";
@@ -177,6 +180,14 @@ impl<S: Site> Run<'_, S> {
                 for node in self.choose(node, Purpose::Install).await? {
                     let list = self.site.cast_mut().allow_clients(node, &clients);
                     self.site.allow_clients(node, list).map_err(|stop| self.stopped(stop))?;
+                }
+                Ok(())
+            }
+            Do::AllowServers { node, servers } => {
+                let servers = self.choose_listed(Some(servers)).await?;
+                for node in self.choose(node, Purpose::Install).await? {
+                    let list = self.site.cast_mut().allow_servers(node, &servers);
+                    self.site.allow_servers(node, list).map_err(|stop| self.stopped(stop))?;
                 }
                 Ok(())
             }

@@ -601,7 +601,13 @@ impl Committee {
         self.up.insert(node, true);
         self.spare.remove(&node);
         let start = format!("{{ {} }}", self.starts(node, ", identity = \"fresh\", state = \"empty\""));
-        Vec::from_iter([start].into_iter().chain(self.update_allow_lists())).join(", ")
+        let mut actions = Vec::from_iter([start].into_iter().chain(self.update_allow_lists()));
+        if let Some(lists) = self.update_server_lists().filter(|_| node.0 == Role::Server) {
+            // A server that starts before it is listed is refused, and tries again.
+            let is_late = self.random.permille(300);
+            actions.insert(usize::from(is_late), lists);
+        }
+        actions.join(", ")
     }
 
     fn leave(&mut self, node: (Role, u32)) {

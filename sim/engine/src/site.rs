@@ -258,6 +258,12 @@ pub trait Site {
     /// If the file cannot be written.
     fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop>;
 
+    /// Replaces the allowed servers in a server's files.
+    ///
+    /// # Errors
+    /// If a file cannot be written.
+    fn allow_servers(&mut self, node: NodeId, servers: BTreeSet<PeerId>) -> Result<(), Stop>;
+
     /// Asks the server `asked` to retire itself, or to declare another one dead, with the tool's own checks before it.
     async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired>;
 

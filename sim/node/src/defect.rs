@@ -103,6 +103,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::LogsFinished, "zipnet-canary:logs-finished"),
     (Check::ArchivesRetried, "zipnet-canary:archives-retried"),
     (Check::GapsConfirmed, "zipnet-canary:gaps-confirmed"),
+    (Check::ServersReloaded, "zipnet-canary:servers-reloaded"),
 ];
 
 /// The engine reads the clock of the machine that it runs on.

@@ -892,6 +892,14 @@ impl Site for Machines {
         Ok(())
     }
 
+    fn allow_servers(&mut self, node: NodeId, servers: BTreeSet<PeerId>) -> Result<(), Stop> {
+        if let Some(handle) = &self.get(node).handle {
+            self.collector.look(node, self.simulation.now(), Seen::AllowsServers(&servers));
+            handle.allow_servers(servers);
+        }
+        Ok(())
+    }
+
     async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired> {
         let silent = Retired::NotAsked(format!("{} does not answer", self.cast.name(asked)));
         let Some(handle) = self.get(asked).handle.clone() else { return Later::Now(silent) };

@@ -6,12 +6,14 @@ use std::sync::{Arc, Mutex};
 
 use zipnet_core::committee;
 use zipnet_facts::ExitCode;
-use zipnet_facts::variable::{COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, SECRET, SECRET_FILE};
-use zipnet_node::config::{Config, Part, read_files};
+use zipnet_facts::variable::{
+    ALLOWED_SERVERS, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, KEY_LIFETIME, SECRET, SECRET_FILE,
+};
+use zipnet_node::config::{Config, Part, parse_duration, read_files};
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::metrics::BuildInfo;
 use zipnet_node::node::{self, Exit};
-use zipnet_node::tuning::ROUND_DEADLINE;
+use zipnet_node::tuning::{ROUND_DEADLINE, Tuning};
 use zipnet_properties::Seen;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::Started;
@@ -63,7 +65,10 @@ impl Machines {
                 params: build.params,
             }));
         }
-        let tuning = self.tuning;
+        // The setting overrides the drawn value. The properties get it from the text, and not from the node.
+        let lifetime = env.get(KEY_LIFETIME).and_then(|text| parse_duration(text));
+        let tuning =
+            Tuning { rekey_s: lifetime.map_or(self.tuning.rekey_s, |time| time.as_secs()), ..self.tuning };
         let info = BuildInfo {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             wire_version: build.wire_version,
@@ -124,7 +129,8 @@ impl Machines {
                 for warning in warnings {
                     world.observe(Event::Warned(warning.to_string()));
                 }
-                let config = Config { tuning, ..config };
+                let rekey_s = if lifetime.is_some() { config.tuning.rekey_s } else { tuning.rekey_s };
+                let config = Config { tuning: Tuning { rekey_s, ..tuning }, ..config };
                 match application {
                     // Unboxed, its state would count toward the memory of every node.
                     Some(application) => Box::pin(application.run(world, checks, config, controls)).await,
@@ -141,7 +147,8 @@ impl Machines {
         Started { group, liar }
     }
 
-    /// The variables of a new process, after it has read the files that they name. A hardened node has its secrets in files.
+    /// The variables of a new process, after it has read the files that they name. A hardened node has its secrets and
+    /// lists in files.
     fn environment(&mut self, node: NodeId, hint: &Hint) -> BTreeMap<String, String> {
         let mut env = self.cast.variables(node, hint, &|node| self.address(node));
         self.cast.images.boot(node, &mut env);
@@ -152,6 +159,8 @@ impl Machines {
                 let secret = env.remove(variable).filter(|secret| !secret.is_empty());
                 files.extend(secret.map(|secret| (file, secret + "\n")));
             }
+            let servers = env.get(ALLOWED_SERVERS).filter(|servers| !servers.is_empty());
+            files.extend(servers.map(|servers| (ALLOWED_SERVERS, servers.replace(',', "\n"))));
         }
         let mut by_path = BTreeMap::new();
         for (variable, text) in files {
@@ -173,7 +182,10 @@ impl Machines {
                 show(Seen::Insists { pins, cadence: part.cadence });
             }
             Part::Reader(part) => pins = &part.pins,
-            Part::Server(part) => show(Seen::Paces { period: part.round_period, deadline }),
+            Part::Server(part) => {
+                show(Seen::Paces { period: part.round_period, deadline });
+                part.allowed.iter().for_each(|servers| show(Seen::AllowsServers(servers)));
+            }
             Part::Aggregator(_) => {}
         }
         if let Some(descriptor) = &config.descriptor {

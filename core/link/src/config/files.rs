@@ -1,16 +1,17 @@
-//! The files that variables name: secrets, the descriptor and the client allow-list.
+//! The files that variables name: secrets, the descriptor and the allow-lists.
 
 use std::collections::BTreeMap;
 
 use zipnet_facts::variable::{
-    ALLOWED_CLIENTS, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, DESCRIPTOR, SECRET, SECRET_FILE,
+    ALLOWED_CLIENTS, ALLOWED_SERVERS, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, DESCRIPTOR, SECRET,
+    SECRET_FILE,
 };
 
 use super::mistake::ConfigError;
-use super::plain::has_hidden;
+use super::plain::{has_hidden, is_path};
 
 /// Replaces each `…_FILE` variable by the content of its file, without the line break at the end. Stores the
-/// descriptor and the allow-list under their [`content_key`], unless they are there already.
+/// descriptor and the allow-lists under their [`content_key`], unless they are there already.
 ///
 /// # Errors
 /// If a variable and its `…_FILE` are both set, or `read` fails.
@@ -37,7 +38,8 @@ pub fn read_files(
             Err(why) => errors.push(ConfigError::Unreadable { file, path, why }),
         }
     }
-    for file in [DESCRIPTOR, ALLOWED_CLIENTS] {
+    let servers = env.get(ALLOWED_SERVERS).is_some_and(|value| is_path(value)).then_some(ALLOWED_SERVERS);
+    for file in [DESCRIPTOR, ALLOWED_CLIENTS].into_iter().chain(servers) {
         let is_unread = !env.contains_key(&content_key(file));
         let Some(path) = env.get(file).filter(|path| is_unread && !path.is_empty()).cloned() else {
             continue;

@@ -57,6 +57,8 @@ pub enum Warning {
     TrailingComment { variable: &'static str },
     /// A list has an empty entry.
     EmptyEntry { variable: &'static str },
+    /// A text secret is almost a hexadecimal key.
+    DamagedSecret { variable: &'static str },
 }
 
 impl fmt::Display for Warning {
@@ -144,6 +146,11 @@ impl fmt::Display for Warning {
             Self::EmptyEntry { variable } => {
                 write!(f, "{variable} has an empty entry: check that no peer is missing from the list")
             }
+            Self::DamagedSecret { variable } => write!(
+                f,
+                "{variable} resembles a key, but does not have exactly 64 hexadecimal digits, so it is read as text \
+                 and gives a different key: check that it was copied correctly"
+            ),
             Self::FloorTooHigh { variable, floor, most } => write!(
                 f,
                 "{variable}={floor}: there can be at most {most}, so no round will run"

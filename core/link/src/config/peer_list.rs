@@ -1,18 +1,31 @@
-//! Files with one peer id per line: the client allow-list and a server's refused clients.
+//! Files with one peer id per line: the allow-lists and a server's refused clients.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use zipnet_core::id::{PeerId, Role};
-use zipnet_facts::variable::ALLOWED_CLIENTS;
+use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
 
 use super::files::content;
 use super::mistake::ConfigError;
+use super::plain::is_path;
 use super::reader::Reader;
 use super::value::parse_peer_address;
 
 /// The most line numbers in an error.
 const LINES_NAMED: usize = 5;
+
+/// The lines of a list, each with its line break. Every kind of line break counts, or a comment would hide the next entry.
+pub fn list_lines(text: &str) -> impl Iterator<Item = &str> {
+    const BREAKS: [char; 6] = ['\r', '\u{b}', '\u{c}', '\u{85}', '\u{2028}', '\u{2029}'];
+    text.split_inclusive('\n').flat_map(|line| {
+        let content = line.trim_end_matches(['\r', '\n']);
+        let last =
+            content.rmatch_indices(BREAKS).next().map_or(0, |(at, found)| at.saturating_add(found.len()));
+        let (earlier, last) = line.split_at(last);
+        earlier.split_inclusive(BREAKS).chain([last])
+    })
+}
 
 /// Parses one line: a peer id or the `peer=` value that a node prints, and an optional `#` comment.
 ///
@@ -33,7 +46,7 @@ pub fn parse_peer_line(line: &str) -> Result<Option<PeerId>, &str> {
 /// The number, from one, and the text of each invalid line.
 pub fn parse_peer_list(text: &str) -> Result<BTreeSet<PeerId>, Vec<(usize, String)>> {
     let (mut peers, mut invalid) = (BTreeSet::new(), Vec::new());
-    for (number, line) in (1..).zip(text.lines()) {
+    for (number, line) in (1..).zip(list_lines(text)) {
         match parse_peer_line(line) {
             Ok(peer) => peers.extend(peer),
             Err(entry) => invalid.push((number, entry.to_owned())),
@@ -58,7 +71,26 @@ pub fn parse_allowed_clients(text: &str) -> Result<BTreeSet<PeerId>, String> {
     })
 }
 
+/// Parses a file that `ZIPNET_ALLOWED_SERVERS` names.
+///
+/// # Errors
+/// As [`parse_allowed_clients`], or if it is empty.
+pub fn parse_allowed_servers(text: &str) -> Result<BTreeSet<PeerId>, String> {
+    let servers = parse_allowed_clients(text)?;
+    if servers.is_empty() { Err("it lists no server".to_owned()) } else { Ok(servers) }
+}
+
 impl Reader<'_> {
+    /// The server allow-list, from the variable or from the file that it names.
+    pub(super) fn allowed_servers(&mut self) -> Option<BTreeSet<PeerId>> {
+        let (value, text) = content(self.env, ALLOWED_SERVERS)?;
+        if !is_path(value) {
+            return Some(self.peers(ALLOWED_SERVERS).into_iter().map(|server| server.peer).collect());
+        }
+        let unreadable = |why| ConfigError::Unreadable { file: ALLOWED_SERVERS, path: value.to_owned(), why };
+        parse_allowed_servers(text).map_err(|why| self.errors.push(unreadable(why))).ok()
+    }
+
     /// The path and content of the allow-list, if this role has one.
     pub(super) fn allowed_clients(&mut self) -> Option<(String, Arc<BTreeSet<PeerId>>)> {
         let (path, text) = content(self.env, ALLOWED_CLIENTS).filter(|_| self.role != Role::Client)?;
@@ -92,6 +124,17 @@ mod tests {
         );
         assert_eq!(parse_allowed_clients(&text), Ok([one, two, three, four].into()));
         assert_eq!(parse_allowed_clients("\u{feff}# empty\n"), Ok(BTreeSet::new()));
+    }
+
+    #[test]
+    fn a_heading_hides_no_entry_whatever_ends_its_line() {
+        for end in ["\n", "\r\n", "\r", "\r\r\n", "\u{85}", "\u{2028}"] {
+            let text = format!("# staff{end}{}{end}{end}{}{end}", peer(1), peer(2));
+            assert_eq!(parse_allowed_clients(&text), Ok([peer(1), peer(2)].into()), "{end:?}");
+            assert_eq!(String::from_iter(list_lines(&text)), text);
+            let error = parse_allowed_clients(&format!("# staff{end}x{end}")).unwrap_err();
+            assert!(error.starts_with("line 2: "), "{end:?}: {error}");
+        }
     }
 
     #[test]

@@ -10,16 +10,19 @@ use zipnet_core::key::{CommitteeSecret, NodeSecret};
 use zipnet_core::message::Floors;
 use zipnet_core::params::RoundParams;
 use zipnet_facts::variable::{
-    AGGREGATOR, ALLOWED_SERVERS, BOOTSTRAP, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION,
-    COMMITTEE_SECRET_FILE, DESCRIPTOR, FIRST_VOTERS, Holds, MESSAGE, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG,
-    RELAYS, ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION, SERVERS, Unset, Variable,
+    AGGREGATOR, BOOTSTRAP, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION, COMMITTEE_SECRET_FILE,
+    DESCRIPTOR, FIRST_VOTERS, Holds, KEY_LIFETIME, MESSAGE, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG, RELAYS,
+    ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION, SERVERS, Unset, Variable,
 };
 
 use super::mistake::{ConfigError, TIME_USUAL, Warning, nearest};
 use super::plain::has_hidden;
-use super::value::{PeerAddress, is_service_link, parse_address, parse_duration, parse_peer_address};
+use super::value::{
+    PeerAddress, is_service_link, list_entries, parse_address, parse_duration, parse_peer_address,
+};
 use super::{ClientPart, Derivation, Derivations, ServerPart};
 use crate::transport::Address;
+use crate::tuning::{KEY_LIFETIME_MIN, Tuning};
 
 /// The longest time that can be set.
 const TIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -107,12 +110,35 @@ impl<'a> Reader<'a> {
         if NodeSecret::is_short(text) {
             self.warnings.push(Warning::ShortSecret);
         }
+        self.warn_if_damaged(SECRET);
         // Stretching costs time, and a node with mistakes does not start.
         let instance = instance.filter(|_| self.errors.is_empty())?;
         let standard = |text: &str| NodeSecret::from_text(text, instance);
         let (secret, derivation) = Derivation::derive(text, chosen, standard, NodeSecret::from_legacy_text);
         self.derivations.node = derivation;
         Some(secret)
+    }
+
+    /// A key with a lost, added or mistyped digit is a valid text secret, and silently gives another identity.
+    fn warn_if_damaged(&mut self, variable: &'static str) {
+        let text = self.text(variable).unwrap_or_default();
+        let others = text.chars().filter(|c| !c.is_ascii_hexdigit()).count();
+        if text.len().abs_diff(64) < 16 && others <= 4 && (text.len() != 64 || others > 0) {
+            self.warnings.push(Warning::DamagedSecret { variable });
+        }
+    }
+
+    /// The default tuning, with `ZIPNET_KEY_LIFETIME` if this role has round keys.
+    pub(super) fn tuning(&mut self) -> Tuning {
+        let lifetime = self.text(KEY_LIFETIME).filter(|_| self.role != Role::Aggregator).map(parse_duration);
+        match lifetime {
+            None => {}
+            Some(Some(lifetime)) if (KEY_LIFETIME_MIN..=TIME_MAX).contains(&lifetime) => {
+                return Tuning { rekey_s: lifetime.as_secs(), ..Tuning::default() };
+            }
+            Some(_) => self.refuse(KEY_LIFETIME, "a duration from 2m to 24h".to_owned()),
+        }
+        Tuning::default()
     }
 
     /// Whether the legacy derivation was chosen; `None` if none was.
@@ -130,6 +156,7 @@ impl<'a> Reader<'a> {
     pub(super) fn server(&mut self, instance: Option<&Instance>) -> Option<ServerPart> {
         let committee_secret = self.required(COMMITTEE_SECRET);
         self.seen(COMMITTEE_SECRET);
+        self.warn_if_damaged(COMMITTEE_SECRET);
         let chosen = self.is_legacy(COMMITTEE_SECRET_DERIVATION);
         if committee_secret.is_some_and(CommitteeSecret::weak) {
             self.warnings.push(Warning::ShortCommitteeSecret);
@@ -161,10 +188,8 @@ impl<'a> Reader<'a> {
         if new_log {
             self.warnings.push(Warning::NewLog);
         }
-        let allowed = self.text(ALLOWED_SERVERS).is_some().then(|| self.peers(ALLOWED_SERVERS));
-        let allowed = allowed.map(|peers| peers.into_iter().map(|peer| peer.peer).collect());
         Some(ServerPart {
-            allowed,
+            allowed: self.allowed_servers(),
             // Stretching costs time, and a node with mistakes does not start.
             committee_secret: match (committee_secret, instance) {
                 (Some(text), Some(instance)) if self.errors.is_empty() => {
@@ -274,8 +299,7 @@ impl<'a> Reader<'a> {
     pub(super) fn peers(&mut self, variable: &'static str) -> Vec<PeerAddress> {
         let Some(text) = self.text(variable) else { return Vec::new() };
         let mut peers = Vec::new();
-        // Unset shell variables in "$A,$B,$C" leave empty entries. A single trailing comma is allowed.
-        let items = || text.trim_end().strip_suffix(',').unwrap_or(text).split(',').map(str::trim);
+        let items = || list_entries(text);
         if items().all(str::is_empty) && variable != BOOTSTRAP {
             self.refuse(variable, "at least one peer id, or leave it unset".to_owned());
         } else if items().any(str::is_empty) {

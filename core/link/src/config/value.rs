@@ -85,6 +85,21 @@ pub fn parse_peer_address(text: &str) -> Result<PeerAddress, String> {
     Ok(PeerAddress { peer, address })
 }
 
+/// The entries of a comma-separated list. Unset shell variables in `"$A,$B,$C"` leave empty ones; a final comma does not.
+pub(super) fn list_entries(text: &str) -> impl Iterator<Item = &str> {
+    text.trim_end().strip_suffix(',').unwrap_or(text).split(',').map(str::trim)
+}
+
+/// Reads a comma-separated list of peers, as a node reads its variables.
+///
+/// # Errors
+/// A message that describes the expected syntax, if an entry is invalid or there is none.
+pub fn parse_peer_addresses(text: &str) -> Result<Vec<PeerAddress>, String> {
+    let entries = list_entries(text).filter(|entry| !entry.is_empty());
+    let peers = entries.map(parse_peer_address).collect::<Result<Vec<_>, _>>()?;
+    if peers.is_empty() { Err("at least one peer id".to_owned()) } else { Ok(peers) }
+}
+
 /// Reads `host:port`.
 #[must_use]
 pub fn parse_address(text: &str) -> Option<Address> {

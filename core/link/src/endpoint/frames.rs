@@ -151,6 +151,11 @@ impl<H: Host> Endpoint<H> {
                     entry.wants_compact_records = true;
                 }
             }
+            Frame::Lists(lists) => {
+                if let Some(entry) = self.links.get_mut(id) {
+                    entry.lists = lists;
+                }
+            }
             Frame::PeersWanted { have } => {
                 let entries = self.book.missing(&have);
                 if !entries.is_empty() {

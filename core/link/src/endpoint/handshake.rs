@@ -322,6 +322,7 @@ impl<H: Host> Endpoint<H> {
         }
         self.request_statements(&peer);
         self.request_compact_records(id);
+        self.announce_lists(id, role);
         driver.linked(self, id, peer, role);
         self.feed(driver, Input::Linked { peer, role });
         for id in driver.spare_links(self, role) {
@@ -330,7 +331,7 @@ impl<H: Host> Endpoint<H> {
     }
 
     /// Closes a connection, or cleans up after one that broke.
-    pub(super) fn closed(&mut self, driver: &mut dyn Driver<H>, id: ConnectionId, reason: Option<Farewell>) {
+    pub fn closed(&mut self, driver: &mut dyn Driver<H>, id: ConnectionId, reason: Option<Farewell>) {
         let Some(peer) = self.links.get(id).map(|entry| entry.peer) else { return };
         self.drop_connection(driver, id, reason);
         let mut orders = Vec::new();

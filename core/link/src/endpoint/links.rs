@@ -15,7 +15,7 @@ use zipnet_core::time::Time;
 
 use crate::admit::evidence::{Judged, Question};
 use crate::admit::{Admitted, ConnectionId, Heard};
-use crate::frame::{Farewell, Frame, Hello, Stage};
+use crate::frame::{Farewell, Frame, Hello, Lists, Stage};
 use crate::limits::ConnectionLimits;
 use crate::transport::{Channel, Connection, LinkVersion};
 
@@ -39,6 +39,8 @@ pub struct Entry<N> {
     pub(super) other_params: Option<RoundParams>,
     /// Whether the peer has sent [`Frame::CompactRecordsWanted`].
     pub(super) wants_compact_records: bool,
+    /// The allow-lists that the peer claims to have.
+    pub(super) lists: Lists,
     progress: Progress,
     /// Whether the peer's welcome has arrived.
     welcomed: bool,
@@ -229,6 +231,7 @@ impl<N: Connection> Links<N> {
                 quote: None,
                 other_params: None,
                 wants_compact_records: false,
+                lists: Lists::default(),
                 progress: Progress::Fresh,
                 welcomed: false,
             },

@@ -60,6 +60,7 @@ impl<H: Host> Endpoint<H> {
         view.aggregator = self.links.peers(Role::Aggregator).next();
         view.uplinks = self.uplinks.iter().map(|uplink| uplink.peer).collect();
         driver.describe(self, self.host.now(), &mut view);
+        self.describe_lists(&mut view);
         let link = self.links.linked_entries().find(|link| Some(link.entry.peer) == view.aggregator);
         view.aggregator_just_linked =
             link.is_some_and(|link| self.host.now().since(link.entry.opened) < LATE);

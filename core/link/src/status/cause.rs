@@ -675,7 +675,7 @@ impl fmt::Display for Cause {
             Self::NotInCommittee { unlisted_by, .. } if !unlisted_by.is_empty() => write!(
                 f,
                 "not in the committee: this server is not in ZIPNET_ALLOWED_SERVERS of {}; ask their \
-                 operators to add its peer id and restart them",
+                 operators to add its peer id",
                 names(unlisted_by)
             ),
             Self::NotInCommittee { astray, .. } => f.write_str(

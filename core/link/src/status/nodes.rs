@@ -14,7 +14,7 @@ use crate::transport::Address;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Nodes {
-    /// The servers in the order of their peer ids, then the aggregator. An aggregator adds its relays.
+    /// The servers in the order of their peer ids, then the aggregator. A server adds the standbys, and an aggregator its relays.
     pub nodes: Vec<NodeStatus>,
     /// Whether every linked node that was asked has answered.
     pub complete: bool,
@@ -26,7 +26,7 @@ pub struct Nodes {
 pub struct NodeStatus {
     /// Its peer id.
     pub peer: String,
-    /// `server`, `aggregator` or `relay`.
+    /// `server`, `aggregator`, `standby` or `relay`.
     pub role: Name,
     /// Whether it leads.
     pub leader: bool,
@@ -62,7 +62,11 @@ impl NodeStatus {
         let relay = view.relays.iter().find(|(relay, _)| *relay == peer);
         Self {
             peer: peer.to_string(),
-            role: Name::Borrowed(if relay.is_some() { "relay" } else { role.name() }),
+            role: Name::Borrowed(match relay {
+                Some(_) => "relay",
+                None if view.standbys.contains(&peer) => "standby",
+                None => role.name(),
+            }),
             leader: view.leader == Some(peer),
             linked: view.answers(&peer) || relay.is_some_and(|(_, clients)| clients.is_some()),
             address: address.map(|address| address.0),

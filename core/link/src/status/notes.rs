@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use zipnet_core::id::PeerId;
 use zipnet_core::refused::Refused;
+use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
 
 use super::cause::decline_hint;
 use super::{Awaits, Matter, OpenRound, View};
@@ -105,6 +106,20 @@ pub(super) fn notes(view: &View) -> Vec<Matter> {
         note("relay", &[relay], format!("this client uses relay {}", relay.short()));
     } else if view.has_relays {
         note("no-relay", &[], "no relay is usable, so this client dials the aggregator".to_owned());
+    }
+    for (variable, peers, risk) in [
+        (
+            ALLOWED_SERVERS,
+            &view.with_server_list,
+            "as the leader, this server admits any server with the committee secret",
+        ),
+        (ALLOWED_CLIENTS, &view.with_client_list, "this node accepts any client"),
+    ] {
+        if !peers.is_empty() {
+            let others = Vec::from_iter(peers.iter().map(PeerId::short)).join(", ");
+            let text = format!("{variable} is set on {others}, but not here: {risk}. Set it, and restart");
+            note("list-missing", &Vec::from_iter(peers.iter().copied()), text);
+        }
     }
     if view.unpinned {
         note("no-pins", &[], Warning::NoPins.to_string());

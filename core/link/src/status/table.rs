@@ -23,11 +23,8 @@ impl fmt::Display for Status {
         row("aggregator", self.aggregator.as_deref().unwrap_or("none"))?;
         // A client knows neither the number of clients nor the participant floor.
         if self.role == Role::Server.name() || self.role == Role::Aggregator.name() {
-            // The aggregator learns the floor from a header.
-            let is_known =
-                self.role == Role::Server.name() || self.servers.iter().any(|server| server.in_roster);
             let floor =
-                if is_known { format!(" (a round needs {})", self.min_participants) } else { String::new() };
+                self.known_floor().map(|floor| format!(" (a round needs {floor})")).unwrap_or_default();
             row("clients", &format!("{}{floor}", self.clients))?;
         }
         if !self.refusals.is_empty() {

@@ -165,6 +165,10 @@ pub struct View {
     pub refusing_aggregators: BTreeSet<PeerId>,
     /// Servers that do not admit this one, because it is not on their lists.
     pub unlisted_by: BTreeSet<PeerId>,
+    /// The known peers that have a server allow-list, if this server has none.
+    pub with_server_list: BTreeSet<PeerId>,
+    /// The known peers that have a client allow-list, if this node has none.
+    pub with_client_list: BTreeSet<PeerId>,
     /// Other warnings.
     pub warnings: Vec<String>,
 }
@@ -348,6 +352,8 @@ impl View {
             unfit_for: BTreeSet::new(),
             refusing_aggregators: BTreeSet::new(),
             unlisted_by: BTreeSet::new(),
+            with_server_list: BTreeSet::new(),
+            with_client_list: BTreeSet::new(),
             warnings: Vec::new(),
         }
     }

@@ -88,6 +88,20 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         self.part.allowed.as_ref().is_none_or(|allowed| allowed.contains(peer))
     }
 
+    /// Replaces the operator's list, and closes the links that it no longer admits.
+    pub(super) fn allow_servers(&mut self, node: &mut Node<W, C>, servers: BTreeSet<PeerId>) {
+        if !node.host.checks.enforce(Check::ServersReloaded) {
+            return;
+        }
+        self.part.allowed = Some(servers);
+        let is_unlisted =
+            |link: &Linked<'_, _>| self.bars(&link.entry.peer, link.hello.role) == Some(Refusal::NotListed);
+        for id in Vec::from_iter(node.links.linked_entries().filter(is_unlisted).map(|link| link.id)) {
+            node.closed(self, id, None);
+        }
+        self.update_trusted(node);
+    }
+
     /// Counts each voter that is not on the operator's list for as long as that lasts, and warns once.
     pub(super) fn report_unlisted_voters(&mut self, node: &Node<W, C>) {
         let mut unlisted = self.raft.state().members.peers();

@@ -93,7 +93,8 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
                 Some(ServerEvent::ChangeEnded)
             });
         }
-        if let Some(text) = self.founding.advance(now, next) {
+        // The refusal has its own warning. Advice to start a new log would be wrong, because the log exists.
+        if let Some(text) = self.founding.advance(now, next).filter(|_| !node.is_unlisted()) {
             node.host.observe(Event::Warned(text));
         }
     }

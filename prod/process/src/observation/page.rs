@@ -61,10 +61,16 @@ fn facts(view: &View, status: &Status) -> Markup {
         .finalized_age_s
         .map_or_else(|| "since this node started".to_owned(), |age| format!("{age} s ago"));
     let participants = status.finalized_participants.map_or_else(none, |count| count.to_string());
+    let floor = status.known_floor().map(|floor| format!("a round needs {floor}")).unwrap_or_default();
+    let sizes = match view.params.code() {
+        Some(code) => format!("up to {} bytes", code.max_message_bytes()),
+        None => format!("{} × {} bytes", view.params.num_slots(), view.params.slot_bytes()),
+    };
     html! {
         dl {
             (fact("Last round", round(status.finalized_round), age))
-            (fact("Participants", participants, format!("a round needs {}", status.min_participants)))
+            (fact("Participants", participants, floor))
+            (fact("Layout", view.params.layout().to_string(), sizes))
             @if view.role != Role::Client {
                 (fact("Open round", round(status.open_round), status.awaits.clone().unwrap_or_default()))
                 (fact("Clients", status.clients.to_string(), "registered".to_owned()))
@@ -98,7 +104,12 @@ fn rounds(view: &View) -> Markup {
         @if !view.records.is_empty() {
             h2 { "Recent rounds" }
             table {
-                thead { tr { th { "round" } th { "participants" } th { "servers" } th { "confirmed" } } }
+                thead {
+                    tr {
+                        th { "round" } th { "participants" } th { "servers" } th { "confirmed" }
+                        @if view.params.code().is_some() { th { "verdict" } }
+                    }
+                }
                 tbody {
                     @for record in view.records.iter().rev().take(8) {
                         tr {
@@ -106,6 +117,7 @@ fn rounds(view: &View) -> Markup {
                             td { (record.participants) }
                             td { (record.servers.len()) }
                             td { @if record.confirmed { "yes" } @else { "not yet" } }
+                            @if let Some(status) = record.status { td { (status.verdict.name()) } }
                         }
                     }
                 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 
 use nix::unistd::{AccessFlags, access};
@@ -21,7 +21,7 @@ use zipnet_world::{addresses, network};
 use super::NoStart;
 use crate::admin::{self, Listening};
 use crate::refusals::Refusals;
-use crate::{flags, journal};
+use crate::{flags, journal, observation};
 
 fn warn(text: impl std::fmt::Display) {
     flags::say(&format!("warning: {text}"));
@@ -45,7 +45,7 @@ pub(super) async fn run(
     Folder::check_links(&path).map_err(GroundError::Folder)?;
     let running = running_node(&path).await?;
     addresses::bootstrap_from(&path, &config.bootstrap).map_err(GroundError::Bootstrap)?;
-    let address = ports(&config, &path, running.as_ref())?;
+    let address = ports(&config, &path, running.as_ref()).await?;
     guess_warning(&config, &address).iter().for_each(warn);
     state(&config, &path, me, running.is_some())?;
     if let Part::Server(part) = &config.part {
@@ -113,7 +113,11 @@ async fn compare_aggregator(folder: &Path, named: Vec<String>) {
 }
 
 /// Binds both ports for a moment, and gives the address that others would dial.
-fn ports(config: &Config, folder: &Path, running: Option<&Option<Listening>>) -> Result<Address, NoStart> {
+async fn ports(
+    config: &Config,
+    folder: &Path,
+    running: Option<&Option<Listening>>,
+) -> Result<Address, NoStart> {
     let will_be_free = |error: &std::io::Error, wanted: SocketAddr, port: fn(&Listening) -> Option<u16>| {
         let is_held =
             |node: &Option<Listening>| node.as_ref().is_none_or(|node| port(node) == Some(wanted.port()));
@@ -127,7 +131,7 @@ fn ports(config: &Config, folder: &Path, running: Option<&Option<Listening>>) ->
     }
     if let Some(address) = &config.metrics {
         let wanted = addresses::resolve(address).map_err(GroundError::Listen)?;
-        if let Err(error) = TcpListener::bind(wanted)
+        if let Err(error) = observation::listen(&wanted.to_string()).await
             && !will_be_free(&error, wanted, |node| node.metrics_port)
         {
             return Err(NoStart::metrics(address, &error));

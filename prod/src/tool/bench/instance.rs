@@ -6,7 +6,7 @@ use clap::ArgMatches;
 use serde_json::Value;
 use tokio::time::timeout;
 use zipnet_core::params::RoundParams;
-use zipnet_facts::variable::{RELAY_OF, RELAYS};
+use zipnet_facts::variable::{KEY_LIFETIME, RELAY_OF, RELAYS};
 use zipnet_link::config::parameter_settings;
 use zipnet_link::tuning::ROUND_DEADLINE;
 
@@ -57,6 +57,11 @@ impl Instance {
         if shape.params != RoundParams::DEFAULT {
             for variables in [&mut network.servers, &mut network.aggregator, &mut network.clients] {
                 variables.extend(parameter_settings(&shape.params));
+            }
+        }
+        if let Ok(Some(lifetime)) = matches.try_get_one::<String>("key-lifetime") {
+            for variables in [&mut network.servers, &mut network.clients] {
+                variables.push((KEY_LIFETIME, lifetime.clone()));
             }
         }
         let patience = DEADLINES_WAITED * round_deadline;

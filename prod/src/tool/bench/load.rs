@@ -25,7 +25,7 @@ pub(super) fn command() -> Command {
 }
 
 /// The options that describe one measurement.
-pub(super) fn arguments() -> [Arg; 8] {
+pub(super) fn arguments() -> [Arg; 9] {
     [
         count_option("servers", 1, "3", "Number of servers"),
         count_option("clients", 2, "1000", "Number of clients, including one zipnet-client process"),
@@ -38,6 +38,8 @@ pub(super) fn arguments() -> [Arg; 8] {
             .default_value("4")
             .value_parser(Writers::parse)
             .help("Number or share of clients that publish in each round"),
+        flags::option("key-lifetime", "TIME")
+            .help("ZIPNET_KEY_LIFETIME of all servers and clients [default: 24h]"),
     ]
 }
 

@@ -35,7 +35,9 @@ impl Bookmark {
             format!("failed to read the position in {}: {reason}", path.display())
         };
         let lock = lock(path)?;
-        let read = |path: &Path| match fs::read(path).map(|bytes| files::decode(&bytes)) {
+        let read = |path: &Path| match zipnet_input::bytes(path, zipnet_input::FILE_BYTES_MAX)
+            .map(|bytes| files::decode(&bytes))
+        {
             Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(String::new()),
             text => text.map_err(|reason| failed(path, &reason)),
         };

@@ -332,6 +332,10 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
                 );
             }
         }
+        Do::AllowServers { node, servers } => {
+            expect_role(Role::Server, &node.0);
+            expect_role(Role::Server, &servers.0);
+        }
         Do::Suspect { node, by } => expect_role(Role::Server, &[node.clone(), by.clone()]),
         Do::TransferLeadership { to } => expect_role(Role::Server, to.as_slice()),
         Do::EndLogs { from } => expect_role(Role::Client, slice::from_ref(from)),

@@ -1,11 +1,12 @@
 //! The files of a hardened node, and the command that publishes a statement.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
 use std::{fs, io};
 
 use zipnet_core::descriptor::Statement;
-use zipnet_facts::variable::DESCRIPTOR;
+use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR};
 use zipnet_node::descriptor::statement_text;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
@@ -23,6 +24,22 @@ impl Machines<'_> {
         Ok(path)
     }
 
+    /// Moves the server allow-list into a configuration file, as `zipnet init` writes it. The node reloads that file.
+    pub(super) fn move_server_list(
+        &self,
+        node: NodeId,
+        env: &mut BTreeMap<String, String>,
+    ) -> io::Result<()> {
+        if let Some(list) = env.remove(ALLOWED_SERVERS) {
+            env.insert("ZIPNET_CONFIG".to_owned(), self.put_server_list(node, &list)?.display().to_string());
+        }
+        Ok(())
+    }
+
+    pub(super) fn put_server_list(&self, node: NodeId, list: &str) -> io::Result<PathBuf> {
+        self.put_file(node, "env", &format!("{ALLOWED_SERVERS}={list}\n"))
+    }
+
     /// `zipnet descriptor publish`, with the descriptor that the operator's first server was given.
     pub(super) fn publish_command(&self, operator: NodeId, statement: &Statement) -> io::Result<Command> {
         let mut command = Command::new(self.binaries.folder().join(reader::BINARY));
@@ -35,6 +52,9 @@ impl Machines<'_> {
             [Role::Server, Role::Aggregator].into_iter().flat_map(|role| self.cast.of_role(home, role));
         let peers = self.cast.printed(&Vec::from_iter(nodes), &|node| self.relay.listens(node).to_string());
         command.arg("--bootstrap").arg(peers);
+        // A scenario may publish a statement that stops rounds. Release 07d5a64b has no such guard, and no such flag.
+        let help = Command::new(command.get_program()).args(["descriptor", "publish", "--help"]).output()?;
+        command.args(String::from_utf8_lossy(&help.stdout).contains("--force").then_some("--force"));
         Ok(command)
     }
 }

@@ -107,6 +107,14 @@ impl Committee {
         self.operators.as_ref().map(|_| self.allow(&self.list_keepers(), None))
     }
 
+    /// The action that gives every server the present list of servers, if there are allow-lists.
+    pub(super) fn update_server_lists(&self) -> Option<String> {
+        let servers = names(&Vec::from_iter(self.up.keys().copied().filter(|node| node.0 == Role::Server)));
+        self.operators
+            .as_ref()
+            .map(|_| format!("{{ allow-servers = {{ node = {servers}, servers = {servers} }} }}"))
+    }
+
     fn list_keepers(&self) -> Vec<(Role, u32)> {
         self.up.keys().copied().filter(|node| node.0 != Role::Client).collect()
     }

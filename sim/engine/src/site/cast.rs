@@ -368,7 +368,7 @@ impl Cast {
             }
             let voters = self.deployment(node).first_voters;
             env.entry("ZIPNET_FIRST_VOTERS".to_owned()).or_insert_with(|| voters.to_string());
-            self.allow_servers(&mut env);
+            self.list_servers(node, &mut env);
         }
         match hint {
             // The descriptor has the addresses.

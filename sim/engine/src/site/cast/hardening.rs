@@ -39,6 +39,8 @@ pub(super) struct Hardening {
     prepared: Vec<(Role, PeerId)>,
     /// The client allow-lists that steps have replaced, by the node that has the file.
     lists: LiteMap<NodeId, BTreeSet<PeerId>>,
+    /// The same for the server allow-lists.
+    server_lists: LiteMap<NodeId, BTreeSet<PeerId>>,
 }
 
 impl Cast {
@@ -80,9 +82,11 @@ impl Cast {
     }
 
     /// The default of `ZIPNET_ALLOWED_SERVERS`.
-    pub(super) fn allow_servers(&self, env: &mut BTreeMap<String, String>) {
+    pub(super) fn list_servers(&self, node: NodeId, env: &mut BTreeMap<String, String>) {
         if let Some(hardening) = &self.hardening {
-            let listed = Vec::from_iter(hardening.identities(Role::Server).map(|peer| peer.to_string()));
+            let original = || hardening.identities(Role::Server).collect();
+            let listed = hardening.server_lists.get(&node).cloned().unwrap_or_else(original);
+            let listed = Vec::from_iter(listed.iter().map(PeerId::to_string));
             env.entry(ALLOWED_SERVERS.to_owned()).or_insert_with(|| listed.join(","));
         }
     }
@@ -176,6 +180,16 @@ impl Cast {
     pub(crate) fn allow_clients(&mut self, node: NodeId, clients: &[NodeId]) -> BTreeSet<PeerId> {
         let list: BTreeSet<_> = clients.iter().map(|client| self.peer(*client)).collect();
         self.hardening.as_mut().expect("only then is there a list").lists.insert(node, list.clone());
+        list
+    }
+
+    /// Replaces the server allow-list of a node, and returns it. An operator lists a new identity before it starts.
+    pub(crate) fn allow_servers(&mut self, node: NodeId, servers: &[NodeId]) -> BTreeSet<PeerId> {
+        let next = |server: NodeId| peer_of(&self.fresh_secret(server, self.get(server).fresh + 1));
+        let list: BTreeSet<_> =
+            servers.iter().flat_map(|server| [self.peer(*server), next(*server)]).collect();
+        self.get_mut(node).env.remove(ALLOWED_SERVERS);
+        self.hardening.as_mut().expect("only then is there a list").server_lists.insert(node, list.clone());
         list
     }
 
