@@ -26,7 +26,8 @@ const LABEL_DIGITS: usize = 8;
 const RECIPE_OPTIONS: &str = "\
 Options of the recipe:
   --state-disk       Allow a state disk
-  --settings FILE    Measured settings [default: tdx/image/ROLE.env]
+  --settings FILE    Measured settings [default: tdx/image/ROLE.env]. The
+                     descriptor and allow-lists that they name are copied in
   --release-key HEX  Require evidence, under manifests signed with this key
   --node PROGRAM     Run this program instead of building the node
   --argument WORD    A measured argument of the program; may be repeated
