@@ -14,7 +14,7 @@
 //! - `archive`: stores records for readers; `reading`: the flags that it shares with `tail`
 //! - `receipt`: files that show that a message was broadcast
 //! - `audit`: what the audit logs of an instance show
-//! - `init`: the files of a new deployment; `descriptor`: descriptors and operator statements
+//! - `deployment`: creating and changing a deployment folder; `descriptor`: descriptors and operator statements
 //! - `local`: a network of processes on this machine; `processes`: how they are run
 
 use std::collections::BTreeMap;
@@ -35,10 +35,10 @@ mod archive;
 mod audit;
 mod bench;
 mod compat;
+mod deployment;
 mod descriptor;
 mod evidence;
 mod health;
-mod init;
 mod keeping;
 mod leadership;
 mod leaving;
@@ -137,7 +137,8 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         Some(("parts", matches)) => standing::parts(&node::find(matches, environment).await?, matches).await,
         Some(("local", matches)) => local::run(matches, environment).await,
         Some(("bench", matches)) => bench::run(matches, environment).await,
-        Some(("init", matches)) => init::run(matches, environment),
+        Some(("init", matches)) => deployment::init::run(matches, environment),
+        Some(("deployment", matches)) => deployment::run(matches),
         Some(("descriptor", matches)) => descriptor::run(matches, environment).await,
         Some(("keys", _)) => {
             flags::print(&fresh_secret());
@@ -379,7 +380,8 @@ fn command() -> Command {
         .subcommand(audit::command())
         .subcommand(local::command())
         .subcommand(bench::command())
-        .subcommand(init::command())
+        .subcommand(deployment::init::command())
+        .subcommand(deployment::command())
         .subcommand(descriptor::command())
         .subcommand(Command::new("keys").about("Generate a random secret: 64 hexadecimal digits"))
         .subcommand(flags::about_command())

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::support::{Ended, Instance, Line, NAME, Node, Process, WITHIN_REFUSED_FOR, long_fold, zipnet};
 
 mod files;
-mod init;
+pub(crate) mod init;
 
 /// A folder with an operator's files.
 struct Operator(PathBuf);
@@ -40,7 +40,7 @@ impl Operator {
 
 /// Publishes a message and returns its round. Waits for rounds first, because one may be abandoned while servers change.
 #[track_caller]
-fn assert_lands(state: &Path, message: &str) -> String {
+pub(crate) fn assert_lands(state: &Path, message: &str) -> String {
     let tool = |words: &[&str]| zipnet(&[words, &["--state-dir", state.to_str().unwrap()]].concat());
     tool(&["wait", "rounds", "--count", "2", "--within", "2m"]).assert_code(0);
     let published = tool(&["publish", "--format", "json", message]).assert_code(0).json();
@@ -48,7 +48,7 @@ fn assert_lands(state: &Path, message: &str) -> String {
     published["round"].to_string()
 }
 
-fn wait_accepted(node: &Process, sequence: &str) {
+pub(crate) fn wait_accepted(node: &Process, sequence: &str) {
     let is_it = |line: &Line| line.event == "statement-accepted" && line.field("sequence") == Some(sequence);
     node.wait_for(0, "statement accepted", is_it);
 }
@@ -89,7 +89,7 @@ fn statements_are_published_stored_before_use_and_never_undone() {
     operator.ok("publish ./2 --descriptor ./original").assert_stdout("already published: statement 2");
     operator.fails("publish ./1 --descriptor ./original", "superseded by statement 2");
     fs::copy(operator.path("key"), operator.path("copy")).unwrap();
-    operator.ok("sign --key ./copy --previous ./original --resign --to ./resignation");
+    operator.ok("sign --key ./copy --previous ./original --resign --force --to ./resignation");
     operator.fails(
         "publish ./resignation --descriptor ./original",
         "a different statement with sequence number 2",
@@ -106,7 +106,8 @@ fn statements_are_published_stored_before_use_and_never_undone() {
     fs::create_dir(&obstacle).unwrap();
     let absent = format!("{}@{}", "ab".repeat(32), hint.split_once('@').unwrap().1);
     operator.ok(&format!("sign --key ./key --servers {servers},{absent} --to ./3"));
-    assert!(operator.ok("publish ./3 --descriptor ./original").stdout.starts_with("published: statement 3"));
+    let published = operator.ok("publish ./3 --descriptor ./original --force");
+    assert!(published.stdout.starts_with("published: statement 3"));
     client.process().wait_text("is not used, because it could not be saved");
     assert_lands(&client.folder, "under the old pins");
     fs::remove_dir(obstacle).unwrap();
@@ -130,7 +131,9 @@ fn statements_are_published_stored_before_use_and_never_undone() {
 
     // After the only operator's resignation there are no pins, and still no acceptable roster.
     fs::remove_file(stored).unwrap();
-    operator.ok("create ./resignation --refresh ./original --to ./resigned").assert_stderr("have resigned");
+    operator
+        .ok("create ./resignation --refresh ./original --force --to ./resigned")
+        .assert_stderr("have resigned");
     client.set("ZIPNET_DESCRIPTOR", operator.path("resigned"));
     client.start();
     client.process().wait_text("too many operators have resigned");

@@ -11,6 +11,7 @@ mod collateral;
 mod compat;
 mod containers;
 mod deploy;
+mod deployment;
 mod descriptor;
 mod durability;
 mod format_versions;

@@ -2,13 +2,15 @@
 //!
 //! - `sign`: operator keys, and the statements that they sign
 //! - `create`: descriptors from statements
+//! - `changes`: what an edit changes, and which edits need `--force`
 //! - `show`: printing and verifying
 //! - `publish`: sending a statement to a running instance
 
-mod create;
+pub(super) mod changes;
+pub(super) mod create;
 mod publish;
-mod show;
-mod sign;
+pub(super) mod show;
+pub(super) mod sign;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -18,18 +20,14 @@ use clap::{Arg, ArgMatches, Command};
 use zipnet_core::descriptor::Statement;
 use zipnet_core::id::PeerId;
 use zipnet_node::descriptor::{Descriptor, Unreadable, parse_statement};
-use zipnet_reports::input;
 
 pub(super) use self::create::with_defaults;
-pub(super) use self::sign::{identity, last_statement_path, new_key};
+pub(super) use self::sign::{identity, last_statement_path};
 use super::Outcome;
 use crate::{files, flags};
 
 /// The name of a descriptor in the folders that `zipnet init` and `zipnet local` write.
 pub(super) const FILE: &str = "descriptor.json";
-
-/// Above the size of a descriptor with the most operators and the largest statements.
-const FILE_BYTES_MAX: u64 = 32 * input::MIB;
 
 /// The command line.
 pub(super) fn command() -> Command {
@@ -83,6 +81,14 @@ enum Document {
 }
 
 impl Document {
+    /// The newest statement of an operator in this file.
+    fn statement(self, operator: &PeerId) -> Option<Statement> {
+        match self {
+            Self::Descriptor(descriptor) => descriptor.operators.get(operator).cloned(),
+            Self::Statement(statement) => Some(statement).filter(|it| it.operator == *operator),
+        }
+    }
+
     fn parse(text: &str) -> Result<Self, Unreadable> {
         const EITHER: &str = "descriptor or statement";
         match parse_statement(text) {
@@ -100,8 +106,8 @@ impl Document {
     }
 }
 
-fn read<T>(path: &Path, parse: fn(&str) -> Result<T, Unreadable>) -> Result<T, String> {
-    let text = input::text(path, FILE_BYTES_MAX).map_err(|reason| reason.to_string());
+pub(super) fn read<T>(path: &Path, parse: fn(&str) -> Result<T, Unreadable>) -> Result<T, String> {
+    let text = zipnet_input::text(path, zipnet_input::FILE_BYTES_MAX).map_err(|reason| reason.to_string());
     text.and_then(|text| parse(&text).map_err(|reason| reason.to_string()))
         .map_err(|reason| format!("failed to read {}: {reason}", path.display()))
 }

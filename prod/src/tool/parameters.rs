@@ -1,4 +1,4 @@
-//! The round parameters of the commands that create an instance: `local`, `bench`, `init` and `descriptor create`.
+//! The round parameters of the commands that create or change an instance.
 
 use std::collections::BTreeMap;
 
@@ -18,16 +18,34 @@ pub(super) fn arguments() -> impl Iterator<Item = Arg> {
     })
 }
 
+/// The same flags for [`edit`], which has no defaults and reads no variables.
+pub(super) fn edit_arguments() -> impl Iterator<Item = Arg> {
+    PARAMETER_VARIABLES.into_iter().filter_map(Variable::named).map(|it| flags::argument(it).help(it.help))
+}
+
 /// Reads the flags, and the variables that they leave unset.
 ///
 /// # Errors
 /// The exit code, after the mistakes have been printed.
 pub(super) fn read(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Result<RoundParams, u8> {
+    read_over(matches, environment, &Build::CURRENT.params)
+}
+
+/// Like [`read`], for an instance that exists: what no flag names stays as it is.
+pub(super) fn edit(matches: &ArgMatches, current: &RoundParams) -> Result<RoundParams, u8> {
+    read_over(matches, &BTreeMap::new(), current)
+}
+
+fn read_over(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+    defaults: &RoundParams,
+) -> Result<RoundParams, u8> {
     let settings = PARAMETER_VARIABLES.into_iter().filter_map(|variable| {
         let value = matches.get_one::<String>(variable).or_else(|| environment.get(variable))?;
         Some((variable.to_owned(), value.clone()))
     });
-    read_parameters(&settings.collect(), &Build::CURRENT.params).map_err(|mistakes| {
+    read_parameters(&settings.collect(), defaults).map_err(|mistakes| {
         mistakes.iter().for_each(|mistake| flags::say(&format!("error: {mistake}")));
         ExitCode::Config.number()
     })

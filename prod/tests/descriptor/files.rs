@@ -118,6 +118,56 @@ fn an_error_names_its_cause_and_destroys_nothing() {
 }
 
 #[test]
+fn an_edit_keeps_what_it_does_not_name_and_weakens_nothing_unless_it_is_forced() {
+    let (_scratch, operator) = operator();
+    let (key, archive) = ("77".repeat(32), "--archive http://127.0.0.1:1/a");
+    operator.ok(&format!(
+        "create ./1 --min-participants 10 --min-servers 1 {archive} --release-key {key} --require-countersignatures --to ./d"
+    ));
+    let shown = || operator.ok("create --refresh ./d").json();
+    let mut expected = shown();
+    operator
+        .ok(&format!("create --refresh ./d --num-slots 32 --release-key {key} --to ./d"))
+        .assert_stderr("64 -> 32");
+    expected["parameters"]["num_slots"] = json!(32);
+    assert_eq!(shown(), expected);
+
+    operator.fails("sign --key ./key --previous ./d --resign --to ./2", "too many operators have resigned");
+    operator.ok("sign --key ./key --resign --to ./2").assert_stderr("statement 2");
+    for (edit, cause) in [
+        ("--min-participants 9", "participant floor: 10 -> 9"),
+        ("--no-attestation", "with countersignatures -> not required"),
+        (&format!("--release-key {}", "78".repeat(32)), "release key"),
+        ("--min-servers 2", "the statements name only 1"),
+        ("./2", "too many operators have resigned"),
+    ] {
+        operator.fails(&format!("create --refresh ./d {edit} --to ./d"), cause);
+        assert_eq!(shown(), expected);
+        assert_ne!(
+            operator.ok(&format!("create --refresh ./d {edit} --force")).assert_stderr(cause).json(),
+            expected
+        );
+    }
+}
+
+#[test]
+fn an_older_statement_neither_passes_for_nor_replaces_a_newer_one() {
+    let (_scratch, operator) = operator();
+    // A list as a node accepts it.
+    operator.ok(&format!("sign --key ./key --servers {},,{}, --to ./2", peer("22"), peer("33")));
+    operator.ok("create ./2 --refresh ./descriptor --to ./refreshed").assert_stderr("sequences: 2\n");
+    operator.ok("verify ./refreshed --sequences 2").assert_stdout(&format!("pin: {}", "22".repeat(32)));
+    operator.ok("verify ./refreshed --sequences 1");
+    operator.fails("verify ./descriptor --sequences 2", "it has statement 1 of operator");
+    operator.fails("verify ./descriptor --sequences 1.1", "one number for each");
+
+    fs::remove_file(operator.path("key.last")).unwrap();
+    operator
+        .ok(&format!("sign --key ./key --instance {NAME} --servers {} --to ./2", peer("44")))
+        .assert_stderr("statement 3");
+}
+
+#[test]
 fn publish_reports_that_no_node_answers() {
     let scratch = tempfile::tempdir().unwrap();
     let operator = Operator(scratch.path().to_owned());

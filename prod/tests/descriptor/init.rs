@@ -6,10 +6,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use super::{Operator, assert_lands, wait_accepted};
-use crate::support::{
-    Ended, NAME, Process, binary, reserved_address, run, secret_of, until_fits, variables, zipnet,
-};
+use super::Operator;
+use crate::support::{Ended, NAME, Process, binary, reserved_address, variables, zipnet};
 
 fn init(folder: &Path, servers: &str, aggregators: &str, more: &[&str]) -> Ended {
     let nodes = ["--servers", servers, "--aggregators", aggregators, "--clients", "2"];
@@ -17,7 +15,7 @@ fn init(folder: &Path, servers: &str, aggregators: &str, more: &[&str]) -> Ended
 }
 
 /// Starts a node from its folder. The variables only shorten rounds and choose the log format.
-fn start(deployment: &Path, name: &str, more: &[(&str, &str)]) -> Process {
+pub(crate) fn start(deployment: &Path, name: &str, more: &[(&str, &str)]) -> Process {
     let role = name.split('-').next().unwrap();
     let mut environment = variables([("ZIPNET_FORMAT", "json"), ("ZIPNET_ANNOUNCE_INTERVAL", "2s")]);
     environment.extend(match role {
@@ -35,85 +33,6 @@ fn start(deployment: &Path, name: &str, more: &[(&str, &str)]) -> Process {
 
 fn mode(path: &Path) -> u32 {
     fs::metadata(path).unwrap().permissions().mode() & 0o777
-}
-
-#[test]
-fn a_deployment_starts_from_its_files_and_rotates_a_server_without_client_restarts() {
-    let scratch = tempfile::tempdir().unwrap();
-    let folder = scratch.path().join("acme");
-    let addresses = [(); 4].map(|()| reserved_address().to_string());
-    init(&folder, &addresses[..3].join(","), &addresses[3], &[])
-        .assert_code(0)
-        .assert_stdout("Move offline/");
-    let operator = Operator(folder.clone());
-    let state = |name: &str| folder.join(name).join("state");
-    let tool = |name: &str, words: &[&str]| {
-        zipnet(&[words, &["--state-dir", state(name).to_str().unwrap()]].concat())
-    };
-    let tail = |round: &str| {
-        let environment = variables([("ZIPNET_DESCRIPTOR", &operator.path("descriptor.json"))]);
-        run("zipnet", &["tail", "--from", round, "--count", "3", "--listen", "127.0.0.1:0"], &environment)
-    };
-
-    // The server that starts the log comes last.
-    let clients = ["client-1", "client-2"].map(|name| start(&folder, name, &[]));
-    let aggregator = start(&folder, "aggregator-1", &[]);
-    let names = ["server-3", "server-2", "server-1"];
-    let mut servers = names.map(|name| start(&folder, name, &[]));
-    let round = assert_lands(&state("client-1"), "before the rotation");
-    tail(&round).assert_code(0).assert_stdout("before the rotation");
-    for node in clients.iter().chain([&aggregator]).chain(&servers) {
-        // A slow machine may take long enough to start the servers for the others to report that.
-        let lines = node.lines().into_iter().take_while(|line| line.event != "up");
-        assert!(lines.into_iter().all(|line| line.level != "WARN"), "{}", node.tail());
-    }
-
-    // Add a fourth server, which the others must allow first.
-    let [old, second, first] =
-        servers.each_ref().map(|it| it.wait_event("up").field("peer").unwrap().to_owned());
-    fs::create_dir(folder.join("server-4")).unwrap();
-    for file in ["node.env", "committee-secret", "descriptor.json", "allowed-clients"] {
-        fs::copy(folder.join("server-3").join(file), folder.join("server-4").join(file)).unwrap();
-    }
-    fs::write(folder.join("server-4/secret"), secret_of("server-4")).unwrap();
-    let mut keys = Command::new(binary("server"));
-    let id =
-        keys.env_clear().args(["keys", "id", "--config", "node.env"]).current_dir(folder.join("server-4"));
-    let id = String::from_utf8(id.output().unwrap().stdout).unwrap();
-    let allowed = format!("{first},{second},{old},{}", id.trim());
-    let allowed = ("ZIPNET_ALLOWED_SERVERS", allowed.as_str());
-    for (server, name) in servers.iter_mut().zip(names) {
-        server.stop();
-        *server = start(&folder, name, &[allowed]);
-        tool(name, &["wait", "rounds"]).assert_code(0);
-    }
-    let address = reserved_address().to_string();
-    let fourth =
-        start(&folder, "server-4", &[allowed, ("ZIPNET_LISTEN", &address), ("ZIPNET_ADVERTISE", &address)]);
-    tool("server-4", &["wait", "vote"]).assert_code(0);
-    fourth.wait_event("round-finalized");
-
-    let new = format!("{}@{address}", id.trim());
-    let signed = operator
-        .ok(&format!("sign --key ./offline/operator-1.key --servers {first},{second},{new} --to ./2"));
-    signed
-        .assert_stderr(&format!("- server {}", &old[..10]))
-        .assert_stderr(&format!("+ server {}", &new[..10]));
-    operator.ok("publish ./2 --descriptor ./descriptor.json");
-    clients.iter().for_each(|client| wait_accepted(client, "2"));
-    // The new voter may have linked only with the leader so far.
-    until_fits(
-        "a safe removal",
-        || tool("server-3", &["plan", "remove"]),
-        |plan| plan.code == 0 && plan.stdout.contains("3 servers have a vote afterwards"),
-    );
-    tool("server-3", &["leave", "--wait"]).assert_code(0);
-    servers[0].assert_exits(0);
-
-    let round = assert_lands(&state("client-2"), "after the rotation");
-    let read = tail(&round);
-    read.assert_code(0).assert_stdout("after the rotation");
-    assert!(!read.stderr.contains("pin"), "{}", read.stderr);
 }
 
 #[test]
@@ -142,7 +61,7 @@ fn every_node_passes_its_check_by_hand_and_as_a_service() {
             Command::new("sh").arg(folder.join(name).join("install")).arg(name).env("DESTDIR", &root).output()
         };
         assert!(install().unwrap().status.success());
-        assert!(String::from_utf8(install().unwrap().stderr).unwrap().contains("exists: pass another NAME"));
+        assert!(String::from_utf8(install().unwrap().stdout).unwrap().contains("is up to date"));
         // What the unit does, below another root.
         let credentials = root.join(name);
         fs::create_dir(&credentials).unwrap();
@@ -177,6 +96,10 @@ fn init_lists_aggregators_in_order_and_writes_nothing_after_a_mistake() {
         ("127.0.0.1:1,127.0.0.1:2,127.0.0.1:4", &[], 1, "127.0.0.1:4 is given twice"),
         ("127.0.0.1", &[], 78, "expected a host and port"),
         (three, &["--min-participants", "3"], 1, "exceeds --clients"),
+        (three, &["--min-operators", "2"], 1, "between 1 and the number of operators"),
+        (three, &["--relays", "127.0.0.1:3"], 1, "127.0.0.1:3 is given twice"),
+        (three, &["--key-lifetime", "1s"], 78, "from 2m to 24h"),
+        (three, &["--dry-run"], 0, ""),
         (three, &["--operators", "4"], 1, "exceeds the number of servers"),
     ] {
         init(&folder, servers, "127.0.0.1:4", more).assert_code(code).assert_stderr(cause);

@@ -1,9 +1,9 @@
-//! Makes a descriptor from statements, or a copy of one with newer statements.
+//! Makes a descriptor from statements, or an edited copy of one.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 
-use clap::{ArgAction, ArgMatches, Command};
+use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::checks::Strict;
 use zipnet_core::descriptor::{Operators, Statement};
 use zipnet_core::instance::Instance;
@@ -14,81 +14,105 @@ use zipnet_facts::variable::UNIVERSE;
 use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{Descriptor, Required, parse_statement};
 
-use super::{Destination, Document, file_argument, file_option, read, reused_sequence, show};
+use super::{Destination, Document, changes, file_argument, file_option, read, reused_sequence, show};
 use crate::flags;
 use crate::tool::{Outcome, parameters};
 
+/// The participant floor of a new descriptor.
+const FLOOR: u32 = 2;
+
 pub(super) fn command() -> Command {
-    let count = |name| flags::option(name, "N").value_parser(clap::value_parser!(u32).range(1..));
-    let settings = [
-        count("min-participants")
-            .value_parser(clap::value_parser!(u32).range(1..=i64::from(CLIENTS_MAX)))
-            .default_value("2")
-            .help("Clients publish only in rounds that guarantee this many participants"),
-        count("min-servers").help("Minimum number of servers in a round [default: the pinned ones]"),
-        count("min-operators").help("Number of operators that must not have resigned [default: all]"),
-        flags::option("universe", "NAME").help("ZIPNET_UNIVERSE of the instance, if it is not the default"),
-        flags::option("release-key", "KEY")
-            .value_parser(|text: &str| {
-                parse_peer(text).map(|key| key.0).ok_or("expected 64 hexadecimal digits")
-            })
-            .help("Require attested servers, with a release manifest signed by this public key"),
-        flags::switch("require-countersignatures")
-            .requires("release-key")
-            .help("Require that the servers' boot keys countersign"),
-    ];
     Command::new("create")
-        .about("Create a descriptor from one statement of each operator, or refresh one")
+        .about("Create a descriptor from one statement of each operator, or edit one")
         .arg(
             file_argument("statement", "STATEMENT")
                 .required_unless_present("refresh")
                 .action(ArgAction::Append)
                 .help("Files written by zipnet descriptor sign"),
         )
-        .arg(
-            file_option("refresh")
-                .help("Copy this descriptor with newer statements; the fingerprint stays the same"),
-        )
-        .args(settings.into_iter().chain(parameters::arguments()).map(|setting| setting.conflicts_with("refresh")))
+        .arg(file_option("refresh").help(
+            "Start from this descriptor, and keep every setting that no flag names. Newer statements do not change \
+             the fingerprint",
+        ))
+        .args(floor_arguments())
+        .args([
+            flags::option("universe", "NAME").help("ZIPNET_UNIVERSE of the instance, if it is not the default"),
+            flags::option("release-key", "KEY")
+                .value_parser(|text: &str| parse_peer(text).map(|key| key.0).ok_or("expected 64 hexadecimal digits"))
+                .help("Require attested servers, with a release manifest signed by this public key"),
+            flags::switch("require-countersignatures")
+                .requires("release-key")
+                .help("Require that the servers' boot keys countersign"),
+            flags::switch("no-attestation")
+                .requires("refresh")
+                .conflicts_with("release-key")
+                .help("Stop requiring attested servers"),
+        ])
+        .args(parameters::arguments())
         .arg(
             flags::option("archive", "URL")
                 .action(ArgAction::Append)
-                .help("Base URL of an archive; may be repeated. With --refresh, it replaces the list and changes the fingerprint"),
+                .help("Base URL of an archive; may be repeated. With --refresh, it replaces the list"),
         )
+        .arg(changes::force_flag())
         .arg(file_option("to").help("Output file [default: standard output]"))
+}
+
+/// The flags that [`set_floors`] reads.
+pub(in crate::tool) fn floor_arguments() -> [Arg; 3] {
+    let count = |name| flags::option(name, "N").value_parser(clap::value_parser!(u32).range(1..));
+    [
+        count("min-participants")
+            .value_parser(clap::value_parser!(u32).range(1..=i64::from(CLIENTS_MAX)))
+            .help("Clients publish only in rounds that guarantee this many participants [at first: 2]"),
+        count("min-servers").help("Minimum number of servers in a round [at first: the pinned ones]"),
+        count("min-operators").help("Number of operators that must not have resigned [at first: all]"),
+    ]
 }
 
 pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let paths = matches.get_many::<PathBuf>("statement").into_iter().flatten();
-    let statements = paths.map(|path| read(path, parse_statement)).collect::<Result<_, _>>()?;
-    let mut descriptor = match matches.get_one::<PathBuf>("refresh") {
-        Some(path) => refresh(path, statements)?,
-        None => match parameters::read(matches, environment) {
-            Ok(params) => from_flags(matches, statements, params)?,
-            Err(code) => return Ok(code),
-        },
+    let statements: Vec<_> = paths.map(|path| read(path, parse_statement)).collect::<Result<_, _>>()?;
+    let old = matches.get_one::<PathBuf>("refresh").map(|path| read(path, Descriptor::parse)).transpose()?;
+    let params = match &old {
+        Some(old) => parameters::edit(matches, &old.params),
+        None => parameters::read(matches, environment),
     };
-    if let Some(archives) = matches.get_many("archive") {
-        descriptor.archives = archives.cloned().collect();
-    }
+    let mut descriptor = match (params, &old) {
+        (Err(code), _) => return Ok(code),
+        (Ok(params), Some(old)) => refresh(Descriptor { params, ..old.clone() }, &statements)?,
+        (Ok(params), None) => with_defaults(statements, params, None, FLOOR)?,
+    };
+    set_floors(&mut descriptor, matches)?;
+    set_others(&mut descriptor, matches);
     let text = descriptor.text();
     Descriptor::parse(&text).map_err(|reason| reason.to_string())?;
     let is_earlier = |there: &Descriptor| {
         let sequences =
             there.operators.sequences().into_values().zip(descriptor.operators.sequences().into_values());
-        there.fingerprint() == descriptor.fingerprint() && sequences.into_iter().all(|(old, new)| old <= new)
+        old.iter().chain([&descriptor]).any(|known| known.fingerprint() == there.fingerprint())
+            && sequences.into_iter().all(|(old, new)| old <= new)
     };
-    Destination::new(matches, |there| matches!(there, Document::Descriptor(there) if is_earlier(there)))?
-        .write(&text)?;
-    flags::say(&format!("fingerprint: {}", descriptor.fingerprint()));
-    let pins = descriptor.operators.pins(&BTreeSet::new()).servers.len();
+    let destination =
+        Destination::new(matches, |there| matches!(there, Document::Descriptor(there) if is_earlier(there)))?;
+    let risks = match &old {
+        Some(old) => changes::risks(old, &descriptor),
+        None => Vec::from_iter(show::unusable(&descriptor)),
+    };
+    changes::accept(&risks, matches)?;
+    destination.write(&text)?;
+    match &old {
+        Some(old) => changes::between(old, &descriptor).iter().for_each(|change| flags::say(&change.text)),
+        None => flags::say(&format!(
+            "floors: {}\nattestation: {}",
+            show::floors(&descriptor),
+            show::attestation(&descriptor)
+        )),
+    }
+    flags::say(&show::announcement(&descriptor));
     let warnings = [
-        show::unusable(&descriptor),
+        changes::stall(&descriptor).filter(|stall| !risks.contains(stall)),
         (descriptor.min_participants < 2).then(|| "a participant floor of 1 gives no anonymity".to_owned()),
-        descriptor
-            .min_servers
-            .filter(|floor| usize::try_from(*floor).is_ok_and(|floor| floor > pins))
-            .map(|floor| format!("clients wait for {floor} servers, but the statements name only {pins}")),
     ];
     warnings.iter().flatten().for_each(|warning| flags::say(&format!("warning: {warning}")));
     Ok(0)
@@ -116,29 +140,40 @@ pub(in crate::tool) fn with_defaults(
     })
 }
 
-fn from_flags(
-    matches: &ArgMatches,
-    statements: Vec<Statement>,
-    params: RoundParams,
-) -> Result<Descriptor, String> {
+/// Sets the floors that the flags name.
+pub(in crate::tool) fn set_floors(descriptor: &mut Descriptor, matches: &ArgMatches) -> Result<(), String> {
     let count = |name| matches.get_one::<u32>(name).copied();
-    let min_participants = count("min-participants").expect("it has a default");
-    let defaults = with_defaults(statements, params, count("min-operators"), min_participants)?;
-    let countersignatures = matches.get_flag("require-countersignatures");
-    Ok(Descriptor {
-        universe: matches.get_one::<String>("universe").unwrap_or(&defaults.universe).clone(),
-        min_servers: count("min-servers"),
-        attestation: matches
-            .get_one("release-key")
-            .map(|key| Required { release_key: *key, countersignatures }),
-        ..defaults
-    })
+    descriptor.min_participants = count("min-participants").unwrap_or(descriptor.min_participants);
+    descriptor.min_servers = count("min-servers").or(descriptor.min_servers);
+    if let floor @ Some(_) = count("min-operators") {
+        let old = &descriptor.operators;
+        descriptor.operators =
+            Operators::new(old.instance().clone(), old.statements().cloned().collect(), floor, &Strict)
+                .map_err(|invalid| invalid.to_string())?;
+    }
+    Ok(())
 }
 
-fn refresh(path: &Path, statements: Vec<Statement>) -> Result<Descriptor, String> {
-    let mut descriptor = read(path, Descriptor::parse)?;
+/// Sets the universe, the attestation and the archives, if the flags name them.
+fn set_others(descriptor: &mut Descriptor, matches: &ArgMatches) {
+    if let Some(universe) = matches.get_one::<String>("universe") {
+        descriptor.universe.clone_from(universe);
+    }
+    if let Some(release_key) = matches.get_one("release-key").copied() {
+        let countersignatures = matches.get_flag("require-countersignatures")
+            || descriptor.attestation.is_some_and(|required| required.countersignatures);
+        descriptor.attestation = Some(Required { release_key, countersignatures });
+    } else if matches.get_flag("no-attestation") {
+        descriptor.attestation = None;
+    }
+    if let Some(archives) = matches.get_many("archive") {
+        descriptor.archives = archives.cloned().collect();
+    }
+}
+
+fn refresh(mut descriptor: Descriptor, statements: &[Statement]) -> Result<Descriptor, String> {
     for statement in statements {
-        if let Some(newer) = adopt(&mut descriptor.operators, &statement)? {
+        if let Some(newer) = adopt(&mut descriptor.operators, statement)? {
             flags::say(&format!(
                 "note: statement {} of operator {} is ignored, because {newer} is newer",
                 statement.declares.sequence,
@@ -150,7 +185,10 @@ fn refresh(path: &Path, statements: Vec<Statement>) -> Result<Descriptor, String
 }
 
 /// Makes a statement its operator's current one, or returns the sequence number of the one that supersedes it.
-pub(super) fn adopt(operators: &mut Operators, statement: &Statement) -> Result<Option<u64>, String> {
+pub(in crate::tool) fn adopt(
+    operators: &mut Operators,
+    statement: &Statement,
+) -> Result<Option<u64>, String> {
     operators.update(statement.clone(), &Strict).map_err(|invalid| invalid.to_string())?;
     match operators.get(&statement.operator).filter(|current| current.declares != statement.declares) {
         Some(current) if current.declares.sequence == statement.declares.sequence => {

@@ -1,14 +1,16 @@
 //! Sends a statement to a running instance, through a reader with a temporary identity.
 
+mod guard;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{ArgMatches, Command};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use zipnet_core::descriptor::Statement;
-use zipnet_core::id::{LogId, Role, Round};
+use zipnet_core::id::Role;
 use zipnet_core::machine::Report;
 use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR};
 use zipnet_node::config::{Build, Config, content_key};
@@ -17,40 +19,41 @@ use zipnet_node::event::Event;
 use zipnet_node::node::{Distribution, Handle};
 use zipnet_transport::client::Embedded;
 
+use self::guard::Guard;
 use super::create::adopt;
-use super::{file_argument, file_option, read, required_path, show};
-use crate::flags;
+use super::{changes, file_argument, file_option, read, required_path, show};
 use crate::tool::Outcome;
+use crate::{files, flags};
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long a peer may take to send a newer statement that it has reported. A report is not signed, and may be false.
 const FETCH: Duration = Duration::from_secs(3);
-/// How long a linked reader may take to show the nodes' records.
-const RECORDS: Duration = Duration::from_secs(4);
 
 pub(super) fn command() -> Command {
     Command::new("publish")
         .about("Send a statement to the instance, and wait until an aggregator serves it; works from any machine")
         .after_help(
-            "Exit codes: 0 an aggregator serves the statement, 1 it is invalid, is superseded, ends the live log or did not \
-             reach an aggregator, 2 invalid arguments, 78 invalid value.",
+            "A statement that names a new server is sent once that server takes part in rounds.\n\n\
+             Exit codes: 0 an aggregator serves the statement, 1 it is invalid, is superseded, would stop all rounds, ends \
+             the live log or did not reach an aggregator, 2 invalid arguments, 78 invalid value.",
         )
         .arg(file_argument("statement", "STATEMENT").required(true).help("File written by zipnet descriptor sign"))
         .arg(file_option("descriptor").required(true).help("The instance's descriptor; an older copy will do"))
         .arg(flags::option("bootstrap", "PEERS").help("Further nodes to contact, as ID@HOST:PORT, separated by commas"))
-        .arg(flags::switch("force").help("Publish it even if it ends the log that the nodes serve"))
+        .arg(flags::switch("refresh").help("Afterwards, write the instance's current statements into the descriptor"))
+        .arg(flags::switch("force").help("Publish it even if it stops all rounds, or ends the log that the nodes serve"))
         .arg(flags::duration_option("within").default_value("30s").help("Timeout, such as 500ms, 60s or 2m"))
 }
 
 pub(super) async fn run(matches: &ArgMatches) -> Outcome {
     let statement = read(required_path(matches, "statement"), parse_statement)?;
-    let descriptor = read(required_path(matches, "descriptor"), Descriptor::parse)?;
+    let path = required_path(matches, "descriptor");
+    let descriptor = read(path, Descriptor::parse)?;
     let mut updated = descriptor.clone();
     if let Some(newer) = adopt(&mut updated.operators, &statement)? {
         return Err(superseded(&statement, newer));
     }
-    let ends_logs = !statement.declares.ended_logs.is_empty() && !matches.get_flag("force");
-    let mut config = reader_config(descriptor, matches)?;
+    let mut config = reader_config(descriptor.clone(), matches)?;
     let known = config.bootstrap.clone();
     config
         .bootstrap
@@ -65,38 +68,32 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
         };
         sender.send(contact).unwrap_or_default();
     };
-    let (seen, mut records) = mpsc::unbounded_channel();
+    let (seen, records) = watch::channel(BTreeMap::new());
     let output = move |report: &Report| {
         if let Report::RecordSeen { record, confirmed: true, .. } = report {
-            seen.send((record.log, record.round)).unwrap_or_default();
+            seen.send_modify(|newest| drop(newest.insert(record.log, Arc::clone(record))));
         }
     };
     let (handle, task) = node.spawn(Arc::new(observe), Box::new(output));
     let within: Duration = *matches.get_one("within").expect("it has a default");
-    let mut only_servers = false;
+    let mut guard = Guard::new(&descriptor, &statement, records, matches.get_flag("force"));
+    let (limit, mut only_servers) = (within.saturating_add(guard.delay()), false);
     let publish = async {
-        if ends_logs {
-            while handle.statements().await?.peers.is_empty() {
-                tokio::time::sleep(POLL).await;
-            }
-            tokio::time::sleep(RECORDS).await;
-            if let Some(refusal) =
-                ends_live_log(&statement, &std::iter::from_fn(|| records.try_recv().ok()).collect())
-            {
-                return Some(Err(refusal));
-            }
+        if let Err(refusal) = guard.check_ended_logs(&handle).await? {
+            return Some(Err(refusal));
         }
-        deliver(&handle, &statement, &mut only_servers).await
+        deliver(&handle, &statement, &mut guard, &mut only_servers).await
     };
-    let outcome = tokio::time::timeout(within.saturating_add(RECORDS * u32::from(ends_logs)), publish).await;
-    let is_served =
-        handle.statements().await.is_some_and(|known| reports(&known, &statement).next().is_some());
+    let outcome = tokio::time::timeout(limit, publish).await;
+    let known = handle.statements().await;
+    let is_served = known.as_ref().is_some_and(|known| reports(known, &statement).next().is_some());
     handle.stop();
     let exit = task.await.map_err(|reason| format!("the reader failed: {reason}"))?;
     let contacts: Vec<_> = std::iter::from_fn(|| contacts.try_recv().ok()).collect();
     let line = match outcome {
         Ok(Some(outcome)) => outcome?,
         Ok(None) => return Err(format!("the reader stopped: {}", exit.reason)),
+        Err(_) if let Some(refusal) = guard.timed_out() => return Err(refusal),
         Err(_) if only_servers => {
             return Err(
                 "only servers have the statement, so clients may not get it yet: check that an aggregator \
@@ -129,23 +126,16 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
         statement.declares.sequence,
         statement.operator.short()
     ));
-    if let Some(reason) = show::unusable(&updated) {
+    updated.operators = known.map_or(updated.operators, |known| known.operators);
+    if let Some(reason) = changes::stall(&updated) {
         flags::say(&format!("warning: {reason}"));
     }
+    if matches.get_flag("refresh") {
+        files::replace(path, updated.text().as_bytes())
+            .map_err(|reason| format!("failed to write {}: {reason}", path.display()))?;
+        flags::say(&format!("refreshed {}\n{}", path.display(), show::announcement(&updated)));
+    }
     Ok(0)
-}
-
-/// Why a statement must not be published, given the newest round of each log that the nodes serve. An aggregator may still
-/// serve an ended log beside the servers' new one.
-fn ends_live_log(statement: &Statement, served: &BTreeMap<LogId, Round>) -> Option<String> {
-    served.iter().find_map(|(log, newest)| {
-        let (end, _) = statement.declares.ended_logs.get(log).filter(|(end, _)| end < newest || served.len() == 1)?;
-        Some(format!(
-            "the statement ends log {} at {end}, but the nodes still serve it, up to {newest}. Sign again with \
-             --remove {log}, and take the ended log's position from zipnet archive --list; --force publishes it anyway",
-            log.short()
-        ))
-    })
 }
 
 fn reader_config(descriptor: Descriptor, matches: &ArgMatches) -> Result<Config, String> {
@@ -166,6 +156,7 @@ fn reader_config(descriptor: Descriptor, matches: &ArgMatches) -> Result<Config,
 async fn deliver(
     handle: &Handle,
     statement: &Statement,
+    guard: &mut Guard<'_>,
     only_servers: &mut bool,
 ) -> Option<Result<&'static str, String>> {
     let sequence = statement.declares.sequence;
@@ -182,6 +173,11 @@ async fn deliver(
         if let Some(highest) = reports(&known, statement).map(|(_, reported)| reported).max() {
             let since = *first_report.get_or_insert_with(Instant::now);
             if highest <= held || since.elapsed() >= FETCH {
+                if held < sequence
+                    && let Err(refusal) = guard.check_rounds(&known.operators).await
+                {
+                    return Some(Err(refusal));
+                }
                 was_missing |= handle.offer_statement(statement.clone()).await? == Ok(true);
             }
         }

@@ -42,6 +42,16 @@ pub(super) fn verify_command() -> Command {
                 .value_parser(fingerprint)
                 .help("The expected fingerprint, obtained from an operator over another channel"),
         )
+        .arg(
+            flags::option("sequences", "N.N...")
+                .value_parser(|text: &str| {
+                    let numbers = text.trim().split('.').map(str::parse).collect::<Result<Vec<u64>, _>>();
+                    numbers.map_err(
+                        |_| "expected the sequences that zipnet descriptor show prints, such as 3.1.2",
+                    )
+                })
+                .help("Refuse statements older than these, as announced with the fingerprint"),
+        )
 }
 
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
@@ -52,6 +62,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         (Document::Descriptor(descriptor), true) => {
             let mut fields = parsed(descriptor.text());
             fields["fingerprint"] = json!(descriptor.fingerprint());
+            fields["sequences"] = json!(sequences(descriptor));
             fields["pins"] = json!(descriptor.operators.pins(&BTreeSet::new()).servers);
             fields.to_string()
         }
@@ -97,11 +108,60 @@ pub(super) fn verify(matches: &ArgMatches) -> Outcome {
     if let Some(reason) = unusable(&descriptor) {
         return Err(reason);
     }
-    flags::print(&flags::tame(&format!("{}\nfingerprint: {actual}\n", lines.join("\n"))));
+    let least = matches.get_one::<Vec<u64>>("sequences");
+    least.map_or(Ok(()), |least| check_fresh(&descriptor, least))?;
+    lines.push(announcement(&descriptor));
+    lines.extend(
+        descriptor.operators.pins(&BTreeSet::new()).servers.iter().map(|server| format!("pin: {server}")),
+    );
+    flags::print(&flags::tame(&format!("{}\n", lines.join("\n"))));
     if expected.is_none() {
         flags::say("note: anyone can create a valid descriptor; compare the fingerprint with an operator's");
+    } else if least.is_none() {
+        flags::say("note: an outdated copy has the same fingerprint; --sequences detects it");
     }
     Ok(0)
+}
+
+fn check_fresh(descriptor: &Descriptor, least: &[u64]) -> Result<(), String> {
+    let held = descriptor.operators.sequences();
+    if held.len() != least.len() {
+        return Err(format!("--sequences needs one number for each of the {} operators", held.len()));
+    }
+    match held.iter().zip(least).find(|((_, held), least)| held < least) {
+        None => Ok(()),
+        Some(((operator, held), least)) => Err(format!(
+            "the descriptor is outdated, so do not use it: it has statement {held} of operator {}, and {least} was \
+             announced",
+            operator.short()
+        )),
+    }
+}
+
+/// What operators announce over another channel. The fingerprint proves the settings, and the sequences prove freshness.
+pub(in crate::tool) fn announcement(descriptor: &Descriptor) -> String {
+    format!("fingerprint: {}\nsequences: {}", descriptor.fingerprint(), sequences(descriptor))
+}
+
+/// The sequence number of each statement, in the order of the operators' keys.
+fn sequences(descriptor: &Descriptor) -> String {
+    Vec::from_iter(descriptor.operators.sequences().values().map(u64::to_string)).join(".")
+}
+
+pub(super) fn floors(descriptor: &Descriptor) -> String {
+    let Descriptor { operators, min_participants, min_servers, .. } = descriptor;
+    let servers =
+        min_servers.map_or_else(|| "the pinned servers".to_owned(), |floor| format!("{floor} servers"));
+    let (least, all) = (operators.min_operators(), operators.statements().len());
+    format!("{min_participants} participants, {servers}, {least} of {all} operators")
+}
+
+pub(super) const fn attestation(descriptor: &Descriptor) -> &'static str {
+    match descriptor.attestation {
+        None => "not required",
+        Some(required) if required.countersignatures => "required, with countersignatures",
+        Some(_) => "required",
+    }
 }
 
 /// Why clients cannot take part with a descriptor.
@@ -122,11 +182,7 @@ fn row(label: &str, value: &dyn std::fmt::Display) -> String {
 }
 
 fn descriptor_rows(descriptor: &Descriptor) -> Vec<String> {
-    let Descriptor { operators, universe, params, min_participants, min_servers, attestation, archives } =
-        descriptor;
-    let servers =
-        min_servers.map_or_else(|| "the pinned servers".to_owned(), |floor| format!("{floor} servers"));
-    let (least, all) = (operators.min_operators(), operators.statements().len());
+    let Descriptor { operators, universe, params, archives, .. } = descriptor;
     let rounds = match params.code() {
         None => {
             let (count, size, tag) = (params.num_slots(), params.slot_bytes(), params.tag_len());
@@ -143,19 +199,13 @@ fn descriptor_rows(descriptor: &Descriptor) -> Vec<String> {
     let mut rows = vec![
         row("instance", &operators.instance().name()),
         row("fingerprint", &descriptor.fingerprint()),
+        row("sequences", &sequences(descriptor)),
         row("universe", universe),
         row("rounds", &rounds),
-        row("floors", &format!("{min_participants} participants, {servers}, {least} of {all} operators")),
-        row(
-            "attestation",
-            &match attestation {
-                None => "not required",
-                Some(required) if required.countersignatures => "required, with countersignatures",
-                Some(_) => "required",
-            },
-        ),
+        row("floors", &floors(descriptor)),
+        row("attestation", &attestation(descriptor)),
     ];
-    rows.extend(attestation.map(|required| row("release key", &PeerId(required.release_key))));
+    rows.extend(descriptor.attestation.map(|required| row("release key", &PeerId(required.release_key))));
     rows.extend(archives.iter().map(|archive| row("archive", &zipnet_transport::http::redacted(archive))));
     for statement in operators.statements() {
         rows.push(String::new());

@@ -12,10 +12,12 @@ use zipnet_core::descriptor::{Declaration, Statement};
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::instance::Instance;
 use zipnet_core::key::{Identity, NodeSecret};
-use zipnet_node::config::{PeerAddress, parse_peer, parse_peer_address};
-use zipnet_node::descriptor::{parse_statement, statement_text};
-use zipnet_reports::input;
+use zipnet_input::{FILE_BYTES_MAX, text as read_text};
+use zipnet_node::config::{PeerAddress, parse_peer};
+use zipnet_node::descriptor::{Descriptor, parse_statement, statement_text};
 
+use super::changes::{accept, force_flag, statement_risks};
+use super::create::adopt;
 use super::{Destination, Document, file_option, read, required_path};
 use crate::tool::{Outcome, fresh_secret};
 use crate::{files, flags};
@@ -27,37 +29,43 @@ pub(super) fn keygen_command() -> Command {
 }
 
 pub(super) fn command() -> Command {
-    let peers = |name| {
-        flags::option(name, "PEERS").action(ArgAction::Append).value_delimiter(',').value_parser(
-            |text: &str| parse_peer_address(text.trim()).map_err(|form| format!("write {form}")),
-        )
-    };
     Command::new("sign")
         .about("Sign a statement that names an operator's servers; works offline")
         .after_help(
             "What the flags do not change is copied from the previous statement, and the sequence number is \
              the next one. A copy of each statement is kept beside the key, as KEY.last, and counts as the \
-             previous statement unless --previous has a newer one.",
+             previous statement unless --previous or --to has a newer one.",
         )
         .arg(file_option("key").required(true).help("The operator's offline key"))
         .arg(flags::option("instance", "NAME").help("Name of the instance; needed for the first statement"))
         .arg(file_option("previous").help("The previous statement, or a descriptor that contains it"))
-        .arg(peers("servers").help("All of this operator's servers, as ID@HOST:PORT, separated by commas"))
+        .arg(
+            flags::peer_list("servers")
+                .help("All of this operator's servers, as ID@HOST:PORT, separated by commas"),
+        )
         .arg(
             flags::switch("resign")
                 .conflicts_with("servers")
                 .help("Name no servers, so that clients stop waiting for this operator"),
         )
-        .arg(peers("hints").help("Add addresses of other nodes, such as aggregators, as ID@HOST:PORT"))
+        .arg(
+            flags::peer_list("hints")
+                .help("Add addresses of other nodes, such as aggregators, as ID@HOST:PORT"),
+        )
         .arg(flags::option("ended-log", "POSITION").action(ArgAction::Append).help(
             "Add the last record of an ended log: a line of zipnet archive --list, or a file with a position",
         ))
-        .arg(flags::peers("remove").value_name("IDS").help("Remove the hints or ended logs with these ids"))
+        .arg(
+            flags::peer_list("remove")
+                .value_name("IDS")
+                .help("Remove the hints or ended logs with these ids"),
+        )
         .arg(
             flags::option("sequence", "N")
                 .value_parser(clap::value_parser!(u64).range(1..))
                 .help("Skip to this sequence number, if the previous statement is lost"),
         )
+        .arg(force_flag())
         .arg(file_option("to").help("Output file [default: standard output]"))
 }
 
@@ -69,7 +77,7 @@ pub(super) fn keygen(matches: &ArgMatches) -> Outcome {
 }
 
 /// Writes a random secret to a new file that only its owner can read, and returns its identity.
-pub(in crate::tool) fn new_key(path: &Path) -> Result<Identity, String> {
+fn new_key(path: &Path) -> Result<Identity, String> {
     let secret = fresh_secret();
     files::create_secret(path, secret.as_bytes()).map_err(|reason| match reason.kind() {
         ErrorKind::AlreadyExists => format!("{} exists, and a key is never overwritten", path.display()),
@@ -99,6 +107,13 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         matches,
         |there| matches!(there, Document::Statement(there) if there.operator == statement.operator),
     )?;
+    if let Some(descriptor) =
+        matches.get_one::<PathBuf>("previous").and_then(|path| read(path, Descriptor::parse).ok())
+    {
+        let mut operators = descriptor.operators.clone();
+        adopt(&mut operators, &statement)?;
+        accept(&statement_risks(&descriptor, &descriptor.operators, &operators), matches)?;
+    }
     let text = statement_text(&statement);
     // First, so that no statement exists whose number could be used again.
     if let Err(reason) = files::replace(&last_path, text.as_bytes()) {
@@ -115,13 +130,14 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         statement.declares.sequence,
         statement.operator.short(),
         statement.declares.instance,
-        changes(&previous, &statement.declares).join("\n")
+        Vec::from_iter(changes(&previous, &statement.declares).iter().map(|line| format!("  {line}")))
+            .join("\n")
     ));
     Ok(0)
 }
 
-fn read_key(path: &Path) -> Result<Identity, String> {
-    let text = input::text(path, input::MIB)
+pub(in crate::tool) fn read_key(path: &Path) -> Result<Identity, String> {
+    let text = read_text(path, FILE_BYTES_MAX)
         .map_err(|reason| format!("failed to read {}: {reason}", path.display()))?;
     identity(&text).ok_or_else(|| {
         format!("{} is not an operator key, or is damaged: expected 64 hexadecimal digits", path.display())
@@ -132,11 +148,13 @@ fn read_key(path: &Path) -> Result<Identity, String> {
 fn previous(matches: &ArgMatches, last_path: &Path, operator: PeerId) -> Result<Declaration, String> {
     let mut known: Vec<(&Path, Option<Statement>)> = Vec::new();
     if let Some(path) = matches.get_one::<PathBuf>("previous") {
-        let statement = match read(path, Document::parse)? {
-            Document::Descriptor(descriptor) => descriptor.operators.get(&operator).cloned(),
-            Document::Statement(statement) => Some(statement),
-        };
-        known.push((path, statement));
+        known.push((path, read(path, Document::parse)?.statement(&operator)));
+    }
+    // A key that was restored without its copy must not replace a newer statement. A pipe is not read.
+    if let Some(path) = matches.get_one::<PathBuf>("to").filter(|path| path.is_file())
+        && let Some(statement) = read(path, parse_statement).ok().filter(|it| it.operator == operator)
+    {
+        known.push((path, Some(statement)));
     }
     if last_path.exists() {
         let advice = |error| format!("{error}; delete it, and pass your newest statement as --previous");
@@ -178,7 +196,7 @@ fn edit(mut declares: Declaration, matches: &ArgMatches) -> Result<Declaration, 
     if declares.sequence < next {
         return Err(format!("--sequence must be at least {next}: lower numbers have been used"));
     }
-    let peers = |name| matches.get_many::<PeerAddress>(name).into_iter().flatten();
+    let peers = |name| flags::listed(matches, name);
     if matches.get_flag("resign") || matches.contains_id("servers") {
         let servers: BTreeSet<_> = peers("servers").map(|server| server.peer).collect();
         declares.addresses.retain(|peer, _| servers.contains(peer) || !declares.servers.contains(peer));
@@ -186,7 +204,7 @@ fn edit(mut declares: Declaration, matches: &ArgMatches) -> Result<Declaration, 
     } else if declares.servers.is_empty() {
         return Err("the statement would name no server: pass --servers, or --resign".to_owned());
     }
-    for id in matches.get_many::<PeerId>("remove").into_iter().flatten() {
+    for id in peers("remove").map(|entry| &entry.peer) {
         if declares.servers.contains(id) {
             return Err(format!("{} is a server: to remove it, pass the others as --servers", id.short()));
         }
@@ -211,7 +229,7 @@ fn edit(mut declares: Declaration, matches: &ArgMatches) -> Result<Declaration, 
 /// Reads a position from the argument, or from the file that it names.
 fn ended_log(given: &str) -> Result<(LogId, (Round, Digest)), String> {
     let from_file = |_| -> Result<Position, String> {
-        let text = input::text(Path::new(given), input::MIB).map_err(|reason| reason.to_string())?;
+        let text = read_text(Path::new(given), FILE_BYTES_MAX).map_err(|reason| reason.to_string())?;
         text.parse().map_err(|reason| format!("{reason}"))
     };
     let position: Position = given.parse().or_else(from_file).map_err(|reason| {
@@ -222,14 +240,14 @@ fn ended_log(given: &str) -> Result<(LogId, (Round, Digest)), String> {
 }
 
 /// One line for each entry that is removed or added.
-fn changes(old: &Declaration, new: &Declaration) -> Vec<String> {
+pub(in crate::tool) fn changes(old: &Declaration, new: &Declaration) -> Vec<String> {
     let (old, new) = (entries(old), entries(new));
     let only_in = |one: &BTreeMap<String, String>, other: &BTreeMap<String, String>, sign: char| {
         let differing = one.iter().filter(|(exact, _)| !other.contains_key(*exact));
-        differing.map(|(_, shown)| format!("  {sign} {shown}")).collect::<Vec<_>>()
+        differing.map(|(_, shown)| format!("{sign} {shown}")).collect::<Vec<_>>()
     };
     let lines = [only_in(&old, &new, '-'), only_in(&new, &old, '+')].concat();
-    if lines.is_empty() { vec!["  only the sequence number has changed".to_owned()] } else { lines }
+    if lines.is_empty() { vec!["only the sequence number has changed".to_owned()] } else { lines }
 }
 
 /// The entries of a declaration with full ids, each with its abbreviated form.

@@ -1,0 +1,303 @@
+//! `zipnet deployment add` and `rotate`. A key is rotated by adding its successor first, so that rounds never wait.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use clap::builder::PossibleValuesParser;
+use clap::{Arg, ArgMatches, Command};
+use zipnet_core::id::PeerId;
+use zipnet_facts::variable::{COMMITTEE_SECRET_FILE, MANIFEST};
+use zipnet_node::config::{PeerAddress, parse_peer};
+use zipnet_node::descriptor::Descriptor;
+
+use super::folder::Deployment;
+use super::new_node::{Neighbors, NewNode};
+use super::node::{self, Kind};
+use super::remove::{self, Member};
+use super::report::names;
+use super::statements::key_flag;
+use super::{node_argument, set, subcommand};
+use crate::flags;
+
+pub(super) fn command() -> Command {
+    subcommand("add", "Add a server, client, standby aggregator, relay or archive")
+        .arg(
+            Arg::new("kind")
+                .required(true)
+                .value_name("KIND")
+                .value_parser(PossibleValuesParser::new(["server", "client", "standby", "relay", "archive"]))
+                .help("What to add"),
+        )
+        .arg(address_argument("Its UDP address as HOST:PORT, or an archive's URL. A client has none"))
+        .arg(key_flag())
+        .arg(
+            flags::option("id", "PEER")
+                .value_parser(|text: &str| parse_peer(text.trim()).ok_or("expected 64 hexadecimal digits"))
+                .help("Only list the node with this peer id, whose folder and secret are elsewhere"),
+        )
+}
+
+pub(super) fn rotate_command() -> Command {
+    subcommand("rotate", "Add a node with a fresh key and the settings of the node that it replaces")
+        .arg(node_argument())
+        .arg(address_argument(
+            "The successor's UDP address as HOST:PORT. Both run for a while, so it must be a new one",
+        ))
+        .arg(key_flag())
+}
+
+fn address_argument(help: &'static str) -> Arg {
+    Arg::new("address").value_name("ADDRESS").help(help)
+}
+
+pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), String> {
+    let kind =
+        Kind::named(matches.get_one::<String>("kind").expect("clap requires it")).unwrap_or(Kind::Aggregator);
+    add(deployment, kind, matches.get_one("id").copied(), None, matches)
+}
+
+pub(super) fn rotate(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), String> {
+    let old = remove::find(deployment, matches)?;
+    let peer = old.peer.ok_or_else(|| format!("{} has no key", old.name))?;
+    add(deployment, old.kind, None, Some(peer), matches)?;
+    // The successor cannot join unless it admits the old server, which may be the leader. So the lists shrink last.
+    let Member { name, kind, .. } = &old;
+    let then = if *kind == Kind::Server { "" } else { ", once its successor takes part" };
+    let text = format!("Remove {name}{then}, and follow the steps that this prints:");
+    deployment.report.step(&text, &[&format!("zipnet deployment remove . {name}")]);
+    Ok(())
+}
+
+fn add(
+    deployment: &mut Deployment,
+    kind: Kind,
+    id: Option<PeerId>,
+    replaced: Option<PeerId>,
+    matches: &ArgMatches,
+) -> Result<(), String> {
+    let mut new =
+        NewNode::new(kind, next_number(deployment, kind)?, checked_address(deployment, kind, matches)?);
+    if let Some(peer) = id {
+        (new.peer, new.name) = (peer, peer.short());
+        if kind == Kind::Archive || remove::all(deployment)?.iter().any(|it| it.peer == id && it.kind != kind)
+        {
+            return Err(format!("--id {} cannot be that of a new {}", new.name, kind.name()));
+        }
+    }
+    let neighbors = Neighbors {
+        servers: deployment.bootstrap(None),
+        aggregators: deployment.members(Kind::Aggregator)?,
+        relays: deployment.members(Kind::Relay)?,
+    };
+    let elsewhere = Vec::from_iter(
+        neighbors.servers.iter().map(|it| it.peer).filter(|it| deployment.node(*it).is_none()),
+    );
+    if let (Kind::Archive, Some(url)) = (kind, &new.address) {
+        let archives = deployment.descriptor.archives.iter().chain([url]).cloned().collect();
+        let descriptor = Descriptor { archives, ..deployment.descriptor.clone() };
+        deployment.replace_descriptor(descriptor, &[Kind::Client, Kind::Archive])?;
+    } else {
+        deployment.enlist(kind, &new.entry())?;
+    }
+    if id.is_none() {
+        create(deployment, &new, replaced, &neighbors)?;
+    }
+    let statement = sign(deployment, &new, replaced, matches)?;
+
+    match kind {
+        Kind::Server | Kind::Client => {
+            deployment.report.update_step(&[Kind::Server], "They reload the list without a restart.");
+            deployment.report.update_step(&[Kind::Aggregator, Kind::Relay], "They need no restart either.");
+        }
+        Kind::Relay => {
+            deployment.report.update_step(&[Kind::Aggregator], "Restart the standbys, then the aggregator.")
+        }
+        Kind::Aggregator | Kind::Archive => {}
+    }
+    if id.is_none() {
+        tell_other_operators(deployment, &new, &elsewhere, statement.as_deref());
+        start_step(deployment, &new)?;
+    }
+    match kind {
+        Kind::Aggregator => {
+            deployment.report.update_step(&[Kind::Server], set::ROLLING);
+            deployment.report.update_step(&[Kind::Relay], "Restart them.");
+        }
+        Kind::Relay => {
+            deployment.report.update_step(&[Kind::Client], "They use the relay after their next restart.")
+        }
+        Kind::Archive => {
+            deployment
+                .report
+                .update_step(&[Kind::Client, Kind::Archive], "Readers among them need a restart.");
+            deployment.report.announce_step(&deployment.descriptor);
+        }
+        Kind::Server | Kind::Client => {}
+    }
+    if let Some(statement) = statement {
+        let text = match kind {
+            Kind::Server => {
+                "Publish the statement. The command waits until the server takes part in rounds, and clients then pin it:"
+            }
+            _ => "Publish its address:",
+        };
+        deployment.report.publish_step(text, &statement);
+    }
+    Ok(())
+}
+
+/// One more than any folder has, including those of removed nodes, and than there are nodes whose folders are elsewhere.
+fn next_number(deployment: &Deployment, kind: Kind) -> Result<usize, String> {
+    let names = deployment.files.names(Path::new(""))?;
+    let number =
+        |name: &Path| name.to_str()?.strip_prefix(kind.name())?.strip_prefix('-')?.parse::<u32>().ok();
+    let highest = names.iter().filter_map(|name| number(name)).max().unwrap_or(0);
+    Ok(deployment.members(kind)?.len().max(highest as usize) + 1)
+}
+
+fn checked_address(
+    deployment: &Deployment,
+    kind: Kind,
+    matches: &ArgMatches,
+) -> Result<Option<String>, String> {
+    let (address, taken) = match (kind, matches.get_one::<String>("address")) {
+        (Kind::Client, None) => return Ok(None),
+        (Kind::Client, Some(_)) => return Err("a client has no address: leave it out".to_owned()),
+        (Kind::Archive, None) => {
+            return Err("pass the URL at which a web server will serve the archive".to_owned());
+        }
+        (_, None) => return Err(format!("pass the new {}'s UDP address, as HOST:PORT", kind.name())),
+        (Kind::Archive, Some(url)) => (url.clone(), deployment.descriptor.archives.clone()),
+        (_, Some(address)) => {
+            let id = matches.try_get_one::<PeerId>("id").ok().flatten();
+            let mut taken = Vec::new();
+            for kind in [Kind::Server, Kind::Aggregator, Kind::Relay] {
+                let others = deployment.members(kind)?.into_iter().filter(|it| Some(&it.peer) != id);
+                taken.extend(others.filter_map(|it| Some(it.address?.0)));
+            }
+            (node::address(address)?, taken)
+        }
+    };
+    if taken.iter().any(|other| other.eq_ignore_ascii_case(&address)) {
+        return Err(
+            "another node has this address: choose another port, or remove that node first".to_owned()
+        );
+    }
+    Ok(Some(address))
+}
+
+fn create(
+    deployment: &mut Deployment,
+    new: &NewNode,
+    replaced: Option<PeerId>,
+    neighbors: &Neighbors,
+) -> Result<(), String> {
+    let template = replaced.and_then(|peer| deployment.node(peer)).or_else(|| deployment.template(new.kind));
+    let template = template.cloned().ok_or(
+        "a new node inherits its settings, but no server's folder is here: copy one into the deployment folder. Its \
+         secrets and state are not needed",
+    )?;
+    let is_located = |peers: &[PeerAddress]| !peers.is_empty() && peers.iter().all(|it| it.address.is_some());
+    if new.kind == Kind::Relay && !is_located(&neighbors.aggregators) {
+        return Err(
+            "a relay needs the addresses of all aggregators: copy their folders into the deployment folder"
+                .to_owned(),
+        );
+    }
+    let is_reader = matches!(new.kind, Kind::Client | Kind::Archive);
+    if is_reader && deployment.descriptor.attestation.is_some() && template.settings.get(MANIFEST).is_none() {
+        deployment.risks.push(format!(
+            "{} cannot start: {}, but {} has no {MANIFEST}",
+            new.name,
+            set::ATTESTED,
+            template.name
+        ));
+    }
+    deployment.create(new, &template, neighbors)?;
+    let id =
+        if new.kind == Kind::Archive { String::new() } else { format!(", peer id {}", new.peer.short()) };
+    deployment.report.changed(&new.name, format!("new{id}, with the settings of {}", template.name));
+    Ok(())
+}
+
+/// Signs the statement that names a server. An aggregator's address is only a hint, so its statement is optional.
+fn sign(
+    deployment: &mut Deployment,
+    new: &NewNode,
+    replaced: Option<PeerId>,
+    matches: &ArgMatches,
+) -> Result<Option<String>, String> {
+    let is_server = new.kind == Kind::Server;
+    let (Some(address), Kind::Server | Kind::Aggregator) = (&new.address, new.kind) else { return Ok(None) };
+    if deployment.planned.statements().any(|it| it.declares.addresses.contains_key(&new.peer)) {
+        return Ok(None);
+    }
+    let replaced = replaced.filter(|_| is_server);
+    let key = match replaced {
+        Some(old) if !deployment.planned.pins(&BTreeSet::new()).servers.contains(&old) => {
+            return Err(format!("no statement names {} any more: remove it", deployment.name(old)));
+        }
+        Some(old) => deployment.key_of(matches, old)?,
+        None => deployment.key(matches, |declares| is_server || !declares.servers.is_empty())?,
+    };
+    let Some(key) = key else {
+        return if is_server {
+            Err("pass the offline key of the new server's operator as --key".to_owned())
+        } else {
+            Ok(None)
+        };
+    };
+    let signed = deployment.sign(&key, &format!("add-{}", new.name), |declares| {
+        declares.servers.retain(|server| Some(*server) != replaced);
+        declares.addresses.retain(|peer, _| Some(*peer) != replaced);
+        declares.servers.extend(is_server.then_some(new.peer));
+        declares.addresses.insert(new.peer, address.clone());
+    });
+    signed.map(Some)
+}
+
+/// The step for the operators whose servers have no folder here.
+fn tell_other_operators(
+    deployment: &mut Deployment,
+    new: &NewNode,
+    servers: &[PeerId],
+    statement: Option<&str>,
+) {
+    let command = match (new.kind, statement) {
+        _ if servers.is_empty() => return,
+        (Kind::Archive, _) => return,
+        (Kind::Server, Some(statement)) => format!("zipnet deployment apply FOLDER {statement}"),
+        (kind, _) => {
+            let kind = if kind == Kind::Aggregator { "standby" } else { kind.name() };
+            let address = new.address.as_ref().map(|address| format!(" {address}")).unwrap_or_default();
+            format!("zipnet deployment add FOLDER {kind}{address} \\\n  --id {}", new.peer)
+        }
+    };
+    let servers = names(&Vec::from_iter(servers.iter().map(PeerId::short)));
+    let text = format!(
+        "The folders of some servers are not here ({servers}). Where they are kept, run this and follow its steps:"
+    );
+    deployment.report.step(&text, &[&command]);
+}
+
+fn start_step(deployment: &mut Deployment, new: &NewNode) -> Result<(), String> {
+    let node = deployment.nodes.last().expect("it was just created");
+    if let Some(path) = node.file(COMMITTEE_SECRET_FILE)
+        && deployment.files.read(&path)?.is_none()
+    {
+        let text = format!("Copy the committee secret of a running server to {}.", path.display());
+        deployment.report.step(&text, &[]);
+    }
+    let (name, unit) = (&new.name, new.kind.unit());
+    let by_hand = match new.kind {
+        Kind::Archive => "zipnet archive public --descriptor descriptor.json".to_owned(),
+        _ => format!("zipnet-{unit} --config node.env"),
+    };
+    let serve = if new.kind == Kind::Archive { ", and serve its folder `public` at its URL" } else { "" };
+    let text = format!("Copy {name} to its machine, and start it from there{serve}:");
+    deployment.report.step(
+        &text,
+        &[&format!("{:<52} # as a service, or", "sudo ./install"), &format!("{by_hand:<52} # by hand")],
+    );
+    Ok(())
+}

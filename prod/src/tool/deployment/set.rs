@@ -1,0 +1,135 @@
+//! `zipnet deployment set`: the settings that all nodes share.
+
+use std::time::Duration;
+
+use clap::{Arg, ArgMatches, Command};
+use zipnet_core::params::RoundParams;
+use zipnet_facts::variable::{KEY_LIFETIME, MANIFEST, MIN_PARTICIPANTS};
+use zipnet_link::tuning::{KEY_LIFETIME_MIN, Tuning};
+use zipnet_node::config::{PARAMETER_VARIABLES, parse_duration};
+use zipnet_node::descriptor::Descriptor;
+
+use super::folder::Deployment;
+use super::node::Kind;
+use super::subcommand;
+use crate::flags;
+use crate::tool::descriptor::create::{floor_arguments, set_floors};
+use crate::tool::parameters;
+
+pub(super) const ROLLING: &str =
+    "Restart one at a time, each after `zipnet wait rounds` has succeeded on the one before.";
+pub(super) const ATTESTED: &str = "the descriptor requires attested servers";
+
+const ALL: [Kind; 5] = [Kind::Server, Kind::Aggregator, Kind::Relay, Kind::Client, Kind::Archive];
+
+pub(super) fn command() -> Command {
+    subcommand("set", "Change the round parameters, the floors or the key lifetime")
+        .after_help(
+            "What no flag names stays as it is. Without flags, this gives the nodes a descriptor.json that you have \
+             edited with zipnet descriptor create --refresh.",
+        )
+        .args(parameters::edit_arguments())
+        .args(floor_arguments())
+        .arg(key_lifetime_flag())
+}
+
+pub(super) fn key_lifetime_flag() -> Arg {
+    let parser = |text: &str| {
+        let is_valid = |time: &Duration| (KEY_LIFETIME_MIN..=Tuning::default().rekey()).contains(time);
+        parse_duration(text)
+            .filter(is_valid)
+            .map(|_| text.to_owned())
+            .ok_or("expected a duration from 2m to 24h")
+    };
+    flags::option("key-lifetime", "TIME")
+        .value_parser(parser)
+        .help("Age at which servers and clients replace a round key")
+}
+
+pub(super) fn run(
+    deployment: &mut Deployment,
+    params: RoundParams,
+    matches: &ArgMatches,
+) -> Result<(), String> {
+    let is_new_log = params != deployment.descriptor.params || has_other_parameters(deployment, params);
+    let mut descriptor = Descriptor { params, ..deployment.descriptor.clone() };
+    set_floors(&mut descriptor, matches)?;
+    let is_announced = descriptor.fingerprint() != deployment.descriptor.fingerprint();
+    deployment.replace_descriptor(descriptor, &ALL)?;
+    let floor = matches.get_one::<u32>("min-participants").copied();
+    let clients = deployment.members(Kind::Client)?.len();
+    if let Some(floor) = floor.filter(|floor| *floor as usize > clients) {
+        deployment.risks.push(format!(
+            "this stops all rounds: the floor is {floor}, but there are only {clients} clients"
+        ));
+    }
+    let mut risks = Vec::new();
+    for index in 0..deployment.nodes.len() {
+        risks.extend(set_node(deployment, index, is_new_log, matches));
+    }
+    // One example is enough for a thousand clients.
+    deployment.risks.extend(risks.into_iter().next());
+
+    let report = &mut deployment.report;
+    if is_new_log {
+        report.step(
+            "Announce a maintenance window, and stop every node. The servers will start a new log.",
+            &[],
+        );
+        report.update_step(&ALL, "Nodes whose folders are elsewhere need the new descriptor too.");
+        report
+            .step("Start the servers, then the aggregators and relays, then the clients and archives.", &[]);
+    } else {
+        report.update_step(&[Kind::Server], ROLLING);
+        report.update_step(&[Kind::Client], "Then restart them.");
+        report.update_step(&[Kind::Aggregator, Kind::Relay, Kind::Archive], "They need no restart.");
+    }
+    if is_announced {
+        report.announce_step(&deployment.descriptor);
+    }
+    Ok(())
+}
+
+/// Whether the servers have other round parameters than the deployment's descriptor, which the operator has then edited.
+fn has_other_parameters(deployment: &Deployment, params: RoundParams) -> bool {
+    let paths =
+        deployment.of_kind(Kind::Server).filter_map(|server| server.file(zipnet_facts::variable::DESCRIPTOR));
+    let mut copies = paths.filter_map(|path| Descriptor::parse(&deployment.files.text(&path).ok()??).ok());
+    copies.any(|copy| copy.params != params)
+}
+
+/// Edits the settings of `nodes[index]`, and returns a reason not to.
+fn set_node(
+    deployment: &mut Deployment,
+    index: usize,
+    is_new_log: bool,
+    matches: &ArgMatches,
+) -> Option<String> {
+    let node = deployment.nodes[index].clone();
+    // A setting that contradicts the descriptor prevents a start.
+    for variable in PARAMETER_VARIABLES.into_iter().filter(|_| is_new_log) {
+        deployment.set(index, variable, "", "removed, because the descriptor supplies it");
+    }
+    let mut risk = None;
+    let is_reader = matches!(node.kind, Kind::Client | Kind::Archive);
+    if is_reader && deployment.descriptor.attestation.is_some() && node.settings.get(MANIFEST).is_none() {
+        risk = Some(format!("{} cannot start: {ATTESTED}, but it has no {MANIFEST}", node.name));
+    }
+    if !matches!(node.kind, Kind::Server | Kind::Client) {
+        return risk;
+    }
+    let mut change = |variable: &str, old: &str, new: &str, weakens: bool| {
+        deployment.set(index, variable, new, &format!("{old} -> {new}"));
+        if weakens {
+            risk = Some(format!("this weakens {}: {variable}: {old} -> {new}", node.name));
+        }
+    };
+    if let Some(floor) = matches.get_one::<u32>("min-participants") {
+        change(MIN_PARTICIPANTS, &node.floor().to_string(), &floor.to_string(), *floor < node.floor());
+    }
+    if let Some(new) = matches.get_one::<String>("key-lifetime") {
+        let old = node.settings.get(KEY_LIFETIME).unwrap_or("24h");
+        change(KEY_LIFETIME, old, new, parse_duration(new) > parse_duration(old));
+    }
+    risk
+}

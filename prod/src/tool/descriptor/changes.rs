@@ -1,0 +1,112 @@
+//! What an edit changes in a descriptor, and which changes weaken or stop an instance.
+
+use std::collections::BTreeSet;
+
+use clap::{Arg, ArgMatches};
+use zipnet_core::descriptor::Operators;
+use zipnet_core::id::PeerId;
+use zipnet_node::config::parameter_settings;
+use zipnet_node::descriptor::Descriptor;
+use zipnet_transport::http::redacted;
+
+use super::show;
+use crate::flags;
+
+/// One difference between two descriptors.
+pub(in crate::tool) struct Change {
+    pub(in crate::tool) text: String,
+    /// Whether users have less protection afterwards.
+    weakens: bool,
+}
+
+pub(in crate::tool) fn force_flag() -> Arg {
+    flags::switch("force").help("Make the change even if it weakens the instance or stops its rounds")
+}
+
+/// Refuses the risks of a change, or warns of them if `--force` is given.
+pub(in crate::tool) fn accept(risks: &[String], matches: &ArgMatches) -> Result<(), String> {
+    if risks.is_empty() || matches.get_flag("force") {
+        risks.iter().for_each(|risk| flags::say(&format!("warning: {risk}")));
+        return Ok(());
+    }
+    Err(format!("{}\nNothing was changed. If this is intended, pass --force.", risks.join("\n")))
+}
+
+/// The reasons not to replace `old` by `new`.
+pub(in crate::tool) fn risks(old: &Descriptor, new: &Descriptor) -> Vec<String> {
+    let weaker = between(old, new).into_iter().filter(|change| change.weakens);
+    let weaker = weaker.map(|change| format!("this weakens the instance: {}", change.text));
+    // A change is not refused for a stall that it did not cause.
+    weaker.chain(stall(new).filter(|_| stall(old).is_none())).collect()
+}
+
+/// The reasons not to give a descriptor these statements.
+pub(in crate::tool) fn statement_risks(
+    descriptor: &Descriptor,
+    old: &Operators,
+    new: &Operators,
+) -> Vec<String> {
+    let with = |operators: &Operators| Descriptor { operators: operators.clone(), ..descriptor.clone() };
+    risks(&with(old), &with(new))
+}
+
+/// Why clients would accept no round.
+pub(super) fn stall(descriptor: &Descriptor) -> Option<String> {
+    let pins = descriptor.operators.pins(&BTreeSet::new()).servers.len();
+    let floor = descriptor.min_servers.filter(|floor| *floor as usize > pins);
+    show::unusable(descriptor).or_else(|| {
+        floor.map(|floor| format!("clients wait for {floor} servers, but the statements name only {pins}"))
+    })
+}
+
+pub(in crate::tool) fn between(old: &Descriptor, new: &Descriptor) -> Vec<Change> {
+    let mut changes = Vec::new();
+    let mut compare = |name: &str, show: &dyn Fn(&Descriptor) -> String, weakens: bool| {
+        let (old, new) = (show(old), show(new));
+        if old != new {
+            changes.push(Change { text: format!("{name}: {old} -> {new}"), weakens });
+        }
+    };
+    compare("universe", &|it| it.universe.clone(), false);
+    for (variable, _) in parameter_settings(&new.params) {
+        let value = |it: &Descriptor| {
+            let setting = parameter_settings(&it.params).into_iter().find(|(name, _)| *name == variable);
+            setting.map_or_else(|| "none".to_owned(), |(_, value)| value)
+        };
+        compare(variable, &value, false);
+    }
+    compare(
+        "participant floor",
+        &|it| it.min_participants.to_string(),
+        new.min_participants < old.min_participants,
+    );
+    let servers =
+        |it: &Descriptor| it.min_servers.map_or_else(|| "the pins".to_owned(), |floor| floor.to_string());
+    compare("server floor", &servers, new.min_servers < old.min_servers);
+    let operators = |it: &Descriptor| it.operators.min_operators();
+    compare("operator floor", &|it| operators(it).to_string(), operators(new) < operators(old));
+    let level = |it: &Descriptor| it.attestation.map(|required| required.countersignatures);
+    compare("attestation", &|it| show::attestation(it).to_owned(), level(new) < level(old));
+    if old.attestation.is_some() && new.attestation.is_some() {
+        let key =
+            |it: &Descriptor| String::from_iter(it.attestation.map(|it| PeerId(it.release_key).short()));
+        compare("release key", &key, true);
+    }
+    for operator in old.operators.statements().map(|statement| statement.operator) {
+        let sequence = |it: &Descriptor| it.operators.get(&operator).map(|it| it.declares.sequence);
+        let shown =
+            |it: &Descriptor| sequence(it).map_or_else(|| "none".to_owned(), |number| number.to_string());
+        compare(
+            &format!("statement of operator {}", operator.short()),
+            &shown,
+            sequence(new) < sequence(old),
+        );
+    }
+    for (sign, one, other) in [('-', old, new), ('+', new, old)] {
+        let only = one.archives.iter().filter(|url| !other.archives.contains(url));
+        changes.extend(
+            only.map(|url| Change { text: format!("{sign} archive {}", redacted(url)), weakens: false }),
+        );
+    }
+    changes
+}

@@ -1,0 +1,138 @@
+//! Keeps a statement from being sent if it would stop all rounds, or hide the live log from readers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv6Addr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use zipnet_core::descriptor::{Operators, Statement};
+use zipnet_core::id::{LogId, PeerId};
+use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::message::Record;
+use zipnet_link::transport::{Address, Connection as _, Link as _};
+use zipnet_node::descriptor::Descriptor;
+use zipnet_node::node::Handle;
+use zipnet_transport::network::{Limits, QuicLink};
+use zipnet_transport::system;
+
+use super::POLL;
+use crate::tool::descriptor::changes::statement_risks;
+use crate::tool::descriptor::create::adopt;
+
+/// How long a linked reader may take to show the nodes' records.
+const RECORDS: Duration = Duration::from_secs(4);
+/// Without a new record for this long, rounds count as stalled: three default periods.
+const STALLED: Duration = Duration::from_secs(9);
+
+/// The newest confirmed record of each log that the nodes serve.
+type Records = watch::Receiver<BTreeMap<LogId, Arc<Record>>>;
+
+pub(super) struct Guard<'a> {
+    descriptor: &'a Descriptor,
+    statement: &'a Statement,
+    records: Records,
+    is_forced: bool,
+    /// The new servers that are not in the roster yet.
+    awaited: Vec<PeerId>,
+}
+
+impl<'a> Guard<'a> {
+    pub(super) fn new(
+        descriptor: &'a Descriptor,
+        statement: &'a Statement,
+        records: Records,
+        is_forced: bool,
+    ) -> Self {
+        Self { descriptor, statement, records, is_forced, awaited: Vec::new() }
+    }
+
+    /// How long [`Self::check_ended_logs`] watches the records.
+    pub(super) fn delay(&self) -> Duration {
+        if self.is_forced || self.statement.declares.ended_logs.is_empty() { Duration::ZERO } else { RECORDS }
+    }
+
+    /// Refuses to end the live log. An aggregator may still serve an ended log beside the servers' new one. `None` if the
+    /// reader has stopped.
+    pub(super) async fn check_ended_logs(&self, handle: &Handle) -> Option<Result<(), String>> {
+        if self.delay().is_zero() {
+            return Some(Ok(()));
+        }
+        while handle.statements().await?.peers.is_empty() {
+            tokio::time::sleep(POLL).await;
+        }
+        tokio::time::sleep(RECORDS).await;
+        let served = self.records.borrow();
+        let refusal = served.iter().find_map(|(log, record)| {
+            let (end, _) = self.statement.declares.ended_logs.get(log)?;
+            (*end < record.round || served.len() == 1).then(|| {
+                format!(
+                    "the statement ends log {} at {end}, but the nodes still serve it, up to {}. Sign again with \
+                     --remove {log}, and take the ended log's position from zipnet archive --list; --force publishes it \
+                     anyway",
+                    log.short(),
+                    record.round
+                )
+            })
+        });
+        Some(refusal.map_or(Ok(()), Err))
+    }
+
+    /// Returns once clients would keep taking part after the statement. `current` are the statements that the nodes serve.
+    pub(super) async fn check_rounds(&mut self, current: &Operators) -> Result<(), String> {
+        if self.is_forced {
+            return Ok(());
+        }
+        let mut next = current.clone();
+        adopt(&mut next, self.statement)?;
+        if let Some(risk) = statement_risks(self.descriptor, current, &next).first() {
+            return Err(format!(
+                "the statement was not sent, because it would stop all rounds: {risk}. Name another server first, or \
+                 give users a descriptor with a lower floor; --force publishes it anyway"
+            ));
+        }
+        let pinned = current.pins(&BTreeSet::new()).servers;
+        self.awaited =
+            self.statement.declares.servers.iter().filter(|it| !pinned.contains(it)).copied().collect();
+        loop {
+            for record in self.records.borrow_and_update().values() {
+                self.awaited.retain(|server| !record.servers.contains(server));
+            }
+            if self.awaited.is_empty() {
+                return Ok(());
+            }
+            // While clients wait for a dead server, no record can show its replacement.
+            let is_stalled =
+                !matches!(tokio::time::timeout(STALLED, self.records.changed()).await, Ok(Ok(())));
+            if is_stalled && self.awaited_servers_answer().await? {
+                self.awaited.clear();
+            }
+        }
+    }
+
+    /// Why the statement was not sent, if the time ran out in [`Self::check_rounds`].
+    pub(super) fn timed_out(&self) -> Option<String> {
+        let server = self.awaited.first()?.short();
+        Some(format!(
+            "the statement was not sent, because it would stop all rounds: clients would wait for server {server}, \
+             which takes part in no round. Start it, and check zipnet status there; --force publishes it anyway"
+        ))
+    }
+
+    /// Whether each awaited server proves its identity at the address that the statement gives.
+    async fn awaited_servers_answer(&self) -> Result<bool, String> {
+        let identity = Identity::from_secret(&NodeSecret::from_bytes(system::random()));
+        let limits = Limits { vector_bytes: self.descriptor.params.vector_bytes() };
+        let link = QuicLink::bind(&identity, (Ipv6Addr::UNSPECIFIED, 0).into(), None, limits)
+            .map_err(|reason| format!("failed to open a socket: {reason}"))?;
+        link.only_dial();
+        for server in &self.awaited {
+            let Some(address) = self.statement.declares.addresses.get(server) else { return Ok(false) };
+            let connection = link.dial_for(&Address(address.clone()), &[*server]).await;
+            if !connection.inspect(|it| it.close(0)).is_ok_and(|it| it.peer() == *server) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}

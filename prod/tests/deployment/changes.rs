@@ -1,0 +1,241 @@
+//! What the commands write, and what they refuse. No node runs.
+
+use std::fs;
+use std::path::Path;
+
+use super::{ADDRESSES, Folder};
+
+/// The settings that name a node itself or other nodes.
+const OWN: [&str; 8] =
+    ["LISTEN", "ADVERTISE", "METRICS", "BOOTSTRAP", "ALLOWED_SERVERS", "AGGREGATOR", "RELAYS", "RELAY_OF"];
+
+fn protections(folder: &Folder, node: &str) -> Vec<(String, String)> {
+    folder.settings(node).into_iter().filter(|(name, _)| !OWN.contains(&name.as_str())).collect()
+}
+
+fn hardened() -> Folder {
+    let flags =
+        "--clients 5 --min-participants 4 --operators 3 --min-operators 2 --archive http://127.0.0.1:1/a";
+    let folder = Folder::init(&format!("{ADDRESSES} {flags}"));
+    let key = "77".repeat(32);
+    for node in fs::read_dir(&folder.path).unwrap().map(|entry| entry.unwrap().path()) {
+        let Ok(settings) = fs::read_to_string(node.join("node.env")) else { continue };
+        let shown = if settings.contains("COMMITTEE") { "ZIPNET_ATTESTATION=tdx\n" } else { "" };
+        let gate =
+            format!("ZIPNET_MANIFEST=./manifest\nZIPNET_COLLATERAL=./collateral\nZIPNET_RELEASE_KEY={key}\n");
+        fs::write(node.join("node.env"), format!("{settings}# attestation\n{gate}{shown}")).unwrap();
+        fs::create_dir(node.join("collateral")).unwrap();
+        for file in ["manifest", "collateral/a.json"] {
+            fs::write(node.join(file), file).unwrap();
+        }
+    }
+    folder.ok(&format!(
+        "descriptor create --refresh ./descriptor.json --to ./descriptor.json --release-key {key} --require-countersignatures"
+    ));
+    folder.ok("deployment set ./");
+    folder
+}
+
+#[test]
+fn every_change_keeps_the_floors_lists_and_attestation_settings() {
+    let folder = hardened();
+    let [server, aggregator, client] =
+        ["server-2", "aggregator-1", "client-2"].map(|node| protections(&folder, node));
+    let mut descriptor = folder.json("descriptor.json");
+    for change in [
+        "add ./ server d.example:1",
+        "rotate ./ server-1 a.example:2",
+        "remove ./ server-1",
+        "remove ./ server-3",
+        "add ./ standby h.example:1",
+        "add ./ relay r.example:1",
+        "add ./ relay r.example:2",
+        "remove ./ relay-1",
+        "remove ./ aggregator-1",
+        "add ./ client",
+        "rotate ./ client-1",
+        "remove ./ client-1",
+        "add ./ archive http://127.0.0.1:1/b",
+        "remove ./ archive-1",
+        "set ./ --num-slots 32 --slot-bytes 512",
+        "set ./ --tag-len 8",
+    ] {
+        let before = folder.contents();
+        folder
+            .ok(&format!("deployment {change} --dry-run"))
+            .assert_stdout("Would change")
+            .assert_stdout("Next, in");
+        assert!(folder.contents() == before, "a dry run of {change} has written");
+        folder.ok(&format!("deployment {change}"));
+    }
+
+    descriptor["parameters"] = serde_json::json!({"num_slots": 32, "slot_bytes": 512, "tag_len": 8});
+    descriptor["archives"] = serde_json::json!(["http://127.0.0.1:1/b"]);
+    assert_eq!(folder.json("descriptor.json"), descriptor, "no statement is there before it is published");
+    let (servers, clients) =
+        ("server-2 server-4 server-5", "client-2 client-3 client-4 client-5 client-6 client-7");
+    for (nodes, expected) in [(servers, server), ("aggregator-2 relay-2", aggregator), (clients, client)] {
+        for node in nodes.split(' ') {
+            assert_eq!(protections(&folder, node), expected, "{node}");
+            assert_eq!(folder.json(&format!("{node}/descriptor.json")), descriptor, "{node}");
+            assert_eq!(folder.read(&format!("{node}/collateral/a.json")), "collateral/a.json");
+        }
+    }
+    for (nodes, variable, members) in [
+        (servers, "ALLOWED_SERVERS", servers),
+        (servers, "AGGREGATOR", "aggregator-2"),
+        ("server-2 server-4 server-5 aggregator-2 relay-2", "ALLOWED_CLIENTS", clients),
+        ("relay-2", "RELAY_OF", "aggregator-2"),
+        ("aggregator-2 client-2 client-7", "RELAYS", "relay-2"),
+        ("server-2", "BOOTSTRAP", "server-4 server-5"),
+    ] {
+        for node in nodes.split(' ') {
+            assert_eq!(folder.list(node, variable), folder.ids(members), "{variable} of {node}");
+        }
+    }
+    assert!(folder.named("add-server-5").contains(&folder.id("server-5")));
+    assert!(!folder.named("add-server-5").contains(&folder.id("server-1")));
+    assert_eq!(folder.read("server-5/committee-secret"), folder.read("server-2/committee-secret"));
+    assert_eq!(folder.settings("archive-2")["MANIFEST"], "./manifest");
+}
+
+#[test]
+fn a_change_that_weakens_or_stops_the_instance_is_refused_unless_it_is_forced() {
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 3 --min-participants 3 --operators 3"));
+    for (change, cause) in [
+        ("remove ./ server-3", "too many operators have resigned"),
+        ("remove ./ client-1", "the number of clients would be 2, and 3 are needed"),
+        ("set ./ --min-participants 2", "participant floor: 3 -> 2"),
+        ("set ./ --min-participants 4", "there are only 3 clients"),
+        ("set ./ --min-operators 2", "operator floor: 3 -> 2"),
+        ("set ./ --min-servers 4", "the statements name only 3"),
+        ("set ./ --key-lifetime 24h", "weakens server-1: ZIPNET_KEY_LIFETIME"),
+    ] {
+        folder.refuses(&format!("deployment {change}"), cause);
+        Folder::copy_of(&folder.path).ok(&format!("deployment {change} --force")).assert_stderr(cause);
+    }
+    for (change, cause) in [
+        ("remove ./ aggregator-1", "add another aggregator first"),
+        ("remove ./ server-9", "it has server-1, server-2, server-3, aggregator-1"),
+        ("remove ./ server-3 --key ./offline/operator-1.key", "pass that operator's --key"),
+        ("add ./ server A.example:1", "another node has this address"),
+        ("add ./ server", "pass the new server's UDP address"),
+        ("add ./ server d.example", "expected a host and port"),
+        ("add ./ server d.example:1 --key ./server-1/secret", "is not the key of an operator"),
+        ("add ./ archive x.example", "http:// or https://"),
+        ("rotate ./ server-2 b.example:1", "another node has this address"),
+    ] {
+        folder.refuses(&format!("deployment {change}"), cause);
+    }
+
+    // The statement of a refused resignation is not the base of the next one.
+    folder.ok("descriptor sign --key ./offline/operator-1.key --resign --to ./resigned");
+    folder.refuses("deployment apply ./ ./resigned", "too many operators have resigned");
+    let add = "deployment add ./ server d.example:1 --key ./offline/operator-1.key";
+    folder.refuses(add, "a newer statement that names other servers");
+    folder.ok(&format!("{add} --force"));
+    assert_eq!(folder.named("add-server-4"), folder.ids("server-1 server-4"));
+    folder.refuses("deployment apply ./ ./resigned", "statement 2 is outdated");
+
+    // An operator has tightened one node's descriptor.
+    folder.ok("descriptor create --refresh ./client-2/descriptor.json --min-servers 3 --to ./client-2/descriptor.json");
+    folder.refuses("deployment set ./ --num-slots 8", "client-2/descriptor.json differs");
+}
+
+#[test]
+fn operators_with_their_own_keys_and_folders_follow_each_other() {
+    let whole = Folder::init(&format!("{ADDRESSES} --clients 3 --operators 3 --min-operators 2"));
+    let [first, second] = [1, 2].map(|number| {
+        let own = Folder::copy_of(&whole.path);
+        for suffix in ["key", "key.last"] {
+            fs::rename(
+                own.file(&format!("offline/operator-{number}.{suffix}")),
+                own.file(&format!("own.{suffix}")),
+            )
+            .unwrap();
+        }
+        for path in fs::read_dir(&own.path).unwrap().map(|entry| entry.unwrap().path()) {
+            if path.is_dir() && !path.ends_with(format!("server-{number}")) {
+                fs::remove_dir_all(path).unwrap();
+            }
+        }
+        for secret in ["secret", "committee-secret"] {
+            fs::remove_file(own.file(&format!("server-{number}/{secret}"))).unwrap();
+        }
+        own
+    });
+    first.refuses("deployment add ./ server d.example:1", "as --key");
+    first
+        .ok("deployment rotate ./ server-1 d.example:1 --key ./own.key")
+        .assert_stdout("zipnet deployment apply FOLDER statements/add-server-4.json")
+        .assert_stdout("Copy the committee secret");
+    let mut servers = whole.ids("server-1 server-2 server-3");
+    servers.insert(first.id("server-4"));
+    second.ok(&format!("deployment apply ./ {}", first.file("statements/add-server-4.json")));
+    assert_eq!(second.list("server-2", "ALLOWED_SERVERS"), servers);
+    second.ok(&format!("deployment remove ./ {}", &whole.id("server-1")[..10]));
+    servers.remove(&whole.id("server-1"));
+    assert_eq!(second.list("server-2", "ALLOWED_SERVERS"), servers);
+
+    first.ok("deployment add ./ client").assert_stdout(&format!("--id {}", first.id("client-4")));
+    assert_eq!(protections(&first, "client-4"), protections(&whole, "client-1"));
+    second.ok(&format!("deployment add ./ client --id {}", first.id("client-4")));
+    assert_eq!(second.list("server-2", "ALLOWED_CLIENTS"), first.list("server-4", "ALLOWED_CLIENTS"));
+
+    second.ok("deployment remove ./ server-2 --key ./own.key");
+    first.ok(&format!("deployment apply ./ {}", second.file("statements/remove-server-2.json")));
+    assert!(!first.list("server-4", "ALLOWED_SERVERS").contains(&whole.id("server-2")));
+}
+
+#[test]
+fn a_folder_of_release_07d5a64b_can_be_changed() {
+    for layout in ["slots", "coded"] {
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/07d5a64b");
+        let folder = Folder::copy_of(&fixtures.join(layout).join("deployment"));
+        let before = protections(&folder, "server-2");
+        for change in ["rotate ./ server-2 d.example:1", "remove ./ server-2", "add ./ client"] {
+            folder.ok(&format!("deployment {change}"));
+        }
+        for server in ["server-1", "server-3", "server-4"] {
+            assert_eq!(protections(&folder, server), before);
+            assert_eq!(folder.list(server, "ALLOWED_SERVERS"), folder.ids("server-1 server-3 server-4"));
+            assert_eq!(folder.list(server, "ALLOWED_CLIENTS"), folder.ids("client-1 client-2 client-3"));
+            assert_eq!(folder.read(&format!("{server}/install")), folder.read("server-4/install"));
+        }
+    }
+}
+
+#[test]
+fn every_file_gives_the_same_result_however_it_was_saved_or_an_error_that_names_the_cause() {
+    type Save = fn(&str) -> Vec<u8>;
+    let savings: [(Save, &str); 6] = [
+        (|text| text.replace('\n', "\r\n").into(), ""),
+        (|text| text.replace('\n', "\r").into(), ""),
+        (|text| format!("\n{}\n", text.replace('\n', "\n\n")).into(), ""),
+        (|text| text.trim_end().into(), ""),
+        (|text| format!("\u{feff}{text}").into(), "byte order mark"),
+        (|text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(), "UTF-"),
+    ];
+    let original = Folder::init(&format!("{ADDRESSES} --clients 3"));
+    let files = "descriptor.json offline/operator-1.key offline/operator-1.key.last server-1/node.env server-1/secret \
+         server-1/committee-secret server-1/allowed-clients";
+    for (file, (save, cause)) in
+        files.split_whitespace().flat_map(|file| savings.map(|saving| (file, saving)))
+    {
+        let folder = Folder::copy_of(&original.path);
+        fs::write(folder.file(file), save(&folder.read(file))).unwrap();
+        let changes = ["add ./ server d.example:1", "remove ./ client-2"]
+            .map(|it| folder.run(&format!("deployment {it}")));
+        if let Some(failed) = changes.iter().find(|ended| ended.code != 0) {
+            assert!(!cause.is_empty(), "{file}: {}", failed.stderr);
+            failed.assert_code(1).assert_stderr(file).assert_stderr(cause);
+            continue;
+        }
+        for server in ["server-1", "server-4"] {
+            assert_eq!(protections(&folder, server), protections(&original, "server-1"), "{file}");
+            assert_eq!(folder.list(server, "ALLOWED_SERVERS"), folder.named("add-server-4"), "{file}");
+            assert_eq!(folder.list(server, "ALLOWED_CLIENTS"), folder.ids("client-1 client-3"), "{file}");
+        }
+        assert_eq!(folder.read("server-4/committee-secret"), original.read("server-1/committee-secret"));
+    }
+}

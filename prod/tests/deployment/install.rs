@@ -1,0 +1,109 @@
+//! The `install` script, and nodes that are started from their folders.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use super::{ADDRESSES, Folder};
+use crate::support::command;
+
+/// The exit code and the output.
+fn outcome(command: &mut Command) -> (i32, String) {
+    let output = command.output().unwrap();
+    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+/// Installs a node below `root/` in the deployment folder.
+fn install(folder: &Folder, node: &str, arguments: &[&str]) -> (i32, String) {
+    outcome(
+        Command::new("sh")
+            .arg(folder.file(&format!("{node}/install")))
+            .args(arguments)
+            .env("DESTDIR", folder.file("root")),
+    )
+}
+
+#[test]
+fn install_takes_no_flag_for_a_name_and_never_installs_a_node_twice() {
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 2"));
+    for (arguments, code) in [(&["--help"][..], 0), (&["-x"], 2), (&["a", "b"], 2), (&["a/b"], 2), (&[""], 2)]
+    {
+        assert_eq!(install(&folder, "server-1", arguments).0, code, "{arguments:?}");
+        assert!(!folder.path.join("root").exists());
+    }
+    assert_eq!(install(&folder, "server-1", &["one"]).0, 0);
+    let installed = folder.contents();
+    for (node, arguments, code, text) in [
+        ("server-1", &[][..], 0, "zipnet-server@one is up to date"),
+        ("server-1", &["two"], 1, "is installed as one"),
+        ("server-2", &["one"], 1, "belongs to another node"),
+    ] {
+        let (exit, output) = install(&folder, node, arguments);
+        assert!(exit == code && output.contains(text), "{output}");
+        assert!(folder.contents() == installed);
+    }
+}
+
+#[test]
+fn an_update_needs_no_secrets_and_keeps_the_settings_of_the_machine() {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/07d5a64b/slots/deployment");
+    for (folder, is_old) in
+        [(Folder::init(&format!("{ADDRESSES} --clients 2")), false), (Folder::copy_of(&fixture), true)]
+    {
+        assert_eq!(install(&folder, "server-2", &["n"]).0, 0);
+        folder.edit("root/etc/zipnet/n.env", |text| {
+            text.replace("PARTICIPANTS=2", "PARTICIPANTS=9") + "RUST_LOG=debug"
+        });
+        fs::remove_file(folder.file("server-2/secret")).unwrap();
+        folder.edit("server-2/node.env", |text| text.replace('\n', "\r\n"));
+        folder.ok("deployment add ./ server d.example:1");
+        let (code, output) = install(&folder, "server-2", &[]);
+        // That release installed the list as a value, which only a start reads.
+        assert_eq!((code, output.contains("systemctl restart zipnet-server@n")), (0, is_old), "{output}");
+        assert!(
+            folder
+                .read("root/etc/zipnet-public/n/allowed-servers")
+                .lines()
+                .any(|id| id == folder.id("server-4"))
+        );
+
+        folder.ok("deployment add ./ standby h.example:1");
+        assert!(install(&folder, "server-2", &[]).1.contains("updated ZIPNET_AGGREGATOR\nthis takes effect"));
+        let settings = folder.read("root/etc/zipnet/n.env");
+        let aggregators =
+            format!("ZIPNET_AGGREGATOR={},{}", folder.id("aggregator-1"), folder.id("aggregator-2"));
+        let list = "ZIPNET_ALLOWED_SERVERS=/etc/zipnet-public/n/allowed-servers";
+        for line in ["ZIPNET_MIN_PARTICIPANTS=9", "RUST_LOG=debug", list, &aggregators] {
+            assert!(settings.lines().any(|it| it == line), "{line} is not in\n{settings}");
+        }
+    }
+}
+
+#[test]
+fn a_node_warns_of_another_folder_and_a_damaged_secret_and_bounds_its_files() {
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 2"));
+    let id = |from: &str, arguments: &[&str]| {
+        let mut server = command("server", &BTreeMap::<&str, &str>::new());
+        outcome(server.args(["keys", "id"]).args(arguments).current_dir(folder.path.join(from)))
+    };
+    assert_eq!(id("server-2", &["--config", "node.env"]), (0, folder.id("server-2") + "\n"));
+    for (from, config) in [("server-1", "../server-2/node.env"), ("", "server-2/node.env")] {
+        assert!(id(from, &["--config", config]).1.contains("run this command in the folder of that file"));
+    }
+
+    fs::File::create(folder.file("huge")).unwrap().set_len(3 << 30).unwrap();
+    for flag in ["--config", "--descriptor", "--allowed-clients", "--allowed-servers", "--secret-file"] {
+        let (code, output) = id("server-2", &["--config", "node.env", flag, "../huge"]);
+        assert!(code == 78 && output.contains("larger than the limit of 32 MiB"), "{flag}: {output}");
+    }
+
+    let secret = folder.read("client-1/secret");
+    for damaged in [&secret[1..], &format!("0x{secret}"), &format!("O{}", &secret[1..])] {
+        fs::write(folder.file("client-1/secret"), damaged).unwrap();
+        let mut client = command("client", &BTreeMap::from([("ZIPNET_LISTEN", "127.0.0.1:0")]));
+        let (_, output) =
+            outcome(client.args(["check", "--config", "node.env"]).current_dir(folder.file("client-1")));
+        assert!(output.contains("ZIPNET_SECRET resembles a key"), "{output}");
+    }
+}

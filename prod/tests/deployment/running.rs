@@ -1,0 +1,111 @@
+//! Changes to a deployment whose nodes run from their folders.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read as _;
+
+use nix::pty::{Winsize, openpty};
+
+use super::Folder;
+use crate::descriptor::{assert_lands, init::start, wait_accepted};
+use crate::support::{WITHIN_REFUSED_FOR, command, reserved_address, until_fits};
+
+/// What a command prints on a terminal of 80 columns.
+fn on_terminal(folder: &Folder, arguments: &str) -> String {
+    let terminal = openpty(&Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 }, None).unwrap();
+    let mut child = command("zipnet", &BTreeMap::<&str, &str>::new())
+        .args(arguments.split(' '))
+        .current_dir(&folder.path)
+        .stdout(terminal.slave.try_clone().unwrap())
+        .stderr(terminal.slave)
+        .spawn()
+        .unwrap();
+    let mut printed = Vec::new();
+    // Reading fails once the other end is closed.
+    drop(File::from(terminal.master).read_to_end(&mut printed));
+    child.wait().unwrap();
+    String::from_utf8(printed).unwrap()
+}
+
+#[test]
+fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
+    let [one, two, three, four, aggregator] = [(); 5].map(|()| reserved_address().to_string());
+    let folder = Folder::init(&format!(
+        "--servers {one},{two},{three} --aggregators {aggregator} --clients 2 --operators 3"
+    ));
+    // The server that starts the log comes last.
+    let names = ["client-1", "client-2", "aggregator-1", "server-3", "server-2", "server-1"];
+    let mut nodes = names.map(|name| start(&folder.path, name, &[]));
+    let lands = |message| {
+        let round = assert_lands(&folder.path.join("client-1/state"), message);
+        let read = folder.run(&format!(
+            "tail --descriptor ./descriptor.json --from {round} --count 3 --listen 127.0.0.1:0"
+        ));
+        assert!(!read.assert_code(0).assert_stdout(message).stderr.contains("pin"), "{}", read.stderr);
+    };
+    lands("before the rotation");
+    for node in &nodes {
+        // A slow machine may take long enough to start the servers for the others to report that.
+        assert!(
+            node.lines().iter().take_while(|line| line.event != "up").all(|line| line.level != "WARN"),
+            "{}",
+            node.tail()
+        );
+    }
+
+    let publish =
+        |statement: &str| format!("descriptor publish {statement} --descriptor ./descriptor.json --refresh");
+    folder.ok("descriptor sign --key ./offline/operator-1.key --resign --to ./resigned");
+    folder
+        .run(&publish("./resigned"))
+        .assert_code(1)
+        .assert_stderr("would stop all rounds: too many operators");
+    folder.ok(&format!("deployment rotate ./ server-3 {four}"));
+    let statement = publish("./statements/add-server-4.json");
+    folder
+        .run(&format!("{statement} {WITHIN_REFUSED_FOR}"))
+        .assert_code(1)
+        .assert_stderr("takes part in no round");
+    lands("after two refusals");
+    assert!(nodes.iter().flat_map(|node| node.lines()).all(|line| line.event != "statement-accepted"));
+
+    // The successor lacks both lists, as if it had been set up by hand.
+    folder.edit("server-4/node.env", |text| text.replace("ZIPNET_ALLOWED", "#ZIPNET_ALLOWED"));
+    let _successor = start(&folder.path, "server-4", &[]);
+    folder.ok(&format!("{statement} --within 2m")).assert_stderr("refreshed");
+    nodes[..2].iter().for_each(|client| wait_accepted(client, "2"));
+    folder
+        .ok("descriptor verify ./descriptor.json")
+        .assert_stdout(&format!("pin: {}", folder.id("server-4")));
+    let status = folder.run("status --state-dir ./server-4/state");
+    status
+        .assert_stdout("ZIPNET_ALLOWED_SERVERS is set on")
+        .assert_stdout("ZIPNET_ALLOWED_CLIENTS is set on");
+    assert!(!folder.run("status --state-dir ./server-2/state").stdout.contains("is set on"));
+    for (arguments, word) in
+        [("members", "voter"), ("status", "note:"), ("plan stop", "votes"), ("plan stop ff", "error")]
+    {
+        let printed = on_terminal(&folder, &format!("{arguments} --state-dir server-4/state"));
+        assert!(
+            printed.contains(word) && printed.lines().all(|line| line.chars().count() <= 80),
+            "{printed}"
+        );
+    }
+
+    folder
+        .ok("deployment remove ./ server-3")
+        .assert_stdout("zipnet leave --wait --state-dir server-3/state");
+    // The new voter may have linked only with the leader so far.
+    until_fits(
+        "a safe removal",
+        || folder.run("plan remove --state-dir ./server-3/state"),
+        |plan| plan.code == 0 && plan.stdout.contains("3 servers have a vote afterwards"),
+    );
+    folder.ok("leave --wait --state-dir ./server-3/state");
+    nodes[3].assert_exits(0);
+    lands("after the rotation");
+
+    // A list that has disappeared does not open the committee.
+    folder.edit("server-2/node.env", |text| text.replace("ZIPNET_ALLOWED_SERVERS", "#"));
+    nodes[4].wait_text("it is no longer set; the previous list remains in effect");
+}
