@@ -95,22 +95,28 @@ fn setup_makes_settings_that_every_node_starts_with_and_that_both_manifests_moun
     let mounted: Vec<_> =
         compose.split("{ file: ").skip(1).map(|rest| rest.split(' ').next().unwrap()).collect();
     assert!(
-        mounted.len() == 10 && mounted.iter().all(|file| scratch.path().join(file).is_file()),
+        mounted.len() == 7 && mounted.iter().all(|file| scratch.path().join(file).is_file()),
         "{mounted:?}"
     );
     let kubernetes = std::fs::read_to_string(deploy.join("kubernetes.yaml")).unwrap();
     assert!(!kubernetes.contains("path: /readyz"));
 
-    for file in std::fs::read_dir(folder.join("settings")).unwrap().map(Result::unwrap) {
-        let name = file.file_name().into_string().unwrap();
-        let role = name.split('-').nth(1).unwrap();
+    for name in ["server-0", "server-1", "server-2", "aggregator-0", "client-0", "client-1"] {
+        let (role, name) = (name.split('-').next().unwrap(), format!("zipnet-{name}"));
         assert!(kubernetes.contains(&format!("name: zipnet-{role}\n")));
+        assert!(compose.contains(&format!("[zipnet-{role}, --config, /etc/zipnet/{name}]")));
+        // Both manifests mount the settings at /etc/zipnet.
+        let (mount, config) = (folder.join("settings"), scratch.path().join("node.env"));
+        let text = std::fs::read_to_string(mount.join(&name)).unwrap();
+        assert_eq!(text.contains("\nZIPNET_ALLOWED_CLIENTS="), role != "client");
+        std::fs::write(&config, text.replace("/etc/zipnet", mount.to_str().unwrap())).unwrap();
         let secret = |name: &str| folder.join("secrets").join(name).display().to_string();
         let mut settings = variables([
-            ("ZIPNET_CONFIG", file.path().to_str().unwrap()),
+            ("ZIPNET_CONFIG", config.to_str().unwrap()),
+            ("ZIPNET_SECRET_FILE", &secret(&name)),
+            ("ZIPNET_LISTEN", "127.0.0.1:0"),
             ("HOME", scratch.path().to_str().unwrap()),
         ]);
-        settings.extend((role != "client").then(|| ("ZIPNET_SECRET_FILE".to_owned(), secret(&name))));
         settings.extend(
             (role == "server").then(|| ("ZIPNET_COMMITTEE_SECRET_FILE".to_owned(), secret("committee"))),
         );

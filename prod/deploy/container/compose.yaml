@@ -15,67 +15,53 @@ x-node: &node
     test: [CMD, zipnet, status]
     interval: 10s
     start_period: 30s
+  environment: &environment
+    ZIPNET_METRICS: 0.0.0.0:9100
+    ZIPNET_SECRET_FILE: /run/secrets/node
 
-x-settings: &settings
-  ZIPNET_CONFIG: /run/secrets/settings
-  ZIPNET_METRICS: 0.0.0.0:9100
+# The whole folder is mounted, so that nodes see a list that was replaced.
+x-settings: &settings ./instance/settings:/etc/zipnet:ro
 
 x-server: &server
   <<: *node
-  command: [zipnet-server]
   environment:
-    <<: *settings
-    ZIPNET_SECRET_FILE: /run/secrets/node
+    <<: *environment
     ZIPNET_COMMITTEE_SECRET_FILE: /run/secrets/committee
-
-x-client: &client
-  <<: *node
-  command: [zipnet-client]
-  environment: *settings
-  secrets:
-    - { source: client-settings, target: settings }
 
 services:
   zipnet-server-0:
     <<: *server
+    command: [zipnet-server, --config, /etc/zipnet/zipnet-server-0]
     ports: ["127.0.0.1:9100:9100"]
-    volumes: ["server-0:/var/lib/zipnet"]
-    secrets:
-      - committee
-      - { source: server-0, target: node }
-      - { source: server-0-settings, target: settings }
+    volumes: [*settings, "server-0:/var/lib/zipnet"]
+    secrets: [committee, { source: server-0, target: node }]
   zipnet-server-1:
     <<: *server
+    command: [zipnet-server, --config, /etc/zipnet/zipnet-server-1]
     ports: ["127.0.0.1:9101:9100"]
-    volumes: ["server-1:/var/lib/zipnet"]
-    secrets:
-      - committee
-      - { source: server-1, target: node }
-      - { source: server-1-settings, target: settings }
+    volumes: [*settings, "server-1:/var/lib/zipnet"]
+    secrets: [committee, { source: server-1, target: node }]
   zipnet-server-2:
     <<: *server
+    command: [zipnet-server, --config, /etc/zipnet/zipnet-server-2]
     ports: ["127.0.0.1:9102:9100"]
-    volumes: ["server-2:/var/lib/zipnet"]
-    secrets:
-      - committee
-      - { source: server-2, target: node }
-      - { source: server-2-settings, target: settings }
+    volumes: [*settings, "server-2:/var/lib/zipnet"]
+    secrets: [committee, { source: server-2, target: node }]
   zipnet-aggregator-0:
     <<: *node
-    command: [zipnet-aggregator]
-    environment:
-      <<: *settings
-      ZIPNET_SECRET_FILE: /run/secrets/node
-    volumes: ["aggregator:/var/lib/zipnet"]
-    secrets:
-      - { source: aggregator, target: node }
-      - { source: aggregator-settings, target: settings }
+    command: [zipnet-aggregator, --config, /etc/zipnet/zipnet-aggregator-0]
+    volumes: [*settings, "aggregator:/var/lib/zipnet"]
+    secrets: [{ source: aggregator-0, target: node }]
   zipnet-client-0:
-    <<: *client
-    volumes: ["client-0:/var/lib/zipnet"]
+    <<: *node
+    command: [zipnet-client, --config, /etc/zipnet/zipnet-client-0]
+    volumes: [*settings, "client-0:/var/lib/zipnet"]
+    secrets: [{ source: client-0, target: node }]
   zipnet-client-1:
-    <<: *client
-    volumes: ["client-1:/var/lib/zipnet"]
+    <<: *node
+    command: [zipnet-client, --config, /etc/zipnet/zipnet-client-1]
+    volumes: [*settings, "client-1:/var/lib/zipnet"]
+    secrets: [{ source: client-1, target: node }]
 
 volumes:
   server-0:
@@ -88,11 +74,8 @@ volumes:
 secrets:
   committee: { file: instance/secrets/committee }
   server-0: { file: instance/secrets/zipnet-server-0 }
-  server-0-settings: { file: instance/settings/zipnet-server-0 }
   server-1: { file: instance/secrets/zipnet-server-1 }
-  server-1-settings: { file: instance/settings/zipnet-server-1 }
   server-2: { file: instance/secrets/zipnet-server-2 }
-  server-2-settings: { file: instance/settings/zipnet-server-2 }
-  aggregator: { file: instance/secrets/zipnet-aggregator-0 }
-  aggregator-settings: { file: instance/settings/zipnet-aggregator-0 }
-  client-settings: { file: instance/settings/zipnet-client }
+  aggregator-0: { file: instance/secrets/zipnet-aggregator-0 }
+  client-0: { file: instance/secrets/zipnet-client-0 }
+  client-1: { file: instance/secrets/zipnet-client-1 }

@@ -172,8 +172,9 @@ spec:
           command: [zipnet-client]
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: ZIPNET_CONFIG, value: "/etc/zipnet/zipnet-client" }
+            - { name: ZIPNET_CONFIG, value: "/etc/zipnet/$(POD_NAME)" }
             - { name: ZIPNET_METRICS, value: "[::]:9100" }
+            - { name: ZIPNET_SECRET_FILE, value: /run/secrets/node }
           ports:
             - { name: quic, containerPort: 4100, protocol: UDP }
             - { name: metrics, containerPort: 9100 }
@@ -187,6 +188,8 @@ spec:
           volumeMounts:
             - { name: state, mountPath: /var/lib/zipnet }
             - { name: settings, mountPath: /etc/zipnet, readOnly: true }
+            - { name: secrets, mountPath: /run/secrets/node, subPathExpr: "$(POD_NAME)", readOnly: true }
       volumes:
         - { name: settings, configMap: { name: zipnet } }
+        - { name: secrets, secret: { secretName: zipnet, defaultMode: 288 } } # 0440
         - { name: state, emptyDir: {} }
