@@ -13,7 +13,7 @@ from .execute import execute
 from .pages import Page
 
 
-async def execute_all(chosen: list[Page], binaries: Path, results: Path, jobs: int) -> int:
+async def execute_all(chosen: list[Page], binaries: Path, results: Path, jobs: int, has_default_timing: bool) -> int:
     """Returns the number of pages that failed."""
     places = asyncio.Semaphore(jobs)
     # SIGTERM cleans up as Ctrl-C does.
@@ -25,11 +25,11 @@ async def execute_all(chosen: list[Page], binaries: Path, results: Path, jobs: i
             began = time.monotonic()
             shutil.rmtree(results / page.name, ignore_errors=True)
             try:
-                await execute(page, binaries, results / page.name)
+                summary = await execute(page, binaries, results / page.name, has_default_timing)
             except Failure as failure:
                 print(f"FAIL {page.name}: {failure}\nsee {results / page.name}", flush=True)
                 return False
-            print(f"PASS {page.name} ({time.monotonic() - began:.0f} s)", flush=True)
+            print(f"PASS {page.name} ({time.monotonic() - began:.0f} s{summary})", flush=True)
             return True
 
     async with asyncio.TaskGroup() as group:
@@ -44,6 +44,7 @@ def main() -> int:
     parser.add_argument("--out", type=Path, default=ROOT / "out/procedures", help="for transcripts and journals")
     parser.add_argument("--runbooks", type=Path, default=ROOT / "scenarios/runbooks", help="the scenarios")
     parser.add_argument("--jobs", type=int, default=4, help="how many pages run at a time (default: 4)")
+    parser.add_argument("--default-timing", action="store_true", help="do not shorten rounds and gossip cycles")
     parser.add_argument("--measure", action="store_true", help="only write the simulated pauses into the pages")
     options = parser.parse_args()
     for name in set(options.page) - set(pages.names()):
@@ -65,7 +66,7 @@ def main() -> int:
     if problems:
         raise Failure("\nFAIL ".join(problems))
 
-    failed = asyncio.run(execute_all(chosen, binaries, options.out.resolve(), options.jobs))
+    failed = asyncio.run(execute_all(chosen, binaries, options.out.resolve(), options.jobs, options.default_timing))
     print(f"{len(chosen) - failed} passed, {failed} failed")
     return 1 if failed else 0
 

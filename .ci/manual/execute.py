@@ -9,16 +9,18 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TextIO
 
-from . import Failure, hosts, output, pages, staging
+from . import Failure, hosts, output, pages, protections, staging, traffic
 from .layout import Layout, Network, reserve_network
 from .pages import Command, Follow, Page, Session
 
 FIRST_PAGE = "start-an-instance"
 GROUPS = {f"{kind}s": [f"{kind}{number}" for number in (1, 2, 3)] for kind in ("server", "client", "operator")}
-HOST = re.compile(r"(new)?(server|aggregator|client|operator)\d|releaser")
+HOST = re.compile(r"(new)?(server|aggregator|relay|client|operator)(\d)|releaser")
 # These commands change nothing, so they are repeated until they show what the page expects.
 QUERY = re.compile(r"journalctl |curl |zipnet (status|members|nodes|plan|health)\b")
 QUERY_SECONDS = 90
+# These commands only copy files.
+COPYING = re.compile(r"cp |\S+/install$")
 
 
 @dataclass
@@ -30,6 +32,7 @@ class Rehearsal:
     cleanup: contextlib.AsyncExitStack
     new_instance: str
     network: Network
+    has_default_timing: bool
     machines: dict[str, hosts.Host] = field(default_factory=dict)
     variables: dict[str, str] = field(default_factory=dict)
     began: float = field(default_factory=time.monotonic)
@@ -48,11 +51,44 @@ class Rehearsal:
                 raise Failure(f"{page.name}, step {step.number}: {failure}") from None
 
     async def check_rounds(self) -> None:
-        """After every procedure, no node has failed, and every node that runs sees new rounds."""
+        """After every procedure, no node has failed, and every node that runs sees new rounds and lacks no list."""
         running = [name for name, host in self.machines.items() if host.systemd.running()]
-        waits = [self._command(name, Command("zipnet wait rounds")) for name in running]
+        check = Command("zipnet wait rounds; ! zipnet status --format json | grep list-missing")
+        waits = [self._command(name, check) for name in running]
         for error in filter(None, await asyncio.gather(*waits, return_exceptions=True)):
             raise error
+
+    async def procedure(self, page: Page) -> str:
+        """Executes a page on a running instance, checks what it must preserve, and returns a summary."""
+        staged, before, processes = staging.load(page.name), self._protections(), self._processes()
+        async with traffic.publishing([self.machines["client1"], self.machines["client2"]], self.folder) as messages:
+            await self.page(page)
+            await self.check_rounds()
+            summary = f", {len(messages.times) - 1} messages, longest pause {messages.pause():.1f} s"
+            problems = messages.problems() if staged.commands_max else []
+        if staged.commands_max:
+            problems += [
+                f"{name} restarted" for name, pid in self._processes().items() if processes.get(name, pid) != pid
+            ]
+            summary += f", {count_commands(page)} commands"
+            if count_commands(page) > staged.commands_max:
+                problems.append(f"the page has more than {staged.commands_max} commands")
+        # A statement takes a moment to reach every node.
+        deadline = time.monotonic() + QUERY_SECONDS
+        while changed := protections.differences(before, self._protections(), staged.changes):
+            if time.monotonic() >= deadline:
+                break
+            await asyncio.sleep(0.5)
+        if problems or changed:
+            raise Failure("\n".join([*problems, *changed]))
+        return summary
+
+    def _protections(self) -> protections.Protections:
+        return protections.collect(self.machines.values(), self.folder)
+
+    def _processes(self) -> dict[str, int]:
+        systems = {name: host.systemd for name, host in self.machines.items()}
+        return {name: systemd.processes[unit].pid for name, systemd in systems.items() for unit in systemd.running()}
 
     async def _session(self, session: Session, prefix: str) -> None:
         for name in (name for group in session.hosts for name in GROUPS.get(group, [group])):
@@ -66,6 +102,9 @@ class Rehearsal:
         while True:
             code, printed = await host.run(command.text, self.variables, self.folder)
             values = output.match(command.expected, printed) if code == 0 else None
+            # A message can collide with those of the other clients. Its author then sends it again.
+            if command.text.startswith("zipnet publish") and "collided" in printed:
+                continue
             if values is not None or time.monotonic() >= deadline:
                 break
             await asyncio.sleep(0.5)
@@ -80,23 +119,39 @@ class Rehearsal:
             kind = HOST.fullmatch(name)
             if not kind:
                 raise Failure(f"unknown host {name}")
-            definitions = re.sub(r"\brole=\w+", f"role={kind[2] or 'none'}", pages.definitions())
+            role = "aggregator" if kind[2] == "relay" else kind[2]
+            definitions = re.sub(r"\brole=\w+ node=\S+", f"role={role} node={kind[2]}-{kind[3]}", pages.definitions())
             if kind[1]:
                 definitions = re.sub(r"\bname=\S+", f"name={self.new_instance}", definitions)
             layout = Layout(name, self.folder / name, self.binaries, self.network)
-            self.machines[name] = await self.cleanup.enter_async_context(hosts.boot(layout, definitions, self.results))
+            self.machines[name] = await self.cleanup.enter_async_context(
+                hosts.boot(layout, definitions, self.results, self.has_default_timing)
+            )
         return self.machines[name]
 
 
-async def execute(page: Page, binaries: Path, results: Path) -> None:
+def count_commands(page: Page) -> int:
+    """How many commands the operators run, on all machines together, besides copying files."""
+    sessions = [action for step in page.steps for action in step.actions if isinstance(action, Session)]
+    return sum(
+        len(GROUPS.get(group, [group]))
+        for session in sessions
+        for group in session.hosts
+        for command in session.commands
+        if not COPYING.match(command.text)
+    )
+
+
+async def execute(page: Page, binaries: Path, results: Path, has_default_timing: bool) -> str:
+    """Returns a summary."""
     results.mkdir(parents=True)
     async with contextlib.AsyncExitStack() as cleanup:
         # Not below `results`, because the path of a socket has at most 107 bytes.
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="zn")))
         transcript = cleanup.enter_context((results / "transcript.txt").open("w", encoding="utf-8"))
         network, new_instance = cleanup.enter_context(reserve_network()), staging.load(page.name).new_instance
-        rehearsal = Rehearsal(binaries, folder, results, transcript, cleanup, new_instance, network)
-        if page.name != FIRST_PAGE:
-            await rehearsal.page(pages.load(FIRST_PAGE))
-        await rehearsal.page(page)
+        rehearsal = Rehearsal(binaries, folder, results, transcript, cleanup, new_instance, network, has_default_timing)
+        is_start = page.name.startswith("start-")
+        await rehearsal.page(page if is_start else pages.load(FIRST_PAGE))
         await rehearsal.check_rounds()
+        return "" if is_start else await rehearsal.procedure(page)

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from . import Failure
 from .layout import Layout
-from .systemd import Systemd
+from .systemd import TIMING, Systemd
 
 COMMAND_SECONDS = 150
 
@@ -33,6 +33,7 @@ class Host:
         environment = {
             "PATH": f"{layout.binaries}:{os.defpath}",
             "HOSTNAME": f"{layout.host}.example",
+            "DESTDIR": str(layout.root),
             "HOME": str(layout.path("/root/")),
         }
         shell = await asyncio.create_subprocess_exec(
@@ -57,10 +58,10 @@ class Host:
 
 
 @contextlib.asynccontextmanager
-async def boot(layout: Layout, definitions: str, journals: Path) -> AsyncIterator[Host]:
+async def boot(layout: Layout, definitions: str, journals: Path, has_default_timing: bool) -> AsyncIterator[Host]:
     for folder in ("/etc/zipnet", "/var/lib", "/run/", "/root/"):
         layout.path(folder).mkdir(0o700, parents=True)
-    systemd = Systemd(layout, journals)
+    systemd = Systemd(layout, journals, {} if has_default_timing else TIMING)
     try:
         async with await asyncio.start_unix_server(systemd.serve, layout.path("/run/systemd")):
             yield Host(layout, systemd, definitions)

@@ -1,6 +1,6 @@
 """Checks that a page has the operator's actions of its scenarios, in their order.
 
-The pages use a descriptor, so they are compared with the hardened variant of each scenario.
+The pages describe a hardened deployment, so they are compared with the hardened variant of each scenario.
 """
 
 import re
@@ -20,7 +20,7 @@ COMMANDS = {
     "stop": r"systemctl (stop|restart|disable --now)|zipnet leave|kill -TERM",
     "restart": r"systemctl restart",
     # In scenarios, an upgrade also sets the round parameters.
-    "upgrade": r"apt (install|upgrade)|image boot|IMAGE=/|descriptor create .*--num-slots",
+    "upgrade": r"apt (install|upgrade)|image boot|IMAGE=/|deployment set .*--num-slots",
     "wipe": r"zipnet wipe|(mv|rm -r) /var/lib/private/zipnet/",
     "retire": r"zipnet (retire(?! --dead)|leave)",
     "retire dead": r"zipnet retire --dead",
@@ -29,7 +29,9 @@ COMMANDS = {
     "approve": r"zipnet approve",
     "admit": r"zipnet-tdx manifest sign|install .* release-manifest\.json",
     "publish": r"zipnet publish",
-    "publish-statement": r"(?s)zipnet descriptor sign .*zipnet descriptor publish ",
+    "publish-statement": r"zipnet descriptor publish ",
+    "allow-servers": r"updated allowed-servers",
+    "set-env ZIPNET_RELAY_OF": r"zipnet deployment add \S+ relay",
     "set-env ZIPNET_COMMITTEE_SECRET": r"cp \S+ \$conf\.committee-secret",
 }
 
@@ -68,7 +70,7 @@ def orphans(scenarios: list[Scenario], names: list[str]) -> Iterator[str]:
 
 
 def differences(page: Page, staging: Staging, scenarios: list[Scenario]) -> Iterator[str]:
-    own = [scenario for scenario in scenarios if scenario.runbook == f"procedures/{page.name}"]
+    own = [scenario for scenario in scenarios if scenario.runbook == f"procedures/{staging.scenarios_of or page.name}"]
     if not own:
         yield f"{page.name}: no scenario names this page"
     claims = {claim: step for step in page.steps for claim in step.claims}
@@ -105,13 +107,14 @@ def _pattern(verb: str) -> str:
     if verb in COMMANDS:
         return COMMANDS[verb]
     # A new verb matches nothing until it is in the table.
-    return rf"\b{verb.removeprefix('set-env ')}=" if verb.startswith("set-env ") else "(?!)"
+    variable = verb.removeprefix("set-env ")
+    return rf"\b{variable}=|updated {variable}\b" if verb.startswith("set-env ") else "(?!)"
 
 
 def _commands(step: Step) -> Iterator[str]:
     for action in step.actions:
         if isinstance(action, Session):
-            yield from (command.text for command in action.commands)
+            yield from (line for command in action.commands for line in [command.text, *command.expected])
         elif isinstance(action, Follow):
             for followed in action.load().steps:
                 yield from _commands(followed)

@@ -12,6 +12,9 @@ class Staging:
     before: dict[str, str] = field(default_factory=dict)
     unclaimed: dict[str, str] = field(default_factory=dict)
     new_instance: str = ""
+    scenarios_of: str = ""
+    changes: dict[str, list[str]] = field(default_factory=dict)
+    commands_max: int = 0
 
     def sessions(self, step: Step) -> list[Session]:
         """What happens before this step of the page."""

@@ -21,10 +21,13 @@ START_SECONDS = 90
 
 
 class Systemd:
-    def __init__(self, layout: Layout, journals: Path) -> None:
+    def __init__(self, layout: Layout, journals: Path, timing: dict[str, dict[str, str]]) -> None:
         self.layout = layout
         self.journals = journals
+        self.timing = timing
         self.processes: dict[str, Process] = {}
+        # The environment of each unit at its last start.
+        self.started_with: dict[str, dict[str, str]] = {}
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answers one call of relay.py."""
@@ -46,6 +49,8 @@ class Systemd:
                 await self._start(unit)
             case ["systemctl", "kill", "--signal=KILL", unit]:
                 await _kill(self.processes.pop(unit))
+            case ["systemctl", "daemon-reload"]:
+                pass
             case ["journalctl", "-u", unit]:
                 return self._journal(unit).read_text(encoding="utf-8")
             case _:
@@ -67,7 +72,12 @@ class Systemd:
         if name in self.running():
             return
         unit = units.load(name)
+        for drop_in in self.layout.path(f"/etc/systemd/system/{name}.service.d/").glob("*.conf"):
+            unit.settings += units.assignments(
+                drop_in.read_text(encoding="utf-8").replace("%i", name.partition("@")[2])
+            )
         self._create_state_directory(unit)
+        self.started_with[name] = self._environment(name, unit)
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify, self._journal(name).open("a") as journal:
             address = self.layout.path("/run/notify")
             address.unlink(missing_ok=True)
@@ -76,7 +86,7 @@ class Systemd:
             process = self.processes[name] = await asyncio.create_subprocess_exec(
                 *TIED_TO_RUNNER,
                 self.layout.path(unit.one("ExecStart")),
-                env=self._environment(name, unit) | {"NOTIFY_SOCKET": str(address)},
+                env=self.started_with[name] | {"NOTIFY_SOCKET": str(address)},
                 stdin=DEVNULL,
                 stdout=journal,
                 stderr=STDOUT,
@@ -116,7 +126,7 @@ class Systemd:
         for credential in unit.all("LoadCredential"):
             key, _, source = credential.partition(":")
             shutil.copy(self.layout.path(source), credentials / key)
-        settings = {"ZIPNET_LISTEN": "127.0.0.1:0"} | TIMING.get(name.partition("@")[0], {}) | unit.environment()
+        settings = {"ZIPNET_LISTEN": "127.0.0.1:0"} | self.timing.get(name.partition("@")[0], {}) | unit.environment()
         settings |= units.assignments(self.layout.path(unit.one("EnvironmentFile")).read_text(encoding="utf-8"))
         mapped = {key: self.layout.addresses(self.layout.paths(value)) for key, value in settings.items()}
         return mapped | {"CREDENTIALS_DIRECTORY": str(credentials)}

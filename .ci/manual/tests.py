@@ -4,10 +4,12 @@ import json
 import unittest
 from pathlib import Path
 
-from . import Failure, output, pages, pauses, scenarios
+from . import Failure, output, pages, pauses, protections, scenarios
+from .execute import count_commands
 from .layout import Layout, Network, reserve_network
 from .scenarios import Scenario
 from .staging import Staging
+from .traffic import Traffic
 
 PAGE = """
 1. Stop it. <!-- down -->
@@ -76,6 +78,28 @@ class Claims(unittest.TestCase):
     def test_a_block_that_is_silently_skipped_fails(self) -> None:
         with self.assertRaises(Failure):
             problems(PAGE.replace("console", "sh"))
+
+
+class Preserved(unittest.TestCase):
+    def test_a_node_without_the_list_of_the_others_fails(self) -> None:
+        before, after = {"servers": {"a b"}}, {"servers": {"a b c", "unset"}}
+        self.assertTrue(protections.differences(before, after, {"servers": ["a b c"]}))
+        self.assertFalse(protections.differences(before, {"servers": {"a b c"}}, {"servers": ["a b c"]}))
+
+    def test_a_change_that_is_not_intended_fails(self) -> None:
+        self.assertTrue(protections.differences({"floor": {"10"}}, {"floor": {"2"}}, {}))
+
+    def test_an_unknown_outcome_and_a_long_pause_fail(self) -> None:
+        messages = Traffic()
+        messages.record('{"outcome": "landed"}')
+        self.assertEqual(messages.problems(), [])
+        messages.record('{"outcome": "unknown"}')
+        messages.times[0] -= 10
+        self.assertEqual(len(messages.problems()), 2)
+
+    def test_commands_count_on_every_machine_unless_they_copy(self) -> None:
+        text = PAGE.replace("server1$ systemctl stop", "servers$ $name/$node/install\n   $ systemctl stop")
+        self.assertEqual(count_commands(pages.parse("a", text)), 4)
 
 
 class Output(unittest.TestCase):
