@@ -124,7 +124,9 @@ async fn act(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         Some(("refuse", matches)) => {
             refusing::refuse(&node::find(matches, environment).await?, matches).await
         }
-        Some(("stop", matches)) => leaving::stop(&node::find(matches, environment).await?).await,
+        Some(("stop", matches)) => {
+            leaving::stop(&node::find(matches, environment).await?, matches.get_flag("wait")).await
+        }
         Some(("wipe", matches)) => leaving::wipe(matches),
         Some(("backup", matches)) => keeping::backup(&node::folder(matches, environment)?, matches),
         Some(("restore", matches)) => keeping::restore(matches),
@@ -324,7 +326,7 @@ fn command() -> Command {
             )
             .arg(flags::switch("withdraw").requires("client").help("Withdraw the refusal")),
         )
-        .subcommand(node(Command::new("stop").about("Stop a node gracefully, as SIGTERM does")))
+        .subcommand(node(Command::new("stop").about("Stop a node gracefully, as SIGTERM does")).arg(flags::switch("wait").help("Wait until it has exited, so that it can be started again")))
         .subcommand(
             Command::new("wipe")
                 .about("Delete the state folder of a node that is not running")

@@ -6,7 +6,7 @@
 //! - `init`, `add`, `remove`, `apply`, `set`: the commands; `rotate` is part of `add`
 //! - `folder`: the deployment in memory; `node`: one node in it; `env_file`: a node's settings
 //! - `new_node`: the folder of a new node; `lists`: the settings that name other nodes; `statements`: the operators' statements
-//! - `writes`: changed files, written all or not at all; `report`: what changed, and the remaining steps
+//! - `writes`: changed files, written all or not at all; `steps`: what remains to be done; `report`: the output
 
 mod add;
 mod apply;
@@ -20,6 +20,7 @@ mod remove;
 mod report;
 mod set;
 mod statements;
+mod steps;
 mod writes;
 
 use std::path::PathBuf;

@@ -13,11 +13,34 @@ use super::node::{Target, order, page};
 use super::standing::{server, until};
 use crate::{admin, flags};
 
+/// As long as the systemd units wait for a stop.
+const STOP_PATIENCE: Duration = Duration::from_secs(15);
+
 /// Asks for an orderly stop.
 ///
 /// # Errors
 /// If nobody answers.
-pub(super) async fn stop(folder: &Path) -> Outcome {
+pub(super) async fn stop(folder: &Path, waits: bool) -> Outcome {
+    ask_to_stop(folder).await?;
+    if waits {
+        exited(folder, STOP_PATIENCE).await?;
+    }
+    Ok(0)
+}
+
+/// Waits until no process holds the state folder.
+async fn exited(folder: &Path, within: Duration) -> Result<(), String> {
+    let stopping = async {
+        while Folder::check_free(folder).is_err() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(within, stopping)
+        .await
+        .map_err(|_| "timed out waiting for the node to stop".to_owned())
+}
+
+async fn ask_to_stop(folder: &Path) -> Outcome {
     let is_there = admin::is_answered(folder).await;
     let Err(reason) = admin::ask(folder, "/stop", Some(Vec::new())).await else { return Ok(0) };
     // A node that has nothing to finish may be gone before its answer is.
@@ -115,12 +138,7 @@ pub(super) async fn leave(folder: &Path, matches: &ArgMatches) -> Outcome {
     until(&Target::Folder(folder.to_owned()), within, "the announcement to reach the log", is_announced)
         .await?;
     flags::say("announced: the retirement is in the log; waiting for the server to stop");
-    let stopping = async {
-        while Folder::check_free(folder).is_err() {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-    };
-    tokio::time::timeout(within, stopping).await.map_err(|_| "timed out waiting for the server to stop")?;
+    exited(folder, within).await?;
     flags::say("stopped");
     match &other {
         Some(other) => {

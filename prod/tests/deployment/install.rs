@@ -81,6 +81,27 @@ fn an_update_needs_no_secrets_and_keeps_the_settings_of_the_machine() {
 }
 
 #[test]
+fn an_outdated_or_weakened_folder_is_installed_only_with_force() {
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 4 --min-participants 3"));
+    let outdated = Folder::copy_of(&folder.path.join("server-1"));
+    folder.ok("deployment remove ./ ./client-4/");
+    assert_eq!(install(&folder, "server-1", &[]).0, 0);
+    let (code, output) =
+        outcome(Command::new("sh").arg(outdated.file("install")).env("DESTDIR", folder.file("root")));
+    assert!(code == 1 && output.contains("older than the one that was installed"), "{output}");
+    for (old, new, cause) in [
+        ("PARTICIPANTS=3", "PARTICIPANTS=2", "lowers ZIPNET_MIN_PARTICIPANTS from 3 to 2"),
+        ("ZIPNET_ALLOWED_SERVERS", "#", "drops ZIPNET_ALLOWED_SERVERS"),
+    ] {
+        folder.edit("server-1/node.env", |text| text.replace(old, new));
+        let before = folder.contents();
+        let (code, output) = install(&folder, "server-1", &[]);
+        assert!(code == 1 && output.contains(cause) && folder.contents() == before, "{output}");
+        assert!(install(&folder, "server-1", &["--force"]).1.contains("updated ZIPNET_"));
+    }
+}
+
+#[test]
 fn a_node_warns_of_another_folder_and_a_damaged_secret_and_bounds_its_files() {
     let folder = Folder::init(&format!("{ADDRESSES} --clients 2"));
     let id = |from: &str, arguments: &[&str]| {

@@ -6,7 +6,7 @@ use std::path::Path;
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgMatches, Command};
 use zipnet_core::id::PeerId;
-use zipnet_facts::variable::{COMMITTEE_SECRET_FILE, MANIFEST};
+use zipnet_facts::variable::MANIFEST;
 use zipnet_node::config::{PeerAddress, parse_peer};
 use zipnet_node::descriptor::Descriptor;
 
@@ -14,7 +14,6 @@ use super::folder::Deployment;
 use super::new_node::{Neighbors, NewNode};
 use super::node::{self, Kind};
 use super::remove::{self, Member};
-use super::report::names;
 use super::statements::key_flag;
 use super::{node_argument, set, subcommand};
 use crate::flags;
@@ -89,9 +88,6 @@ fn add(
         aggregators: deployment.members(Kind::Aggregator)?,
         relays: deployment.members(Kind::Relay)?,
     };
-    let elsewhere = Vec::from_iter(
-        neighbors.servers.iter().map(|it| it.peer).filter(|it| deployment.node(*it).is_none()),
-    );
     if let (Kind::Archive, Some(url)) = (kind, &new.address) {
         let archives = deployment.descriptor.archives.iter().chain([url]).cloned().collect();
         let descriptor = Descriptor { archives, ..deployment.descriptor.clone() };
@@ -103,47 +99,14 @@ fn add(
         create(deployment, &new, replaced, &neighbors)?;
     }
     let statement = sign(deployment, &new, replaced, matches)?;
-
-    match kind {
-        Kind::Server | Kind::Client => {
-            deployment.report.update_step(&[Kind::Server], "They reload the list without a restart.");
-            deployment.report.update_step(&[Kind::Aggregator, Kind::Relay], "They need no restart either.");
-        }
-        Kind::Relay => {
-            deployment.report.update_step(&[Kind::Aggregator], "Restart the standbys, then the aggregator.")
-        }
-        Kind::Aggregator | Kind::Archive => {}
-    }
-    if id.is_none() {
-        tell_other_operators(deployment, &new, &elsewhere, statement.as_deref());
-        start_step(deployment, &new)?;
-    }
-    match kind {
-        Kind::Aggregator => {
-            deployment.report.update_step(&[Kind::Server], set::ROLLING);
-            deployment.report.update_step(&[Kind::Relay], "Restart them.");
-        }
-        Kind::Relay => {
-            deployment.report.update_step(&[Kind::Client], "They use the relay after their next restart.")
-        }
-        Kind::Archive => {
+    if kind == Kind::Client {
+        for server in deployment.removed.iter().filter(|name| name.starts_with(Kind::Server.name())) {
             deployment
                 .report
-                .update_step(&[Kind::Client, Kind::Archive], "Readers among them need a restart.");
-            deployment.report.announce_step(&deployment.descriptor);
+                .note(server, "is removed and gets no update: it refuses new clients until it has left");
         }
-        Kind::Server | Kind::Client => {}
     }
-    if let Some(statement) = statement {
-        let text = match kind {
-            Kind::Server => {
-                "Publish the statement. The command waits until the server takes part in rounds, and clients then pin it:"
-            }
-            _ => "Publish its address:",
-        };
-        deployment.report.publish_step(text, &statement);
-    }
-    Ok(())
+    deployment.steps_to_add(&new, id.is_none(), statement.as_deref())
 }
 
 /// One more than any folder has, including those of removed nodes, and than there are nodes whose folders are elsewhere.
@@ -178,7 +141,10 @@ fn checked_address(
             (node::address(address)?, taken)
         }
     };
-    if taken.iter().any(|other| other.eq_ignore_ascii_case(&address)) {
+    if taken
+        .iter()
+        .any(|other| other.trim_end_matches('/').eq_ignore_ascii_case(address.trim_end_matches('/')))
+    {
         return Err(
             "another node has this address: choose another port, or remove that node first".to_owned()
         );
@@ -235,7 +201,7 @@ fn sign(
     let replaced = replaced.filter(|_| is_server);
     let key = match replaced {
         Some(old) if !deployment.planned.pins(&BTreeSet::new()).servers.contains(&old) => {
-            return Err(format!("no statement names {} any more: remove it", deployment.name(old)));
+            return Err(format!("{} has a successor already: remove it", deployment.name(old)));
         }
         Some(old) => deployment.key_of(matches, old)?,
         None => deployment.key(matches, |declares| is_server || !declares.servers.is_empty())?,
@@ -254,50 +220,4 @@ fn sign(
         declares.addresses.insert(new.peer, address.clone());
     });
     signed.map(Some)
-}
-
-/// The step for the operators whose servers have no folder here.
-fn tell_other_operators(
-    deployment: &mut Deployment,
-    new: &NewNode,
-    servers: &[PeerId],
-    statement: Option<&str>,
-) {
-    let command = match (new.kind, statement) {
-        _ if servers.is_empty() => return,
-        (Kind::Archive, _) => return,
-        (Kind::Server, Some(statement)) => format!("zipnet deployment apply FOLDER {statement}"),
-        (kind, _) => {
-            let kind = if kind == Kind::Aggregator { "standby" } else { kind.name() };
-            let address = new.address.as_ref().map(|address| format!(" {address}")).unwrap_or_default();
-            format!("zipnet deployment add FOLDER {kind}{address} \\\n  --id {}", new.peer)
-        }
-    };
-    let servers = names(&Vec::from_iter(servers.iter().map(PeerId::short)));
-    let text = format!(
-        "The folders of some servers are not here ({servers}). Where they are kept, run this and follow its steps:"
-    );
-    deployment.report.step(&text, &[&command]);
-}
-
-fn start_step(deployment: &mut Deployment, new: &NewNode) -> Result<(), String> {
-    let node = deployment.nodes.last().expect("it was just created");
-    if let Some(path) = node.file(COMMITTEE_SECRET_FILE)
-        && deployment.files.read(&path)?.is_none()
-    {
-        let text = format!("Copy the committee secret of a running server to {}.", path.display());
-        deployment.report.step(&text, &[]);
-    }
-    let (name, unit) = (&new.name, new.kind.unit());
-    let by_hand = match new.kind {
-        Kind::Archive => "zipnet archive public --descriptor descriptor.json".to_owned(),
-        _ => format!("zipnet-{unit} --config node.env"),
-    };
-    let serve = if new.kind == Kind::Archive { ", and serve its folder `public` at its URL" } else { "" };
-    let text = format!("Copy {name} to its machine, and start it from there{serve}:");
-    deployment.report.step(
-        &text,
-        &[&format!("{:<52} # as a service, or", "sudo ./install"), &format!("{by_hand:<52} # by hand")],
-    );
-    Ok(())
 }

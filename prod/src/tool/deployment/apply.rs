@@ -35,8 +35,9 @@ pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     }
     if after.is_subset(&before) && after != before {
         before.difference(&after).try_for_each(|server| remove::remove_server(deployment, *server))?;
+        before.difference(&after).take(1).for_each(|server| deployment.steps_to_delist(*server));
     } else {
-        deployment.report.update_step(&[Kind::Server], "They reload the list without a restart.");
+        deployment.report.update_step(&[Kind::Server], "No restart is needed.");
         for server in before.difference(&after) {
             let command = format!("zipnet deployment remove . {}", server.short());
             deployment

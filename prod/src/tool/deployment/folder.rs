@@ -21,6 +21,9 @@ use crate::tool::descriptor::{self, changes};
 /// This file marks the folder of a removed node. The folder stays until the operator has wiped the node.
 pub(super) const REMOVED: &str = "REMOVED";
 
+/// This file counts the changes to a node's folder, so that its install script can refuse an outdated copy.
+const REVISION: &str = "revision";
+
 const INSTALL: &str = include_str!("install.sh");
 
 pub(super) struct Deployment {
@@ -31,6 +34,8 @@ pub(super) struct Deployment {
     pub(super) planned: Operators,
     /// The nodes whose folders are here, and which were not removed.
     pub(super) nodes: Vec<Node>,
+    /// The folders of removed nodes.
+    pub(super) removed: Vec<String>,
     /// The reasons to refuse the change unless it is forced.
     pub(super) risks: Vec<String>,
     pub(super) report: Report,
@@ -46,6 +51,7 @@ impl Deployment {
             descriptor,
             planned,
             nodes: Vec::new(),
+            removed: Vec::new(),
             risks: Vec::new(),
             report: Report::default(),
             _lock: None,
@@ -64,7 +70,10 @@ impl Deployment {
         statements::read_planned(&mut this)?;
         let mut names = BTreeMap::new();
         for folder in this.files.names(Path::new(""))? {
-            if !root.join(&folder).is_dir() || root.join(&folder).join(REMOVED).exists() {
+            if !root.join(&folder).is_dir() {
+                continue;
+            } else if root.join(&folder).join(REMOVED).exists() {
+                this.removed.push(folder.to_string_lossy().into_owned());
                 continue;
             }
             let Some(settings) = this.files.read(&folder.join(SETTINGS))? else { continue };
@@ -128,7 +137,7 @@ impl Deployment {
         }
         for node in self.nodes.iter().filter(|node| kinds.contains(&node.kind)) {
             let Some(path) = node.file(DESCRIPTOR) else {
-                self.report.by_hand(node, "has no descriptor in its folder: give it the new one".to_owned());
+                self.report.note(&node.name, "has no descriptor in its folder: give it the new one");
                 continue;
             };
             let own = descriptor::read(&self.files.root().join(&path), Descriptor::parse)?;
@@ -142,7 +151,7 @@ impl Deployment {
                     .push(format!("{} differs from the deployment's descriptor, and {risk}", path.display()));
             }
             self.files.write(path, text.clone(), Mode::Public);
-            self.report.node_changed(node, "has the new descriptor".to_owned());
+            self.report.node_changed(node, "new descriptor".to_owned());
         }
         self.descriptor = new;
         Ok(())
@@ -155,10 +164,16 @@ impl Deployment {
             if node.is_edited {
                 self.files.write(folder.join(SETTINGS), node.settings.text(), Mode::Public);
             }
+            if !node.is_edited && !self.report.has_changed(node) {
+                continue;
+            }
+            let path = folder.join(REVISION);
+            let revision = self.files.text(&path)?.map_or(Ok(0), |text| text.trim().parse::<u32>());
+            let revision = revision.map_err(|_| self.files.unreadable(&path, &"it must contain a number"))?;
+            self.files.write(path, format!("{}\n", revision.saturating_add(1)), Mode::Public);
             // The script of release 07d5a64b cannot update an installed node.
             let path = folder.join("install");
-            let is_needed = node.is_edited || self.report.has_changed(node);
-            if is_needed && !self.files.text(&path)?.is_some_and(|script| script.contains(".installed")) {
+            if !self.files.text(&path)?.is_some_and(|script| script.contains(".installed")) {
                 let script =
                     INSTALL.replace("@ROLE@", node.kind.unit()).replace("@INSTANCE@", self.instance());
                 self.files.write(path, script, Mode::Script);

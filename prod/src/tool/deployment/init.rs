@@ -263,7 +263,7 @@ fn next_steps(deployment: &mut Deployment, is_dry: bool) -> String {
     let (report, file) = (&mut deployment.report, descriptor::FILE);
     report.step("Move offline/ to offline storage. It has the operator keys.", &[]);
     report.step(
-        "Copy each node's folder to its machine. Then delete the files secret and committee-secret here: together they \
+        "Copy each node's folder to its machine. Unless the node runs here, then delete its files secret and committee-secret: together they \
          let their holder impersonate the committee. Keep the rest, which `zipnet deployment` changes.",
         &[],
     );

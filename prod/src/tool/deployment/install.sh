@@ -9,16 +9,19 @@ fail() {
 }
 usage() {
   cat <<END
-Usage: install [NAME]
+Usage: install [--force] [NAME]
 
 Installs this node as the service zipnet-$role@NAME. NAME is the instance's
 name by default; each further node on a machine needs its own.
 
 If this node is installed already, this updates its lists and descriptor, and
 the settings that have changed in node.env since. It needs no secrets then,
-and keeps the other settings of this machine.
+and keeps the other settings of this machine. It refuses an outdated copy of
+the folder, a lower floor or a dropped protection, unless you pass --force.
 END
 }
+force=
+if [ "${1:-}" = --force ]; then force=yes && shift; fi
 case $#:${1:-} in
   1:-h | 1:--help) usage && exit ;;
   0: | 1:[A-Za-z0-9_]*) ;;
@@ -49,7 +52,8 @@ for file in "$root"/etc/zipnet/*"$suffix"; do
     [ -e "${file%"$suffix"}.secret" ] || continue
     [ "$(tr -d '\r\n' <"$secret")" = "$(tr -d '\r\n' <"${file%"$suffix"}.secret")" ] || continue
   else
-    [ -n "$heading" ] && grep -qsxF "$heading" "$file" || continue
+    [ -n "$heading" ] || continue
+    grep -qsxF "$heading" "$file" || continue
   fi
   installed=$(basename "$file" "$suffix")
 done
@@ -73,8 +77,30 @@ else
   done
 fi
 
+revision() { if [ -e "$1" ]; then tr -cd 0-9 <"$1"; else echo 0; fi; }
+stored() { sed -n "s/^$1=//p" "$2" | tail -n 1; }
+if [ -n "$installed" ] && [ -z "$force" ]; then
+  advice="nothing was changed; --force installs it anyway"
+  [ "$(revision revision)" -ge "$(revision "$root$public/revision")" ] ||
+    fail "this folder is older than the one that was installed: $advice"
+  for variable in MIN_PARTICIPANTS MIN_SERVERS ALLOWED_SERVERS ALLOWED_CLIENTS AGGREGATOR DESCRIPTOR ATTESTATION MANIFEST \
+    GATED_CLIENTS REQUIRE_COUNTERSIGNATURES; do
+    variable=ZIPNET_$variable
+    current=$(stored $variable "$settings") wanted=$(value $variable)
+    # A setting that has not changed in node.env is not applied.
+    [ -e "$settings.installed" ] || break
+    [ "$wanted" != "$(stored $variable "$settings.installed")" ] || continue
+    case $variable:$current:$wanted in
+      *::*) ;;
+      *: | *:true:false) fail "this drops $variable: $advice" ;;
+      ZIPNET_MIN_*) [ "$wanted" -ge "$current" ] || fail "this lowers $variable from $current to $wanted: $advice" ;;
+    esac
+  done
+fi
+
 umask 022
 mkdir -p "$root$public"
+revision revision >"$root$public/revision"
 [ -d "$root/etc/zipnet" ] || install -d -m 700 "$root/etc/zipnet"
 restart=
 # put NAME: installs standard input as a public file. A node never sees half of a list, because the file is renamed.

@@ -98,8 +98,10 @@ impl Deployment {
                 continue;
             }
             if is_named(node.settings.get(SERVERS)) {
-                self.report
-                    .by_hand(node, format!("pins {} in {SERVERS}: replace it, and restart", peer.short()));
+                self.report.note(
+                    &node.name,
+                    &format!("pins {} in {SERVERS}: replace it, and restart", peer.short()),
+                );
             }
             let is_enabled = is_named(node.settings.get(BOOTSTRAP));
             if !is_enabled && !is_named(node.settings.disabled(BOOTSTRAP)) {
@@ -126,7 +128,8 @@ impl Deployment {
         for (index, list) in self.lists_of(kind) {
             let (node, variable) = (&self.nodes[index], list.variable);
             if node.settings.get(variable).is_none() && !list.starts_empty {
-                self.report.by_hand(node, format!("has no {variable}, and so accepts any {}", kind.name()));
+                self.report
+                    .note(&node.name, &format!("has no {variable}, and so accepts any {}", kind.name()));
             } else if !list.is_file(node) {
                 let mut peers = node.peers(variable)?;
                 if peers.iter().any(|it| it.peer == peer) != is_added {
@@ -151,7 +154,7 @@ impl Deployment {
             } else {
                 let verb = if is_added { "add" } else { "remove" };
                 self.report
-                    .by_hand(node, format!("has the file of {variable} elsewhere: {verb} {peer} there"));
+                    .note(&node.name, &format!("has the file of {variable} elsewhere: {verb} {peer} there"));
             }
         }
         Ok(())

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use clap::{ArgMatches, Command};
+use zipnet_core::descriptor::Declaration;
 use zipnet_core::id::PeerId;
 use zipnet_facts::variable::MIN_SERVERS;
 use zipnet_node::descriptor::Descriptor;
@@ -13,7 +14,7 @@ use super::node::{Kind, Node};
 use super::report::names;
 use super::statements::key_flag;
 use super::writes::Mode;
-use super::{node_argument, set, subcommand};
+use super::{node_argument, subcommand};
 
 /// Fewer digits of a peer id could match another node after a typing mistake.
 const DIGITS_MIN: usize = 6;
@@ -42,25 +43,20 @@ pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     let name = format!("remove-{}", member.name);
     match (member.kind, member.peer) {
         (Kind::Server, Some(peer)) => {
-            let statement = match deployment.key_of(matches, peer)? {
-                Some(key) => Some(deployment.sign(&key, &name, |declares| {
-                    declares.servers.remove(&peer);
-                    declares.addresses.remove(&peer);
-                })?),
-                None => deployment.unpublished_removal(peer)?,
+            let unname = |declares: &mut Declaration| {
+                declares.servers.remove(&peer);
+                declares.addresses.remove(&peer);
             };
-            if let Some(statement) = &statement {
-                deployment.report.publish_step(
-                    "Publish the statement, so that clients stop waiting for the server:",
-                    statement,
-                );
-            }
-            let is_elsewhere = |other: &PeerId| *other != peer && deployment.node(*other).is_none();
-            let has_other_folders = deployment.bootstrap(None).iter().any(|it| is_elsewhere(&it.peer));
+            let signed = deployment
+                .key_of(matches, peer)?
+                .map(|key| deployment.sign(&key, &name, unname))
+                .transpose()?;
+            let is_own = signed.is_some() || deployment.node(peer).is_some();
             remove_server(deployment, peer)?;
-            if let Some(statement) = statement.filter(|_| has_other_folders) {
-                let text = "Where the folders of the other servers are kept, run this and follow its steps:";
-                deployment.report.step(text, &[&format!("zipnet deployment apply FOLDER {statement}")]);
+            if is_own {
+                deployment.steps_to_retire(&member, peer, signed.as_deref())?;
+            } else {
+                deployment.steps_to_delist(peer);
             }
         }
         (Kind::Archive, _) => {
@@ -69,19 +65,13 @@ pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
             forget(deployment, &member.name);
             let descriptor = Descriptor { archives, ..deployment.descriptor.clone() };
             deployment.replace_descriptor(descriptor, &[Kind::Client, Kind::Archive])?;
-            deployment
-                .report
-                .update_step(&[Kind::Client, Kind::Archive], "Readers among them need a restart.");
-            deployment.report.announce_step(&deployment.descriptor);
-            deployment
-                .report
-                .step(&format!("Stop {}. Keep any records that no other archive has.", member.name), &[]);
+            deployment.steps_to_remove(&member)?;
         }
         (kind, peer) => {
             forget(deployment, &member.name);
             peer.map_or(Ok(()), |peer| deployment.delist(kind, peer))?;
             check_floors(deployment, kind)?;
-            other_steps(deployment, &member)?;
+            deployment.steps_to_remove(&member)?;
             if let Some(peer) = peer.filter(|_| kind == Kind::Aggregator)
                 && let Some(key) =
                     deployment.key(matches, |declares| declares.addresses.contains_key(&peer))?
@@ -97,27 +87,9 @@ pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
 
 /// Removes a server that the planned statements no longer name.
 pub(super) fn remove_server(deployment: &mut Deployment, peer: PeerId) -> Result<(), String> {
-    let name = deployment.name(peer);
-    let runs_here = deployment.files.root().join(&name).join("state").exists();
-    forget(deployment, &name);
+    forget(deployment, &deployment.name(peer));
     deployment.delist(Kind::Server, peer)?;
-    check_floors(deployment, Kind::Server)?;
-
-    let state = if runs_here { format!("{name}/state") } else { "/var/lib/zipnet/NAME".to_owned() };
-    let leave = format!("zipnet leave --wait --state-dir {state}");
-    let disable = if runs_here { "" } else { "systemctl disable --now zipnet-server@NAME" };
-    let wipe = format!("zipnet wipe --yes --state-dir {state}");
-    let service = if runs_here { "" } else { " NAME is the name that it was installed under." };
-    let text = format!(
-        "Unless {name} has left already, retire it on its machine. If it is dead, run `zipnet retire --dead {}` on the \
-         other servers instead. Then destroy its secrets, and delete its folder.{service}",
-        peer.short()
-    );
-    deployment.report.step(&text, &[&leave, disable, &wipe]);
-    deployment
-        .report
-        .update_step(&[Kind::Server, Kind::Aggregator, Kind::Relay, Kind::Client], "No restart is needed.");
-    Ok(())
+    check_floors(deployment, Kind::Server)
 }
 
 /// Marks a node's folder, if it is here.
@@ -154,44 +126,18 @@ fn check_floors(deployment: &mut Deployment, kind: Kind) -> Result<(), String> {
     Ok(())
 }
 
-fn other_steps(deployment: &mut Deployment, member: &Member) -> Result<(), String> {
-    let stop = format!("Stop {}, wipe its state, destroy its secret, and delete its folder.", member.name);
-    let successor = deployment.members(Kind::Aggregator)?.first().map(|aggregator| aggregator.peer);
-    let has_other_folders = deployment.bootstrap(None).iter().any(|it| deployment.node(it.peer).is_none());
-    let report = &mut deployment.report;
-    match member.kind {
-        Kind::Aggregator => {
-            if let Some(successor) = successor {
-                let text =
-                    "If `zipnet status` on a server shows that it is in use, first run this on every server:";
-                report.step(text, &[&format!("zipnet approve \\\n  {successor}")]);
-            }
-            report.update_step(&[Kind::Server], set::ROLLING);
-            report.update_step(&[Kind::Relay], "Restart them.");
-            report.step(&stop, &[]);
-        }
-        Kind::Relay => {
-            report.step(&format!("{stop} Its clients move to another relay or to the aggregator."), &[]);
-            report.update_step(&[Kind::Aggregator], "Restart the standbys, then the aggregator.");
-            report.update_step(&[Kind::Client], "They warn of the missing relay until their next restart.");
-        }
-        Kind::Server | Kind::Client | Kind::Archive => {
-            report.update_step(&[Kind::Aggregator, Kind::Relay], "They reload the list without a restart.");
-            report.update_step(&[Kind::Server], "They need no restart either.");
-            report.step(&stop, &[]);
-        }
-    }
-    if let Some(peer) = member.peer.filter(|_| has_other_folders) {
-        let text = "Where the folders of the other nodes are kept, run this and follow its steps:";
-        report.step(text, &[&format!("zipnet deployment remove FOLDER {}", peer.short())]);
-    }
-    Ok(())
-}
-
 /// The node that the argument NODE names.
 pub(super) fn find(deployment: &Deployment, matches: &ArgMatches) -> Result<Member, String> {
     let written = matches.get_one::<String>("node").expect("clap requires it");
-    let (name, digits) = (written.trim_end_matches('/'), written.to_ascii_lowercase());
+    // A shell completes the name as a path.
+    let name = written.trim_end_matches('/');
+    let (name, digits) = (
+        name.rsplit('/').next().filter(|_| !name.contains("://")).unwrap_or(name),
+        written.to_ascii_lowercase(),
+    );
+    if deployment.removed.iter().any(|removed| removed == name) {
+        return Err(format!("{name} has been removed already"));
+    }
     let has_id = |peer: PeerId| digits.len() >= DIGITS_MIN && peer.to_string().starts_with(&digits);
     let is_named =
         |it: &Member| it.name == name || it.url.as_ref() == Some(written) || it.peer.is_some_and(has_id);

@@ -53,9 +53,9 @@ impl Report {
         self.changed_nodes.contains(&key(node))
     }
 
-    /// Tells the operator something that needs their attention. `note` continues the node's name.
-    pub(super) fn by_hand(&mut self, node: &Node, note: String) {
-        self.notes.add(&node.name, note);
+    /// Tells the operator something about a node that needs their attention.
+    pub(super) fn note(&mut self, name: &str, note: &str) {
+        self.notes.add(name, note.to_owned());
     }
 
     /// Adds a step with its commands, which are never wrapped.
@@ -74,8 +74,8 @@ impl Report {
             let how = if std::mem::replace(&mut self.has_update, true) {
                 " in the same way."
             } else {
-                ": copy each folder to its machine, and run ./install in it. Skip that for a node that runs from its folder \
-                 here."
+                ": copy the folder to its machine, and run ./install in it. A node that runs from its folder here has the \
+                 files already."
             };
             let text = format!("Update {}{how} {then}", names(&changed));
             self.step(text.trim_end(), &[]);

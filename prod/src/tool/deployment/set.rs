@@ -11,16 +11,13 @@ use zipnet_node::descriptor::Descriptor;
 
 use super::folder::Deployment;
 use super::node::Kind;
+use super::steps::EVERY_KIND;
 use super::subcommand;
 use crate::flags;
 use crate::tool::descriptor::create::{floor_arguments, set_floors};
 use crate::tool::parameters;
 
-pub(super) const ROLLING: &str =
-    "Restart one at a time, each after `zipnet wait rounds` has succeeded on the one before.";
 pub(super) const ATTESTED: &str = "the descriptor requires attested servers";
-
-const ALL: [Kind; 5] = [Kind::Server, Kind::Aggregator, Kind::Relay, Kind::Client, Kind::Archive];
 
 pub(super) fn command() -> Command {
     subcommand("set", "Change the round parameters, the floors or the key lifetime")
@@ -55,39 +52,26 @@ pub(super) fn run(
     let mut descriptor = Descriptor { params, ..deployment.descriptor.clone() };
     set_floors(&mut descriptor, matches)?;
     let is_announced = descriptor.fingerprint() != deployment.descriptor.fingerprint();
-    deployment.replace_descriptor(descriptor, &ALL)?;
-    let floor = matches.get_one::<u32>("min-participants").copied();
-    let clients = deployment.members(Kind::Client)?.len();
-    if let Some(floor) = floor.filter(|floor| *floor as usize > clients) {
+    deployment.replace_descriptor(descriptor, &EVERY_KIND)?;
+    let (floor, clients) = (deployment.descriptor.min_participants, deployment.members(Kind::Client)?.len());
+    if floor as usize > clients
+        && deployment.nodes.iter().any(|node| node.kind == Kind::Server && node.floor() < floor)
+    {
         deployment.risks.push(format!(
             "this stops all rounds: the floor is {floor}, but there are only {clients} clients"
         ));
     }
+    // A descriptor that the operator has edited or copied raises the nodes' floors too.
+    let least = if is_announced || matches.contains_id("key-lifetime") { 0 } else { floor };
     let mut risks = Vec::new();
     for index in 0..deployment.nodes.len() {
-        risks.extend(set_node(deployment, index, is_new_log, matches));
+        risks.extend(set_node(deployment, index, is_new_log, least, matches));
     }
     // One example is enough for a thousand clients.
     deployment.risks.extend(risks.into_iter().next());
 
-    let report = &mut deployment.report;
-    if is_new_log {
-        report.step(
-            "Announce a maintenance window, and stop every node. The servers will start a new log.",
-            &[],
-        );
-        report.update_step(&ALL, "Nodes whose folders are elsewhere need the new descriptor too.");
-        report
-            .step("Start the servers, then the aggregators and relays, then the clients and archives.", &[]);
-    } else {
-        report.update_step(&[Kind::Server], ROLLING);
-        report.update_step(&[Kind::Client], "Then restart them.");
-        report.update_step(&[Kind::Aggregator, Kind::Relay, Kind::Archive], "They need no restart.");
-    }
-    if is_announced {
-        report.announce_step(&deployment.descriptor);
-    }
-    Ok(())
+    let lifetime = matches.get_one::<String>("key-lifetime").map(|time| format!(" --key-lifetime {time}"));
+    deployment.steps_to_set(is_new_log, is_announced, &lifetime.unwrap_or_default())
 }
 
 /// Whether the servers have other round parameters than the deployment's descriptor, which the operator has then edited.
@@ -103,6 +87,7 @@ fn set_node(
     deployment: &mut Deployment,
     index: usize,
     is_new_log: bool,
+    least: u32,
     matches: &ArgMatches,
 ) -> Option<String> {
     let node = deployment.nodes[index].clone();
@@ -118,14 +103,15 @@ fn set_node(
     if !matches!(node.kind, Kind::Server | Kind::Client) {
         return risk;
     }
+    let floor = matches.get_one::<u32>("min-participants").copied().unwrap_or(least.max(node.floor()));
     let mut change = |variable: &str, old: &str, new: &str, weakens: bool| {
         deployment.set(index, variable, new, &format!("{old} -> {new}"));
         if weakens {
             risk = Some(format!("this weakens {}: {variable}: {old} -> {new}", node.name));
         }
     };
-    if let Some(floor) = matches.get_one::<u32>("min-participants") {
-        change(MIN_PARTICIPANTS, &node.floor().to_string(), &floor.to_string(), *floor < node.floor());
+    if floor != node.floor() {
+        change(MIN_PARTICIPANTS, &node.floor().to_string(), &floor.to_string(), floor < node.floor());
     }
     if let Some(new) = matches.get_one::<String>("key-lifetime") {
         let old = node.settings.get(KEY_LIFETIME).unwrap_or("24h");

@@ -130,7 +130,10 @@ impl Deployment {
         edit(&mut declares);
         let statement = declares.sign(&key.identity);
         self.files.write(copy, statement_text(&statement), Mode::Public);
-        self.plan(&statement, name)
+        let path = self.plan(&statement, name)?;
+        let file = key.path.file_name().unwrap_or_default().display();
+        self.report.changed(&path, format!("signed with {file}"));
+        Ok(path)
     }
 
     /// Makes a statement its operator's newest, and returns the file that it waits in.
@@ -144,7 +147,8 @@ impl Deployment {
         }
         let advice = |risk| {
             format!(
-                "this stops all rounds: {risk}. Add another server first, or lower that floor with zipnet deployment set"
+                "this stops all rounds, because then {risk}. Add another server first, or lower that floor with zipnet deployment set \
+                 --force and --min-operators or --min-servers"
             )
         };
         self.risks.extend(statement_risks(&self.descriptor, &before, &self.planned).into_iter().map(advice));

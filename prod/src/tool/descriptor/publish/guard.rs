@@ -17,6 +17,7 @@ use zipnet_transport::network::{Limits, QuicLink};
 use zipnet_transport::system;
 
 use super::POLL;
+use crate::flags;
 use crate::tool::descriptor::changes::statement_risks;
 use crate::tool::descriptor::create::adopt;
 
@@ -94,6 +95,9 @@ impl<'a> Guard<'a> {
         let pinned = current.pins(&BTreeSet::new()).servers;
         self.awaited =
             self.statement.declares.servers.iter().filter(|it| !pinned.contains(it)).copied().collect();
+        if let Some(server) = self.awaited.first() {
+            flags::say(&format!("checking that server {} takes part in rounds", server.short()));
+        }
         loop {
             for record in self.records.borrow_and_update().values() {
                 self.awaited.retain(|server| !record.servers.contains(server));
