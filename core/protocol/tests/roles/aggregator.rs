@@ -965,7 +965,10 @@ fn changes_of_the_registry_do_not_push_out_the_version_that_a_header_pins() {
     let mut changes = 0;
     for epoch in 2..20 {
         let bundle = play.cast.clients[2].make_bundle(epoch, true);
-        if let [batch] = &batches(&play.hear(from, &Message::Bundle(bundle)))[..] {
+        // The aggregator pauses between changes.
+        let mut effects = play.hear(from, &Message::Bundle(bundle));
+        effects.extend(play.wait(RESEND / 2));
+        if let [batch] = &batches(&effects)[..] {
             changes += 1;
             let version = RegistryVersion(1 + changes);
             play.hear(server, &Message::RegistryChanged { version, batch: batch.clone() });
