@@ -4,7 +4,7 @@
 //!
 //! - `files`: the first pass, over each file alone; `clocks`: how far each clock is off
 //! - `merge`: the second pass, over all files in the order of time
-//! - `witnesses`, `rounds`, `properties`, `broadcasts`: what is checked in the second pass
+//! - `witnesses`, `relays`, `rounds`, `properties`, `broadcasts`: what is checked in the second pass
 //! - `scenario`: the same starts and stops as a scenario file
 
 mod broadcasts;
@@ -13,6 +13,7 @@ mod clocks;
 mod files;
 mod merge;
 mod properties;
+mod relays;
 mod rounds;
 mod scenario;
 #[cfg(test)]
@@ -32,6 +33,7 @@ pub use self::files::Input;
 use self::merge::{Event, merge};
 use self::properties::Properties;
 pub use self::properties::need_simulation;
+use self::relays::Relays;
 pub use self::rounds::{Coverage, Expected, Range};
 use self::rounds::{Rounds, WINDOW};
 use self::scenario::Process;
@@ -91,11 +93,12 @@ impl Audit {
             files.all().filter(|file| file.header.role == Role::Server).map(|file| file.header.node);
         let (mut rounds, mut properties) = (Rounds::new(expected, servers), Properties::new());
         let (mut witnesses, mut broadcasts) = (Witnesses::new(&files), broadcasts.map(Broadcasts::read));
-        let mut forgotten = 0;
+        let (mut relays, mut forgotten) = (Relays::default(), 0);
         let gaps = merge(&files, &mut witnesses, |placed| {
             properties.see(&placed);
             if let Event::Told(entry) = &placed.event {
                 rounds.see(placed.time, placed.header, entry);
+                relays.see(placed.time, placed.header.node, &entry.account.fact);
                 broadcasts.iter_mut().for_each(|broadcasts| broadcasts.see(placed.node, &entry.account.fact));
             }
             if rounds.opened >= forgotten + WINDOW {
@@ -104,15 +107,26 @@ impl Audit {
             }
         });
         let testimony = witnesses.conclude(&files);
-        let (coverage, expectations, mut absent, uncovered) = rounds.conclude();
+        let (mut coverage, expectations, mut absent, uncovered) = rounds.conclude();
         let is_here = |node: &PeerId| files.all().any(|file| file.header.node == *node);
         absent.extend(expected.aggregators.iter().filter(|aggregator| !is_here(aggregator)));
+        let absent_relays: Vec<_> = relays.all().filter(|relay| !is_here(relay)).collect();
+        coverage.relays = relays.all().count();
+        coverage.relays_audited = coverage.relays - absent_relays.len();
+        coverage.versions = files.all().map(|file| file.header.version.clone()).collect();
+        coverage.records = broadcasts.as_ref().map(Broadcasts::rounds);
 
         let mut not_audited = [unreadable, files.unreadable.clone()].concat();
         not_audited
             .extend(absent.union(&testimony.absent).map(|node| format!("the log of {}", node.short())));
         let mut missing = [files.missing.clone(), gaps, testimony.missing, uncovered].concat();
         missing.extend(not_audited.first().map(|first| format!("missing or unreadable: {first}")));
+        let relay_logs = absent_relays.iter().map(|relay| format!("the log of relay {}", relay.short()));
+        if expected.relay_logs {
+            missing.extend(relay_logs.clone().map(|log| format!("{log} is missing")));
+            missing.extend(relays.incomplete(&files));
+        }
+        not_audited.extend(relay_logs);
         missing.extend((coverage.servers_audited == 0).then(|| "there is no server log".to_owned()));
         not_audited.extend(testimony.pruned.iter().map(|node| format!("older files of {node}")));
 

@@ -47,6 +47,12 @@ pub(super) fn command() -> Command {
                 .help("Minimum number of participants in a round"),
         )
         .arg(
+            Arg::new("no-relay-logs")
+                .long("no-relay-logs")
+                .action(ArgAction::SetTrue)
+                .help("Do not require the logs of the relays; missing ones are listed as not audited"),
+        )
+        .arg(
             file("broadcasts")
                 .help("Output of zipnet tail --format json, to check against its signatures and the logs"),
         )
@@ -78,6 +84,7 @@ fn audit(matches: &ArgMatches) -> Result<Exit, (Exit, String)> {
         servers: peers("servers"),
         aggregators: peers("aggregator"),
         min_participants: *matches.get_one("min-participants").expect("it has a default"),
+        relay_logs: !matches.get_flag("no-relay-logs"),
     };
     let broadcasts = matches.get_one::<PathBuf>("broadcasts").map(PathBuf::as_path);
     let audit =

@@ -1,5 +1,6 @@
 //! The lines that `zipnet tail --format json` prints, for the commands that check them.
 
+use core::fmt;
 use std::path::Path;
 
 use serde::Deserialize;
@@ -43,22 +44,75 @@ struct Slot {
     hex: Option<String>,
 }
 
-impl Broadcast {
+/// A line by which a reader declares that it lacks records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Gap {
+    /// The log of the missing records.
+    pub log: LogId,
+    /// The first missing round.
+    pub from: Round,
+    /// The oldest round that the reader could still get.
+    pub oldest: Round,
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "the reader missed the records from {} until {} of log {}",
+            self.from,
+            self.oldest,
+            self.log.short()
+        )
+    }
+}
+
+/// Any line of a reader.
+#[derive(Clone, Debug)]
+pub enum Printed {
+    /// A record.
+    Record(Box<Broadcast>),
+    /// A gap.
+    Gap(Gap),
+}
+
+impl Printed {
     /// The lines of a file, or for each why it cannot be used. That a file cannot be opened is such a line.
     pub fn read(path: &Path) -> impl Iterator<Item = Result<Self, String>> {
         let (lines, unopened) =
             input::lines(path).map_or_else(|it| (None, Some(Err(it))), |it| (Some(it), None));
-        // A gap is also evident from the records around it.
-        let records = lines.into_iter().flatten();
-        let records =
-            records.filter(|line| !line.as_ref().is_ok_and(|(_, line)| line.starts_with(r#"{"gap":"#)));
-        unopened.into_iter().chain(records).map(move |line| {
+        unopened.into_iter().chain(lines.into_iter().flatten()).map(move |line| {
             let (number, line) =
                 line.map_err(|reason| format!("failed to read {}: {reason}", path.display()))?;
-            serde_json::from_str(&line).map_err(|reason| {
+            Self::parse(&line).map_err(|reason| {
                 let (path, mistake) = (path.display(), input::json_mistake(&reason));
                 format!("line {number} of {path} is not from zipnet tail --format json: {mistake}")
             })
+        })
+    }
+
+    /// A line is a gap only if it holds nothing else, so that no record can pass as one.
+    fn parse(line: &str) -> serde_json::Result<Self> {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct OnlyGap {
+            gap: Gap,
+        }
+        serde_json::from_str(line)
+            .map(|OnlyGap { gap }| Self::Gap(gap))
+            .or_else(|_| serde_json::from_str(line).map(Self::Record))
+    }
+}
+
+impl Broadcast {
+    /// [`Printed::read`] without the gaps.
+    #[deprecated(note = "use `Printed::read`, since a gap makes a check inconclusive")]
+    pub fn read(path: &Path) -> impl Iterator<Item = Result<Self, String>> {
+        Printed::read(path).filter_map(|line| match line {
+            Ok(Printed::Record(record)) => Some(Ok(*record)),
+            Ok(Printed::Gap(_)) => None,
+            Err(reason) => Some(Err(reason)),
         })
     }
 

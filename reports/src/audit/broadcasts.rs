@@ -6,9 +6,10 @@ use std::path::Path;
 use zipnet_core::broadcast::Status;
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_facts::{Fact, RoundEnd};
-use zipnet_reports_format::broadcast::Broadcast;
+use zipnet_reports_format::broadcast::{Broadcast, Printed};
 
 use super::check::{Check, Judgement};
+use super::rounds::Range;
 
 /// What a line says of its record, without the messages.
 #[derive(PartialEq, Eq)]
@@ -30,16 +31,18 @@ pub(super) struct Broadcasts {
     /// By node: the log of the round that it has opened last.
     logs: BTreeMap<usize, LogId>,
     violation: Option<String>,
-    unreadable: Option<String>,
+    /// The first line that is a gap, or cannot be read.
+    incomplete: Option<String>,
 }
 
 impl Broadcasts {
     pub(super) fn read(path: &Path) -> Self {
         let mut this = Self::default();
-        for line in Broadcast::read(path) {
+        for line in Printed::read(path) {
             match line {
-                Ok(line) => this.add(line),
-                Err(reason) => drop(this.unreadable.get_or_insert(reason)),
+                Ok(Printed::Record(line)) => this.add(*line),
+                Ok(Printed::Gap(gap)) => drop(this.incomplete.get_or_insert_with(|| gap.to_string())),
+                Err(reason) => drop(this.incomplete.get_or_insert(reason)),
             }
         }
         this
@@ -115,6 +118,14 @@ impl Broadcasts {
         }
     }
 
+    /// The first and the last round of each log in the file.
+    pub(super) fn rounds(&self) -> Vec<Range> {
+        let places = Vec::from_iter(self.claims.keys().copied());
+        let logs = places.chunk_by(|one, next| one.0 == next.0);
+        logs.filter_map(|log| Some(Range { log: log.first()?.0, first: log.first()?.1, last: log.last()?.1 }))
+            .collect()
+    }
+
     pub(super) fn check(self) -> Check {
         let claims = &self.claims;
         let unlogged = claims.iter().find(|(_, (_, is_logged))| !is_logged);
@@ -127,7 +138,7 @@ impl Broadcasts {
             },
         );
         let empty = claims.is_empty().then(|| "the file has no broadcast".to_owned());
-        let judgement = match (self.violation, self.unreadable.or(empty).or(unlogged).or(gap)) {
+        let judgement = match (self.violation, self.incomplete.or(empty).or(unlogged).or(gap)) {
             (Some(detail), _) => Judgement::Violated { detail, at: None },
             (None, Some(why)) => Judgement::CannotTell { why },
             (None, None) => Judgement::Verified,

@@ -13,7 +13,7 @@ use zipnet_reports_format::blocks::{Damage, Flaw};
 use zipnet_reports_format::input;
 
 use super::clocks::Sample;
-use crate::words::printable;
+use crate::words::{counted, printable};
 
 /// An audit log, which may be compressed with gzip. It is read more than once.
 #[derive(Clone, Debug)]
@@ -129,6 +129,12 @@ impl<'a> Files<'a> {
         if file.is_forged {
             self.forged
                 .push(format!("{name} does not match its node's signature after {} facts", file.facts));
+        }
+        // The first line is the header.
+        let unknown = file.tree.size.saturating_sub(1 + file.facts as u64);
+        if unknown > 0 {
+            self.missing
+                .push(format!("{name} has {} that this version cannot read", counted(unknown, "line")));
         }
         if let Some(damage) = file.damage.as_ref().filter(|damage| damage.what == Flaw::Altered) {
             self.altered.push(format!("{path}, {name}, is {damage}"));

@@ -26,12 +26,14 @@ pub struct Expected {
     pub aggregators: BTreeSet<PeerId>,
     /// No round has fewer.
     pub min_participants: u32,
+    /// Whether the logs of the relays must be here.
+    pub relay_logs: bool,
 }
 
 impl Default for Expected {
-    /// Only that no round has a single participant.
+    /// Only that no round has a single participant, and that no log is missing.
     fn default() -> Self {
-        Self { servers: BTreeSet::new(), aggregators: BTreeSet::new(), min_participants: 2 }
+        Self { servers: BTreeSet::new(), aggregators: BTreeSet::new(), min_participants: 2, relay_logs: true }
     }
 }
 
@@ -42,6 +44,15 @@ pub struct Coverage {
     pub servers: usize,
     /// Those of them whose logs are here.
     pub servers_audited: usize,
+    /// Relays that forwarded a sum, or whose sum an aggregator folded.
+    pub relays: usize,
+    /// Those of them whose logs are here.
+    pub relays_audited: usize,
+    /// The versions of the binaries that wrote the logs.
+    pub versions: BTreeSet<String>,
+    /// The rounds of each log in a reader's records, if these were checked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub records: Option<Vec<Range>>,
     /// The finalized rounds of each log, from when every server's log has begun.
     pub rounds: Vec<Range>,
     /// The fewest participants of a finalized round. Dishonest clients count too, so the true anonymity set may be smaller.
@@ -64,13 +75,25 @@ pub struct Range {
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {} servers, ", self.servers_audited, self.servers)?;
-        let ranges: Vec<_> = self.rounds.iter().map(|it| format!("{} to {}", it.first, it.last)).collect();
-        if ranges.is_empty() {
+        if self.relays > 0 {
+            write!(f, "{} of {} relays, ", self.relays_audited, self.relays)?;
+        }
+        let listed = |ranges: &[Range]| {
+            Vec::from_iter(ranges.iter().map(|it| format!("{} to {}", it.first, it.last))).join(" and ")
+        };
+        if self.rounds.is_empty() {
             f.write_str("no finalized round")?;
         } else {
-            write!(f, "rounds {}", ranges.join(" and "))?;
+            write!(f, "rounds {}", listed(&self.rounds))?;
         }
-        self.smallest_anonymity_set.map_or(Ok(()), |size| write!(f, ", smallest anonymity set {size}"))
+        if let Some(size) = self.smallest_anonymity_set {
+            write!(f, ", smallest anonymity set {size}")?;
+        }
+        match self.records.as_deref() {
+            None => Ok(()),
+            Some([]) => f.write_str("; the reader has no record"),
+            Some(records) => write!(f, "; the reader's records cover {}", listed(records)),
+        }
     }
 }
 

@@ -6,10 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::id::{PeerId, Role};
 use zipnet_facts::variable::{
-    FIRST_VOTERS, Holds, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN,
+    AGGREGATOR, FIRST_VOTERS, Holds, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN,
 };
 use zipnet_facts::{ExitCode, Fact, Farewell, Variable};
 use zipnet_reports_format::audit_log::Header;
+
+use self::folding::Folding;
+
+mod folding;
 
 /// The longest time that a scenario can name, and the most nodes of a role.
 const MILLIS_MAX: u64 = 24 * 60 * 60 * 1_000;
@@ -18,7 +22,7 @@ const NODES_MAX: usize = 10_000;
 const SPARE_MILLIS: u64 = 600_000;
 const STOP_MILLIS: u64 = 5_000;
 /// How long a process may have lived after the last fact that it has written.
-const UNWRITTEN_MICROS: i64 = 10_000_000;
+pub(super) const UNWRITTEN_MICROS: i64 = 10_000_000;
 /// The longest message of a workload without `payload_bytes`.
 const PAYLOAD_BYTES: u64 = 200;
 
@@ -65,10 +69,19 @@ pub(super) fn write(processes: &[Process]) -> Result<String, String> {
     }
     rostered.retain(|peer| servers.iter().all(|life| life.peer != Some(*peer)));
     servers.extend(rostered.into_iter().map(|peer| Life { peer: Some(peer), deeds: Vec::new() }));
+    let folding = Folding::of(processes, &facts);
+    for peer in folding.used.iter().chain(&folding.relays) {
+        if aggregators.iter().all(|life| life.peer != Some(*peer)) {
+            aggregators.push(Life { peer: Some(*peer), deeds: Vec::new() });
+        }
+    }
     if [servers.len(), aggregators.len(), clients.len(), registered].iter().any(|count| *count > NODES_MAX) {
         return Err(format!("a scenario can have at most {NODES_MAX} nodes per role"));
     }
-    aggregators.resize(aggregators.len().max(1), Life::default());
+    if aggregators.iter().all(|life| life.peer.is_some_and(|peer| folding.relays.contains(&peer))) {
+        aggregators.push(Life::default());
+    }
+    let (relays, standbys) = folding.names(&aggregators.iter().map(|life| life.peer).collect::<Vec<_>>());
     clients.resize(clients.len().max(registered), Life::default());
 
     let roles = [(Role::Server, &servers), (Role::Aggregator, &aggregators), (Role::Client, &clients)];
@@ -113,7 +126,7 @@ servers = {servers}
 aggregators = {aggregators}
 clients = {clients}
 first_voters = {voters}
-{params}{down}server_env = {env}
+{params}{relay_list}{down}server_env = {env}
 
 # Logs do not tell how fast the network was. This is a local one.
 [network]
@@ -140,12 +153,13 @@ always.agreement = {{ on = "round-output" }}
         down = if down.is_empty() { String::new() } else { format!("down = {down:?}\n") },
         params = settings.map(params).unwrap_or_default(),
         payload = settings.and_then(payload).unwrap_or_default(),
-        env = env(Role::Server, settings),
-        steps = steps(&deeds, first, last),
+        relay_list = if relays.is_empty() { String::new() } else { format!("relays = {relays:?}\n") },
+        env = env(Role::Server, settings, &standbys),
+        steps = steps(&deeds, first, last, &relays),
     ))
 }
 
-fn steps(deeds: &[(i64, Role, String, Deed<'_>)], first: i64, last: i64) -> String {
+fn steps(deeds: &[(i64, Role, String, Deed<'_>)], first: i64, last: i64, relays: &[String]) -> String {
     let (mut steps, mut now, mut up) = (Vec::new(), 0, vec!["server-1"]);
     let wait = |millis: u64| format!(r#"{{ wait = {{ for = "{}ms" }} }}"#, millis.max(1));
     for ((time, role, name, deed), number) in deeds.iter().zip(1..) {
@@ -156,8 +170,11 @@ fn steps(deeds: &[(i64, Role, String, Deed<'_>)], first: i64, last: i64) -> Stri
         let (verb, says, more) = match *deed {
             Deed::Start { is_wiped, settings } => {
                 let state = is_wiped.then(|| r#", state = "empty""#.to_owned());
-                let bootstrap = up.first().map(|server| format!(r#", bootstrap = "{server}""#));
-                let env = settings.map(|_| format!(", env = {}", env(*role, settings)));
+                let bootstrap = up
+                    .first()
+                    .filter(|_| !relays.contains(name))
+                    .map(|server| format!(r#", bootstrap = "{server}""#));
+                let env = settings.map(|_| format!(", env = {}", env(*role, settings, &[])));
                 up.extend((*role == Role::Server).then_some(name.as_str()));
                 ("start", "is started", [state, bootstrap, env].into_iter().flatten().collect())
             }
@@ -205,8 +222,8 @@ fn payload(settings: &Settings) -> Option<String> {
     (limit < PAYLOAD_BYTES).then(|| format!(", payload_bytes = {{ min = 1, max = {limit} }}"))
 }
 
-/// The settings as a table of variables.
-fn env(role: Role, settings: Option<&Settings>) -> String {
+/// The settings as a table of variables. It lists the `aggregators` if one can take over from another.
+fn env(role: Role, settings: Option<&Settings>, aggregators: &[String]) -> String {
     let pairs = settings.into_iter().flatten().filter_map(|(name, value)| {
         let variable =
             Variable::named(name).filter(|it| it.roles.contains(&role) && it.name != FIRST_VOTERS)?;
@@ -218,7 +235,8 @@ fn env(role: Role, settings: Option<&Settings>) -> String {
             _ => None,
         }
     });
-    format!("{{ {} }}", pairs.collect::<Vec<_>>().join(", "))
+    let listed = (aggregators.len() > 1).then(|| format!(r#"{AGGREGATOR} = "{}""#, aggregators.join(",")));
+    format!("{{ {} }}", pairs.chain(listed).collect::<Vec<_>>().join(", "))
 }
 
 /// The nodes of a role whose logs are here, by their first start.
@@ -277,11 +295,16 @@ fn end(process: &Process, next: Option<i64>, facts: &[(i64, &Fact)]) -> Option<(
 
 /// The clients that registered, as the aggregators saw them come and go. Readers do not register.
 fn clients(processes: &[Process]) -> Vec<Life<'static>> {
-    let mut facts: Vec<_> =
-        processes.iter().filter(|it| it.header.role == Role::Aggregator).flat_map(told).collect();
-    facts.sort_by_key(|(time, _)| *time);
+    let aggregators = processes.iter().filter(|it| it.header.role == Role::Aggregator);
+    let mut facts: Vec<_> = aggregators.flat_map(|it| told(it).map(|fact| (it.header.node, fact))).collect();
+    facts.sort_by_key(|(_, (time, _))| *time);
     let mut lives: BTreeMap<PeerId, Life<'_>> = BTreeMap::new();
-    for (time, fact) in facts {
+    // A client that has moved to a relay or a standby is still running when its old link ends.
+    let mut linked_last = BTreeMap::new();
+    for (node, (time, fact)) in facts {
+        if let Fact::Linked { peer, .. } = fact {
+            linked_last.insert(*peer, node);
+        }
         if let Fact::ClientSeen { client } = fact {
             lives.entry(*client).or_default();
         }
@@ -292,7 +315,11 @@ fn clients(processes: &[Process]) -> Vec<Life<'static>> {
             Fact::Unlinked { peer, reason: Some(Farewell::Departing), .. } => {
                 (peer, Deed::Stop { gone: time })
             }
-            Fact::Unlinked { peer, reason: None, .. } => (peer, Deed::Kill),
+            Fact::Unlinked { peer, reason: None, .. }
+                if linked_last.get(peer).is_none_or(|last| *last == node) =>
+            {
+                (peer, Deed::Kill)
+            }
             _ => continue,
         };
         if let Some(life) = lives.get_mut(peer)
@@ -333,7 +360,9 @@ mod tests {
     fn round_parameters_are_taken_from_the_sizes_in_a_log() {
         let extracted = |sizes: &[(&str, u64)]| {
             let settings = sizes.iter().map(|(name, size)| ((*name).to_owned(), *size)).collect();
-            params(&settings) + &payload(&settings).unwrap_or_default() + &env(Role::Server, Some(&settings))
+            params(&settings)
+                + &payload(&settings).unwrap_or_default()
+                + &env(Role::Server, Some(&settings), &[])
         };
         assert_eq!(extracted(&[]), "{  }");
         assert_eq!(

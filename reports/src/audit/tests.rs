@@ -340,3 +340,91 @@ fn logs_without_a_finalized_round_do_not_confirm_the_named_servers() {
     let expected = Expected { servers: [peer(1)].into(), ..Expected::default() };
     assert_eq!(Audit::of(&inputs(&logs), Vec::new(), &expected, None).unwrap().exit(), Exit::Inconclusive);
 }
+
+/// The logs of the servers, of an aggregator that folds a sum of a relay every three seconds, and of that relay.
+fn relayed_logs() -> Vec<Log> {
+    let log = |node, fact: &dyn Fn(Round) -> Fact| {
+        let header = Header { role: Role::Aggregator, ..signing(node) };
+        let entries = (1..=10).map(|round| entry(&header, round * 3_000_000, round - 1, fact(Round(round))));
+        whole(header.clone(), entries.collect())
+    };
+    let aggregator = log(4, &|round| Fact::SumFolded { relay: peer(5), round, participants: 3 });
+    let relay = log(5, &|round| Fact::SumForwarded { round, participants: 3 });
+    [logs(), vec![aggregator, relay]].concat()
+}
+
+#[test]
+fn the_log_of_a_relay_must_have_the_sums_that_were_folded() {
+    let with_sums = |count| {
+        let mut logs = relayed_logs();
+        logs[4].entries.truncate(count);
+        audit_of(&logs).exit()
+    };
+    assert_eq!([10, 8].map(with_sums), [Exit::Held; 2], "the last seconds of a log may be missing");
+    assert_eq!([4, 1, 0].map(with_sums), [Exit::Inconclusive; 3]);
+
+    let without = inputs(&relayed_logs()[..4]);
+    let audit = |relay_logs| {
+        Audit::of(&without, Vec::new(), &Expected { relay_logs, ..Expected::default() }, None).unwrap()
+    };
+    assert_eq!([audit(true).exit(), audit(false).exit()], [Exit::Inconclusive, Exit::Held]);
+    assert_eq!(audit(false).not_audited, [format!("the log of relay {}", peer(5).short())]);
+    assert!(audit(false).coverage.to_string().starts_with("3 of 3 servers, 0 of 1 relays, "));
+}
+
+#[test]
+fn an_extracted_scenario_has_the_relay_and_the_standby() {
+    let mut logs = relayed_logs();
+    let (log, round, header) = (LogId([9; 32]), Round(1), Digest([0; 32]));
+    for (place, aggregator) in [(1, peer(6)), (5, peer(4))] {
+        let (servers, clients, min_participants) = (Vec::new(), 2, 2);
+        logs[0].entries[place].account.fact = Fact::RoundOpened {
+            log,
+            round,
+            index: 9,
+            header,
+            servers,
+            clients,
+            min_participants,
+            aggregator,
+        };
+    }
+    let text = extract(&inputs(&logs)).unwrap();
+    let name = |node| {
+        let line = text.lines().find(|line| line.ends_with(&format!(" is {}", peer(node)))).unwrap();
+        line.split(' ').nth(1).unwrap()
+    };
+    assert!(text.contains(&format!("relays = [\"{}\"]", name(5))), "{text}");
+    assert!(text.contains(&format!("ZIPNET_AGGREGATOR = \"{},{}\"", name(6), name(4))), "{text}");
+}
+
+/// An auditor's files can be lost, copied, mixed up, cut or damaged on their way. Only their nodes can sign other ones.
+#[test]
+fn no_change_to_the_files_turns_a_violation_into_a_pass() {
+    let mut logs = logs();
+    logs[1].entries[4].account.fact = finalized(5, 55);
+    let original: Vec<Vec<u8>> =
+        inputs(&logs).iter().map(|it| it.bytes.as_deref().unwrap().to_vec()).collect();
+    for seed in 0..200_u64 {
+        let mut draws = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
+        let mut below = |bound: usize| {
+            let mut bytes = [0; 4];
+            draws.fill(&mut bytes);
+            u32::from_le_bytes(bytes) as usize % bound
+        };
+        let mut files = original.clone();
+        let (one, other) = (below(3), below(3));
+        let (at, from) = (below(files[one].len()), below(files[other].len()));
+        match seed % 5 {
+            0 => drop(files.remove(one)),
+            1 => files[one] = original[other].clone(),
+            2 => files[one].truncate(at),
+            3 => files[one] = [&original[one][..at], &original[other][from..]].concat(),
+            _ => files[one][at] ^= 1 << below(8),
+        }
+        let input = |bytes: Vec<u8>| Input { path: "a.audit".into(), bytes: Some(bytes.into()) };
+        let inputs: Vec<_> = files.into_iter().map(input).collect();
+        let audit = Audit::of(&inputs, Vec::new(), &Expected::default(), None);
+        assert!(audit.is_err() || audit.is_ok_and(|it| it.exit() != Exit::Held), "seed {seed}");
+    }
+}

@@ -17,6 +17,8 @@ pub(super) fn of(audit: &Audit, skipped: &[String]) -> String {
     lines.extend(audit.checks.iter().flat_map(check));
     lines.push(format!("{} further properties need a simulation", need_simulation().len()));
     lines.push(String::new());
+    let versions = Vec::from_iter(audit.coverage.versions.iter().map(String::as_str)).join(", ");
+    lines.extend((!versions.is_empty()).then(|| format!("the logs were written by zipnet {versions}")));
     lines.extend(audit.coverage.changes.iter().cloned());
     let count = |is: fn(&Judgement) -> bool| audit.checks.iter().filter(|check| is(&check.judgement)).count();
     let verified = count(|judgement| *judgement == Judgement::Verified);

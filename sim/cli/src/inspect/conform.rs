@@ -22,7 +22,7 @@ use zipnet_node::consensus::recording::{self, Recorded, Recording};
 use zipnet_node::consensus::{LOG_FILE, MACHINE_FILE};
 use zipnet_node::integrity;
 use zipnet_reports::Exit;
-use zipnet_reports::broadcast::Broadcast;
+use zipnet_reports::broadcast::{Broadcast, Printed};
 
 use crate::ui::say::{fail, say, warn};
 
@@ -47,8 +47,15 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
     // Both are read first, so that both errors are printed.
     let invalid = |reason: String| fail(Exit::InvalidScenario, reason);
     let recording = read(&flags.state).map_err(invalid);
-    let seen = Broadcast::read(&flags.records).collect::<Result<Vec<_>, _>>().map_err(invalid);
-    let (mut recording, seen) = (recording?, seen?);
+    let lines = Printed::read(&flags.records).collect::<Result<Vec<_>, _>>().map_err(invalid);
+    let (mut recording, lines) = (recording?, lines?);
+    let (mut seen, mut gaps) = (Vec::new(), Vec::new());
+    for line in lines {
+        match line {
+            Printed::Record(record) => seen.push(*record),
+            Printed::Gap(gap) => gaps.push(gap),
+        }
+    }
     let rounds: BTreeSet<_> = seen.iter().map(|line| (line.log, line.round)).collect();
     if flags.canary && !alter(&mut recording, &rounds) {
         return Err(fail(Exit::NothingSelected, "no partial of a round that the reader saw was recorded"));
@@ -67,6 +74,7 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
         compared.len(),
         differences.len()
     ));
+    gaps.iter().for_each(|gap| say(&gap.to_string()));
     let older = all - compared.len();
     if older > 0 {
         say(&format!("{older} records are older than the server's snapshot, and are not compared"));
@@ -78,7 +86,7 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
         "compared {} of {all} records with their messages, rounds {first} to {last}",
         compared.len()
     ));
-    Ok(match (differences.is_empty(), older) {
+    Ok(match (differences.is_empty(), older + gaps.len()) {
         (false, _) => Exit::Diverged,
         (true, 1..) => Exit::Inconclusive,
         (true, 0) => Exit::Held,
