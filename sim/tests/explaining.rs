@@ -107,6 +107,31 @@ check.leaders = { exactly = 3 }"#,
 }
 
 #[test]
+fn a_timeout_marks_the_node_whose_list_differs() {
+    let step = r#"do = [
+  { allow-clients = { node = "server-2", clients = ["client-1"] } },
+  { wait = { for = "10s" } },
+]
+until.rounds-finalized = { count = 3, within = "20s" }"#;
+    let said = first_lines(&Folder::new("lists", &[step]).exits(&format!("{RUN} --hardened"), 6).out);
+    assert_says(&said, "* client allow-list server-2 client-1 (lacks client-2)");
+    assert_says(&said, "client allow-list server-1, server-3, aggregator-1 client-1..2");
+}
+
+#[test]
+fn the_settings_of_a_relay_and_a_reader_are_no_difference() {
+    let step = r#"do.crash = { node = "server-3" }
+until.rounds-finalized = { count = 2, within = "20s" }"#;
+    let folder = Folder::new("relayed", &[step]);
+    let topology = "aggregators = 2\nrelays = [\"aggregator-2\"]\nclients = 3\nreaders = [\"client-3\"]";
+    folder.write("a.toml", folder.read("a.toml").replace("aggregators = 1\nclients = 2", topology));
+    let said = folder.exits(RUN, 6).out;
+    assert_says(&said, "what the running nodes use: ");
+    assert_says(&said, "relay list aggregator-1 aggregator-2");
+    assert!(!said.contains("differs"), "{said}");
+}
+
+#[test]
 fn a_failure_names_partial_approvals_and_remaining_refusals() {
     let steps = [
         r#"do.approve = { node = "server-1", aggregator = "aggregator-1" }"#,

@@ -2,7 +2,8 @@
 //!
 //! A new instance of the property is shown fewer and fewer of the earlier events, as long as it reports the same violation. What
 //! is left is what the violation needs. A property that needs more than facts, such as pads or the steps of a state machine,
-//! cannot be shown the past again: for these, the node's last lines are listed.
+//! cannot be shown the past again: for these, the node's last lines about the round or the peers that the violation names are
+//! listed.
 
 use std::collections::VecDeque;
 
@@ -96,10 +97,20 @@ impl History {
         let (mut about, most) = if violates(&all) {
             (needed(all, violates), LISTED_MAX)
         } else {
-            let is_line =
-                |it: &Observation| matches!(&it.what, What::Fact(fact) if fact.level() < Level::Trace);
-            (all.into_iter().filter(|it| is_at(it, node) && is_line(it)).collect(), LAST_LINES)
+            let subjects = subjects_of(detail);
+            let is_about = |it: &Observation| match &it.what {
+                What::Fact(fact) if fact.level() < Level::Trace => {
+                    self.kept.back().is_some_and(|last| last.event == it.event)
+                        || words(&fact.text()).any(|word| subjects.contains(&word))
+                }
+                _ => false,
+            };
+            (all.into_iter().filter(|it| is_at(it, node) && is_about(it)).collect(), LAST_LINES)
         };
+        // A property may need to know how a node started, but that proves nothing.
+        let last = about.pop();
+        about.retain(|it| !it.is_setup());
+        about.extend(last);
         about.drain(..about.len().saturating_sub(most));
         // No property needs to see a crash between two votes, but it is the reason for the second one.
         let nodes: Vec<_> = about.iter().map(|it| (self.subjects[it.subject].node, it.event)).collect();
@@ -124,7 +135,26 @@ impl History {
     }
 }
 
+/// The rounds and the short peer ids in the text of a violation.
+fn subjects_of(detail: &str) -> Vec<&str> {
+    let is_round = |word: &str| word.strip_prefix('r').is_some_and(|number| number.parse::<u64>().is_ok());
+    let is_peer = |word: &str| word.len() == 10 && word.bytes().all(|digit| digit.is_ascii_hexdigit());
+    words(detail).filter(|word| is_round(word) || is_peer(word)).collect()
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|letter: char| !letter.is_ascii_alphanumeric())
+}
+
 impl Observation {
+    fn is_setup(&self) -> bool {
+        match self.what {
+            What::Other(Seen::Paces { .. }, _) => true,
+            What::Started(_) => self.at == Time::default(),
+            What::Fact(_) | What::Other(..) => false,
+        }
+    }
+
     const fn seen(&self) -> Seen<'_> {
         match &self.what {
             What::Fact(fact) => Seen::Fact(fact),
@@ -156,11 +186,22 @@ fn needed<T: Copy>(mut items: Vec<T>, fails: impl Fn(&[T]) -> bool) -> Vec<T> {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::StoreId;
+    use zipnet_core::id::{Digest, Round, StoreId};
 
     use super::super::Watch;
     use super::super::sample::{peer, subject};
     use super::*;
+
+    #[test]
+    fn without_a_proof_only_lines_about_the_same_round_are_listed() {
+        let (mut history, server) = (History::default(), subject("server-3"));
+        let signed = |round| Fact::HeaderSigned { round: Round(round), header: Digest::default() };
+        for (event, fact) in (0..).zip([signed(7), signed(70), Fact::GoesOn, Fact::Departing]) {
+            history.add(event, Time(event), &server, Seen::Fact(&fact));
+        }
+        let related = history.behind(|| None, server.node, "server-3 signed twice (during r7)");
+        assert_eq!(related.iter().map(|it| it.event).collect::<Vec<_>>(), [0, 3]);
+    }
 
     #[test]
     fn a_second_vote_lists_the_first_one_and_the_crash_between() {
@@ -181,6 +222,6 @@ mod tests {
             related.iter().map(|it| it.event).collect()
         };
         assert_eq!(events(&violation.detail), [0, 2, 503, 1_004]);
-        assert_eq!(events("what facts do not show"), [1_000, 1_001, 1_002, 1_003]);
+        assert_eq!(events("what facts do not show"), [0; 0]);
     }
 }

@@ -172,6 +172,7 @@ impl<S: Site> Run<'_, S> {
             Do::Serve { node, state } => {
                 for node in self.choose(node, Purpose::Install).await? {
                     self.site.serve(node, *state).map_err(|why| self.impossible(act.verb(), line, why))?;
+                    self.machines.hostings.insert(node, *state);
                 }
                 Ok(())
             }

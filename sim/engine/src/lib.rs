@@ -12,7 +12,7 @@
 //! - `select`: which nodes a name means
 //! - `fault`, `firing`, `workload`: what happens meanwhile
 //! - `witness`: what is known
-//! - `story`: what a failure says about its cause
+//! - `story`, `oversights`, `usage`: what a failure says about its cause
 //! - [`site`]: the interface to the nodes, and what both backends share
 //! - [`generate`], [`strike`], [`swarm`]: procedures and faults that are drawn from the seed
 #![forbid(unsafe_code)]
@@ -52,6 +52,7 @@ pub mod site;
 mod story;
 pub mod strike;
 pub mod swarm;
+mod usage;
 mod witness;
 mod workload;
 
@@ -472,7 +473,7 @@ impl<'a, S: Site> Run<'a, S> {
             sentence: named.map_or_else(|| breach.sentence.to_owned(), |expect| expect.say.clone()),
             line: named.map_or(1, |expect| expect.place.line),
             node: Some(breach.node),
-            detail: breach.detail + &story::notes(self.inconsistencies()),
+            detail: breach.detail + &self.differences(),
             place: breach.place,
             class: Class::of(&breach.rule),
             events: breach.events,

@@ -7,9 +7,9 @@ use litemap::LiteMap;
 use zipnet_facts::{duration, variable};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Image;
-use zipnet_scenarios_format::words::{Disk, Platform, Word as _};
+use zipnet_scenarios_format::words::{Disk, Hosting, Platform, Word as _};
 
-use super::Run;
+use super::{Run, usage};
 use crate::site::Site;
 use crate::site::cast::NodeId;
 
@@ -34,12 +34,17 @@ pub(super) struct Machines {
     pub(super) approvals: LiteMap<NodeId, NodeId>,
     /// Pairs of a client and a server whose operator refuses it.
     pub(super) refusals: BTreeSet<(NodeId, NodeId)>,
+    /// By archive: how its web server answers.
+    pub(super) hostings: LiteMap<NodeId, Hosting>,
+    /// By node: the images that its last manifest admits.
+    pub(super) manifests: LiteMap<NodeId, Vec<Image>>,
     /// The images that the newest manifest admits, and the nodes that were given it.
     manifest: Option<(Vec<Image>, BTreeSet<NodeId>)>,
 }
 
 impl Machines {
     pub(super) fn give_manifest(&mut self, images: &[Image], nodes: &[NodeId]) {
+        self.manifests.extend(nodes.iter().map(|node| (*node, images.to_vec())));
         self.manifest.take_if(|(admitted, _)| admitted != images);
         self.manifest.get_or_insert_with(|| (images.to_vec(), BTreeSet::new())).1.extend(nodes);
     }
@@ -66,11 +71,23 @@ impl<S: Site> Run<'_, S> {
         for (state, nodes) in grouped(platforms.map(|(node, it)| (it.name(), *node))) {
             found.push(format!("the platform of {} is still in state {state}", self.names(&nodes)));
         }
+        let hostings = self.machines.hostings.iter().filter(|(_, it)| **it != Hosting::Sound);
+        for (state, nodes) in grouped(hostings.map(|(node, it)| (it.name(), *node))) {
+            found.push(format!("the web server of the archive {} is still {state}", self.names(&nodes)));
+        }
+        found.extend(self.old_votes(&nodes));
+        found.extend(self.outdated_statements());
         found.extend(self.ignored_settings());
         found.extend(self.manifest_mismatches(&nodes));
         found.extend(self.short_deadlines(&nodes));
-        let role = |node: &NodeId| ((cast.get(*node).home, cast.get(*node).role), *node);
-        for peers in grouped(nodes.iter().map(role)).values() {
+        // Relays and readers have other settings than the rest of their role.
+        let kind = |node: &NodeId| {
+            (
+                (cast.get(*node).home, cast.get(*node).role, cast.runs_as_relay(*node), cast.reads(*node)),
+                *node,
+            )
+        };
+        for peers in grouped(nodes.iter().map(kind)).values() {
             found.extend(self.differing_settings(peers));
         }
         found
@@ -123,6 +140,32 @@ impl<S: Site> Run<'_, S> {
 
     pub(super) fn has_stale_settings(&self, node: NodeId) -> bool {
         self.site.cast().has_unread_settings(node) && self.site.is_up(node)
+    }
+
+    /// Servers that were given another identity while the old one is still a voter.
+    fn old_votes(&self, nodes: &[NodeId]) -> impl Iterator<Item = String> {
+        let cast = self.site.cast();
+        let members = nodes.iter().filter_map(|node| self.witness.of(*node).members.as_ref());
+        let voters = members.max_by_key(|it| it.voters.len()).into_iter().flat_map(|it| &it.voters);
+        let gone: BTreeSet<_> =
+            voters.map(|(peer, _)| *peer).filter(|peer| cast.node_of(peer).is_none()).collect();
+        nodes.iter().filter(move |node| !cast.get(**node).former_peers.is_disjoint(&gone)).map(|node| {
+            format!(
+                "{} has another identity (ZIPNET_SECRET) now, and its old one still has a vote",
+                self.name(*node)
+            )
+        })
+    }
+
+    fn outdated_statements(&self) -> impl Iterator<Item = String> {
+        let statements =
+            (0..self.site.cast().deployments().len()).flat_map(|home| self.site.cast().statements(home));
+        statements.filter_map(|(operator, mut servers)| {
+            servers.retain(|server| self.witness.has_left(*server));
+            let (operator, retired) = (self.name(operator), self.names(&servers));
+            (!servers.is_empty())
+                .then(|| format!("the statement of {operator}'s operator still names the retired {retired}"))
+        })
     }
 
     fn missing_approvals(&self) -> impl Iterator<Item = String> {
@@ -189,7 +232,8 @@ impl<S: Site> Run<'_, S> {
     fn differing_settings(&self, nodes: &[NodeId]) -> Vec<String> {
         let settings = |node: &NodeId| self.site.cast().settings(*node);
         let names: BTreeSet<_> = nodes.iter().flat_map(|node| settings(node).keys()).collect();
-        let shared = names.into_iter().filter(|name| !INDIVIDUAL.contains(name));
+        let shared =
+            names.into_iter().filter(|name| !INDIVIDUAL.contains(name) && !usage::SHOWN.contains(name));
         shared
             .filter_map(|name| {
                 let value = |node| settings(node).get(name).filter(|value| !value.is_empty());

@@ -15,6 +15,7 @@ use zipnet_scenarios_format::words::State;
 
 use super::Run;
 use super::condition::Wait;
+use super::usage::Table;
 use super::witness::LastRound;
 use crate::site::Site;
 use crate::site::cast::NodeId;
@@ -55,16 +56,27 @@ const REFUSED: &str = "refused-";
 const UNSPECIFIC: [&str; 4] = ["no-anonymity", "no-broadcast", "no-header", "no-rounds"];
 
 /// Notes of a status that can explain a stall.
-const NOTES: [&str; 2] = ["clients-decline", "another-aggregator"];
+const NOTES: [&str; 4] = ["clients-decline", "another-aggregator", "list-missing", "relay-not-linked"];
 
 /// Something that a step or a fault did.
 #[derive(Debug)]
 pub(super) struct Action {
     at: Time,
     text: String,
+    /// The node whose turn it was in a `for_each`.
+    turn: Option<NodeId>,
     effect: Effect,
     /// A step did it, and not a fault.
     is_step: bool,
+}
+
+/// What the running nodes say in their statuses.
+#[derive(Default)]
+struct Reports {
+    /// By the name of each cause: the nodes that report it, and how the first of them puts it.
+    causes: BTreeMap<String, (Vec<NodeId>, String)>,
+    /// The peer id of each node's aggregator.
+    aggregators: BTreeMap<NodeId, String>,
 }
 
 /// How long the effect of an action lasts.
@@ -101,18 +113,29 @@ impl<S: Site> Run<'_, S> {
             _ => Effect::Lasting,
         };
         let turn = self.each.map(|node| format!(" (for {})", self.name(node))).unwrap_or_default();
-        let text = format!("{act}{turn}");
-        self.site.note(&format!("do {text}"));
+        self.site.note(&format!("do {act}{turn}"));
         if matches!(act, Do::SetEnv { env, .. } if env.0.keys().eq([&variable::RUST_LOG])) {
             return;
         }
-        self.actions.push(Action { at: self.now(), text, effect, is_step: true });
+        self.actions.push(Action {
+            at: self.now(),
+            text: act.to_string(),
+            turn: self.each,
+            effect,
+            is_step: true,
+        });
     }
 
     /// Records that a fault strikes.
     pub(super) fn record_fault(&mut self, text: String) {
         self.site.note(&text);
-        self.actions.push(Action { at: self.now(), text, effect: Effect::Passing, is_step: false });
+        self.actions.push(Action {
+            at: self.now(),
+            text,
+            turn: None,
+            effect: Effect::Passing,
+            is_step: false,
+        });
     }
 
     /// Adds a remark to the action that is being carried out.
@@ -125,7 +148,13 @@ impl<S: Site> Run<'_, S> {
 
     /// Inconsistencies, then the last finalized round and the actions around it. Each line has a line end before it.
     pub(super) fn story(&self) -> String {
-        notes(self.inconsistencies()) + &self.timeline()
+        self.differences() + &self.timeline()
+    }
+
+    /// Inconsistencies, and the table of what the nodes use if it shows any.
+    pub(super) fn differences(&self) -> String {
+        let table = Some(self.usage(&BTreeMap::new())).filter(Table::has_marks);
+        notes(self.inconsistencies()) + &table.as_ref().map(Table::lines).unwrap_or_default()
     }
 
     fn timeline(&self) -> String {
@@ -133,13 +162,18 @@ impl<S: Site> Run<'_, S> {
         let (before, since) =
             self.actions.split_at(last.map_or(0, |last| self.actions.partition_point(|it| it.at < last.at)));
         let line = |at: Time, text: &str| format!("\n{:>8} s  {text}", Seconds::from_nanos(at.0).to_string());
-        let listed = |action: &Action| {
-            let remark = if action.effect == Effect::Partition { " (never healed)" } else { "" };
-            line(action.at, &format!("{}{remark}", action.text))
+        let listed = |alike: &[&Action]| {
+            let (first, turns) = (alike[0], Vec::from_iter(alike.iter().filter_map(|it| it.turn)));
+            let turns =
+                if turns.is_empty() { String::new() } else { format!(" (for {})", self.names(&turns)) };
+            let remark = if first.effect == Effect::Partition { " (never healed)" } else { "" };
+            line(first.at, &format!("{}{turns}{remark}", first.text))
         };
-        let lasting = before.iter().rev().filter(|it| it.effect != Effect::Passing);
-        let earlier: Vec<_> = lasting.take(EARLIER_MAX).collect();
-        let mut story: String = earlier.into_iter().rev().map(listed).collect();
+        let lasting: Vec<_> = before.iter().filter(|it| it.effect != Effect::Passing).collect();
+        let earlier: Vec<_> =
+            lasting.chunk_by(|one, next| one.turn.is_some() && one.text == next.text).collect();
+        let mut story: String =
+            earlier[earlier.len().saturating_sub(EARLIER_MAX)..].iter().map(|it| listed(it)).collect();
         if let Some(LastRound { round, at, participants, abandoned_since }) = last {
             let clients = counted(participants.into(), "client");
             story.push_str(&line(at, &format!("the last round is finalized: {round}, with {clients}")));
@@ -152,7 +186,7 @@ impl<S: Site> Run<'_, S> {
         shown.sort_by_key(|at| (since[*at].effect == Effect::Passing, (*at).min(since.len() - 1 - at)));
         let left_out = shown.split_off(shown.len().min(SINCE_MAX)).len();
         shown.sort_unstable();
-        story.extend(shown.into_iter().map(|at| listed(&since[at])));
+        story.extend(shown.into_iter().map(|at| listed(&[&since[at]])));
         if left_out > 0 {
             story.push_str(&format!("\n{:12}and {}", "", counted_len(left_out, "other action")));
         }
@@ -162,17 +196,31 @@ impl<S: Site> Run<'_, S> {
     /// The detail and the class of a wait that has timed out.
     pub(super) async fn timed_out(&self, wait: &Wait, within: Span) -> (String, Class) {
         let (goal, told, undone) = (wait.goal(), self.told(wait).await, notes(self.left_undone()));
-        let mut detail =
-            format!("timed out after {within} waiting for {goal}: {told}{undone}{}", self.story());
-        let mut class = Class::of(wait.verb());
-        let mut causes = Vec::from_iter(self.causes().await);
+        let (reports, mut class) = (self.reports().await, Class::of(wait.verb()));
+        let mut causes = Vec::from_iter(reports.causes);
         causes.sort_by_key(|(cause, _)| (!cause.starts_with(REFUSED), SYMPTOMS.contains(&cause.as_str())));
+        let mut lines = Vec::new();
         for (cause, (nodes, text)) in causes {
             let letters = if class.causes.is_empty() { LETTERS_OF_FIRST } else { LETTERS };
             let (nodes, text) = (self.names(&nodes), shortened_at_word(&self.named(&text), letters));
-            detail.push_str(&format!("\n{cause} on {nodes}: {text}"));
+            lines.push(format!("\n{cause} on {nodes}: {text}"));
             class.causes.insert(cause);
         }
+        let (first, others) = lines.split_at(lines.len().min(1));
+        let table = self.usage(&reports.aggregators);
+        // A table without differences is the least likely part to name the mistake.
+        let (early, late) =
+            if table.has_marks() { (table.lines(), String::new()) } else { (String::new(), table.lines()) };
+        let detail = [
+            format!("timed out after {within} waiting for {goal}: {told}{undone}"),
+            notes(self.inconsistencies()),
+            early,
+            first.concat(),
+            self.timeline(),
+            others.concat(),
+            late,
+        ]
+        .concat();
         class.causes.extend(self.states(wait));
         // A wrong setting and a setting that never took effect are different mistakes.
         if self.site.cast().all().any(|(node, _)| self.has_stale_settings(node)) {
@@ -181,9 +229,8 @@ impl<S: Site> Run<'_, S> {
         (detail, class)
     }
 
-    /// By the name of each cause: the nodes that report it, and how the first of them puts it.
-    async fn causes(&self) -> BTreeMap<String, (Vec<NodeId>, String)> {
-        let mut causes: BTreeMap<String, (Vec<NodeId>, String)> = BTreeMap::new();
+    async fn reports(&self) -> Reports {
+        let mut reports = Reports::default();
         let mut clients = 0;
         for (node, member) in self.site.cast().all().filter(|(node, _)| self.site.is_up(*node)) {
             clients += usize::from(member.role == Role::Client);
@@ -193,6 +240,7 @@ impl<S: Site> Run<'_, S> {
             let mut matters: Vec<_> = match self.site.status(node).await {
                 None => vec![("no-answer".to_owned(), "the node does not answer".to_owned())],
                 Some(status) => {
+                    reports.aggregators.extend(status.aggregator.map(|peer| (node, peer)));
                     let notes = status.notes.into_iter().filter(|note| NOTES.contains(&&*note.name));
                     let causes =
                         status.causes.into_iter().filter(|cause| !UNSPECIFIC.contains(&&*cause.name));
@@ -208,10 +256,10 @@ impl<S: Site> Run<'_, S> {
             }));
             let mut named = BTreeSet::new();
             for (name, text) in matters.into_iter().filter(|(name, _)| named.insert(name.clone())) {
-                causes.entry(name).or_insert((Vec::new(), text)).0.push(node);
+                reports.causes.entry(name).or_insert((Vec::new(), text)).0.push(node);
             }
         }
-        causes
+        reports
     }
 
     /// A text with the scenario's names in place of peer ids.
@@ -229,6 +277,6 @@ impl<S: Site> Run<'_, S> {
     }
 }
 
-pub(super) fn notes(sentences: Vec<String>) -> String {
+fn notes(sentences: Vec<String>) -> String {
     sentences.into_iter().flat_map(|sentence| ["\nnote: ".to_owned(), sentence]).collect()
 }

@@ -42,6 +42,8 @@ pub(super) struct Known {
     pub(super) leader: Option<(u64, Option<PeerId>, bool)>,
     /// The last membership that was applied.
     pub(super) members: Option<Members>,
+    /// By operator: the servers in the last statement that the node has accepted and stored.
+    pub(super) statements: LiteMap<PeerId, Vec<PeerId>>,
     /// By the `event` field: how many lines were printed.
     lines: BTreeMap<Cow<'static, str>, u64>,
     /// The same at the latest start.
@@ -167,6 +169,7 @@ impl Witness {
             store: None,
             leader: None,
             members: None,
+            statements: LiteMap::new(),
             lines: BTreeMap::new(),
             lines_at_start: BTreeMap::new(),
             first: BTreeMap::new(),
@@ -218,6 +221,7 @@ impl Witness {
         let known = &mut self.nodes[node];
         known.store = None;
         known.members = None;
+        known.statements.clear();
     }
 
     /// From this moment on the node deviates on purpose, or does no longer.
@@ -342,6 +346,9 @@ impl Witness {
         let (home, own, group, process) = (known.home, known.peer, known.group, known.process);
         let about = |peer: PeerId, reason: &'static str| Rejection { seq, peer, reason: reason.into() };
         match fact {
+            Fact::StatementAccepted { operator, servers, .. } => {
+                known.statements.insert(*operator, servers.clone());
+            }
             // Somebody has told most of it before, and reading takes no time worth measuring.
             Fact::ReadAgain { again } => {
                 if matches!(

@@ -55,6 +55,8 @@ pub struct Member {
     has_unread_settings: bool,
     /// The variables as the scenario writes them.
     env: BTreeMap<&'static str, String>,
+    /// The same when its latest process started.
+    started_with: BTreeMap<&'static str, String>,
     /// Its variables and its identity before a `try-start`.
     before_trial: Option<(BTreeMap<&'static str, String>, PeerId)>,
     /// `ZIPNET_SECRET`, unless the variables have one.
@@ -101,6 +103,7 @@ impl Cast {
                         peer: peer_of(&secret),
                         former_peers: BTreeSet::new(),
                         has_unread_settings: false,
+                        started_with: BTreeMap::new(),
                         before_trial: None,
                         env: env.map(|(name, setting)| (name, setting.text().to_owned())).collect(),
                         secret,
@@ -298,6 +301,17 @@ impl Cast {
         &self.get(node).env
     }
 
+    /// The peers that a variable named when the latest process of a node started. `None` if it was not set.
+    pub(crate) fn listed_in(&self, node: NodeId, variable: &str) -> Option<BTreeSet<PeerId>> {
+        let text = self.get(node).started_with.get(variable).filter(|text| !text.is_empty())?;
+        Some(self.named(text).into_iter().map(|node| self.peer(node)).collect())
+    }
+
+    /// Whether the latest process of a node is a relay, by the topology or by a step.
+    pub(crate) fn runs_as_relay(&self, node: NodeId) -> bool {
+        self.get(node).role == Role::Aggregator && self.listed_in(node, RELAY_OF).is_some()
+    }
+
     /// Whether a variable of a node has changed since its process started.
     pub(crate) fn has_unread_settings(&self, node: NodeId) -> bool {
         self.get(node).has_unread_settings
@@ -322,6 +336,7 @@ impl Cast {
         let member = self.get_mut(node);
         member.stopped_by_step = false;
         member.has_unread_settings = false;
+        member.started_with.clone_from(&member.env);
         if let Some(secret) = env.get("ZIPNET_SECRET") {
             member.former_peers.insert(core::mem::replace(&mut member.peer, peer_of(secret)));
         }

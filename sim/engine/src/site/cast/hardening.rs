@@ -10,6 +10,7 @@ use zipnet_core::checks::Strict;
 use zipnet_core::descriptor::{Declaration, Operators, Statement};
 use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::instance::Instance;
+use zipnet_core::key::Identity;
 use zipnet_core::params::RoundParams;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
@@ -140,6 +141,41 @@ impl Cast {
         }
     }
 
+    /// The peers of a role that the latest process of a node admits. `None` if it has no such list.
+    pub(crate) fn allow_list(&self, node: NodeId, role: Role) -> Option<BTreeSet<PeerId>> {
+        let in_file = |lists: fn(&Hardening) -> &LiteMap<NodeId, BTreeSet<PeerId>>| {
+            let hardening = self.hardening.as_ref()?;
+            Some(lists(hardening).get(&node).cloned().unwrap_or_else(|| hardening.identities(role).collect()))
+        };
+        match (self.get(node).role, role) {
+            (Role::Server, Role::Server) => {
+                let is_set = self.settings(node).contains_key(ALLOWED_SERVERS);
+                self.listed_in(node, ALLOWED_SERVERS)
+                    .filter(|_| is_set)
+                    .or_else(|| in_file(|it| &it.server_lists))
+            }
+            (Role::Server | Role::Aggregator, Role::Client) => in_file(|it| &it.lists),
+            _ => None,
+        }
+    }
+
+    /// The key of each operator of a deployment, and the server that its first statement names.
+    pub(crate) fn operators(&self, home: usize) -> impl Iterator<Item = (PeerId, PeerId)> {
+        self.founders(home, Role::Server).map(|(first, peer)| (self.operator_key(first).peer(), peer))
+    }
+
+    /// Each operator of a deployment by its first server, with the servers in its last statement.
+    pub(crate) fn statements(&self, home: usize) -> Vec<(NodeId, Vec<NodeId>)> {
+        let named = |first| self.hardening.as_ref().and_then(|it| it.named.get(&first).cloned());
+        self.founders(home, Role::Server)
+            .map(|(first, _)| (first, named(first).unwrap_or_else(|| vec![first])))
+            .collect()
+    }
+
+    fn operator_key(&self, operator: NodeId) -> Identity {
+        identity_of(&self.secret(&format!("operator of {}", self.name(operator))))
+    }
+
     /// Whether this server has an operator in the descriptor.
     pub(crate) fn has_operator(&self, server: NodeId) -> bool {
         self.founders(self.get(server).home, Role::Server).any(|(node, _)| node == server)
@@ -166,14 +202,9 @@ impl Cast {
         node: NodeId,
         ends: &[(LogId, Round, Digest)],
     ) -> Vec<(NodeId, Vec<NodeId>)> {
-        let operators =
-            Vec::from_iter(self.founders(self.get(node).home, Role::Server).map(|(first, _)| first));
         let hardening = self.hardening.as_mut().expect("only then are there operators");
         hardening.ended_logs.extend(ends.iter().map(|(log, round, digest)| (*log, (*round, *digest))));
-        operators
-            .into_iter()
-            .map(|it| (it, hardening.named.get(&it).cloned().unwrap_or_else(|| vec![it])))
-            .collect()
+        self.statements(self.get(node).home)
     }
 
     /// Replaces the client allow-list of a node, and returns it.
@@ -218,7 +249,7 @@ impl Cast {
                 .flat_map(|it| it.ended_logs.clone())
                 .collect(),
         };
-        declaration.sign(&identity_of(&self.secret(&format!("operator of {}", self.name(operator)))))
+        declaration.sign(&self.operator_key(operator))
     }
 }
 
