@@ -177,6 +177,11 @@ impl<'a> Events<'a> {
         self.names.get(word).copied().unwrap_or(word)
     }
 
+    /// What the scenario calls a machine or a peer, if the word is one.
+    pub(crate) fn known_name(&self, word: &str) -> Option<&'a str> {
+        self.names.get(word).copied()
+    }
+
     /// All messages, in the order in which they were sent.
     #[must_use]
     pub fn messages(&self) -> &[Message<'a>] {

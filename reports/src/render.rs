@@ -4,4 +4,5 @@ pub mod chart;
 pub mod cluster;
 pub(crate) mod junit;
 pub mod report;
+mod state;
 pub mod timeline;

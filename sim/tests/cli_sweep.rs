@@ -13,7 +13,9 @@ use crate::folder::{Folder, HEALTHY};
 use crate::support::{Said, has, has_all, is_full_search, root, shipped_text};
 
 mod action;
+mod identity;
 mod kubernetes;
+mod memory;
 mod tutorials;
 mod viewing;
 
@@ -377,6 +379,18 @@ fn an_interrupted_sweep_is_inconclusive_and_says_so() {
     first_lines(&mut sweep, 1);
     Said::of(Command::new("kill").args(["-TERM", &sweep.id().to_string()])).exits(0);
     has(&finish(sweep).exits(3).err, "stopped early: the sweep was interrupted");
+}
+
+#[test]
+fn a_signal_that_reaches_a_run_first_is_an_interrupt() {
+    let folder = Folder::new("sweep-signalled", &["do.wait = { for = \"9m\" }"]);
+    let mut sweep = spawn(&folder, "run a.toml --seeds 100000 --jobs 1");
+    while sweep.try_wait().unwrap().is_none() {
+        let tasks = fs::read_dir(format!("/proc/{}/task", sweep.id())).unwrap();
+        let children = tasks.filter_map(|task| fs::read_to_string(task.ok()?.path().join("children")).ok());
+        Said::of(Command::new("kill").arg("-TERM").args(children.collect::<String>().split_whitespace()));
+    }
+    has(&finish(sweep).exits(3).out, "stopped early: the sweep was interrupted");
 }
 
 #[test]

@@ -146,6 +146,7 @@ Summary \[.{6}\] 1 scenario: 1 passed
  {17}5 runs: 5 passed
 ( {17}.* repeated to check .*
 )* {17}\S+ simulated, \S+ of CPU time
+ {17}seeds 0..4, \d+ rounds, up to \d+ nodes, plain, build [0-9a-f]{16}
  {17}every expectation held
 5 passed, 0 failed
 $",
@@ -224,7 +225,16 @@ fn init_writes_a_scenario_that_passes_and_never_overwrites() {
     has(&text, &format!("RUSTUP_TOOLCHAIN: \"{}\"", env!("CARGO_PKG_RUST_VERSION")));
     let first_step = text.split("run: |\n").nth(1).unwrap().split("\n\n").next().unwrap();
     let unset = Said::of(Command::new("bash").args(["-ec", first_step]).env("ZIPNET_GIT_URL", "")).exits(1);
-    has(&unset.out, "::error::Set the repository variable ZIPNET_GIT_URL");
+    has(&unset.out, "::error::Write the git URL of zipnet into this workflow");
+    // Pull requests from forks get no repository variables.
+    here.exits("init other --git https://example.org/zipnet.git", 0).fits();
+    has(
+        &here.read(&format!("other/{workflow}")),
+        "vars.ZIPNET_GIT_URL || 'https://example.org/zipnet.git' }}",
+    );
+    for url in ["https://user:token@example.org/z", "https://example.org/'", "zipnet"] {
+        here.exits(&format!("init third --git {url}"), 78);
+    }
 
     fs::remove_file(project.0.join(workflow)).unwrap();
     has(&project.exits("init .", 78).err, "already exists; nothing was written");
@@ -261,7 +271,9 @@ fn help_is_grouped_and_wrapped() {
     for command in commands {
         Said::of(here.command(&format!("help {command}")).env("COLUMNS", "300")).exits(0).fits();
     }
-    here.exits("run -h", 0).fits();
+    let run = here.exits("run -h", 0);
+    run.fits();
+    assert!(run.out.split("\n\n").all(|group| group.matches("\n      --").count() <= 9), "{}", run.out);
     has(&here.exits("--color always --help", 0).out, "\x1b[");
     has(&here.exits("run --color=always --help", 0).out, "\x1b[");
 }

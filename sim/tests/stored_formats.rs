@@ -9,7 +9,7 @@ use serde_json::Value;
 use zipnet_reports::trace::{Trace, Writer};
 
 use crate::folder::Folder;
-use crate::support::{Said, json_lines, json_runs, root};
+use crate::support::{Said, has, has_all, json_lines, json_runs, root};
 
 /// The files that a release wrote.
 fn fixtures(release: &str) -> Folder {
@@ -100,6 +100,39 @@ fn a_trace_with_typed_events_has_all_of_them_and_its_result() {
     let finalized: Vec<_> = exported.iter().filter(|line| line["name"] == "round-finalized").collect();
     assert_eq!((finalized.len(), &finalized[0]["event"]), (42, &2845.into()));
     assert_eq!(finalized[0]["fields"]["index"], 25);
+}
+
+#[test]
+fn the_trace_of_a_release_is_replayed_with_its_choices() {
+    let replay = |release, trace: &str| fixtures(release).exits(&format!("replay {trace}.trace"), 5).out;
+    let said = replay("07d5a64b", "failing");
+    has_all(
+        &said,
+        &["--rev 07d5a64b20c8", "with the choices and the tuning of the trace", "\nthe same failure: "],
+    );
+    let said = replay("8f9bb1c", "cold-start");
+    has_all(&said, &["--rev 8f9bb1c67dc2", "\nno failure\n"]);
+    has(
+        &fixtures("07d5a64b").exits("replay failing.trace --inspect server-1", 5).err,
+        "does not repeat the trace",
+    );
+
+    let (folder, file) =
+        (Folder::empty("stored-formats-replay"), fixtures("07d5a64b").0.join("failing.trace"));
+    let Trace { header, events, result, .. } = Trace::read(fs::File::open(file).unwrap()).unwrap();
+    let mut result = result.unwrap();
+    result.failure.as_mut().unwrap().property = "agreement".to_owned();
+    let mut writer = Writer::new(fs::File::create(folder.0.join("a.trace")).unwrap(), &header).unwrap();
+    writer.write_all(events.as_bytes()).unwrap();
+    writer.finish(&result).unwrap();
+    has(&folder.exits("replay a.trace --out b.trace", 5).out, "\nanother failure: ");
+    has(&folder.exits("replay b.trace", 0).out, "the same run");
+}
+
+#[test]
+fn a_baseline_with_titles_reads_back() {
+    let text = fixtures(".").read("baseline-2.jsonl");
+    assert_eq!(zipnet_reports::baseline::Baselines::read(&text).unwrap().to_text(), text);
 }
 
 #[test]

@@ -18,6 +18,8 @@ use zipnet_sim::random::Random;
 use crate::folder::{Folder, HEALTHY};
 use crate::support::json_lines;
 
+mod failures;
+
 /// The JSON pointers of all numbers, strings and booleans below `at`.
 fn leaves(value: &Value, at: &str) -> Vec<String> {
     let keys: Vec<String> = match value.pointer(at).unwrap() {
@@ -234,6 +236,22 @@ fn replay_notices_a_changed_header() {
         content.changed("the first event declared missing", |copy| copy.header.whole_from = 1),
     ];
     assert_traces(&folder, traces, &[REPLAY], &[5]);
+}
+
+#[test]
+fn a_status_is_printed_only_if_the_trace_is_repeated_up_to_its_event() {
+    let (folder, mut random) = (Folder::new("tampering-inspected", &[]), Random::new(11));
+    let content = Content::of_failing_run(&folder);
+    let mut traces = content.changed_events(&mut random);
+    traces.push(content.changed("another seed", |copy| copy.header.seed = 1));
+    let until = format!("{REPLAY} --until {}", content.events.len() - 1);
+    assert_traces(&folder, traces, &[&until], &[5]);
+
+    let late = || vec![content.changed("a late event dropped", |copy| drop(copy.events.remove(900)))];
+    assert_traces(&folder, late(), &["replay copy.trace --until 800 --inspect server-1"], &[0]);
+    assert_traces(&folder, late(), &["replay copy.trace --inspect server-1"], &[5]);
+    let cut = vec![("cut".to_owned(), packed(&content.blocks()[..2]))];
+    assert_traces(&folder, cut, &[&until], &[3]);
 }
 
 #[test]
@@ -465,4 +483,21 @@ fn conform_notices_dropped_added_and_swapped_messages_and_rounds() {
     let at = last + 1 + random.index(text.len() - last - 2);
     folder.write("records.jsonl", &text.as_bytes()[..at]);
     folder.exits_in(CONFORM, &[65], &format!("cut at byte {at}"));
+}
+
+#[test]
+fn conform_skips_no_line() {
+    let folder = Folder::new("tampering-gaps", &[]);
+    let records = stored_server(&folder);
+    let gap = json!({ "gap": { "log": records[0]["log"], "from": 128, "oldest": 130 } });
+    let said = assert_conform(&folder, &[&records[..], core::slice::from_ref(&gap)].concat(), &[3], "a gap");
+    assert!(said.contains("the reader missed the records from r128 until r130"), "{said}");
+
+    let mut forged = records[2].clone();
+    forged["slots"] = json!([{ "slot": 0, "text": "forged" }]);
+    for disguise in [&Value::Null, &gap["gap"]] {
+        let line = format!("{{\"gap\":{disguise},{}", &forged.to_string()[1..]);
+        folder.write("records.jsonl", print_lines(&records[..2]) + &line);
+        folder.exits_in(CONFORM, &[5], "a record that begins as a gap does");
+    }
 }

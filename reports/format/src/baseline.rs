@@ -24,12 +24,22 @@ const KIB: f64 = 32.0;
 /// and than so many times in a minute: what happens once in a while is rarer or more frequent by chance.
 const TIMES: f64 = 0.5;
 
+/// A rate is steady if its standard deviation is at most this share of its mean,
+const STEADY: f64 = 0.2;
+/// and if it is at least so many times a minute. Rarer events come in bursts.
+const STEADY_TIMES: f64 = 5.0;
+/// A single run is an outlier if a steady rate is this many times its mean.
+const OUTLIER: f64 = 3.0;
+
 /// What happened in a minute of simulated time of a scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Baseline {
     /// The scenario, as sweeps name it: its folder and its file, without the extension.
     pub scenario: String,
+    /// The title of the scenario, which tells files with the same name apart. Missing in version 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
     /// Over how many runs.
     runs: u32,
     rates: BTreeMap<String, Rate>,
@@ -48,50 +58,97 @@ impl Baseline {
     /// What these runs come to. `None` if there is none, or if no time passed in them.
     #[must_use]
     pub fn of(scenario: &str, results: &[&RunResult]) -> Option<Self> {
-        let mut runs: Vec<BTreeMap<String, f64>> = Vec::new();
-        for result in results {
-            let millis = result.simulated_s.millis().saturating_sub(result.lingered_s.millis());
-            let minutes = number(millis) / 60_000.0;
-            if minutes > 0.0 {
-                let counts = result.counts.caused_by_nodes().map(|(name, count)| (name.to_owned(), count));
-                let sent = result.sent.iter().map(|(kind, count)| (format!("sent {kind}"), *count));
-                let rate = |(name, count): (String, u64)| {
-                    let time = if is_level(&name) { 1.0 } else { minutes };
-                    (name, number(count) / time)
-                };
-                runs.push(counts.chain(sent).map(rate).collect());
-            }
-        }
+        let runs: Vec<_> = results.iter().copied().filter_map(rates).collect();
         let names: BTreeSet<&String> = runs.iter().flat_map(BTreeMap::keys).collect();
         // A kind that was not sent in a run is not named there.
         let samples =
             |name| runs.iter().map(|run| run.get(name).copied().unwrap_or_default()).collect::<Vec<_>>();
         let rates = names.into_iter().map(|name| (name.clone(), Rate::of(&samples(name)))).collect();
         let runs = u32::try_from(runs.len()).unwrap_or(u32::MAX);
-        (runs > 0).then(|| Self { scenario: scenario.to_owned(), runs, rates })
+        let title = results.first().map(|result| result.title.clone());
+        (runs > 0).then(|| Self { scenario: scenario.to_owned(), title, runs, rates })
     }
 
     /// What happens more or less often than it did, a clause each.
     #[must_use]
     pub fn changes(&self, now: &Self) -> Vec<String> {
-        let names: BTreeSet<&String> = self.rates.keys().chain(now.rates.keys()).collect();
-        let changes = names.into_iter().filter_map(|name| {
-            let rate = |of: &Self| of.rates.get(name).copied().unwrap_or_default();
-            let (before, rate) = (rate(self), rate(now));
-            let distance = (rate.mean - before.mean).abs();
-            // What was always the same may have a first exception.
-            let deviation = before.deviation.max(rate.deviation);
-            let error = deviation * (f64::from(self.runs).recip() + f64::from(now.runs).recip()).sqrt();
-            let notable = if Counts::MEMORY.contains(&name.as_str()) { KIB } else { SHARE * before.mean };
-            let has_changed = distance > ERRORS * error && distance > notable && distance > TIMES;
-            let per = if is_level(name) { "" } else { " a minute" };
-            has_changed.then(|| format!("{name}: {:.1}{per}, before {:.1}", rate.mean, before.mean))
-        });
-        changes.collect()
+        self.names(now).into_iter().filter_map(|name| self.change(now, name)).collect()
+    }
+
+    /// The [changes](Self::changes) of these runs, and the rates that are far higher in some of them. A change in only some
+    /// runs raises the variance, and so hides itself from a comparison of the means.
+    #[must_use]
+    pub fn compare(&self, results: &[&RunResult]) -> Vec<String> {
+        let Some(now) = Self::of(&self.scenario, results) else { return Vec::new() };
+        let runs: Vec<_> = results.iter().filter_map(|result| Some((result.seed, rates(result)?))).collect();
+        let names = self.names(&now).into_iter();
+        names.filter_map(|name| self.change(&now, name).or_else(|| self.outliers(&runs, name))).collect()
+    }
+
+    fn names<'a>(&'a self, now: &'a Self) -> BTreeSet<&'a String> {
+        self.rates.keys().chain(now.rates.keys()).collect()
+    }
+
+    fn change(&self, now: &Self, name: &str) -> Option<String> {
+        let rate = |of: &Self| of.rates.get(name).copied().unwrap_or_default();
+        let (before, rate) = (rate(self), rate(now));
+        let distance = (rate.mean - before.mean).abs();
+        // What was always the same may have a first exception.
+        let deviation = before.deviation.max(rate.deviation);
+        let error = deviation * (f64::from(self.runs).recip() + f64::from(now.runs).recip()).sqrt();
+        let notable = if Counts::MEMORY.contains(&name) { KIB } else { SHARE * before.mean };
+        let has_changed = distance > ERRORS * error && distance > notable && distance > TIMES;
+        has_changed.then(|| format!("{name}: {:.1}{}, before {:.1}", rate.mean, unit(name), before.mean))
+    }
+
+    fn outliers(&self, runs: &[(u64, Rates)], name: &str) -> Option<String> {
+        let before = self.rates.get(name).filter(|rate| rate.is_steady())?;
+        let values = runs.iter().filter_map(|(seed, rates)| Some((*seed, *rates.get(name)?)));
+        let high: Vec<_> = values.filter(|(_, value)| *value >= OUTLIER * before.mean).collect();
+        let (seed, most) = high.iter().max_by(|one, other| one.1.total_cmp(&other.1))?;
+        let (unit, some, all, mean) = (unit(name), high.len(), runs.len(), before.mean);
+        Some(format!("{name}: up to {most:.1}{unit} (seed {seed}) in {some} of {all} runs, before {mean:.1}"))
+    }
+
+    /// Why no sweep can have saved this entry.
+    fn flaw(&self) -> Option<String> {
+        if (self.runs as usize) < RUNS_MIN {
+            return Some(format!("it has {} runs, but needs {RUNS_MIN}", self.runs));
+        }
+        let impossible = self.rates.iter().find(|(_, rate)| !rate.is_possible(self.runs));
+        impossible.map(|(name, _)| format!("no runs have the mean and deviation of {name:?}"))
     }
 }
 
+/// The rates of one run, by name.
+type Rates = BTreeMap<String, f64>;
+
+/// `None` if no time passed in the run.
+fn rates(result: &RunResult) -> Option<Rates> {
+    let minutes = number(result.simulated_s.millis().saturating_sub(result.lingered_s.millis())) / 60_000.0;
+    let counts = result.counts.caused_by_nodes().map(|(name, count)| (name.to_owned(), count));
+    let sent = result.sent.iter().map(|(kind, count)| (format!("sent {kind}"), *count));
+    let rate = |(name, count): (String, u64)| {
+        let time = if is_level(&name) { 1.0 } else { minutes };
+        (name, number(count) / time)
+    };
+    (minutes > 0.0).then(|| counts.chain(sent).map(rate).collect())
+}
+
+fn unit(name: &str) -> &'static str {
+    if is_level(name) { "" } else { " a minute" }
+}
+
 impl Rate {
+    fn is_steady(&self) -> bool {
+        self.mean >= STEADY_TIMES && self.deviation <= STEADY * self.mean
+    }
+
+    /// Samples are not negative, so the deviation is greatest if one run has everything. Both values are rounded.
+    fn is_possible(&self, runs: u32) -> bool {
+        self.mean >= 0.0 && (0.0..=(self.mean + 0.02) * f64::from(runs).sqrt()).contains(&self.deviation)
+    }
+
     fn of(samples: &[f64]) -> Self {
         let count = number(u64::try_from(samples.len()).unwrap_or(u64::MAX));
         let mean = samples.iter().sum::<f64>() / count;
@@ -113,25 +170,70 @@ fn number(count: u64) -> f64 {
     f64::from(u32::try_from(count).unwrap_or(u32::MAX))
 }
 
-/// Reads a file of baselines.
+/// The entries of a file, by scenario and title.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Baselines(BTreeMap<(String, Option<String>), Baseline>);
+
+impl Baselines {
+    /// Reads the text of a file.
+    ///
+    /// # Errors
+    /// The first line that is invalid, impossible or a duplicate.
+    pub fn read(text: &str) -> Result<Self, String> {
+        let mut all = Self::default();
+        for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
+            let refusal = |reason| format!("line {number} is not a baseline: {reason}");
+            let entry: Baseline =
+                serde_json::from_str(line).map_err(|reason| refusal(crate::input::json_mistake(&reason)))?;
+            entry.flaw().map_or(Ok(()), |flaw| Err(refusal(flaw)))?;
+            if let Some(first) = all.0.insert((entry.scenario.clone(), entry.title.clone()), entry) {
+                return Err(format!("line {number} is a second entry for {}", first.scenario));
+            }
+        }
+        Ok(all)
+    }
+
+    /// The entry of a scenario with this title, under the first of its names that has one. An entry of version 1 has no
+    /// title, and must have the very first name.
+    #[must_use]
+    pub fn find(&self, names: &[String], title: &str) -> Option<&Baseline> {
+        let titled = names.iter().find_map(|name| self.0.get(&(name.clone(), Some(title.to_owned()))));
+        titled.or_else(|| self.0.get(&(names.first()?.clone(), None)))
+    }
+
+    /// Replaces the entry that [`Self::find`] returns for a scenario with these names, or adds one.
+    pub fn put(&mut self, names: &[String], entry: Baseline) {
+        let old = self.find(names, entry.title.as_deref().unwrap_or_default());
+        if let Some(key) = old.map(|old| (old.scenario.clone(), old.title.clone())) {
+            self.0.remove(&key);
+        }
+        self.0.insert((entry.scenario.clone(), entry.title.clone()), entry);
+    }
+
+    /// The text of the file.
+    #[must_use]
+    pub fn to_text(&self) -> String {
+        self.0.values().map(line).collect()
+    }
+}
+
+fn line(baseline: &Baseline) -> String {
+    serde_json::to_string(baseline).expect("names and numbers") + "\n"
+}
+
+/// Reads a file of baselines. Of the entries with one name, it keeps only one.
 ///
 /// # Errors
-/// In which line something else stands, and what is wrong with it.
+/// As [`Baselines::read`].
+#[deprecated(note = "use `Baselines::read`")]
 pub fn read(text: &str) -> Result<BTreeMap<String, Baseline>, String> {
-    let mut baselines = BTreeMap::new();
-    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
-        let baseline: Baseline = serde_json::from_str(line).map_err(|reason| {
-            format!("line {number} is not a baseline: {}", crate::input::json_mistake(&reason))
-        })?;
-        baselines.insert(baseline.scenario.clone(), baseline);
-    }
-    Ok(baselines)
+    Ok(Baselines::read(text)?.0.into_iter().map(|((name, _), entry)| (name, entry)).collect())
 }
 
 /// The text of a file of baselines.
+#[deprecated(note = "use `Baselines::to_text`")]
 #[must_use]
 pub fn write(baselines: &BTreeMap<String, Baseline>) -> String {
-    let line = |baseline| serde_json::to_string(baseline).expect("names and numbers") + "\n";
     baselines.values().map(line).collect()
 }
 
@@ -141,7 +243,7 @@ mod tests {
     use crate::Seconds;
 
     /// Twenty runs of a minute or two, with so many messages a minute, more or less.
-    fn sweep(messages: u64) -> Baseline {
+    fn runs(messages: u64) -> Vec<RunResult> {
         let run = |seed: u64| {
             let minutes = 1 + seed % 2;
             let counts = Counts {
@@ -159,8 +261,11 @@ mod tests {
             let simulated_s = Seconds::from_millis(minutes * 60_000) + lingered_s;
             RunResult { counts, sent, simulated_s, lingered_s, ..crate::sample::run() }
         };
-        let runs: Vec<RunResult> = (0..20).map(run).collect();
-        Baseline::of("faults/a", &runs.iter().collect::<Vec<_>>()).expect("twenty runs")
+        (0..20).map(run).collect()
+    }
+
+    fn sweep(messages: u64) -> Baseline {
+        Baseline::of("faults/a", &runs(messages).iter().collect::<Vec<_>>()).expect("twenty runs")
     }
 
     #[test]
@@ -184,16 +289,47 @@ mod tests {
     }
 
     #[test]
-    fn a_file_reads_back_and_what_is_none_is_refused_with_its_line() {
-        let baselines: BTreeMap<_, _> = [("faults/a".to_owned(), sweep(5))].into();
-        let text = write(&baselines);
-        assert_eq!(text.lines().count(), 1);
-        assert_eq!(read(&text).unwrap(), baselines);
-        let refusal = read(&format!("{text}{{}}\n")).unwrap_err();
-        assert!(
-            refusal.starts_with("line 2 is not a baseline: a missing, unknown or invalid field"),
-            "{refusal}"
-        );
+    fn a_storm_is_found_in_any_number_of_runs() {
+        let before = sweep(1_000);
+        for stormy in 0..=20 {
+            let mut runs = runs(1_000);
+            runs[..stormy].iter_mut().for_each(|run| run.counts.messages *= 5);
+            let found = before.compare(&runs.iter().collect::<Vec<_>>());
+            assert_eq!(found.len(), usize::from(stormy > 0), "{stormy}: {found:?}");
+            assert!(found.iter().all(|change| change.starts_with("messages: ")));
+        }
+    }
+
+    #[test]
+    fn a_file_reads_back_and_an_invalid_line_is_refused() {
+        let mut baselines = Baselines::default();
+        baselines.put(&[], sweep(5));
+        let text = baselines.to_text();
+        assert_eq!(Baselines::read(&text).unwrap(), baselines);
+        for (changed, refusal) in [
+            (format!("{text}{{}}\n"), "line 2 is not a baseline: a missing, unknown or invalid field"),
+            (text.repeat(2), "line 2 is a second entry for faults/a"),
+            (text.replace("\"runs\":20", "\"runs\":0"), "it has 0 runs, but needs 5"),
+            (text.replace("\"mean\":60.0", "\"mean\":-60.0"), "mean and deviation of \"sent append\""),
+            (text.replace("60.0,\"deviation\":0.0", "60.0,\"deviation\":900"), "of \"sent append\""),
+        ] {
+            let said = Baselines::read(&changed).unwrap_err();
+            assert!(said.contains(refusal), "{said}");
+        }
+    }
+
+    #[test]
+    fn entries_with_one_name_are_told_apart_by_their_titles() {
+        let entry =
+            |title: Option<&str>, runs| Baseline { title: title.map(str::to_owned), runs, ..sweep(5) };
+        let (mut all, names) = (Baselines::default(), ["faults/a".to_owned(), "a".to_owned()]);
+        let runs = |all: &Baselines| ["East", "West"].map(|title| all.find(&names, title).map(|it| it.runs));
+        all.put(&names, entry(None, 5));
+        assert_eq!(runs(&all), [Some(5), Some(5)]);
+        all.put(&names, entry(Some("East"), 6));
+        assert_eq!(runs(&all), [Some(6), None]);
+        all.put(&names, entry(Some("West"), 7));
+        assert_eq!(runs(&Baselines::read(&all.to_text()).unwrap()), [Some(6), Some(7)]);
     }
 
     #[test]

@@ -9,6 +9,7 @@ pub mod audit_log;
 pub mod baseline;
 pub mod blocks;
 pub mod broadcast;
+mod clusters;
 pub mod coverage;
 pub mod delivery;
 pub mod effect;
@@ -17,14 +18,17 @@ pub mod input;
 pub mod run;
 #[cfg(test)]
 mod sample;
+mod scope;
 pub(crate) mod seconds;
 pub mod sweep;
 pub mod trace;
 pub(crate) mod verdict;
 pub mod words;
 
+pub use clusters::{ClusterResult, FailedRun, Trend};
 pub use exit::Exit;
 pub use run::{Checkpoint, Class, Counts, Failure, LineError, Related, RunResult, Step, StepOutcome};
+pub use scope::{Mode, Scope};
 pub use seconds::{Seconds, SecondsError};
 pub use sweep::{Build, Finding, Hunt, Line, Measured, Plan, ScenarioResult, Seen, SweepResult};
 pub use verdict::Verdict;

@@ -40,6 +40,9 @@ pub struct RunResult {
     pub chain: String,
     /// How many events the chain holds.
     pub events: u64,
+    /// How many nodes the run has. Zero in the results of 07d5a64b and earlier releases.
+    #[serde(default)]
+    pub nodes: u64,
     /// How much time passed inside the simulation.
     pub simulated_s: Seconds,
     /// How much processor time the run took, measured.

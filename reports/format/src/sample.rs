@@ -9,8 +9,8 @@ use zipnet_facts::{Account, Fact};
 use crate::audit_log::{Entry, Header};
 use crate::delivery::Verdicts;
 use crate::{
-    Build, Checkpoint, Class, Counts, Failure, Finding, Hunt, Measured, Plan, Related, RunResult,
-    ScenarioResult, Seconds, Seen, Step, StepOutcome, SweepResult, Verdict,
+    Build, Checkpoint, Class, Counts, Failure, Finding, Hunt, Measured, Mode, Plan, Related, RunResult,
+    ScenarioResult, Scope, Seconds, Seen, Step, StepOutcome, SweepResult, Verdict,
 };
 
 pub(crate) fn run() -> RunResult {
@@ -25,6 +25,7 @@ pub(crate) fn run() -> RunResult {
         verdict: Verdict::Violated,
         chain: "00ff".into(),
         events: 4_096,
+        nodes: 7,
         simulated_s: Seconds::from_millis(61_007),
         cpu_s: Seconds::from_millis(1_200),
         wall_s: Seconds::from_millis(1_300),
@@ -141,8 +142,12 @@ pub(crate) fn sweep() -> SweepResult {
         plan: Some(Plan {
             scenarios: vec!["scenarios/runbooks/cold-start.toml".into()],
             seeds: Some([0, 11]),
+            build: Some("0123456789abcdef".into()),
+            mode: Some(Mode::default()),
         }),
         command: Some("zipnet-sim run scenarios --seeds 12 --shard 1/4".into()),
+        scope: Scope::of([(&Mode::default(), &run())]),
+        clusters: Vec::new(),
         scenarios: 1,
         runs: 4,
         passed: 1,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::coverage::Coverage;
 use crate::run::{Counts, LineError};
-use crate::{Exit, RunResult, Seconds, Verdict};
+use crate::{ClusterResult, Exit, Mode, RunResult, Scope, Seconds, Verdict};
 
 /// The version of all lines. It rises if a field is removed, or means something else.
 pub(crate) const SCHEMA: u32 = zipnet_facts::formats::RESULTS.version;
@@ -58,6 +58,12 @@ pub struct ScenarioResult {
     pub text: String,
     /// What it came to: a verdict, or `broken` if a run crashed.
     pub outcome: String,
+    /// The mode in which it was run and judged.
+    #[serde(default, skip_serializing_if = "Mode::is_plain")]
+    pub mode: Mode,
+    /// What its runs covered.
+    #[serde(default)]
+    pub scope: Scope,
     /// With how many different seeds it was run.
     pub seeds: u64,
     /// Runs that were made, those with a planted defect included.
@@ -199,6 +205,12 @@ pub struct SweepResult {
     /// The command line of the sweep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
+    /// What its runs covered.
+    #[serde(default)]
+    pub scope: Scope,
+    /// Its failures, and those of the results that were given as `--previous`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clusters: Vec<ClusterResult>,
     /// Scenarios.
     pub scenarios: u64,
     /// Runs.
@@ -226,6 +238,12 @@ pub struct Plan {
     /// The first and the last seed with which each must be run, except canaries. Missing if the sweep is a search.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seeds: Option<[u64; 2]>,
+    /// The first digits of the digest of the binary. Missing in the results of 07d5a64b.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<String>,
+    /// The mode of all runs. Missing in the results of 07d5a64b.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<Mode>,
 }
 
 /// A line with what every line begins with.

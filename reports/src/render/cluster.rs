@@ -7,11 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::words::{counted, counted_len, printable};
-use crate::{Failure, RunResult, Verdict};
+use crate::{ClusterResult, Failure, RunResult, Trend, Verdict};
 
 /// Failing runs, sorted by how they failed. The order in which they are added makes no difference.
 #[derive(Clone, Debug, Default)]
-pub struct Clusters(BTreeMap<Alike, Cluster>);
+pub struct Clusters {
+    failing: BTreeMap<Alike, Cluster>,
+    /// Of these clusters and of those of earlier sweeps, if there were such.
+    trends: BTreeMap<Alike, Trend>,
+}
 
 /// The key by which failures are clustered.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -65,6 +69,13 @@ impl Alike {
     }
 }
 
+impl From<&ClusterResult> for Alike {
+    fn from(cluster: &ClusterResult) -> Self {
+        let ClusterResult { verdict, property, role, defect, .. } = cluster;
+        Self { verdict: *verdict, property: property.clone(), role: role.clone(), defect: defect.clone() }
+    }
+}
+
 impl Clusters {
     /// Adds a run. A run that did not fail is ignored.
     pub fn add(&mut self, run: &RunResult) {
@@ -76,7 +87,7 @@ impl Clusters {
             failure: failure.clone(),
         };
         let empty = || Cluster { runs: 0, scenarios: BTreeSet::new(), smallest: example() };
-        let Cluster { runs, scenarios, smallest } = self.0.entry(alike).or_insert_with(empty);
+        let Cluster { runs, scenarios, smallest } = self.failing.entry(alike).or_insert_with(empty);
         *runs += 1;
         scenarios.insert(run.scenario.clone());
         if (failure.event, &run.scenario, run.seed)
@@ -88,38 +99,63 @@ impl Clusters {
 
     /// Leaves out the runs in which this defect was planted.
     pub(crate) fn forget(&mut self, defect: &str) {
-        self.0.retain(|alike, _| alike.defect.as_deref() != Some(defect));
+        self.failing.retain(|alike, _| alike.defect.as_deref() != Some(defect));
     }
 
     /// How many runs failed.
     #[must_use]
     pub fn runs(&self) -> u64 {
-        self.0.values().map(|cluster| cluster.runs).sum()
+        self.failing.values().map(|cluster| cluster.runs).sum()
     }
 
     /// All of them, those with the most runs first.
     #[must_use]
     pub fn by_size(&self) -> Vec<(&Alike, &Cluster)> {
-        let mut all: Vec<_> = self.0.iter().collect();
+        let mut all: Vec<_> = self.failing.iter().collect();
         all.sort_by_key(|(_, cluster)| Reverse(cluster.runs));
         all
     }
 
-    /// `41 failing runs, 3 clusters`.
+    /// Takes over how a cluster compares with earlier results.
+    pub(crate) fn mark(&mut self, cluster: &ClusterResult) {
+        self.trends.extend(cluster.trend.map(|trend| (cluster.into(), trend)));
+    }
+
+    pub(crate) fn trend(&self, alike: &Alike) -> Option<Trend> {
+        self.trends.get(alike).copied()
+    }
+
+    /// The clusters of earlier results that have no failing run now.
+    pub(crate) fn earlier(&self) -> impl Iterator<Item = (&Alike, Trend)> {
+        self.trends
+            .iter()
+            .filter(|(alike, _)| !self.failing.contains_key(alike))
+            .map(|(alike, trend)| (alike, *trend))
+    }
+
+    /// `41 failing runs, 3 clusters`, and with earlier results `; 1 new, 2 ongoing, 1 resolved`.
     pub(crate) fn headline(&self) -> String {
-        format!("{}, {}", counted(self.runs(), "failing run"), counted_len(self.0.len(), "cluster"))
+        let mut counts = BTreeMap::<Trend, u64>::new();
+        self.trends.values().for_each(|trend| *counts.entry(*trend).or_default() += 1);
+        let trends =
+            Vec::from_iter(counts.iter().map(|(trend, count)| format!("{count} {trend}"))).join(", ");
+        let separator = if trends.is_empty() { "" } else { "; " };
+        let (runs, clusters) =
+            (counted(self.runs(), "failing run"), counted_len(self.failing.len(), "cluster"));
+        format!("{runs}, {clusters}{separator}{trends}")
     }
 }
 
-/// For a terminal: how many there are, and two lines for each.
+/// For a terminal: how many there are, two lines for each, and one for each earlier cluster.
 impl fmt::Display for Clusters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.headline())?;
         for (alike, Cluster { runs, scenarios, smallest }) in self.by_size() {
-            write!(f, "\n{runs:>6}  {alike}, in {}", counted_len(scenarios.len(), "scenario"))?;
+            let trend = self.trend(alike).map(|trend| format!("[{trend}] ")).unwrap_or_default();
+            write!(f, "\n{runs:>6}  {trend}{alike}, in {}", counted_len(scenarios.len(), "scenario"))?;
             write!(f, "\n        smallest: {}", printable(&smallest.failure.reproduce))?;
         }
-        Ok(())
+        self.earlier().try_for_each(|(alike, trend)| write!(f, "\n{:>6}  [{trend}] {alike}", 0))
     }
 }
 

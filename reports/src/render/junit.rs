@@ -69,7 +69,14 @@ pub fn junit(suites: &[Suite]) -> String {
         test_suite.add_test_cases(suite.cases.iter().map(|case| test_case(suite, case)));
         report.add_test_suite(test_suite);
     }
-    report.to_string().expect("text is written to memory, and every character XML forbids was left out")
+    let mut xml = report.to_string().expect("text is written to memory");
+    xml.retain(is_xml_char);
+    xml
+}
+
+/// The production `Char` of XML 1.0.
+const fn is_xml_char(letter: char) -> bool {
+    matches!(letter, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..)
 }
 
 fn test_case(suite: &Suite, case: &Case) -> TestCase {
@@ -121,7 +128,7 @@ mod tests {
         let failed = |verdict| Outcome::Failed {
             verdict,
             message: "a < b & \"c\"".into(),
-            text: "]]> ends nothing here\u{1b}[31m\u{0}".into(),
+            text: "]]> ends nothing here\u{1b}[31m\u{0}\u{fffe}\u{ffff}".into(),
         };
         let broken = Outcome::Broken { message: "killed".into(), text: "signal 9".into() };
         vec![
@@ -152,7 +159,8 @@ mod tests {
     fn markup_in_messages_stays_text_and_control_characters_vanish() {
         let xml = junit(&sample());
         assert!(xml.contains("a &lt; b &amp; &quot;c&quot;"), "{xml}");
-        let control = |c: char| c.is_control() && c != '\n' && c != '\t';
+        let control =
+            |c: char| c.is_control() && c != '\n' && c != '\t' || c == '\u{fffe}' || c == '\u{ffff}';
         assert!(!xml.contains(control), "{xml:?}");
         let read = Report::deserialize_from_str(&xml).unwrap();
         let TestCaseStatus::NonSuccess { message, description, .. } =

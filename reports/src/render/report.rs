@@ -2,24 +2,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use sha2::{Digest as _, Sha256};
 use zipnet_reports_format::sweep::{Line, Measured, ScenarioResult, Seen, SweepResult};
-use zipnet_reports_format::trace::Trace;
 
 use crate::events::Events;
 use crate::render::cluster::{Alike, Clusters, Example};
-use crate::words::{amount, counted_len, markdown, markdown_code, one_line, printable};
+use crate::words::{amount, markdown, markdown_code, printable};
 pub use crate::words::{counted, time};
 use crate::{Failure, RunResult, Seconds, StepOutcome, Verdict};
 
 mod diagram;
+mod failures;
 mod overview;
 mod spread;
 mod statement;
+mod trace;
+mod viewer;
 
 use diagram::End;
 use overview::Checked;
 use spread::Spreads;
+pub use trace::of_trace;
 
 /// No further diagram is begun once they take so many bytes: half of what a page about 500 runs may take.
 const DIAGRAMS_LEN_MAX: usize = 1_000_000;
@@ -53,8 +59,8 @@ const NOT_MODELED: [(&str, &str); 6] = [
 pub struct Report {
     sweeps: Vec<SweepResult>,
     scenarios: Vec<ScenarioResult>,
-    /// By scenario file, and by the defect that was planted.
-    runs: BTreeMap<String, BTreeMap<Option<String>, Runs>>,
+    /// By scenario file and whether faults were drawn, and then by the defect that was planted.
+    runs: BTreeMap<(String, bool), BTreeMap<Option<String>, Runs>>,
     failures: Clusters,
     /// The smallest run of each cluster, or why it is not drawn.
     diagrams: BTreeMap<Alike, Result<Markup, String>>,
@@ -64,6 +70,8 @@ pub struct Report {
     sources: BTreeMap<String, String>,
     /// By scenario file and seed: the kept trace, relative to the page.
     traces: BTreeMap<(String, u64), String>,
+    /// The same for the pages that show these traces.
+    viewers: BTreeMap<(String, u64), String>,
     /// Of all runs.
     chains: BTreeSet<String>,
     diverged: u64,
@@ -104,8 +112,12 @@ impl Report {
 
     /// Adds the result of one run.
     pub fn add_run(&mut self, run: &RunResult) {
-        let Runs { stages, spreads, sometimes, count, failed } =
-            self.runs.entry(run.scenario.clone()).or_default().entry(run.defect.clone()).or_default();
+        let Runs { stages, spreads, sometimes, count, failed } = self
+            .runs
+            .entry((run.scenario.clone(), run.strike.is_some()))
+            .or_default()
+            .entry(run.defect.clone())
+            .or_default();
         for step in &run.steps {
             let place = stages.iter().position(|stage| stage.id == step.id).unwrap_or_else(|| {
                 stages.push(Stage {
@@ -148,6 +160,11 @@ impl Report {
         self.traces.insert((scenario.to_owned(), seed), path.to_owned());
     }
 
+    /// Records the path of the page that shows a run's trace, relative to this page.
+    pub fn add_viewer(&mut self, scenario: &str, seed: u64, path: &str) {
+        self.viewers.insert((scenario.to_owned(), seed), path.to_owned());
+    }
+
     /// Unexpected failures: all but those of a planted defect that was searched for.
     #[must_use]
     pub fn unexpected(&self) -> Clusters {
@@ -155,6 +172,7 @@ impl Report {
         for hunt in self.scenarios.iter().filter_map(|scenario| scenario.hunt.as_ref()) {
             clusters.forget(&hunt.defect);
         }
+        self.sweeps.iter().flat_map(|sweep| &sweep.clusters).for_each(|cluster| clusters.mark(cluster));
         clusters
     }
 
@@ -182,8 +200,10 @@ impl Report {
     /// The runs of a scenario that had to hold, with the defect that was planted in them by hand.
     fn runs_of(&self, scenario: &ScenarioResult) -> Option<(&Option<String>, &Runs)> {
         let hunted = scenario.hunt.as_ref().map(|hunt| &hunt.defect);
-        self.runs
-            .get(&scenario.scenario)?
+        let of = |is_struck| self.runs.get(&(scenario.scenario.clone(), is_struck));
+        // Older results have no mode.
+        of(scenario.mode.draws_faults())
+            .or_else(|| of(!scenario.mode.draws_faults()))?
             .iter()
             .find(|(defect, _)| defect.is_none() || defect.as_ref() != hunted)
     }
@@ -210,17 +230,23 @@ impl Report {
                     (counted(sum(|sweep| sweep.runs), "run")) ", "
                     (time(simulated)) @if is_live { " on real processes." } @else { " simulated." }
                 }
+                @for sweep in self.sweeps.iter().filter(|sweep| !sweep.scope.seeds.is_empty()) {
+                    p class="note" { "The verdict covers " (sweep.scope) "." }
+                }
                 @for sweep in self.sweeps.iter().filter(|sweep| sweep.stopped.is_some()) {
                     p class="failed" { "Stopped early: " (sweep.stopped.as_deref().unwrap_or_default()) }
                 }
                 @for command in self.sweeps.iter().filter_map(|sweep| sweep.command.as_ref()) { (verbatim(command)) }
             }
             main {
+                (self.failed())
                 (self.overview())
                 (self.properties())
-                (self.failed())
                 (self.anonymity())
-                @for scenario in &self.scenarios { (self.scenario(scenario)) }
+                section {
+                    h2 { "Details of the scenarios" }
+                    @for scenario in self.failed_first() { (self.scenario(scenario)) }
+                }
                 @if !is_live {
                     (self.determinism(sum(|sweep| sweep.runs), sum(|sweep| sweep.repeated)))
                     (not_modeled())
@@ -232,36 +258,7 @@ impl Report {
                 }
             }
         };
-        page(&format!("zipnet scenarios: {outcome}"), &body)
-    }
-
-    fn failed(&self) -> Markup {
-        let clusters = self.unexpected();
-        html! {
-            @if clusters.runs() > 0 {
-                section id="failures" class="is-failed" {
-                    h2 { "What failed" }
-                    p { (clusters.headline()) "." }
-                    @for (alike, cluster) in clusters.by_size() {
-                        article {
-                            h3 class="failed" { (alike) }
-                            p {
-                                (counted(cluster.runs, "run")) " in " (counted_len(cluster.scenarios.len(), "scenario")) "."
-                                @if cluster.runs > 1 { " This is the one with the fewest events." }
-                            }
-                            @let Example { scenario, seed, failure, .. } = &cluster.smallest;
-                            (found(failure, self.sources.get(scenario).map_or("", String::as_str)))
-                            @if self.traces.contains_key(&(scenario.clone(), *seed)) { p { "Trace of seed " (self.seed(scenario, *seed)) } }
-                            @match self.diagrams.get(alike) {
-                                Some(Ok(diagram)) => { (diagram) }
-                                Some(Err(reason)) => { p class="note" { "There is no diagram: " (reason) "." } }
-                                None => {}
-                            }
-                        }
-                    }
-                }
-            }
-        }
+        page(&format!("zipnet scenarios: {outcome}"), &body, None)
     }
 
     fn anonymity(&self) -> Markup {
@@ -310,11 +307,12 @@ impl Report {
     fn scenario(&self, scenario: &ScenarioResult) -> Markup {
         let runs = self.runs_of(scenario).map(|(_, runs)| runs);
         html! {
-            section id=(scenario.name) class=(overview::filter(scenario)) {
-                h2 { (scenario.title) }
-                p {
-                    span class=(class(&scenario.outcome)) { (scenario.outcome) } ": " (self.passed(scenario))
-                    " · " code { (scenario.scenario) }
+            details class={ "scenario " (overview::filter(scenario)) } {
+                summary { span class=(class(&scenario.outcome)) { (scenario.outcome) } " " (scenario.title) }
+                // A link to an element inside opens the details.
+                p id=(scenario.name) {
+                    (self.passed(scenario)) " · " code { (scenario.scenario) }
+                    @if !scenario.mode.is_plain() { " " code { (scenario.mode) } }
                 }
                 (self.failed_seeds(scenario))
                 @for finding in &scenario.findings {
@@ -341,12 +339,17 @@ impl Report {
     pub fn to_markdown(&self) -> String {
         let (outcome, _) = self.outcome();
         let mut lines = vec![format!("### zipnet scenarios: {outcome}"), String::new()];
-        for (alike, cluster) in self.unexpected().by_size() {
+        let clusters = self.unexpected();
+        for (alike, cluster) in clusters.by_size() {
+            let trend = clusters.trend(alike).map(|trend| format!(" ({trend})")).unwrap_or_default();
             let Failure { sentence, reproduce, .. } = &cluster.smallest.failure;
             let runs = counted(cluster.runs, "run");
             let (property, sentence) = (markdown(&alike.property), markdown(sentence));
-            lines.push(format!("- **{property}** in {runs}: {sentence} {}", markdown_code(reproduce)));
+            lines.push(format!("- **{property}**{trend} in {runs}: {sentence} {}", markdown_code(reproduce)));
         }
+        lines.extend(
+            clusters.earlier().map(|(alike, trend)| format!("- {} ({trend})", markdown(&alike.property))),
+        );
         for scenario in &self.scenarios {
             lines.extend(scenario.findings.iter().map(|finding| {
                 format!("- **{}**: {}", markdown(&scenario.name), markdown(&finding.to_string()))
@@ -371,43 +374,24 @@ impl Report {
     }
 }
 
-/// A page about one run. Its diagram ends with the event at the place `until`, or else with the failure or the last event.
-#[must_use]
-pub fn of_trace(trace: &Trace, events: &Events<'_>, until: Option<usize>) -> String {
-    let failure = trace.result.as_ref().and_then(|result| result.failure.as_ref());
-    let outcome = trace.result.as_ref().map_or("damaged", |result| result.verdict.name());
-    let title = printable(&format!("{} seed {}: {outcome}", trace.header.scenario, trace.header.seed));
-    let end = until
-        .filter(|place| *place < events.all().len())
-        .map(End::Caused)
-        .or_else(|| noticed(events, failure?))
-        .or_else(|| events.all().len().checked_sub(1).map(End::Moment));
-    let body = html! {
-        header { h1 class=(class(outcome)) { (title) } }
-        main {
-            @if let Some(damage) = &trace.damage { p class="failed" { (capitalized(&damage.to_string())) "." } }
-            @if let Some(failure) = failure { (found(failure, &trace.header.text)) }
-            @if let Some(end) = end { (diagram::draw(events, end)) }
-            details { summary { "The scenario" } (verbatim(&trace.header.text)) }
-            (not_modeled())
-        }
-        footer { p { "zipnet-sim " (printable(&trace.header.build.to_string())) } }
-    };
-    page(&title, &body)
-}
-
-fn page(title: &str, body: &Markup) -> String {
+/// The page may run its `script`, and no other.
+fn page(title: &str, body: &Markup, script: Option<&str>) -> String {
+    let allowed =
+        script.map(|script| format!("; script-src 'sha256-{}'", STANDARD.encode(Sha256::digest(script))));
     let page = html! {
         (DOCTYPE)
         html lang="en" {
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
+                meta http-equiv="Content-Security-Policy" content={ "default-src 'none'; style-src 'unsafe-inline'" (allowed.unwrap_or_default()) };
                 title { (title) }
                 style { (PreEscaped(include_str!("report.css"))) (PreEscaped(diagram::style())) }
             }
-            body { (diagram::definitions()) (body) }
+            body {
+                (diagram::definitions()) (body)
+                @if let Some(script) = script { script type="module" { (PreEscaped(script)) } }
+            }
         }
     };
     // Markup is escaped, but control characters and changes of direction would still act.
@@ -417,38 +401,6 @@ fn page(title: &str, body: &Markup) -> String {
 /// Where a failure was noticed. If time ran out, for example, the last event has nothing to do with it.
 fn noticed(events: &Events<'_>, failure: &Failure) -> Option<End> {
     events.noticed(failure).map(End::Caused).or_else(|| events.place(failure.event).map(End::Moment))
-}
-
-/// `source` is the text of the scenario.
-fn found(failure: &Failure, source: &str) -> Markup {
-    html! {
-        p { "Expected: " (printable(&one_line(&failure.sentence))) }
-        p { "Found after " (failure.at_s) " s" @if let Some(node) = &failure.node { ", on " (printable(node)) } ":" }
-        (verbatim(&failure.detail))
-        @if !failure.events.is_empty() {
-            p { "Related events:" }
-            ol { @for event in &failure.events { li { (event) } } }
-        }
-        (excerpt(failure, source))
-        (verbatim(&failure.reproduce))
-    }
-}
-
-/// The lines of the scenario around the one that failed. A property that is always on has none.
-fn excerpt(failure: &Failure, source: &str) -> Markup {
-    let around = failure.line.saturating_sub(3)..=failure.line.saturating_add(1);
-    let lines = (1..).zip(source.lines()).filter(|(number, _)| around.contains(number));
-    html! {
-        @if failure.line > 1 && !source.is_empty() {
-            p { code { (failure.file) ":" (failure.line) } }
-            pre {
-                @for (number, line) in lines {
-                    @let line = format!("{number:>4}  {}\n", crate::words::shortened(line, 400));
-                    @if number == failure.line { mark { (line) } } @else { (line) }
-                }
-            }
-        }
-    }
 }
 
 fn verbatim(text: &str) -> Markup {
@@ -625,6 +577,7 @@ mod tests {
         ] {
             assert!(page.contains(part), "{part} is missing in {page}");
         }
+        assert!(page.find("What failed").unwrap() < page.find("<h2>Scenarios").unwrap());
         for loads in ["<script", "src=", "http:", "https:", "@import", "url("] {
             assert!(!page.replace("url(#", "").contains(loads), "the page has {loads}");
         }

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::effect::{Decoded, Milestone};
+use zipnet_facts::Fact;
+
+use crate::effect::{Decoded, Effect, Milestone};
 use crate::events::{Event, Events};
 use crate::words::printable;
 
@@ -28,7 +30,7 @@ pub enum Track<'a> {
     Steps,
     /// A round, from the first server that opens it to the first one that ends it.
     Rounds,
-    /// A server reports that it is the leader.
+    /// A server reports that it is the leader, or rounds name an aggregator.
     Leads {
         /// As events name it.
         node: &'a str,
@@ -51,6 +53,9 @@ pub fn spans<'a>(events: &Events<'a>) -> Vec<Span<'a>> {
     for (place, event) in all.iter().enumerate() {
         timeline.place = place;
         timeline.see(event);
+        if let Some(aggregator) = aggregator_of(events, event) {
+            timeline.use_aggregator(aggregator);
+        }
         // One fault changes many links, with an event for each.
         let goes_on = |next: &Event<'_>| is_of_links(next) && next.nanos == event.nanos;
         if is_of_links(event) && !all.get(place + 1).is_some_and(goes_on) {
@@ -59,6 +64,15 @@ pub fn spans<'a>(events: &Events<'a>) -> Vec<Span<'a>> {
         }
     }
     timeline.spans
+}
+
+/// The aggregator of the round that an event opens.
+fn aggregator_of<'a>(events: &Events<'a>, event: &Event<'a>) -> Option<&'a str> {
+    event.name().filter(|name| name == "round-opened")?;
+    let Effect::Logged(Fact::RoundOpened { aggregator, .. }) = Effect::read(event.detail)? else {
+        return None;
+    };
+    events.known_name(&aggregator.short())
 }
 
 /// Pairs of machines, the smaller one first.
@@ -73,6 +87,7 @@ struct Timeline<'a> {
     open: BTreeMap<Track<'a>, usize>,
     /// Deduplicates round openings, which every server reports identically.
     openings: BTreeSet<String>,
+    aggregator: Option<&'a str>,
     cut: Links<'a>,
     bad: Links<'a>,
 }
@@ -131,6 +146,15 @@ impl<'a> Timeline<'a> {
             }
             Milestone::Leader { local: false, .. } => self.end(Track::Leads { node }),
             Milestone::Spawned { .. } => {}
+        }
+    }
+
+    fn use_aggregator(&mut self, node: &'a str) {
+        if let Some(before) = self.aggregator.replace(node).filter(|before| *before != node) {
+            self.end(Track::Leads { node: before });
+        }
+        if !self.open.contains_key(&Track::Leads { node }) {
+            self.begin(Track::Leads { node }, "in use");
         }
     }
 

@@ -1,31 +1,35 @@
 //! Many runs of many scenarios, each in a process of its own, and what they add up to.
 //!
-//! - [`selection`]: from paths to scenarios.
+//! - [`selection`]: from paths to scenarios; [`names`]: what they are called.
 //! - [`choice`]: which seeds each of them runs with, and which runs are repeated.
 //! - [`task`]: one scenario: which runs it needs, in which order, and when it is done. A state machine without threads.
 //! - [`process`]: one run: starts the process, reads its answer, repeats it where determinism is checked.
 //! - [`judge`]: what the runs of a scenario add up to.
+//! - [`baselines`], [`memory`]: the rates and the failures of earlier sweeps.
 //! - [`report`]: what is printed and written.
 //! - [`merge`]: what several sweeps add up to that were shards of one.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, mpsc};
 
-use zipnet_reports::baseline::{self, Baseline, RUNS_MIN};
-use zipnet_reports::{Exit, Plan, input};
+use zipnet_reports::baseline::Baselines;
+use zipnet_reports::{Exit, Mode, Plan};
 use zipnet_sim_world::util::lock;
 
 use self::one::Extra;
+use crate::about;
 use crate::stopwatch::Stopwatch;
+use crate::ui::output;
 use crate::ui::say::{Format, fail, warn};
-use crate::ui::{output, terminal};
 
+pub(crate) mod baselines;
 pub(crate) mod choice;
 pub(crate) mod determinism;
 pub(crate) mod judge;
+pub(crate) mod memory;
 pub(crate) mod merge;
+mod names;
 pub(crate) mod one;
 pub(crate) mod process;
 pub(crate) mod report;
@@ -36,6 +40,7 @@ pub(crate) mod tests;
 pub(crate) mod variant;
 
 use choice::{Choice, DEFAULT_SEEDS, Permille, Seeds, Shard};
+use memory::Memory;
 use process::{Fence, Job, Outcome};
 use report::Reporter;
 use selection::Selected;
@@ -88,9 +93,13 @@ pub(crate) struct Options {
     /// Whether those that hold are kept as well.
     pub(crate) trace_all: bool,
     /// What an earlier sweep came to, if this one is compared with it.
-    pub(crate) baselines: Option<BTreeMap<String, Baseline>>,
+    pub(crate) baselines: Option<Baselines>,
     /// Where to write what this one comes to.
     pub(crate) save_baseline: Option<PathBuf>,
+    /// The failures of earlier sweeps, if their results were given.
+    pub(crate) previous: Option<Memory>,
+    /// Where to write the result lines.
+    pub(crate) results: Option<PathBuf>,
 }
 
 impl Options {
@@ -103,7 +112,20 @@ impl Options {
             Choice::Sweep(seeds) => seeds,
         };
         let scenarios = scenarios.iter().map(|scenario| scenario.path.clone()).collect();
-        Plan { scenarios, seeds: seeds.range().map(|seeds| [*seeds.start(), *seeds.end()]) }
+        let seeds = seeds.range().map(|seeds| [*seeds.start(), *seeds.end()]);
+        Plan { scenarios, seeds, build: Some(about::build().short().to_owned()), mode: Some(self.mode()) }
+    }
+
+    fn mode(&self) -> Mode {
+        Mode {
+            strike: self.extra.strike,
+            swarm: self.extra.swarm,
+            unlink: self.unlink,
+            control: self.control,
+            live: self.live.is_some(),
+            baseline: self.baselines.is_some(),
+            defect: self.defect.clone(),
+        }
     }
 
     /// Creates the folders of all outputs, and checks that they can be written. Prints the error if there is one.
@@ -115,13 +137,17 @@ impl Options {
 
     /// The same for the outputs that are single files.
     fn prepare_files(&self) -> Result<(), Exit> {
-        let files = [&self.junit, &self.report, &self.statement, &self.save_baseline];
+        let files = [&self.junit, &self.report, &self.statement, &self.save_baseline, &self.results];
         files.into_iter().flatten().try_for_each(|file| output::prepare_file(file))
     }
 }
 
 /// Runs everything, prints what it comes to, and returns the exit code.
 pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, Exit> {
+    let misconfigured = |reason| fail(Exit::Configuration, reason);
+    if options.baselines.is_some() || options.save_baseline.is_some() {
+        baselines::refuse_ambiguous(&scenarios).map_err(misconfigured)?;
+    }
     let plan = options.plan(&scenarios);
     let mut tasks: Vec<Task> = scenarios
         .into_iter()
@@ -132,8 +158,7 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, E
         return Err(fail(Exit::NothingSelected, "nothing was selected: there is no seed to run"));
     }
     options.prepare_outputs()?;
-    let misconfigured = |reason| fail(Exit::Configuration, reason);
-    options.save_baseline.as_deref().map(saved_baselines).transpose().map_err(misconfigured)?;
+    options.save_baseline.as_deref().map(baselines::saved).transpose().map_err(misconfigured)?;
 
     let fence = Arc::new(Fence::default());
     let at_interrupt = Arc::clone(&fence);
@@ -146,45 +171,11 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, E
     carry_out(&mut tasks, options, &fence, &mut reporter);
     let exit = reporter.conclude(&mut tasks, fence.reason(), fence.unwritten().as_deref());
     match &options.save_baseline {
-        Some(path) if exit == Exit::Held => save(path, &tasks).map_err(misconfigured)?,
+        Some(path) if exit == Exit::Held => baselines::save(path, &tasks).map_err(misconfigured)?,
         Some(path) => warn(&format!("{} was not updated, because the sweep did not pass", path.display())),
         None => {}
     }
     Ok(exit)
-}
-
-/// Reads a file of baselines.
-pub(crate) fn baselines(path: &Path) -> Result<BTreeMap<String, Baseline>, String> {
-    let text = input::text(path, 64 * input::MIB).map_err(|reason| reason.to_string());
-    text.and_then(|text| baseline::read(&text))
-        .map_err(|reason| format!("failed to read {}: {reason}", path.display()))
-}
-
-/// The baselines that are kept when a file is saved again; none if it does not exist yet.
-fn saved_baselines(path: &Path) -> Result<BTreeMap<String, Baseline>, String> {
-    if path.exists() { baselines(path) } else { Ok(BTreeMap::new()) }
-}
-
-/// Puts what the scenarios came to into a file. Those that were not run stay there.
-fn save(path: &Path, tasks: &[Task]) -> Result<(), String> {
-    // Somebody else may have saved other scenarios meanwhile.
-    let mut all = saved_baselines(path)?;
-    for task in tasks {
-        let (name, results) = (&task.scenario.name, task.sweep.results().collect::<Vec<_>>());
-        if results.len() < RUNS_MIN {
-            let text = format!(
-                "no baseline is saved for {name}: that needs {RUNS_MIN} seeds, not {}",
-                results.len()
-            );
-            warn(&terminal::wrap("warning: ", &text));
-        } else {
-            all.extend(Baseline::of(name, &results).map(|now| (name.clone(), now)));
-        }
-    }
-    let new = path.with_extension("new");
-    std::fs::write(&new, baseline::write(&all))
-        .and_then(|()| std::fs::rename(&new, path))
-        .map_err(|reason| format!("failed to write {}: {reason}", path.display()))
 }
 
 /// Hands out jobs to as many threads as asked for, until there are none or the fence is closed.
@@ -211,10 +202,7 @@ fn carry_out(tasks: &mut [Task], options: &Options, fence: &Fence, reporter: &mu
         let mut is_spent = false;
         loop {
             while in_flight < options.jobs && !fence.is_closed() {
-                let Some(job) = tasks.iter_mut().enumerate().find_map(|(index, task)| task.next(index))
-                else {
-                    break;
-                };
+                let Some(job) = next_job(tasks) else { break };
                 reporter.begin(job.task);
                 to_workers.send(job).expect("the workers wait for jobs until this end is dropped");
                 in_flight += 1;
@@ -244,6 +232,14 @@ fn carry_out(tasks: &mut [Task], options: &Options, fence: &Fence, reporter: &mu
         }
         drop(to_workers);
     });
+}
+
+/// The seeds that failed before come first, whichever scenario they belong to.
+fn next_job(tasks: &mut [Task]) -> Option<Job> {
+    let mut first = |next: fn(&mut Task, usize) -> Option<Job>| {
+        tasks.iter_mut().enumerate().find_map(|(index, task)| next(task, index))
+    };
+    first(Task::next_remembered).or_else(|| first(Task::next))
 }
 
 /// How many cores this process may use.

@@ -652,6 +652,7 @@ impl<'a, S: Site> Run<'a, S> {
             verdict,
             chain,
             events,
+            nodes: zipnet_sim_world::util::count(self.site.cast().len()),
             simulated_s: Seconds::from_nanos(now.0),
             cpu_s: Seconds::ZERO,
             wall_s: Seconds::ZERO,

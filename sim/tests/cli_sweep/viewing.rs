@@ -29,13 +29,16 @@ fn a_failing_sweep_ends_with_its_clusters_and_its_page_draws_them() {
     let parts =
         ["What led to it", "r1 finalized", "class=\"message cause", "Anonymity of rounds", "2 of 2 runs"];
     has_all(&folder.read("page.html"), &parts);
+    let page = folder.read("page.html");
+    let (link, _) = page.split_once("\">Open its trace").unwrap();
+    has(&folder.read(link.rsplit('"').next().unwrap()), "id=\"viewer\"");
 }
 
 #[test]
 fn the_timeline_understands_the_events_of_this_build() {
     let trace = read("traces/canaries-append-synced-seed-0.trace");
     let labels: Vec<_> = spans(&Events::read(&trace.events)).into_iter().map(|span| span.label).collect();
-    has_all(&labels.join("\n"), &["baseline", "r1 finalized", "crashed", "cut links"]);
+    has_all(&labels.join("\n"), &["baseline", "r1 finalized", "crashed", "cut links", "in use"]);
 }
 
 #[test]
@@ -113,7 +116,7 @@ fn a_hostile_trace_is_only_ever_text() {
         let said = folder().exits(&format!("{arguments} hostile"), 0).all();
         assert!(said.contains("script") && !said.contains(['\x1b', '\u{9b}']), "{arguments}");
         let is_for_a_browser = arguments.ends_with("html") || arguments.ends_with("shiviz");
-        assert!(!(is_for_a_browser && said.contains("<script")), "{arguments}");
+        assert!(!(is_for_a_browser && said.contains("<script>")), "{arguments}");
     }
 }
 

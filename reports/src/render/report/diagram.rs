@@ -40,6 +40,13 @@ pub(super) enum End {
     Moment(usize),
 }
 
+impl End {
+    pub(super) const fn place(self) -> usize {
+        let (Self::Caused(place) | Self::Moment(place)) = self;
+        place
+    }
+}
+
 /// Both pictures of a run. The end is one of its events.
 pub(super) fn draw(events: &Events<'_>, end: End) -> Markup {
     let (last, causes) = match end {
@@ -131,8 +138,13 @@ impl Diagram<'_, '_> {
         };
         let top = |lane: usize| (lane + 2) * ROW;
         let bottom = top(self.lanes.len());
-        let names =
-            ["steps", "rounds"].into_iter().chain(self.lanes.iter().map(|node| self.events.name(node)));
+        let forwards =
+            self.events.all().iter().filter(|it| it.name().is_some_and(|name| name == "sum-forwarded"));
+        let relays: BTreeSet<_> = forwards.map(|event| event.node).collect();
+        let label = |node: &&str| {
+            format!("{}{}", self.events.name(node), if relays.contains(node) { " (relay)" } else { "" })
+        };
+        let names = ["steps", "rounds"].map(str::to_owned).into_iter().chain(self.lanes.iter().map(label));
         let extent = |span: &Span<'_>| match span.track {
             Track::Steps => Some((0, ROW - 2)),
             Track::Rounds => Some((ROW, bottom - ROW)),
@@ -141,9 +153,9 @@ impl Diagram<'_, '_> {
         };
         html! {
             figure {
-                svg class="whole" height=(bottom + ROW) role="img" aria-label="Steps, rounds, leaders and faults over the time of the run" {
+                svg.whole."has-relays"[!relays.is_empty()] height=(bottom + ROW) role="img" aria-label="Steps, rounds, leaders and faults over the time of the run" {
                     @for (row, name) in names.enumerate() {
-                        text x="-8" y=(row * ROW + 14) text-anchor="end" { (shortened(name, LABEL_LETTERS_MAX)) }
+                        text x="-8" y=(row * ROW + 14) text-anchor="end" { (shortened(&name, LABEL_LETTERS_MAX)) }
                     }
                     @for y in (0..self.lanes.len()).map(|lane| top(lane) + ROW / 2) {
                         line class="lane" x2="100%" y1=(y) y2=(y) {}
@@ -166,7 +178,7 @@ impl Diagram<'_, '_> {
                 }
                 figcaption class="note" {
                     "The run up to event " (self.events.all()[self.last].number) ". Rounds are bands, with a dashed edge if they "
-                    "were abandoned. The leader has a green line. A node is hatched while it is down, or its disk or links are bad. The red line marks the "
+                    "were abandoned. The leader and the aggregator in use have a green line. A node is hatched while it is down, or its disk or links are bad. The red line marks the "
                     "part below."
                 }
             }

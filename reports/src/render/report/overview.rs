@@ -45,10 +45,14 @@ impl Report {
         }
     }
 
-    /// A row for each scenario, the failed ones first.
-    pub(super) fn overview(&self) -> Markup {
+    pub(super) fn failed_first(&self) -> Vec<&ScenarioResult> {
         let mut scenarios: Vec<_> = self.scenarios.iter().collect();
         scenarios.sort_by_key(|scenario| has_passed(scenario));
+        scenarios
+    }
+
+    /// A row for each scenario, the failed ones first.
+    pub(super) fn overview(&self) -> Markup {
         html! {
             section {
                 h2 { "Scenarios" }
@@ -59,7 +63,7 @@ impl Report {
                                  th class="number narrow" { "rounds" } th class="number narrow" { "simulated" } }
                         }
                         tbody {
-                            @for scenario in scenarios {
+                            @for scenario in self.failed_first() {
                                 tr class=(filter(scenario)) {
                                     td { a href={ "#" (scenario.name) } { (scenario.title) } (self.failed_seeds(scenario)) }
                                     td class=(class(&scenario.outcome)) { (scenario.outcome) }
@@ -71,49 +75,30 @@ impl Report {
                         }
                     }
                 }
-                @if self.unexpected().runs() > 0 { p class="is-failed" { a href="#failures" { "Go to the failures" } } }
             }
         }
     }
 
-    /// A row for each property, the violated ones first.
+    /// A row for each property. Those that were not violated are folded.
     pub(super) fn properties(&self) -> Markup {
         let failures = self.unexpected();
         let violations = |name: &str| -> u64 {
             let of_it = failures.by_size().into_iter().filter(|(alike, _)| alike.property == name);
             of_it.map(|(_, cluster)| cluster.runs).sum()
         };
-        let mut rows: Vec<_> =
-            self.properties.iter().map(|(name, it)| (violations(name), name, it)).collect();
-        rows.sort_by_key(|(violations, ..)| *violations == 0);
+        let rows = self.properties.iter().map(|(name, it)| (violations(name), name.as_str(), it));
+        let (violated, others): (Vec<_>, Vec<_>) = rows.partition(|(violations, ..)| *violations > 0);
+        let held = others.iter().filter(|(.., checked)| checked.cases > 0).count();
         html! {
-            @if !rows.is_empty() {
+            @if !self.properties.is_empty() {
                 section {
                     h2 { "Properties" }
-                    div class="wide" {
-                        table {
-                            thead {
-                                tr { th { "property" } th { "outcome" } th class="number" { "cases" } th class="number narrow" { "in runs" } }
-                            }
-                            tbody {
-                                @for (violations, name, checked) in rows {
-                                    tr class=(if violations > 0 { "is-failed" } else { "is-passed" }) {
-                                        td { code { (name) } small { (properties::sentence(name).unwrap_or_default()) } }
-                                        @if violations > 0 {
-                                            td class="failed" { "violated in " (counted(violations, "run")) }
-                                        } @else if checked.cases > 0 {
-                                            td class="held" { "held" }
-                                        } @else {
-                                            td { "no cases" }
-                                        }
-                                        td class="number" { (checked.cases) }
-                                        td class="number narrow" { (checked.runs) }
-                                    }
-                                }
-                            }
-                        }
+                    @if !violated.is_empty() { div class="is-failed" { (property_table(&violated)) } }
+                    details class="is-passed" {
+                        summary { (held) " held" @if others.len() > held { ", " (others.len() - held) " had no cases" } }
+                        (property_table(&others))
+                        p class="note" { "A case is one round, partial, vote or step that a property has checked." }
                     }
-                    p class="note is-passed" { "A case is one round, partial, vote or step that a property has checked." }
                 }
             }
         }
@@ -143,10 +128,41 @@ impl Report {
 
     /// A seed, as a link to the trace of its run if there is one.
     pub(super) fn seed(&self, scenario: &str, seed: u64) -> Markup {
+        let key = (scenario.to_owned(), seed);
         html! {
-            @match self.traces.get(&(scenario.to_owned(), seed)) {
-                Some(path) => { a href=(url(path)) download { (seed) } }
-                None => { (seed) }
+            @match (self.viewers.get(&key), self.traces.get(&key)) {
+                (Some(path), _) => { a href=(url(path)) { (seed) } }
+                (None, Some(path)) => { a href=(url(path)) download { (seed) } }
+                (None, None) => { (seed) }
+            }
+        }
+    }
+}
+
+/// Each row has the runs that violate a property, its name, and what it has checked.
+fn property_table(rows: &[(u64, &str, &Checked)]) -> Markup {
+    html! {
+        div class="wide" {
+            table {
+                thead {
+                    tr { th { "property" } th { "outcome" } th class="number" { "cases" } th class="number narrow" { "in runs" } }
+                }
+                tbody {
+                    @for (violations, name, checked) in rows {
+                        tr {
+                            td { code { (name) } small { (properties::sentence(name).unwrap_or_default()) } }
+                            @if *violations > 0 {
+                                td class="failed" { "violated in " (counted(*violations, "run")) }
+                            } @else if checked.cases > 0 {
+                                td class="held" { "held" }
+                            } @else {
+                                td { "no cases" }
+                            }
+                            td class="number" { (checked.cases) }
+                            td class="number narrow" { (checked.runs) }
+                        }
+                    }
+                }
             }
         }
     }
@@ -162,7 +178,7 @@ fn has_passed(scenario: &ScenarioResult) -> bool {
 }
 
 /// A relative path as a URL.
-fn url(path: &str) -> String {
+pub(super) fn url(path: &str) -> String {
     path.bytes().fold(String::new(), |mut url, byte| {
         if byte.is_ascii_alphanumeric() || b"/.-_".contains(&byte) {
             url.push(byte.into());

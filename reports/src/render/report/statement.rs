@@ -23,8 +23,16 @@ impl Report {
         let subjects =
             subjects.map(|(name, digests)| json!({ "name": name, "digest": BTreeMap::from_iter(digests) }));
         let configuration = self.scenarios.iter().map(|scenario| {
-            let ScenarioResult { scenario: name, text, outcome, seeds, .. } = scenario;
-            let mut annotations = json!({ "outcome": outcome, "seeds": seeds });
+            let ScenarioResult { scenario: name, text, outcome, seeds, mode, scope, .. } = scenario;
+            let mut annotations = json!({
+                "outcome": outcome,
+                "seeds": seeds,
+                "seed_ranges": scope.seeds,
+                "mode": mode.to_string(),
+                "builds": scope.builds,
+                "rounds": scope.rounds,
+                "nodes": scope.nodes,
+            });
             if let Some((Some(defect), _)) = self.runs_of(scenario) {
                 annotations["defect"] = json!(defect);
             }

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use zipnet_reports::Exit;
 
-use crate::sweep::one::quoted;
+use crate::embedded;
+use crate::sweep::one::quoted_path;
 use crate::ui::output;
 use crate::ui::say::{say, warn};
 
@@ -23,34 +24,56 @@ pub(crate) struct Flags {
     /// The root of your repository, or a new folder.
     #[arg(value_name = "DIR")]
     folder: PathBuf,
+    /// The git URL of zipnet, from which the workflow installs the simulator.
+    #[arg(long, value_name = "URL", value_parser = git_url)]
+    git: Option<String>,
+}
+
+/// The URL goes into a YAML string and a workflow expression, and is committed.
+fn git_url(text: &str) -> Result<String, String> {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "%+-./:@_~".contains(letter);
+    let Some((scheme, rest)) = text.split_once("://").filter(|_| text.chars().all(is_plain)) else {
+        return Err("expected a URL such as https://example.org/zipnet.git".to_owned());
+    };
+    if scheme.starts_with("http") && rest.split('/').next().is_some_and(|host| host.contains('@')) {
+        return Err("the URL contains credentials, which must not be committed".to_owned());
+    }
+    Ok(text.to_owned())
 }
 
 /// Writes both files or neither, and prints what to do next.
 pub(crate) fn run(flags: &Flags) -> Exit {
-    let files = FILES.map(|(name, template)| (flags.folder.join(name), template));
+    let files = FILES.map(|(name, template)| {
+        let text = template
+            .replace("@RUST_VERSION@", env!("CARGO_PKG_RUST_VERSION"))
+            .replace("@GIT_REV@", embedded::get().commit)
+            .replace("@GIT_URL@", flags.git.as_deref().unwrap_or_default());
+        (flags.folder.join(name), text)
+    });
     if let Err(exit) = write_all(&files) {
         return exit;
     }
     files.iter().for_each(|(path, _)| say(&format!("created {}", path.display())));
     say("\nNext, check the scenario and run it:\n");
     if flags.folder != Path::new(".") {
-        say(&format!("    cd {}", quoted(&flags.folder.display().to_string())));
+        say(&format!("    cd {}", quoted_path(&flags.folder)));
     }
-    say("    zipnet-sim check scenarios\n    zipnet-sim run scenarios --seeds 5\n");
-    say("To run it on GitHub, set the repository variable ZIPNET_GIT_URL to the git URL\nof zipnet:\n");
-    say("    gh variable set ZIPNET_GIT_URL --body URL");
+    say("    zipnet-sim check scenarios\n    zipnet-sim run scenarios --seeds 5");
+    if flags.git.is_none() {
+        say("\nTo run it on GitHub, write the git URL of zipnet into the workflow, between the");
+        say("quotes of ZIPNET_GIT_URL. The flag --git does that for you.");
+    }
     Exit::Held
 }
 
-fn write_all(files: &[(PathBuf, &str)]) -> Result<(), Exit> {
+fn write_all(files: &[(PathBuf, String)]) -> Result<(), Exit> {
     if let Some((path, _)) = files.iter().find(|(path, _)| path.symlink_metadata().is_ok()) {
         warn(&format!("error: {} already exists; nothing was written", path.display()));
         return Err(Exit::Configuration);
     }
     files.iter().try_for_each(|(path, _)| output::prepare_file(path))?;
-    for (index, (path, template)) in files.iter().enumerate() {
-        if let Err(reason) = create(path, &template.replace("@RUST_VERSION@", env!("CARGO_PKG_RUST_VERSION")))
-        {
+    for (index, (path, text)) in files.iter().enumerate() {
+        if let Err(reason) = create(path, text) {
             // A file that is left behind would make the next attempt refuse.
             files[..index].iter().for_each(|(written, _)| drop(fs::remove_file(written)));
             return Err(output::refuse(path, &reason));

@@ -11,89 +11,97 @@ use crate::live::{self, Binaries};
 use crate::search::flags::defects;
 use crate::sweep;
 use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
-use crate::sweep::cores;
-use crate::sweep::one;
+use crate::sweep::memory::Memory;
+use crate::sweep::{baselines, cores, one};
 use crate::ui::say::fail;
 use crate::ui::values;
 
 #[derive(Debug, Args)]
+#[command(mut_arg("format", |format| format.help_heading("Output")))]
 pub(super) struct RunFlags {
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Selection")]
     select: SelectFlags,
-    /// Print the counters of each scenario: rounds, messages, faults, and where planted defects were found.
-    #[arg(long, short)]
-    verbose: bool,
-    /// Run real processes instead of a simulation. The seed still determines every random choice of the scenario.
-    #[arg(long, conflicts_with_all = ["control", "defect", "check_determinism"])]
-    live: bool,
-    /// The folder with zipnet-server, zipnet-aggregator and zipnet-client [default: that of this binary].
-    #[arg(long, value_name = "DIR", requires = "live")]
-    bin_dir: Option<PathBuf>,
     /// The seeds: a count N for 0 to N-1, or A..B for A to B, inclusive [default: 20; a canary: up to 50; with
     /// --live: seed 0].
-    #[arg(long, value_name = "N|A..B", value_parser = seeds, conflicts_with = "seed")]
+    #[arg(long, value_name = "N|A..B", value_parser = seeds, conflicts_with = "seed", help_heading = "Seeds")]
     seeds: Option<Seeds>,
     /// Run only this seed. Checks over all seeds are skipped.
-    #[arg(long, value_name = "S", value_parser = values::seed)]
+    #[arg(long, value_name = "S", value_parser = values::seed, help_heading = "Seeds")]
     seed: Option<u64>,
+    /// Run shard I of N equal shards of the seeds. Each shard is a separate sweep with its own verdict.
+    #[arg(long, value_name = "I/N", value_parser = shard, help_heading = "Seeds")]
+    shard: Option<Shard>,
+    #[command(flatten, next_help_heading = "Searches")]
+    extra: one::Extra,
     /// Run each scenario, 50 seeds at a time, until every required event has occurred and more seeds rarely inject a
     /// fault in a new situation. --seeds then sets the maximum [default: 10000].
-    #[arg(long, conflicts_with_all = ["seed", "shard", "live"])]
+    #[arg(long, conflicts_with_all = ["seed", "shard", "live"], help_heading = "Searches")]
     until_saturated: bool,
-    /// How many runs to execute in parallel [default: one per core; with --live: one].
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
-    jobs: Option<u16>,
-    /// Run shard I of N equal shards of the seeds. Each shard is a separate sweep with its own verdict.
-    #[arg(long, value_name = "I/N", value_parser = shard)]
-    shard: Option<Shard>,
-    /// Stop after this time, for example 90s or 1h30m. If runs remain, the sweep is inconclusive.
-    #[arg(long, value_name = "TIME", value_parser = values::budget)]
-    wall_budget: Option<Duration>,
-    /// Start no more runs after the first failure.
-    #[arg(long)]
-    fail_fast: bool,
-    /// The fraction of runs, from 0 to 1, that are repeated and must produce identical events. These runs are
-    /// also checked as with --unlink.
-    #[arg(long, value_name = "F", value_parser = permille, default_value = "0.05")]
-    check_determinism: Permille,
-    /// Also run every scenario that has a `[control]` with its guard removed. That run must fail.
-    #[arg(long, conflicts_with_all = ["strike", "swarm"])]
-    control: bool,
-    #[command(flatten)]
-    extra: one::Extra,
     /// Check unlinkability: repeat each run with no client publishing, and require the same traffic pattern and logs. Applies to
     /// scenarios with a workload or a `publish` step.
-    #[arg(long, conflicts_with = "live")]
+    #[arg(long, conflicts_with = "live", help_heading = "Searches")]
     unlink: bool,
+    /// Also run every scenario that has a `[control]` with its guard removed. That run must fail.
+    #[arg(long, conflicts_with_all = ["strike", "swarm"], help_heading = "Searches")]
+    control: bool,
     /// Plant this defect in every run, to see whether the checks detect it.
-    #[arg(long, value_name = "NAME", conflicts_with = "control", value_parser = defects(), hide_possible_values = true)]
+    #[arg(long, value_name = "NAME", conflicts_with = "control", value_parser = defects(), hide_possible_values = true, help_heading = "Searches")]
     defect: Option<String>,
+    /// The fraction of runs, from 0 to 1, that are repeated and must produce identical events. These runs are
+    /// also checked as with --unlink.
+    #[arg(long, value_name = "F", value_parser = permille, default_value = "0.05", help_heading = "Searches")]
+    check_determinism: Permille,
+    /// How many runs to execute in parallel [default: one per core; with --live: one].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..), help_heading = "Execution")]
+    jobs: Option<u16>,
+    /// Stop after this time, for example 90s or 1h30m. If runs remain, the sweep is inconclusive.
+    #[arg(long, value_name = "TIME", value_parser = values::budget, help_heading = "Execution")]
+    wall_budget: Option<Duration>,
+    /// Start no more runs after the first failure.
+    #[arg(long, help_heading = "Execution")]
+    fail_fast: bool,
+    /// Run real processes instead of a simulation. The seed still determines every random choice of the scenario.
+    #[arg(long, conflicts_with_all = ["control", "defect", "check_determinism"], help_heading = "Execution")]
+    live: bool,
+    /// The folder with zipnet-server, zipnet-aggregator and zipnet-client [default: that of this binary].
+    #[arg(long, value_name = "DIR", requires = "live", help_heading = "Execution")]
+    bin_dir: Option<PathBuf>,
+    /// Results of earlier sweeps. Their failed seeds run first, and each failure cluster is marked as new, ongoing or
+    /// resolved; repeat for several files.
+    #[arg(long, value_name = "FILE", help_heading = "Earlier sweeps")]
+    previous: Vec<PathBuf>,
+    /// Compare each scenario's per-minute rates (traffic, writes, syncs, dials and rounds) with the baseline that an
+    /// earlier sweep saved in this file.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed"], help_heading = "Earlier sweeps")]
+    baseline: Option<PathBuf>,
+    /// Save a baseline if the sweep passes with at least five seeds. Entries of scenarios that were not run are kept.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed", "baseline", "shard"], help_heading = "Earlier sweeps")]
+    save_baseline: Option<PathBuf>,
+    /// Print the counters of each scenario: rounds, messages, faults, and where planted defects were found.
+    #[arg(long, short, help_heading = "Output")]
+    verbose: bool,
+    /// Write the result lines, as --format json prints them. This may be the file of --previous.
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    results: Option<PathBuf>,
     /// Write a JUnit file.
-    #[arg(long, value_name = "FILE", help_heading = "Output files")]
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
     junit: Option<PathBuf>,
     /// Write a report as one self-contained HTML file.
-    #[arg(long, value_name = "FILE", help_heading = "Output files")]
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
     report: Option<PathBuf>,
     /// Write the verdict as an in-toto statement with the predicate test-result.
-    #[arg(long, value_name = "FILE", conflicts_with = "live", help_heading = "Output files")]
+    #[arg(long, value_name = "FILE", conflicts_with = "live", help_heading = "Output")]
     statement: Option<PathBuf>,
     /// Write the resolved scenario, the result and the event log (with --live: the logs of all nodes) of each run into a
     /// folder.
-    #[arg(long, value_name = "DIR", help_heading = "Output files")]
+    #[arg(long, value_name = "DIR", help_heading = "Output")]
     out: Option<PathBuf>,
     /// Write a trace of each failed run into this folder, for `show` and `replay`.
-    #[arg(long, value_name = "DIR", conflicts_with = "live", help_heading = "Output files")]
+    #[arg(long, value_name = "DIR", conflicts_with = "live", help_heading = "Output")]
     traces: Option<PathBuf>,
     /// Also keep traces of passing runs, and every event of long runs, for `diff` and `query`. This executes each run twice.
-    #[arg(long, requires = "traces", help_heading = "Output files")]
+    #[arg(long, requires = "traces", help_heading = "Output")]
     trace_all: bool,
-    /// Compare each scenario's per-minute rates (traffic, writes, syncs, dials and rounds) with the baseline that an
-    /// earlier sweep saved in this file.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed"], help_heading = "Output files")]
-    baseline: Option<PathBuf>,
-    /// Save a baseline if the sweep passes with at least five seeds. Entries of scenarios that were not run are kept.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed", "baseline", "shard"], help_heading = "Output files")]
-    save_baseline: Option<PathBuf>,
 }
 
 pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
@@ -101,7 +109,9 @@ pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
     let misconfigured = |reason| fail(Exit::Configuration, reason);
     let binaries =
         flags.live.then(|| find_binaries(flags.bin_dir.as_deref())).transpose().map_err(misconfigured)?;
-    let baselines = flags.baseline.as_deref().map(sweep::baselines).transpose().map_err(misconfigured)?;
+    let baselines = flags.baseline.as_deref().map(baselines::read).transpose().map_err(misconfigured)?;
+    let plants = |defect: &str| flags.defect.as_deref() == Some(defect);
+    let previous = Memory::read(&flags.previous, &scenarios, plants).map_err(misconfigured)?;
     let seeds = match (flags.seed, flags.seeds) {
         (Some(seed), _) => Choice::One(seed),
         (None, Some(seeds)) => Choice::Sweep(seeds),
@@ -134,6 +144,8 @@ pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
             trace_all: flags.trace_all,
             baselines,
             save_baseline: flags.save_baseline,
+            previous,
+            results: flags.results,
         },
     )
 }

@@ -19,7 +19,7 @@ use crate::ui::terminal;
 #[command(group = ArgGroup::new("scenarios").args(["paths", "builtin"]).required(true).multiple(true))]
 pub(super) struct SelectFlags {
     /// Scenario files, or folders that contain them.
-    #[arg(value_name = "PATH")]
+    #[arg(value_name = "PATH", help_heading = None::<&str>)]
     paths: Vec<PathBuf>,
     /// Use scenarios that are built into this binary; repeat for several [default NAME: runbooks].
     ///

@@ -103,7 +103,7 @@ impl Failure {
 /// Executes a run and returns its failure, if any.
 pub(crate) fn made(job: &Job) -> Option<(Failure, Option<RunResult>)> {
     match process::run(job, &Fence::default()) {
-        Outcome::Cut => None,
+        Outcome::Cut => Some((Failure::Broken("the run was interrupted".to_owned()), None)),
         Outcome::Broken(broken) => {
             let place = broken.said.lines().find(|line| line.contains("panicked at")).unwrap_or(&broken.what);
             Some((Failure::Broken(place.to_owned()), None))

@@ -1,6 +1,6 @@
 //! What the runs of a scenario add up to.
 
-use zipnet_reports::baseline::{Baseline, RUNS_MIN};
+use zipnet_reports::baseline::RUNS_MIN;
 use zipnet_reports::coverage::Coverage;
 use zipnet_reports::{Exit, Finding, Measured, RunResult, Seen, Verdict};
 use zipnet_scenarios_format::scenario::Threshold;
@@ -13,6 +13,9 @@ use super::task::{Before, Hunt, Task};
 
 /// The property of a finding that compares with an earlier sweep.
 pub(crate) const BASELINE: &str = "baseline";
+
+/// The property of a finding that runs were not made.
+pub(crate) const COMPLETENESS: &str = "completeness";
 
 /// What a scenario came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +41,7 @@ pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
     if unfinished {
         let detail = format!("only {} were made: {}", task.runs(), cut.unwrap_or("the sweep ended early"));
         let sentence = "Every requested run is executed.";
-        findings.push(finding(Verdict::Inconclusive, "completeness", sentence, detail));
+        findings.push(finding(Verdict::Inconclusive, COMPLETENESS, sentence, detail));
     }
     // A demand that some seed meets needs all seeds; so does a statistic. What already happened stays happened.
     // Without any result there is nothing to judge, and the broken runs say enough.
@@ -55,12 +58,17 @@ pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
         findings.extend(never(&sometimes, &format!("it happened in none of {seeds} seeds; try more seeds")));
         findings.extend(never(&faults, &format!("the fault fired in none of {seeds} seeds; try more seeds")));
         findings.extend(thresholds.iter().filter_map(exceeded));
-        findings.extend(changed(&task.before, &task.scenario.name, &results));
+        findings.extend(changed(&task.before, &results));
     }
     if task.until_saturated && !unfinished {
         findings.extend(unsaturated(&results));
     }
     let hunt = task.hunt.as_ref().map(|hunt| hunted(task, hunt, unfinished, &mut findings));
+    for reported in &task.reported {
+        if findings.iter().all(|it| (it.verdict, &it.property) != (reported.verdict, &reported.property)) {
+            findings.push(reported.clone());
+        }
+    }
 
     let mut exit = Exit::Held;
     for done in task.sweep.done.values() {
@@ -197,18 +205,18 @@ fn exceeded(measured: &Measured) -> Option<Finding> {
 }
 
 /// Whether as much happens as in an earlier sweep.
-fn changed(before: &Before, scenario: &str, results: &[&RunResult]) -> Option<Finding> {
+fn changed(before: &Before, results: &[&RunResult]) -> Option<Finding> {
     let (verdict, detail) = match before {
         Before::Unasked => return None,
-        Before::Missing => (Verdict::Inconclusive, "the baseline lacks this scenario".to_owned()),
+        Before::Missing => (
+            Verdict::Inconclusive,
+            "the baseline has no entry with the name and title of this scenario".to_owned(),
+        ),
         Before::Known(_) if results.len() < RUNS_MIN => (
             Verdict::Inconclusive,
             format!("a comparison needs {RUNS_MIN} runs, but there are {}", results.len()),
         ),
-        Before::Known(before) => {
-            let changes = Baseline::of(scenario, results).map(|now| before.changes(&now)).unwrap_or_default();
-            (Verdict::Violated, changes.join("; "))
-        }
+        Before::Known(before) => (Verdict::Violated, before.compare(results).join("; ")),
     };
     let sentence = "The per-minute rates of nodes match the baseline.";
     (!detail.is_empty()).then(|| finding(verdict, BASELINE, sentence, detail))
@@ -229,9 +237,8 @@ fn statistic(stat: Stat, sorted: &[u64]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use zipnet_reports::Counts;
+    use zipnet_reports::baseline::{Baseline, Baselines};
 
     use super::*;
     use crate::sweep::Options;
@@ -259,12 +266,13 @@ mod tests {
         let drive = |options: &Options, messages| drive(plain(), options, |job| run(messages, job.seed));
         let earlier: Vec<RunResult> = (0..20).map(|seed| run(500, seed)).collect();
         let baseline = Baseline::of(&plain().name, &earlier.iter().collect::<Vec<_>>());
-        let known = baseline.map(|baseline| (plain().name, baseline)).into_iter().collect();
+        let mut known = Baselines::default();
+        known.put(&plain().stored_names, baseline.unwrap());
         let options = Options { baselines: Some(known), ..options() };
         assert_eq!(drive(&options, 500).findings, []);
         let more = drive(&options, 900);
         assert_eq!((more.exit, more.findings[0].property.as_str()), (Exit::Violated, "baseline"));
-        let unknown = Options { baselines: Some(BTreeMap::new()), ..options };
+        let unknown = Options { baselines: Some(Baselines::default()), ..options };
         assert_eq!(drive(&unknown, 500).exit, Exit::Inconclusive);
     }
 

@@ -1,24 +1,27 @@
-//! Several sweeps that were shards of one, judged together.
+//! Judges the results of several sweeps and their shards together.
+//!
+//! The runs of a scenario are pooled if they have the same mode. Each sweep is also judged alone, so that merging never
+//! improves its result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use clap::Args;
-use zipnet_reports::{Exit, RunResult};
+use zipnet_reports::{Exit, Finding, Mode, RunResult};
 use zipnet_scenarios_format::builtin_path;
 
+use self::shards::Shard;
 use super::Options;
-use super::choice::{Choice, Seeds};
-use super::judge::BASELINE;
+use super::judge::{BASELINE, COMPLETENESS, judge};
+use super::memory::Memory;
 use super::report::Reporter;
 use super::selection::{self, Selected};
 use super::task::Task;
 use crate::about;
-use crate::sweep::one::Extra;
-use crate::ui::say::{Format, fail, warn};
-use crate::ui::terminal;
+use crate::ui::say::{Format, fail};
 
 mod shards;
+mod sweeps;
 
 /// What to merge.
 #[derive(Debug, Args)]
@@ -44,6 +47,12 @@ pub(crate) struct Flags {
     /// The folder with the traces of the shards, so that the results can refer to them.
     #[arg(long, value_name = "DIR")]
     traces: Option<PathBuf>,
+    /// Write the result lines, as --format json prints them.
+    #[arg(long, value_name = "FILE")]
+    results: Option<PathBuf>,
+    /// Earlier results. Each failure cluster is marked as new, ongoing or resolved; repeat for several files.
+    #[arg(long, value_name = "FILE")]
+    previous: Vec<PathBuf>,
 }
 
 /// Judges the runs of all files as one sweep. Scenarios are read again; they must not have changed.
@@ -51,89 +60,107 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     merge(flags).unwrap_or_else(|(exit, reason)| fail(exit, reason))
 }
 
-/// The runs of all shards, by scenario file.
-type Runs = BTreeMap<String, Vec<RunResult>>;
-
 fn merge(flags: &Flags) -> Result<Exit, (Exit, String)> {
     let mut shards = Vec::new();
     for file in &flags.files {
         shards.append(&mut shards::read(file)?);
     }
-    let mut runs = runs(&shards)?;
-    let scenarios = scenarios(&runs)?;
-    let (expected, missing) = shards::account(&shards, &scenarios);
-    let sweeps: Vec<_> = shards.iter().map(|shard| shard.sweep.clone()).collect();
-    let has_control = |scenario: &Selected, runs: &[RunResult]| {
-        scenario
-            .control
-            .as_ref()
-            .is_some_and(|control| runs.iter().any(|run| run.defect.as_ref() == Some(&control.defect)))
-    };
+    refuse_duplicates(&shards)?;
+    let scenarios = scenarios(&shards)?;
+    let plants = |defect: &str| shards.iter().any(|shard| shard.mode.defect.as_deref() == Some(defect));
     let options = Options {
-        seeds: Choice::Sweep(Seeds::None),
-        live: sweeps.iter().find_map(|sweep| sweep.live.as_ref()).map(PathBuf::from),
-        control: scenarios.iter().any(|scenario| has_control(scenario, &runs[&scenario.path])),
-        // Either way, the faults of the files have not struck.
-        extra: Extra { strike: runs.values().flatten().any(|run| run.strike.is_some()), swarm: false },
+        live: shards.iter().find_map(|shard| shard.sweep.live.as_ref()).map(PathBuf::from),
         junit: flags.junit.clone(),
         report: flags.report.clone(),
         statement: flags.statement.clone(),
+        results: flags.results.clone(),
         format: flags.format,
         verbose: flags.verbose,
         traces: flags.traces.clone(),
+        previous: Memory::read(&flags.previous, &scenarios, plants)
+            .map_err(|it| (Exit::Configuration, it))?,
         ..Options::default()
     };
     if options.live.is_some() && options.statement.is_some() {
         let reason = "cannot write a statement about runs on real processes: their results do not identify the binaries";
         return Err((Exit::Configuration, reason.to_owned()));
     }
+    let mut inputs = flags.files.iter().filter_map(|file| file.canonicalize().ok());
+    if let Some(input) = inputs
+        .find(|input| flags.results.as_ref().and_then(|it| it.canonicalize().ok()).as_ref() == Some(input))
+    {
+        return Err((Exit::Configuration, format!("--results would overwrite {}", input.display())));
+    }
     if let Err(exit) = options.prepare_files() {
         return Ok(exit);
     }
-    let mut tasks: Vec<Task> = scenarios
-        .into_iter()
-        .map(|scenario| {
-            let runs = runs.remove(&scenario.path).unwrap_or_default();
-            Task::of_runs(scenario, &options, runs)
-        })
-        .collect();
-    // A run that crashed has no line; what its shard ended with tells of it.
-    let broken = sweeps.iter().any(|sweep| sweep.exit == Exit::Internal.code());
-    let exit = if broken { Exit::Internal } else { Exit::Held };
-    let mut exit = if missing.is_some() { exit.and(Exit::Inconclusive) } else { exit };
-    // Only the shard had the baseline, so its finding cannot be judged anew.
-    for scenario in shards.iter().flat_map(|shard| &shard.scenarios) {
-        for finding in scenario.findings.iter().filter(|finding| finding.property == BASELINE) {
-            warn(&terminal::wrap("error: ", &format!("{}: {finding}", scenario.name)));
-            exit = exit.and(finding.exit());
-        }
-    }
+    let sweeps = sweeps::of(&shards);
+    let (expected, missing) = sweeps::account(&sweeps, &scenarios);
+    let mut tasks: Vec<Task> = scenarios.iter().flat_map(|scenario| tasks(scenario, &sweeps)).collect();
+    let judged = tasks.iter().fold(Exit::Held, |exit, task| exit.and(judge(task, None).exit));
+    let ended = shards.iter().map(Shard::least_exit).fold(Exit::Held, Exit::and);
+    let exit = if ended.outranks(judged) { ended } else { Exit::Held };
+    let exit = if missing.is_some() { exit.and(Exit::Inconclusive) } else { exit };
     let mut reporter = Reporter::new(&options, &tasks);
-    reporter.recall(&tasks, &sweeps, expected, exit);
+    reporter.recall(&tasks, &Vec::from_iter(shards.iter().map(|shard| shard.sweep.clone())), expected, exit);
     Ok(reporter.conclude(&mut tasks, missing.as_deref(), None))
 }
 
-fn runs(shards: &[shards::Shard]) -> Result<Runs, (Exit, String)> {
-    let (mut runs, mut seen) = (Runs::new(), BTreeSet::new());
+/// A task for each mode in which a scenario was run.
+fn tasks(scenario: &Selected, sweeps: &[Vec<&Shard>]) -> Vec<Task> {
+    let mut by_mode: BTreeMap<&Mode, (Vec<&Shard>, Vec<Finding>)> = BTreeMap::new();
+    for sweep in sweeps.iter().filter(|sweep| sweep.iter().any(|it| it.runs.contains_key(&scenario.path))) {
+        let (shards, findings) = by_mode.entry(&sweep[0].mode).or_default();
+        shards.extend(sweep);
+        findings.extend(findings_alone(scenario, sweep));
+    }
+    let has_several = by_mode.len() > 1;
+    let task = |(mode, (shards, reported)): (&Mode, (Vec<&Shard>, Vec<Finding>))| {
+        let mut task = shards::task(scenario, &shards);
+        task.reported = reported;
+        if has_several && !mode.is_plain() {
+            task.scenario.name = format!("{} {mode}", scenario.name);
+        }
+        task
+    };
+    by_mode.into_iter().map(task).collect()
+}
+
+/// What the shards of one sweep find wrong with a scenario, without those of any other sweep.
+fn findings_alone(scenario: &Selected, sweep: &[&Shard]) -> Vec<Finding> {
+    let lines = sweep.iter().flat_map(|shard| &shard.scenarios).filter(|it| it.scenario == scenario.path);
+    let reported = lines.flat_map(|line| &line.findings).filter(|it| it.property != COMPLETENESS).cloned();
+    if sweep[0].is_unsharded() {
+        return reported.collect();
+    }
+    // Only the shards had the baseline, so that finding cannot be judged anew.
+    let judged = judge(&shards::task(scenario, sweep), None).findings;
+    judged.into_iter().chain(reported.filter(|finding| finding.property == BASELINE)).collect()
+}
+
+fn refuse_duplicates(shards: &[Shard]) -> Result<(), (Exit, String)> {
+    let mut seen = BTreeSet::new();
     for shard in shards {
         for run in shard.runs.values().flatten() {
-            if !seen.insert((&run.scenario, run.seed, &run.defect)) {
+            if !seen.insert((&run.scenario, run.seed, &run.defect, &shard.mode)) {
                 let reason =
                     format!("{}: {} with seed {} appears twice", shard.place, run.scenario, run.seed);
                 return Err((Exit::Configuration, reason));
             }
-            runs.entry(run.scenario.clone()).or_default().push(run.clone());
         }
     }
-    if runs.is_empty() {
-        Err((Exit::NothingSelected, "there is no run in these files".to_owned()))
-    } else {
-        Ok(runs)
+    if seen.is_empty() {
+        return Err((Exit::NothingSelected, "there is no run in these files".to_owned()));
     }
+    Ok(())
 }
 
 /// The scenarios of the runs, as they were when these were made.
-fn scenarios(runs: &Runs) -> Result<Vec<Selected>, (Exit, String)> {
+fn scenarios(shards: &[Shard]) -> Result<Vec<Selected>, (Exit, String)> {
+    let mut runs: BTreeMap<&String, Vec<&RunResult>> = BTreeMap::new();
+    for (path, own) in shards.iter().flat_map(|shard| &shard.runs) {
+        runs.entry(path).or_default().extend(own);
+    }
     let paths: Vec<PathBuf> = runs.keys().map(PathBuf::from).collect();
     let scenarios = selection::read_files(&paths).map_err(|refusals| {
         let reasons: Vec<String> = refusals.iter().map(ToString::to_string).collect();

@@ -109,7 +109,7 @@ impl Extra {
 impl Flags {
     /// The path of the text event log, if one is requested.
     fn event_log(&self) -> Option<PathBuf> {
-        let beside = |trace: &PathBuf| trace.with_extension("events");
+        let beside = |trace: &PathBuf| trace.with_added_extension(format!("{}.events", std::process::id()));
         self.out.as_ref().map(|out| out.join("events.log")).or_else(|| self.trace.as_ref().map(beside))
     }
 }
@@ -290,7 +290,7 @@ pub(crate) fn command(name: &str, scenario: &Path, seed: u64, extra: Extra, defe
     let defect = defect.map(|name| format!(" --defect {name}")).unwrap_or_default();
     let scenario = match embedded::scenario_at(scenario) {
         Some((name, _)) => format!("--builtin {name}"),
-        None => quoted(&scenario.display().to_string()),
+        None => quoted_path(scenario),
     };
     format!("zipnet-sim {name} {scenario} --seed {seed}{extra}{defect}")
 }
@@ -299,12 +299,14 @@ pub(crate) fn command(name: &str, scenario: &Path, seed: u64, extra: Extra, defe
 pub(crate) fn reproduce_live(scenario: &Path, seed: u64, extra: Extra, folder: &Path) -> String {
     let own = std::env::current_exe().ok();
     let is_default = own.as_deref().and_then(Path::parent).is_some_and(|own| own == folder);
-    let folder = if is_default {
-        String::new()
-    } else {
-        format!(" --bin-dir {}", quoted(&folder.display().to_string()))
-    };
+    let folder = if is_default { String::new() } else { format!(" --bin-dir {}", quoted_path(folder)) };
     format!("{} --live{folder}", reproduce(scenario, seed, extra, None))
+}
+
+/// Quotes a path for the shell, so that no command takes it for an option.
+pub(crate) fn quoted_path(path: &Path) -> String {
+    let path = path.display().to_string();
+    quoted(&if path.starts_with('-') { format!("./{path}") } else { path })
 }
 
 /// Quotes a word for the shell.

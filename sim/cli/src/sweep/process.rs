@@ -4,8 +4,9 @@ use core::ops::Range;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{Read, Write as _};
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use clap::ValueEnum as _;
@@ -20,7 +21,7 @@ use zipnet_sim_world::util::lock;
 use crate::about;
 use crate::live::process::own_binary;
 use crate::sweep::one::Extra;
-use crate::sweep::{determinism, one};
+use crate::sweep::{INTERRUPTED, determinism, one};
 
 /// One run to be made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -353,6 +354,10 @@ fn start(job: &Job, wanted: &Wanted<'_>, fence: &Fence) -> Result<RunResult, Tro
         fence.inner().unwritten.get_or_insert(said);
         return Ok(result);
     }
+    if is_interrupted(status, job) {
+        // A signal to the process group may reach a run before the sweep has handled its own.
+        fence.close_softly(INTERRUPTED);
+    }
     if !status.success() {
         return Err(if fence.is_closed() && (status.code().is_none() || job.live.is_some()) {
             Trouble::Cut
@@ -366,8 +371,7 @@ fn start(job: &Job, wanted: &Wanted<'_>, fence: &Fence) -> Result<RunResult, Tro
 fn arguments(job: &Job, wanted: &Wanted<'_>) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = vec![
         "one".into(),
-        "--scenario".into(),
-        job.scenario.clone().into(),
+        path_flag("--scenario", &job.scenario),
         // The file may have been changed since it was read.
         "--read-stdin".into(),
     ];
@@ -382,14 +386,14 @@ fn arguments(job: &Job, wanted: &Wanted<'_>) -> Vec<OsString> {
     }
     arguments.extend(job.extra.flag().map(OsString::from));
     if let Some(folder) = &job.live {
-        arguments.extend(["--live".into(), folder.into()]);
+        arguments.push(path_flag("--live", folder));
         arguments.extend(["--parent".into(), std::process::id().to_string().into()]);
     }
     if let Some(out) = wanted.out {
-        arguments.extend(["--out".into(), out.into()]);
+        arguments.push(path_flag("--out", out));
     }
     if let Some(trace) = wanted.trace {
-        arguments.extend(["--trace".into(), trace.into()]);
+        arguments.push(path_flag("--trace", trace));
         arguments.extend(job.trace_all.then(|| "--whole".into()));
     }
     if let Some(speech) = wanted.outside.and_then(|speech| speech.to_possible_value()) {
@@ -405,6 +409,18 @@ fn arguments(job: &Job, wanted: &Wanted<'_>) -> Vec<OsString> {
         arguments.extend(["--window".into(), format!("{}..{}", window.start, window.end).into()]);
     }
     arguments
+}
+
+/// One argument, so that a path that begins with a hyphen is no option.
+fn path_flag(flag: &str, path: &Path) -> OsString {
+    [flag.as_ref(), "=".as_ref(), path.as_os_str()].into_iter().collect()
+}
+
+/// Whether a run was asked to end from outside. A run on real processes handles the signal, and exits without a result.
+fn is_interrupted(status: ExitStatus, job: &Job) -> bool {
+    let signal = status.signal().and_then(|number| Signal::try_from(number).ok());
+    matches!(signal, Some(Signal::SIGINT | Signal::SIGTERM | Signal::SIGHUP))
+        || job.live.is_some() && status.code() == Some(Exit::Inconclusive.code().into())
 }
 
 fn read(pipe: Option<impl Read>) -> Vec<u8> {

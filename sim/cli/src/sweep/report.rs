@@ -2,31 +2,30 @@
 //!
 //! - [`lines`]: the columns; [`summary`]: the counts; [`counters`]: what `--verbose` adds.
 //! - [`failure`]: a run that failed.
+//! - [`page`]: the diagrams and traces of the HTML report.
 //! - [`progress`]: the progress bar.
 //! - [`junit`], [`github`]: output for CI systems.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 use std::{fs, io};
 
-use zipnet_reports::cluster::{Alike, Example};
 use zipnet_reports::coverage::Coverage;
 use zipnet_reports::words::{counted, counted_len};
 use zipnet_reports::{
-    Build, Exit, Finding, Hunt, Line, Plan, Report, RunResult, ScenarioResult, Seconds, Suite, SweepResult,
-    Verdict,
+    Build, ClusterResult, Exit, Finding, Hunt, Line, Plan, Report, RunResult, ScenarioResult, Scope, Seconds,
+    Suite, SweepResult, Verdict,
 };
 use zipnet_sim_world::util::count;
 
 use super::judge::{Judgement, judge};
-use super::process::{self, Fence, Job, Outcome, Part};
+use super::process::{Job, Outcome, Part};
 use super::task::{Task, written_trace};
-use super::{INTERRUPTED, Options};
+use super::{INTERRUPTED, Options, memory};
 use crate::about;
 use crate::stopwatch::Stopwatch;
 use crate::sweep::one;
-use crate::ui::say::{Format, note, say_coloured, warn, warn_coloured};
+use crate::ui::say::{Format, say_coloured, say_json, warn, warn_coloured};
 use crate::ui::{output, terminal};
 
 mod counters;
@@ -34,6 +33,7 @@ mod failure;
 mod github;
 mod junit;
 mod lines;
+mod page;
 mod progress;
 mod summary;
 
@@ -75,6 +75,10 @@ pub(crate) struct Reporter<'o> {
     build: Build,
     builds: Vec<Build>,
     plan: Option<Plan>,
+    scope: Scope,
+    clusters: Vec<ClusterResult>,
+    /// The result lines so far, if they go to a file.
+    results: String,
     /// Further lines of the summary, about what was covered.
     covered: Vec<String>,
     /// How long the slowest shard took, if shards are merged.
@@ -91,7 +95,8 @@ impl<'o> Reporter<'o> {
             Format::Json => console::colors_enabled_stderr(),
         };
         let names = tasks.iter().map(|task| task.scenario.name.as_str());
-        let is_for_tools = options.statement.is_some() || options.format == Format::Json;
+        let is_for_tools =
+            options.statement.is_some() || options.results.is_some() || options.format == Format::Json;
         let build = if is_for_tools { about::build_with_sha256() } else { about::build().clone() };
         Self {
             options,
@@ -108,6 +113,9 @@ impl<'o> Reporter<'o> {
             builds: vec![build.clone()],
             build,
             plan: None,
+            scope: Scope::default(),
+            clusters: Vec::new(),
+            results: String::new(),
             covered: Vec::new(),
             shard_time: None,
             layout: Layout::new(terminal::width(), has_color, names),
@@ -177,7 +185,8 @@ impl<'o> Reporter<'o> {
         if result.verdict == Verdict::Held {
             return;
         }
-        if let Some(link) = self.link(&task.scenario.name, result) {
+        let trace = written_trace(self.options, &task.scenario, result);
+        if let Some(link) = trace.as_deref().and_then(|trace| page::link(self.options, trace)) {
             self.page.add_trace(&task.scenario.path, result.seed, &link);
         }
         let shown = self.shown.entry(index).or_default();
@@ -189,28 +198,13 @@ impl<'o> Reporter<'o> {
             let lead = self.layout.paint(result.exit(), &format!("{:>7} {}", "---", result.verdict)) + " ";
             let title = format!("{} seed {}", task.scenario.name, result.seed);
             let mut lines = vec![terminal::wrap_to(self.layout.width, &lead, &title), describe(result)];
-            if let Some(trace) = written_trace(self.options, &task.scenario.name, result) {
-                lines.push(verbatim(&format!(
-                    "zipnet-sim show {}",
-                    one::quoted(&trace.display().to_string())
-                )));
-            }
+            lines.extend(trace.map(|it| verbatim(&format!("zipnet-sim show {}", one::quoted_path(&it)))));
             self.line(&(lines.join("\n") + "\n"));
         }
         if let Some(failure) = &result.failure {
             let text = format!("{}: {} {}", failure.property, failure.sentence, failure.detail);
             self.progress.suspend(|| annotate(&failure.file, failure.line, &text));
         }
-    }
-
-    /// The trace of a run, relative to the folder of the report.
-    fn link(&self, scenario: &str, result: &RunResult) -> Option<String> {
-        let trace = written_trace(self.options, scenario, result)?.canonicalize().ok()?;
-        let folder =
-            std::path::absolute(self.options.report.as_ref()?).ok()?.parent()?.canonicalize().ok()?;
-        let (up, rest) =
-            folder.ancestors().enumerate().find_map(|(up, it)| Some((up, trace.strip_prefix(it).ok()?)))?;
-        Some(format!("{}{}", "../".repeat(up), rest.display()))
     }
 
     /// Prints the line of each scenario that is finished, in the order of the selection.
@@ -239,6 +233,8 @@ impl<'o> Reporter<'o> {
             self.has_write_error = true;
         }
         let elapsed: Seconds = self.watch.elapsed().into();
+        self.scope = scope(tasks);
+        self.clusters = memory::clusters(tasks, self.options.previous.as_ref());
         self.page.add(&self.last_line(cut, elapsed));
         if let Some(path) = &self.options.statement {
             self.written(path, fs::write(path, self.page.to_statement(&self.builds)));
@@ -246,12 +242,19 @@ impl<'o> Reporter<'o> {
         if let Some(path) = &self.options.report {
             self.page.draw(|alike, run| match cut {
                 Some(INTERRUPTED) => Err(INTERRUPTED.to_owned()),
-                Some(_) | None => events(tasks, self.options, alike, run),
+                Some(_) | None => page::events(tasks, alike, run),
             });
+            for (file, written) in page::write_viewers(&mut self.page, tasks, self.options) {
+                self.written(&file, written);
+            }
             self.written(path, fs::write(path, self.page.to_html()));
         }
         if let Some(path) = github::step_summary() {
             self.written(&path, github::append(&path, &self.page.to_markdown()));
+        }
+        if let Some(path) = &self.options.results {
+            let text = core::mem::take(&mut self.results) + &self.last_line(cut, elapsed).to_text();
+            self.written(path, output::replace(path, &text));
         }
         self.data(&self.last_line(cut, elapsed));
         self.line(&self.summary(cut, self.shard_time.unwrap_or(elapsed)));
@@ -286,6 +289,8 @@ impl<'o> Reporter<'o> {
             shard: self.options.shard.name(),
             plan: self.plan.clone(),
             command: Some(command()),
+            scope: self.scope.clone(),
+            clusters: self.clusters.clone(),
             scenarios: tally.scenarios,
             runs: tally.runs,
             passed: tally.passed(),
@@ -301,7 +306,7 @@ impl<'o> Reporter<'o> {
         let (layout, tally) = (self.layout, &self.tally);
         let mut lines = vec![String::new()];
         let clusters = self.page.unexpected();
-        if clusters.runs() > 1 {
+        if clusters.runs() > 1 || self.clusters.iter().any(|cluster| cluster.trend.is_some()) {
             for line in clusters.to_string().lines() {
                 let is_command = line.trim_start().starts_with("smallest:");
                 lines.push(if is_command {
@@ -320,6 +325,7 @@ impl<'o> Reporter<'o> {
         let stopped = cut.map(|reason| format!("{label}: {reason}"));
         lines.extend(
             counts
+                .chain([self.scope.to_string()])
                 .chain(self.covered.clone())
                 .chain(stopped)
                 .chain([self.outcome()])
@@ -366,6 +372,8 @@ impl<'o> Reporter<'o> {
             title: task.scenario.title.clone(),
             text: about::digest(task.scenario.text.as_bytes()),
             outcome: outcome_word(judgement.exit).to_owned(),
+            mode: task.mode.clone(),
+            scope: scope(core::slice::from_ref(task)),
             seeds: count(seeds(task)),
             runs: count(task.runs()),
             held: count(held),
@@ -434,9 +442,12 @@ impl<'o> Reporter<'o> {
     }
 
     /// Prints a line for machines, if these are asked for.
-    fn data(&self, line: &Line) {
+    fn data(&mut self, line: &Line) {
+        if self.options.results.is_some() {
+            self.results.push_str(&line.to_text());
+        }
         if self.options.format == Format::Json {
-            self.progress.suspend(|| note(line.write(io::stdout().lock())));
+            self.progress.suspend(|| say_json(&line.to_text()));
         }
     }
 
@@ -463,24 +474,8 @@ fn repeat_hunt(task: &Task, finding: &Finding) -> Option<String> {
     Some(one::reproduce(path, seed, one::Extra::default(), Some(&hunt.planted.defect)))
 }
 
-/// The events of a run up to its failure. Runs do not keep theirs, so it is made again.
-fn events(tasks: &[Task], options: &Options, alike: &Alike, run: &Example) -> Result<String, String> {
-    if options.live.is_some() {
-        return Err("runs on real processes cannot be repeated".to_owned());
-    }
-    let task =
-        tasks.iter().find(|task| task.scenario.path == run.scenario).ok_or("its scenario is unknown")?;
-    let text = Arc::clone(&task.scenario.text);
-    let alone = Job::alone(PathBuf::from(&run.scenario), text, run.seed, alike.defect.clone());
-    let window = 0..run.failure.event.saturating_add(1);
-    let again = process::again(&Job { extra: options.extra, ..alone }, Some(&window), &Fence::default())?;
-    if again.chain != run.chain {
-        Err("the run diverged when it was repeated".to_owned())
-    } else if Alike::of(&again).as_ref() != Some(alike) {
-        Err("the failure shows only when two runs are compared".to_owned())
-    } else {
-        Ok(again.window.join("\n"))
-    }
+fn scope(tasks: &[Task]) -> Scope {
+    Scope::of(tasks.iter().flat_map(|task| task.results().map(move |run| (&task.mode, run))))
 }
 
 /// How many different seeds a scenario was run with.

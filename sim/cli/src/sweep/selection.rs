@@ -13,6 +13,7 @@ use zipnet_scenarios_format::verbs::Do;
 use zipnet_scenarios_format::words::Word as _;
 use zipnet_scenarios_format::{Diagnostic, Scenario, folder};
 
+use super::names;
 use super::variant::Variant;
 use crate::embedded;
 use crate::ui::say::warn;
@@ -30,6 +31,10 @@ pub(crate) struct Selected {
     pub(crate) text: Arc<str>,
     /// Folder and name without the extension; unique within a selection.
     pub(crate) name: String,
+    /// How the names of its traces begin; also unique.
+    pub(crate) trace_stem: String,
+    /// The names under which a baseline may have it. It is saved under the first.
+    pub(crate) stored_names: Vec<String>,
     /// The title it gives itself.
     pub(crate) title: String,
     /// What it can be selected by.
@@ -179,10 +184,11 @@ pub(crate) fn read_files(files: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreada
     let (mut selected, mut refusals) = (Vec::new(), Vec::new());
     for file in files {
         match load(file) {
-            Ok((scenario, text)) => selected.push(Selected::new(file, text.into(), &scenario, &selected)),
+            Ok((scenario, text)) => selected.push(Selected::new(file, text.into(), &scenario)),
             Err(refusal) => refusals.push(refusal),
         }
     }
+    names::disambiguate(&mut selected);
     if refusals.is_empty() { Ok(selected) } else { Err(refusals) }
 }
 
@@ -211,7 +217,7 @@ pub(crate) fn parse(path: &Path, text: &str) -> Result<Scenario, Unreadable> {
 }
 
 impl Selected {
-    fn new(path: &Path, text: Arc<str>, scenario: &Scenario, others: &[Self]) -> Self {
+    fn new(path: &Path, text: Arc<str>, scenario: &Scenario) -> Self {
         let sometimes = scenario.expects.iter().filter(|expect| match expect.what {
             Expectation::Sometimes { .. } => true,
             Expectation::Always(_) | Expectation::Eventually { .. } => false,
@@ -221,7 +227,9 @@ impl Selected {
         Self {
             path: path.display().to_string(),
             text,
-            name: name(path, others),
+            name: names::short(path),
+            trace_stem: String::new(),
+            stored_names: names::stored(path),
             title: scenario.title.clone(),
             tags: scenario.tags.clone(),
             seeds: scenario.seeds.clone(),
@@ -258,23 +266,4 @@ pub(crate) const fn bound(amount: Amount) -> u64 {
         Amount::Count(count) => count,
         Amount::Time(span) => span.millis(),
     }
-}
-
-/// `folder/stem`, with a number behind it where that is taken.
-fn name(path: &Path, others: &[Selected]) -> String {
-    let (variant, path) = Variant::split(path);
-    let prefix = variant.prefix('-');
-    let path = embedded::scenario_at(path).map_or(path, |(name, _)| Path::new(name));
-    let word = |part: Option<&std::ffi::OsStr>| part.map(|part| part.to_string_lossy().into_owned());
-    let stem = word(path.file_stem()).unwrap_or_default();
-    let short = match word(path.parent().and_then(Path::file_name)) {
-        Some(folder) => format!("{prefix}{folder}/{stem}"),
-        None => format!("{prefix}{stem}"),
-    };
-    let is_taken = |name: &str| others.iter().any(|other| other.name == name);
-    let numbered = (2_u64..).map(|number| format!("{short}-{number}"));
-    core::iter::once(short.clone())
-        .chain(numbered)
-        .find(|name| !is_taken(name))
-        .expect("there are more numbers than scenarios")
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use zipnet_reports::baseline::Baseline;
 use zipnet_reports::coverage::{self, Coverage};
-use zipnet_reports::{RunResult, Verdict};
+use zipnet_reports::{Finding, Mode, RunResult, Verdict};
 use zipnet_sim_world::util::count;
 
 use super::Options;
@@ -22,6 +22,10 @@ use crate::sweep::one::Extra;
 pub(crate) struct Task {
     /// The scenario.
     pub(crate) scenario: Selected,
+    /// The flags with which it is run and judged.
+    pub(crate) mode: Mode,
+    /// What the sweeps that are merged have found, which the merged runs may no longer show.
+    pub(crate) reported: Vec<Finding>,
     /// The runs that must hold.
     pub(crate) sweep: Sweep,
     /// The runs that must fail, if there are such.
@@ -32,8 +36,6 @@ pub(crate) struct Task {
     pub(crate) until_saturated: bool,
     check_determinism: Permille,
     live: Option<PathBuf>,
-    defect: Option<String>,
-    extra: Extra,
     unlink: bool,
     out: Option<PathBuf>,
     traces: Option<PathBuf>,
@@ -56,6 +58,8 @@ pub(crate) enum Before {
 /// Runs that must hold.
 #[derive(Debug, Default)]
 pub(crate) struct Sweep {
+    /// The seeds that failed in an earlier sweep, and have not begun.
+    remembered: BTreeSet<u64>,
     waiting: Schedule,
     running: BTreeSet<u64>,
     /// A run was ended before it had a result.
@@ -130,21 +134,27 @@ impl Task {
         let until_saturated = options.until_saturated && canary.is_none();
         let judged_over_seeds = canary.is_none() && hunts && !matches!(options.seeds, Choice::One(_));
         let before = options.baselines.as_ref().map_or(Before::Unasked, |baselines| {
-            baselines.get(&scenario.name).cloned().map_or(Before::Missing, Before::Known)
+            baselines
+                .find(&scenario.stored_names, &scenario.title)
+                .cloned()
+                .map_or(Before::Missing, Before::Known)
         });
         let unlink =
             options.unlink || options.live.is_none() && scenario.tags.iter().any(|tag| tag == "unlink");
+        let mode = options.mode();
+        let failed = options.previous.iter().flat_map(|previous| previous.seeds(&scenario, &mode));
+        let remembered = failed.filter(|seed| falls_to_shard(*seed, options)).collect();
         Self {
             scenario,
+            mode,
+            reported: Vec::new(),
             before,
-            sweep: Sweep { waiting, ..Sweep::default() },
+            sweep: Sweep { remembered, waiting, ..Sweep::default() },
             hunt,
             judged_over_seeds,
             until_saturated,
             check_determinism: options.check_determinism,
             live: options.live.clone(),
-            defect: options.defect.clone(),
-            extra: options.extra,
             unlink,
             out: options.out.clone(),
             traces: options.traces.clone(),
@@ -209,6 +219,9 @@ impl Task {
 
     /// The next run to make, if one can be made right now.
     pub(crate) fn next(&mut self, index: usize) -> Option<Job> {
+        if let Some(job) = self.next_remembered(index) {
+            return Some(job);
+        }
         if let Some((seed, defect)) =
             self.hunt.as_mut().and_then(|hunt| Some((hunt.next()?, hunt.planted.defect.clone())))
         {
@@ -220,7 +233,19 @@ impl Task {
         }
         let seed = self.sweep.next()?;
         let repeat = determinism::is_selected(&self.scenario.path, seed, self.check_determinism);
-        Some(self.job(index, Part::Sweep, seed, self.defect.clone(), repeat))
+        Some(self.job(index, Part::Sweep, seed, self.mode.defect.clone(), repeat))
+    }
+
+    /// The next run that failed in an earlier sweep. It is repeated, since it may have failed only in that comparison.
+    pub(crate) fn next_remembered(&mut self, index: usize) -> Option<Job> {
+        let seed = self.sweep.remembered.pop_first()?;
+        self.sweep.running.insert(seed);
+        Some(self.job(index, Part::Sweep, seed, self.mode.defect.clone(), !self.mode.live))
+    }
+
+    /// The faults that replace those of the scenario.
+    pub(crate) const fn extra(&self) -> Extra {
+        Extra { strike: self.mode.strike, swarm: self.mode.swarm }
     }
 
     fn is_between_batches(&self) -> bool {
@@ -248,10 +273,10 @@ impl Task {
         let out = self.out.as_ref().map(|out| out.join(&self.scenario.name).join(folder));
         // What must fail is no news.
         let traces = self.traces.as_ref().filter(|_| part == Part::Sweep);
-        let trace = traces.map(|traces| trace_path(traces, &self.scenario.name, seed));
+        let trace = traces.map(|traces| trace_path(traces, &self.scenario, seed));
         let (scenario, live) = (PathBuf::from(&self.scenario.path), self.live.clone());
         let text = Arc::clone(&self.scenario.text);
-        let (extra, unlink) = (self.extra, (self.unlink || repeat) && self.scenario.has_messages);
+        let (extra, unlink) = (self.extra(), (self.unlink || repeat) && self.scenario.has_messages);
         let trace_all = self.trace_all;
         let alone = Job::alone(scenario, text, seed, defect);
         Job { task, part, live, extra, repeat, unlink, out, trace, trace_all, ..alone }
@@ -306,13 +331,24 @@ fn pinned(scenario: &Selected, swept: Seeds, options: &Options) -> BTreeSet<u64>
     scenario.seeds.iter().copied().filter(|seed| options.until_saturated || !swept.contains(seed)).collect()
 }
 
+/// Whether a further seed is run by this shard: by the one that has it anyway, or else by the first.
+fn falls_to_shard(seed: u64, options: &Options) -> bool {
+    let swept = match options.seeds {
+        Choice::One(_) => None,
+        Choice::Default => Seeds::count(DEFAULT_SEEDS).range(),
+        Choice::Sweep(seeds) => seeds.range(),
+    };
+    let place = swept.filter(|swept| swept.contains(&seed)).map_or(0, |swept| seed - swept.start());
+    place % options.shard.count == options.shard.index
+}
+
 /// The trace of a run among others.
-pub(crate) fn trace_path(folder: &Path, scenario: &str, seed: u64) -> PathBuf {
-    folder.join(format!("{}-seed-{seed}.trace", scenario.replace('/', "-")))
+fn trace_path(folder: &Path, scenario: &Selected, seed: u64) -> PathBuf {
+    folder.join(format!("{}-seed-{seed}.trace", scenario.trace_stem))
 }
 
 /// The trace that this sweep wrote of a run, if there is one. A file of that name may be left from an earlier sweep.
-pub(crate) fn written_trace(options: &Options, scenario: &str, result: &RunResult) -> Option<PathBuf> {
+pub(crate) fn written_trace(options: &Options, scenario: &Selected, result: &RunResult) -> Option<PathBuf> {
     // A run that fails only in comparison with another one holds by itself.
     let is_compared = result.failure.as_ref().is_some_and(determinism::is_comparison);
     let is_written = options.trace_all || result.verdict != Verdict::Held && !is_compared;
@@ -331,12 +367,13 @@ impl Sweep {
     }
 
     fn is_finished(&self) -> bool {
-        self.waiting.is_empty() && self.running.is_empty() && !self.is_cut
+        self.remembered.is_empty() && self.waiting.is_empty() && self.running.is_empty() && !self.is_cut
     }
 
     /// How many runs there will be in the end, those that were made included.
     pub(crate) fn len(&self) -> u64 {
-        self.begun().saturating_add(self.waiting.len())
+        let early = self.remembered.iter().chain(&self.running).chain(self.done.keys());
+        count(early.filter(|seed| !self.waiting.contains(**seed)).count()).saturating_add(self.waiting.len())
     }
 
     fn begun(&self) -> u64 {
@@ -424,6 +461,13 @@ impl Schedule {
 
     fn is_empty(&self) -> bool {
         self.seeds.is_none() && self.pinned.is_empty()
+    }
+
+    fn contains(&self, seed: u64) -> bool {
+        let is_swept = |seeds: &RangeInclusive<u64>| {
+            seeds.contains(&seed) && (seed - seeds.start()).is_multiple_of(self.stride.max(1))
+        };
+        self.pinned.contains(&seed) || self.seeds.as_ref().is_some_and(is_swept)
     }
 
     fn len(&self) -> u64 {

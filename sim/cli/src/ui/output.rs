@@ -1,7 +1,8 @@
 //! Output files and folders. They are checked before the work starts, so that no result is lost to a wrong path.
 
-use std::fs::{self, OpenOptions};
-use std::io;
+use std::fs::{self, OpenOptions, Permissions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use zipnet_reports::Exit;
@@ -44,6 +45,21 @@ pub(crate) fn writable_folder(path: &Path) -> io::Result<()> {
 /// Creates the folder that a file will be written to.
 pub(crate) fn create_parent(file: &Path) -> io::Result<()> {
     file.parent().map_or(Ok(()), create_folder)
+}
+
+/// Replaces a file in one step, so that a failed write leaves the old one. A link and the permissions are kept.
+pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let path = path.canonicalize().or_else(|_| std::path::absolute(path))?;
+    let old = fs::metadata(&path).ok();
+    let Some(folder) = path.parent().filter(|_| old.as_ref().is_none_or(fs::Metadata::is_file)) else {
+        return fs::write(&path, text);
+    };
+    let mut new = tempfile::Builder::new().permissions(Permissions::from_mode(0o666)).tempfile_in(folder)?;
+    old.map_or(Ok(()), |old| new.as_file().set_permissions(old.permissions()))?;
+    new.write_all(text.as_bytes())?;
+    new.as_file().sync_all()?;
+    new.persist(&path)?;
+    Ok(())
 }
 
 /// Prints a write error, and returns the exit code of a path that is wrong.

@@ -1,13 +1,16 @@
 //! Console output: results on standard output, everything else on standard error.
 
 use core::fmt::Display;
-use std::io::{self, Write as _};
+use std::borrow::Cow;
+use std::io::{self, Write};
 use std::sync::Mutex;
 
 use clap::ValueEnum;
 use zipnet_reports::Exit;
 use zipnet_reports::words::printable;
 use zipnet_sim_world::util::lock;
+
+use super::terminal::is_set;
 
 /// How results are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -48,8 +51,35 @@ pub(crate) fn say(line: &str) {
 
 /// Prints a line of results that may contain terminal escape sequences.
 pub(crate) fn say_coloured(line: &str) {
-    let mut to = io::stdout().lock();
-    note(to.write_all(format!("{line}\n").as_bytes()).and_then(|()| to.flush()));
+    note(print(io::stdout().lock(), &for_log(line)));
+}
+
+/// Prints a line of JSON. Only its strings can contain the start of a workflow command, and there it can be escaped.
+pub(crate) fn say_json(line: &str) {
+    note(print(io::stdout().lock(), &line.trim_end().replace("##[", "#\\u0023[")));
+}
+
+/// Prints a line that GitHub Actions is meant to execute.
+pub(crate) fn workflow_command(line: &str) {
+    drop(print(io::stderr().lock(), &harmless(line)));
+}
+
+fn print(mut to: impl Write, line: &str) -> io::Result<()> {
+    to.write_all(format!("{line}\n").as_bytes()).and_then(|()| to.flush())
+}
+
+fn for_log(text: &str) -> Cow<'_, str> {
+    if is_set("GITHUB_ACTIONS") { without_commands(text).into() } else { text.into() }
+}
+
+/// GitHub Actions executes a line that begins with `::` after any indentation, or that contains `##[`.
+fn without_commands(text: &str) -> String {
+    let line = |line: &str| {
+        let words = line.trim_start();
+        let mark = if words.starts_with("::") { "\\" } else { "" };
+        format!("{}{mark}{}", &line[..line.len() - words.len()], words.replace("##[", "## ["))
+    };
+    text.split('\n').map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// Prints a diagnostic line to standard error.
@@ -65,8 +95,7 @@ pub(crate) fn fail(exit: Exit, reason: impl Display) -> Exit {
 
 /// Prints a diagnostic line that may contain terminal escape sequences.
 pub(crate) fn warn_coloured(line: &str) {
-    let mut to = io::stderr().lock();
-    drop(to.write_all(format!("{line}\n").as_bytes()).and_then(|()| to.flush()));
+    drop(print(io::stderr().lock(), &for_log(line)));
 }
 
 /// Sanitizes output, much of which comes from untrusted traces and scenarios. Newlines and tabs are kept.
@@ -78,6 +107,14 @@ fn harmless(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn nothing_that_is_said_is_a_workflow_command() {
+        assert_eq!(
+            super::without_commands("a::b\n \u{a0}::error::c\nd ##[e]"),
+            "a::b\n \u{a0}\\::error::c\nd ## [e]"
+        );
+    }
+
     #[test]
     fn nothing_that_is_said_commands_the_terminal() {
         assert_eq!(super::harmless("\na\tb\r\n\x1b[2Jc\rd"), "\na\tb\n\u{fffd}[2Jc\u{fffd}d");

@@ -1,9 +1,9 @@
 # Runs the scenarios of this repository in the zipnet simulator.
 #
-# Repository variables (Settings > Secrets and variables > Actions > Variables):
-#   ZIPNET_GIT_URL  the git URL of zipnet (required)
-#   ZIPNET_GIT_REV  the commit to install (default: the latest). A seed repeats
-#                   its run only with the same build, so pin this.
+# ZIPNET_GIT_URL is the git URL of zipnet, and ZIPNET_GIT_REV the commit to
+# install (if empty, the latest). A seed repeats its run only with one build.
+# Repository variables of these names override the values below, but GitHub does
+# not pass them to pull requests from forks.
 name: zipnet scenarios
 
 on: [push, pull_request]
@@ -14,10 +14,10 @@ permissions:
 jobs:
   scenarios:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     env:
-      ZIPNET_GIT_URL: ${{ vars.ZIPNET_GIT_URL }}
-      ZIPNET_GIT_REV: ${{ vars.ZIPNET_GIT_REV }}
+      ZIPNET_GIT_URL: ${{ vars.ZIPNET_GIT_URL || '@GIT_URL@' }}
+      ZIPNET_GIT_REV: ${{ vars.ZIPNET_GIT_REV || '@GIT_REV@' }}
     defaults:
       run:
         shell: bash
@@ -28,7 +28,7 @@ jobs:
         id: zipnet
         run: |
           if [ -z "$ZIPNET_GIT_URL" ]; then
-            echo "::error::Set the repository variable ZIPNET_GIT_URL to the git URL of zipnet."
+            echo "::error::Write the git URL of zipnet into this workflow, as ZIPNET_GIT_URL."
             exit 1
           fi
           rev=${ZIPNET_GIT_REV:-$(git ls-remote --exit-code "$ZIPNET_GIT_URL" HEAD | awk 'NR == 1 { print $1 }')}
@@ -56,12 +56,31 @@ jobs:
           path: ~/.cargo/bin/zipnet-sim
           key: ${{ steps.cache.outputs.cache-primary-key }}
 
+      # The seeds that failed last time run first.
+      - uses: actions/cache/restore@v6
+        id: results
+        with:
+          path: out/results.jsonl
+          key: zipnet-results-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: zipnet-results-
+
+      # The budget ends the sweep before the job's timeout, so that it writes its report.
       - name: Run the scenarios
         run: |
-          zipnet-sim run scenarios --seeds 20 --junit out/junit.xml --report out/report.html --traces out/traces
+          mkdir -p out
+          touch out/results.jsonl
+          zipnet-sim run scenarios --seeds 20 --wall-budget 50m \
+            --previous out/results.jsonl --results out/results.jsonl \
+            --junit out/junit.xml --report out/report.html --traces out/traces
+
+      - uses: actions/cache/save@v6
+        if: always() && steps.results.outcome == 'success'
+        with:
+          path: out/results.jsonl
+          key: ${{ steps.results.outputs.cache-primary-key }}
 
       - uses: actions/upload-artifact@v7
-        if: ${{ !cancelled() }}
+        if: always()
         with:
           name: zipnet-scenarios
           path: out

@@ -28,6 +28,7 @@ pub(super) fn write(events: &Events<'_>, places: Range<usize>, to: &mut impl Wri
         let track = match span.track {
             Track::Steps => "steps".to_owned(),
             Track::Rounds => "rounds".to_owned(),
+            Track::Leads { node } if node.contains("aggregator") => format!("{node}: in use"),
             Track::Leads { node } => format!("{}: leader", events.name(node)),
             Track::Faults { node, part } => format!("{}: {part}", events.name(node)),
         };

@@ -44,6 +44,26 @@ pub(super) fn differences(claims: &Trace, now: &Trace) -> Vec<String> {
     differences
 }
 
+/// Whether a run, whose window has all events up to `event`, is that of the trace so far. `None` if the trace does not tell.
+pub(super) fn agree_until(trace: &Trace, now: &RunResult, event: u64) -> Option<bool> {
+    let from = trace.header.whole_from;
+    let is_kept = |line: &&str| Event::read(line).is_none_or(|it| it.number >= from || it.is_landmark());
+    let made: Vec<_> = now.window.iter().map(String::as_str).filter(is_kept).collect();
+    let claimed: Vec<_> = trace.events.lines().take(made.len()).collect();
+    if !made.starts_with(&claimed) {
+        return Some(false);
+    }
+    let Some(before) = &trace.result else { return (claimed == made && event >= from).then_some(true) };
+    if event >= now.events {
+        return Some(before.events == now.events && claimed == made);
+    }
+    // A checkpoint covers all events before it, also those that the trace omits.
+    let checkpoint = before.checkpoints.iter().find(|it| it.events > event);
+    let is_covered =
+        event >= from || checkpoint.map_or(before.chain == now.chain, |it| now.checkpoints.contains(it));
+    Some(claimed == made && is_covered)
+}
+
 /// Whether a trace has a line for each event that it should have kept, and no other lines.
 pub(super) fn has_all_events(trace: &Trace, result: &RunResult) -> bool {
     let from = trace.header.whole_from;

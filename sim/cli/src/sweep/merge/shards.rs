@@ -1,21 +1,30 @@
-//! The result lines of shards: reading them, and accounting for every run that they were to make.
+//! The result lines of one shard: reading them, and checking that they agree with each other.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use zipnet_reports::{
-    Counts, Exit, Line, Plan, RunResult, ScenarioResult, StepOutcome, SweepResult, Verdict, input,
+    Counts, Exit, Line, Measured, Mode, RunResult, ScenarioResult, Seen, StepOutcome, SweepResult, Verdict,
+    input,
 };
 use zipnet_sim_world::util::count;
 
+use crate::sweep::Options;
+use crate::sweep::choice::{Choice, Seeds};
+use crate::sweep::judge::judge;
+use crate::sweep::one::Extra;
 use crate::sweep::selection::Selected;
+use crate::sweep::task::Task;
+
+/// Runs by scenario file.
+type Runs = BTreeMap<String, Vec<RunResult>>;
 
 /// What one sweep has printed.
 pub(super) struct Shard {
     /// Where its last line is.
     pub(super) place: String,
-    /// By scenario file.
-    pub(super) runs: BTreeMap<String, Vec<RunResult>>,
+    pub(super) mode: Mode,
+    pub(super) runs: Runs,
     pub(super) scenarios: Vec<ScenarioResult>,
     pub(super) sweep: SweepResult,
 }
@@ -23,7 +32,7 @@ pub(super) struct Shard {
 /// The sweeps of a file, which may hold several.
 pub(super) fn read(file: &Path) -> Result<Vec<Shard>, (Exit, String)> {
     let unreadable = |reason| (Exit::Configuration, format!("failed to read {}: {reason}", file.display()));
-    let (mut shards, mut runs, mut scenarios) = (Vec::new(), BTreeMap::<_, Vec<_>>::new(), Vec::new());
+    let (mut shards, mut runs, mut scenarios) = (Vec::new(), Runs::new(), Vec::new());
     let unfinished = || {
         (
             Exit::Inconclusive,
@@ -38,7 +47,9 @@ pub(super) fn read(file: &Path) -> Result<Vec<Shard>, (Exit, String)> {
             Ok(Line::Scenario(scenario)) => scenarios.push(*scenario),
             Ok(Line::Sweep(sweep)) => {
                 let (runs, scenarios) = (core::mem::take(&mut runs), core::mem::take(&mut scenarios));
-                shards.push(Shard { place, runs, scenarios, sweep: *sweep });
+                let planned = sweep.plan.as_ref().and_then(|plan| plan.mode.clone());
+                let mode = planned.unwrap_or_else(|| inferred_mode(&sweep, &scenarios, &runs));
+                shards.push(Shard { place, mode, runs, scenarios, sweep: *sweep });
             }
             // A line that ends within a number is a syntax error at its last column.
             Err(zipnet_reports::LineError::Invalid { reason })
@@ -59,12 +70,14 @@ pub(super) fn read(file: &Path) -> Result<Vec<Shard>, (Exit, String)> {
 
 impl Shard {
     /// Whether its lines add up to its totals.
-    fn is_whole(&self) -> bool {
-        let Self { runs, scenarios, sweep, .. } = self;
+    pub(super) fn is_whole(&self, selected: &[Selected]) -> bool {
+        let Self { mode, runs, scenarios, sweep, .. } = self;
         let sum = |of: fn(&ScenarioResult) -> u64| scenarios.iter().map(of).fold(0, u64::saturating_add);
         let is_sound = |run: &RunResult| {
             let has_failed_step = run.steps.iter().any(|step| step.outcome == StepOutcome::Failed);
             run.build == sweep.build.short()
+                && (run.strike.is_none() || mode.draws_faults())
+                && (mode.defect.is_none() || run.defect == mode.defect)
                 && (run.verdict == Verdict::Held) == run.failure.is_none()
                 && (run.failure.is_some() || !has_failed_step)
         };
@@ -76,10 +89,41 @@ impl Shard {
             && ((sweep.exit, sweep.failed) == (0, 0) || explains_failure)
             && runs.iter().all(|(scenario, runs)| listed.contains(scenario) && runs.iter().all(is_sound))
             && scenarios.iter().all(|it| adds_up(it, runs.get(&it.scenario).map_or(&[], Vec::as_slice)))
+            && selected.iter().all(|scenario| self.has_its_statistics(scenario))
+            && sweep
+                .plan
+                .as_ref()
+                .and_then(|plan| plan.build.as_ref())
+                .is_none_or(|it| it == sweep.build.short())
+    }
+
+    /// Whether the runs of a scenario give the statistics in its line.
+    fn has_its_statistics(&self, scenario: &Selected) -> bool {
+        let Some(line) = self.scenarios.iter().find(|line| line.scenario == scenario.path) else {
+            return true;
+        };
+        let judged = judge(&task(scenario, &[self]), None);
+        let values = |all: &[Measured]| Vec::from_iter(all.iter().map(|it| (it.value, it.samples)));
+        let times = |all: &[Seen]| Vec::from_iter(all.iter().map(|it| it.times));
+        values(&judged.thresholds) == values(&line.thresholds)
+            && times(&judged.sometimes) == times(&line.sometimes)
+            && times(&judged.faults) == times(&line.faults)
+    }
+
+    /// The best exit code that a merge with this shard can have. Other shards may complete a part of a sweep, unless one of
+    /// its runs crashed, which leaves no line.
+    pub(super) fn least_exit(&self) -> Exit {
+        let exit = Exit::ALL.into_iter().find(|exit| exit.code() == self.sweep.exit);
+        let exit = exit.unwrap_or(Exit::Inconclusive);
+        if self.is_unsharded() || exit == Exit::Internal { exit } else { Exit::Held }
+    }
+
+    pub(super) fn is_unsharded(&self) -> bool {
+        self.share().1 == 1
     }
 
     /// `(1, 4)` for the shard `1/4`.
-    fn share(&self) -> (u64, u64) {
+    pub(super) fn share(&self) -> (u64, u64) {
         let numbers = |name: &str| {
             name.split_once('/').and_then(|(one, all)| Some((one.parse().ok()?, all.parse().ok()?)))
         };
@@ -98,43 +142,36 @@ fn adds_up(scenario: &ScenarioResult, runs: &[RunResult]) -> bool {
     (count(runs.len()), count(held), counts) == (scenario.runs, scenario.held, scenario.counts)
 }
 
-/// How many shards there should be, and the first reason why these are not the whole.
-pub(super) fn account(shards: &[Shard], scenarios: &[Selected]) -> (u64, Option<String>) {
-    let mut sweeps: BTreeMap<(Option<&Plan>, u64), Vec<&Shard>> = BTreeMap::new();
-    for shard in shards {
-        sweeps.entry((shard.sweep.plan.as_ref(), shard.share().1)).or_default().push(shard);
-    }
-    let stopped =
-        shards.iter().find_map(|shard| Some(format!("in a shard: {}", shard.sweep.stopped.as_ref()?)));
-    let edited = shards.iter().find(|shard| !shard.is_whole());
-    let mut missing =
-        stopped.or(edited.map(|it| format!("lines are missing or were changed before {}", it.place)));
-    let mut expected = 0_u64;
-    for ((plan, parts), shards) in sweeps {
-        // Older results have no plan. Several such sweeps need each share equally often.
-        let mut times: BTreeMap<u64, u64> = BTreeMap::new();
-        shards.iter().for_each(|shard| *times.entry(shard.share().0).or_default() += 1);
-        let most = times.values().copied().max().unwrap_or(0);
-        expected = expected.saturating_add(most.saturating_mul(parts));
-        let absent = (1..=parts).find(|index| times.get(index) != Some(&most));
-        let of =
-            plan.and_then(|plan| plan.scenarios.first()).map(|first| format!(" from the sweep of {first}"));
-        missing = missing
-            .or(absent.map(|index| format!("shard {index}/{parts} is missing{}", of.unwrap_or_default())))
-            .or_else(|| unmade(plan?, &shards, scenarios));
-    }
-    (expected, missing)
+/// A task with the runs that shards of one mode have of a scenario.
+pub(super) fn task(scenario: &Selected, shards: &[&Shard]) -> Task {
+    let Shard { mode, sweep, .. } = shards[0];
+    let options = Options {
+        seeds: Choice::Sweep(Seeds::None),
+        live: sweep.live.as_ref().map(PathBuf::from),
+        control: mode.control,
+        defect: mode.defect.clone(),
+        extra: Extra { strike: mode.strike, swarm: mode.swarm },
+        ..Options::default()
+    };
+    let runs = shards.iter().filter_map(|shard| shard.runs.get(&scenario.path)).flatten();
+    let mut task = Task::of_runs(scenario.clone(), &options, runs.cloned().collect());
+    task.mode = mode.clone();
+    task
 }
 
-/// A run of the plan that none of its shards has.
-fn unmade(plan: &Plan, shards: &[&Shard], scenarios: &[Selected]) -> Option<String> {
-    plan.scenarios.iter().find_map(|path| {
-        let runs = shards.iter().filter_map(|shard| shard.runs.get(path)).flatten();
-        let seeds: BTreeSet<_> = runs.map(|run| run.seed).collect();
-        let is_canary = scenarios.iter().any(|scenario| scenario.path == *path && scenario.canary.is_some());
-        let planned = plan.seeds.filter(|_| !is_canary);
-        let seed = planned.and_then(|[first, last]| (first..=last).find(|seed| !seeds.contains(seed)));
-        let none = seeds.is_empty().then(|| format!("no shard has a run of {path}"));
-        none.or(seed.map(|seed| format!("no shard has seed {seed} of {path}")))
-    })
+/// The mode of a sweep of 07d5a64b or an earlier release, whose plan has none.
+fn inferred_mode(sweep: &SweepResult, scenarios: &[ScenarioResult], runs: &Runs) -> Mode {
+    let words = || sweep.command.iter().flat_map(|command| command.split([' ', '=']));
+    let has = |flag| words().any(|word| word == flag);
+    let hunts = || scenarios.iter().filter_map(|scenario| scenario.hunt.as_ref());
+    let mut runs = runs.values().flatten();
+    Mode {
+        strike: has("--strike") || !has("--swarm") && runs.clone().any(|run| run.strike.is_some()),
+        swarm: has("--swarm"),
+        unlink: has("--unlink"),
+        control: has("--control") || hunts().any(|hunt| hunt.expected.is_none()),
+        live: sweep.live.is_some(),
+        baseline: has("--baseline"),
+        defect: runs.next().and_then(|run| run.defect.clone()).filter(|_| hunts().next().is_none()),
+    }
 }

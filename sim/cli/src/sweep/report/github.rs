@@ -5,13 +5,13 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use crate::ui::output;
-use crate::ui::say::warn;
+use crate::ui::say::workflow_command;
 use crate::ui::terminal::is_set;
 
 /// Marks a line of a file, if this is a job of GitHub Actions.
 pub(crate) fn annotate(file: &str, line: u64, message: &str) {
     if is_set("GITHUB_ACTIONS") {
-        warn(&annotation(file, line, message));
+        workflow_command(&annotation(file, line, message));
     }
 }
 

@@ -73,7 +73,7 @@ fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Opt
     if result.live {
         properties.push(("not_controlled".to_owned(), result.not_controlled.join(", ")));
     }
-    let trace = written_trace(options, &task.scenario.name, result);
+    let trace = written_trace(options, &task.scenario, result);
     let attachment = trace.map(|trace| trace.display().to_string());
     Case { name, outcome, wall: result.wall_s, properties, attachment }
 }

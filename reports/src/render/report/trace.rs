@@ -1,0 +1,48 @@
+//! The page about one run.
+
+use maud::html;
+use zipnet_reports_format::trace::Trace;
+
+use super::diagram::{self, End};
+use super::failures::found;
+use super::{capitalized, class, not_modeled, noticed, page, verbatim, viewer};
+use crate::Seconds;
+use crate::events::Events;
+use crate::words::printable;
+
+/// A page about one run. It ends with the event at the place `until`, or else with the failure or the last event.
+#[must_use]
+pub fn of_trace(trace: &Trace, events: &Events<'_>, until: Option<usize>) -> String {
+    let failure = trace.result.as_ref().and_then(|result| result.failure.as_ref());
+    let outcome = trace.result.as_ref().map_or("damaged", |result| result.verdict.name());
+    let title = printable(&format!("{} seed {}: {outcome}", trace.header.scenario, trace.header.seed));
+    let end = until
+        .filter(|place| *place < events.all().len())
+        .map(End::Caused)
+        .or_else(|| noticed(events, failure?))
+        .or_else(|| events.all().len().checked_sub(1).map(End::Moment));
+    let first_whole = events.place(trace.header.whole_from).filter(|_| trace.header.whole_from > 0);
+    let body = html! {
+        header { h1 class=(class(outcome)) { (title) } }
+        main {
+            @if let Some(damage) = &trace.damage { p class="failed" { (capitalized(&damage.to_string())) "." } }
+            @if let Some(first) = first_whole.map(|place| events.all()[place]) {
+                p class="warning" {
+                    "Before " (Seconds::from_nanos(first.nanos)) " s (event " (first.number) "), the trace has only starts, "
+                    "steps and faults. The rounds and leaders of that time are missing from this page, not from the run. "
+                    code { "zipnet-sim replay --out FILE" } " writes all events."
+                }
+            }
+            @if let Some(failure) = failure { (found(failure, &trace.header.text)) }
+            @if let Some(end) = end {
+                (viewer::section(events, end.place()))
+                h2 { "Timeline" }
+                (diagram::draw(events, end))
+            }
+            details { summary { "The scenario" } (verbatim(&trace.header.text)) }
+            (not_modeled())
+        }
+        footer { p { "zipnet-sim " (printable(&trace.header.build.to_string())) } }
+    };
+    page(&title, &body, end.map(|_| viewer::SCRIPT))
+}

@@ -1,0 +1,62 @@
+//! The files of `--baseline` and `--save-baseline`.
+
+use std::path::Path;
+
+use zipnet_reports::baseline::{Baseline, Baselines, RUNS_MIN};
+use zipnet_reports::input;
+
+use super::selection::Selected;
+use super::task::Task;
+use crate::ui::say::warn;
+use crate::ui::{output, terminal};
+
+/// Reads a file of baselines.
+pub(crate) fn read(path: &Path) -> Result<Baselines, String> {
+    let text = input::text(path, 64 * input::MIB).map_err(|reason| reason.to_string());
+    text.and_then(|text| Baselines::read(&text))
+        .map_err(|reason| format!("failed to read {}: {reason}", path.display()))
+}
+
+/// The baselines that are kept when a file is saved again; none if it does not exist yet.
+pub(super) fn saved(path: &Path) -> Result<Baselines, String> {
+    if path.exists() { read(path) } else { Ok(Baselines::default()) }
+}
+
+/// Fails if two of these scenarios would share an entry.
+pub(super) fn refuse_ambiguous(scenarios: &[Selected]) -> Result<(), String> {
+    for one in scenarios {
+        let is_rival = |other: &&Selected| {
+            other.path != one.path
+                && other.title == one.title
+                && other.stored_names.contains(&one.stored_names[0])
+        };
+        if let Some(other) = scenarios.iter().find(is_rival) {
+            return Err(format!(
+                "a baseline cannot tell {} from {}: they have the same name and title; change one of the titles",
+                one.path, other.path
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Saves the rates of these scenarios. Other entries of the file are kept.
+pub(super) fn save(path: &Path, tasks: &[Task]) -> Result<(), String> {
+    // Another sweep may have saved other scenarios meanwhile.
+    let mut all = saved(path)?;
+    for task in tasks {
+        let Selected { name, stored_names, .. } = &task.scenario;
+        let results: Vec<_> = task.sweep.results().filter(|run| run.simulated_s > run.lingered_s).collect();
+        match Baseline::of(&stored_names[0], &results).filter(|_| results.len() >= RUNS_MIN) {
+            Some(entry) => all.put(stored_names, entry),
+            None => {
+                let runs = results.len();
+                let text =
+                    format!("no baseline is saved for {name}: that needs {RUNS_MIN} seeds, not {runs}");
+                warn(&terminal::wrap("warning: ", &text));
+            }
+        }
+    }
+    output::replace(path, &all.to_text())
+        .map_err(|reason| format!("failed to write {}: {reason}", path.display()))
+}

@@ -1,0 +1,55 @@
+//! A scenario keeps its baseline entry and its traces, whatever its path and its text are.
+
+use std::fs;
+
+use crate::folder::{Folder, HEALTHY};
+use crate::support::{Said, has, json_lines};
+
+const FIVE: &str = "--seeds 5 --check-determinism 0";
+
+#[test]
+fn a_baseline_entry_belongs_to_its_file() {
+    let folder = Folder::empty("identity-baseline");
+    let fast = HEALTHY.replace("\"2\"\n", "\"2\"\nZIPNET_ROUND_PERIOD = \"1s\"\n");
+    folder.write("east/scenarios/smoke.toml", HEALTHY);
+    folder.write("west/scenarios/smoke.toml", &fast);
+    folder.write("base.new", "another file");
+    let both = format!("run east/scenarios west/scenarios {FIVE} --save-baseline base.jsonl");
+    has(&folder.exits(&both, 78).err, "they have the same name and title");
+
+    folder.write("west/scenarios/smoke.toml", fast.replace("A small instance", "A fast instance"));
+    for side in ["east", "west"] {
+        folder.exits(&format!("run {side}/scenarios {FIVE} --save-baseline base.jsonl"), 0);
+    }
+    assert_eq!(json_lines(&folder.read("base.jsonl")).len(), 2);
+    assert_eq!(folder.read("base.new"), "another file");
+    let west = Folder::at(folder.0.join("west/scenarios"));
+    west.exits(&format!("run smoke.toml {FIVE} --baseline ../../base.jsonl"), 0);
+}
+
+#[test]
+fn every_failure_keeps_its_trace_and_its_command() {
+    let folder = Folder::empty("identity-traces");
+    let files = ["net-a/loss.toml", "net/a-loss.toml", "-x.toml"];
+    files.iter().for_each(|file| folder.write(file, format!("{HEALTHY}check.leaders = {{ exactly = 0 }}\n")));
+    let said = folder.exits(&format!("run --seed 0 --traces=-t --out=-o -- {}", files.join(" ")), 1).out;
+    assert_eq!(fs::read_dir(folder.0.join("-t")).unwrap().count(), files.len());
+    let commands: Vec<_> = said.lines().filter_map(|line| line.trim().strip_prefix("zipnet-sim ")).collect();
+    assert_eq!(commands.len(), 2 * files.len(), "{said}");
+    for command in commands {
+        folder.exits(command, i32::from(command.starts_with("run ")));
+    }
+}
+
+#[test]
+fn the_text_of_a_scenario_is_no_workflow_command() {
+    let folder = Folder::empty("identity-text");
+    let text = HEALTHY.replace("say = \"Rounds are finalized.\"", "say = \"A\\n::notice::b ##[error]c\"");
+    folder.write("a.toml", text + "check.leaders = { exactly = 0 }\n");
+    for format in ["human", "json"] {
+        let mut run = folder.command(&format!("run a.toml --seed 0 --format {format}"));
+        let said = Said::of(run.env("GITHUB_ACTIONS", "true")).exits(1).all();
+        let mut lines = said.lines().filter(|line| !line.starts_with("::error file="));
+        assert_eq!(lines.find(|line| line.trim_start().starts_with("::") || line.contains("##[")), None);
+    }
+}

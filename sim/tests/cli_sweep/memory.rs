@@ -1,0 +1,54 @@
+//! A sweep remembers the failures of earlier ones.
+
+use serde_json::json;
+
+use crate::folder::Folder;
+use crate::support::{has, has_all, json_lines};
+
+const MEMORY: &str = "--previous results.jsonl --results results.jsonl --jobs 1 --check-determinism 0";
+const FAILS: &str = "check.leaders = { exactly = 0 }";
+const HOLDS: &str = "check.leaders = { exactly = 1 }";
+
+#[test]
+fn a_cluster_is_new_then_ongoing_then_resolved() {
+    let folder = Folder::new("memory", &[FAILS]);
+    folder.write("0.toml", crate::folder::HEALTHY);
+    has(&folder.exits(&format!("run a.toml {MEMORY}"), 78).err, "failed to read results.jsonl");
+    folder.write("results.jsonl", "");
+    let sweep = |arguments: &str, code, trend: &str| {
+        let said = folder.exits(&format!("run {arguments} {MEMORY} --report page.html"), code).out;
+        has(&said, &format!("[{trend}] violated: step-1"));
+        has(&folder.read("page.html"), &format!("class=\"trend {trend}\""));
+        let lines = json_lines(&folder.read("results.jsonl"));
+        assert_eq!(lines.last().unwrap()["clusters"][0]["trend"], trend);
+        let runs = lines.into_iter().filter(|line| line["kind"] == "run");
+        runs.map(|run| format!("{} {}", run["scenario"].as_str().unwrap(), run["seed"])).collect::<Vec<_>>()
+    };
+    sweep("a.toml --seed 70", 1, "new");
+    assert_eq!(sweep("0.toml ./a.toml --seed 1", 1, "ongoing"), ["./a.toml 70", "0.toml 1", "./a.toml 1"]);
+    assert_eq!(sweep("0.toml --seed 2", 0, "untested"), ["0.toml 2"]);
+    folder.steps(&[HOLDS]);
+    assert_eq!(sweep("a.toml --seed 3", 0, "resolved"), ["a.toml 1", "a.toml 70", "a.toml 3"]);
+    assert!(!folder.exits(&format!("run a.toml --seed 3 {MEMORY}"), 0).out.contains("resolved"));
+}
+
+#[test]
+fn merged_results_and_those_of_earlier_releases_are_remembered() {
+    let folder = Folder::new("memory-merged", &[FAILS]);
+    folder.exits("run a.toml --seed 9 --results first.jsonl", 1);
+    folder.exits("merge first.jsonl --results merged.jsonl", 1);
+    has(&folder.exits("merge first.jsonl --results ./first.jsonl", 78).err, "would overwrite");
+    let mut old = json_lines(&folder.read("first.jsonl"));
+    old[2]["clusters"] = json!([]);
+    folder.write("old.jsonl", old.iter().map(|line| format!("{line}\n")).collect::<String>());
+
+    folder.steps(&[HOLDS]);
+    for previous in ["merged.jsonl", "old.jsonl"] {
+        for shard in [1, 2] {
+            let flags = format!("--shard {shard}/2 --previous {previous} --results {shard}.jsonl");
+            folder.exits(&format!("run a.toml --seeds 2 --check-determinism 0 {flags}"), 0);
+        }
+        let said = folder.exits(&format!("merge 1.jsonl 2.jsonl --previous {previous}"), 0).out;
+        has_all(&said, &["[resolved] violated: step-1", "seeds 0..1, 9, ", "3 passed, 0 failed"]);
+    }
+}
