@@ -86,6 +86,11 @@ spec:
             - sh
             - -c
             - |
+              # Otherwise every shard fails at once, and this Job would wait for them.
+              if ! touch "$RESULTS/report.html"; then
+                echo "error: the volume must be writable for user or group 65532" >&2
+                exit 78
+              fi
               waited=0
               while set -- "$RESULTS"/shard-*.jsonl; [ ! -e "$1" ] || [ "$#" -lt "$SHARDS" ]; do
                 if [ "$waited" -ge "$WAIT_SECONDS" ]; then break; fi

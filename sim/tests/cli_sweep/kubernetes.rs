@@ -56,3 +56,10 @@ fn a_failed_run_fails_the_merge_and_is_not_retried() {
     Said::of(&mut pod(MERGE, &folder, arguments)).exits(1);
     has(&folder.read("junit.xml"), "-seed-0.trace]]");
 }
+
+#[test]
+fn the_merge_does_not_wait_on_a_volume_that_it_cannot_write() {
+    let folder = Folder::new("kubernetes-volume", &[]);
+    let said = Said::of(pod(MERGE, &folder, "a.toml").env("RESULTS", "/proc")).exits(78);
+    has(&said.err, "the volume must be writable");
+}
