@@ -31,12 +31,23 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install
+      - uses: actions/cache/restore@v6
+        id: memory
+        with:
+          path: out/nightly-memory
+          key: nightly-${{ matrix.parts }}-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: nightly-${{ matrix.parts }}-
       # GitHub ends a job after 360 minutes, including the build.
       - run: .ci/nightly 330 ${{ matrix.parts }}
         env:
           SEED: ${{ inputs.seed }}
+      - uses: actions/cache/save@v6
+        if: always() && steps.memory.outcome == 'success'
+        with:
+          path: out/nightly-memory
+          key: ${{ steps.memory.outputs.cache-primary-key }}
       - uses: actions/upload-artifact@v7
-        if: ${{ !cancelled() }}
+        if: always()
         with:
           name: nightly-${{ matrix.parts }}
           path: out/nightly
