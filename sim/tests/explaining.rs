@@ -119,6 +119,37 @@ until.rounds-finalized = { count = 3, within = "20s" }"#;
 }
 
 #[test]
+fn a_timeout_names_what_was_not_booted_or_fetched_and_a_time_in_the_wrong_unit() {
+    let step = r#"do = [
+  { platform = { node = "server-2", state = "sound" } },
+  { skip-days = { count = 2 } },
+  { fetch-collateral = { node = ["server:all", "client:all"] } },
+  { set-env = { node = "aggregator-1", env = { ZIPNET_FOLD_DEADLINE = "4ms" } } },
+]
+until.voters = { count = 2, within = "5s" }"#;
+    let folder = Folder::new("unbooted", &[step]);
+    folder.write("a.toml", folder.read("a.toml").replace("clients = 2", "clients = 2\nimage = \"v1\""));
+    let said = first_lines(&folder.exits(RUN, 6).out);
+    assert_says(&said, "not restarted after platform: server-2");
+    assert_says(&said, "* collateral aggregator-1 2 days old");
+    assert_says(&said, "ZIPNET_FOLD_DEADLINE is 4ms on aggregator-1, far from its default");
+}
+
+#[test]
+fn a_failure_names_an_archive_that_was_away() {
+    let step = r#"do = [{ restart = { node = "client-3", down = "9s" } }, { serve = { node = "client-3", state = "down" } }]
+check.leaders = { exactly = 0 }"#;
+    let folder = Folder::new("unarchived", &[step]);
+    folder.write(
+        "a.toml",
+        folder.read("a.toml").replace("clients = 2", "clients = 3\narchives = [\"client-3\"]"),
+    );
+    let said = first_lines(&folder.exits(RUN, 1).out);
+    assert_says(&said, "no archive (client-3) was running from ");
+    assert_says(&said, "the web server of the archive client-3 is still down");
+}
+
+#[test]
 fn the_settings_of_a_relay_and_a_reader_are_no_difference() {
     let step = r#"do.crash = { node = "server-3" }
 until.rounds-finalized = { count = 2, within = "20s" }"#;

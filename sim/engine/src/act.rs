@@ -10,7 +10,7 @@ use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
 use zipnet_scenarios_format::scenario::{Bootstrap, Identity, Image};
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::verbs::Do;
-use zipnet_scenarios_format::words::{Aspect, Disk, DiskFate, Reason, Signal, State, Word as _};
+use zipnet_scenarios_format::words::{Aspect, Disk, DiskFate, Platform, Reason, Signal, State, Word as _};
 
 use super::fault::{ARMED_MAX, Faults};
 use super::select::Purpose;
@@ -274,6 +274,9 @@ impl<S: Site> Run<'_, S> {
                 let nodes = self.choose(node, Purpose::Install).await?;
                 self.machines.platforms.extend(nodes.iter().map(|node| (*node, *state)));
                 nodes.iter().for_each(|node| self.site.cast_mut().images.set_platform(*node, *state));
+                if *state != Platform::Silent {
+                    self.machines.unbooted.extend(nodes.iter().map(|node| (*node, act.verb())));
+                }
                 self.change(&nodes, PlatformChange::State(*state), act, line).await
             }
             Do::Revoke { node } => {
@@ -282,10 +285,13 @@ impl<S: Site> Run<'_, S> {
             }
             Do::FetchCollateral { node } => {
                 let nodes = self.choose(node, Purpose::Install).await?;
+                let day = self.machines.day;
+                self.machines.collateral.extend(nodes.iter().map(|node| (*node, day)));
                 self.change(&nodes, PlatformChange::FetchCollateral, act, line).await
             }
             Do::RaiseBar { update } => self.change(&[], PlatformChange::RaiseBar(*update), act, line).await,
             Do::SkipDays { count } => {
+                self.machines.day += count.get().get();
                 self.change(&[], PlatformChange::SkipDays(count.get().get()), act, line).await
             }
             Do::Lie { node, deviation } => {
@@ -326,6 +332,7 @@ impl<S: Site> Run<'_, S> {
             let built = self.site.cast_mut().images.install(*node, image, upgrade);
             let installed = self.site.install(*node, built.as_ref().map_or(&upgrade, |(_, binary)| binary));
             installed.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
+            self.machines.unbooted.insert(*node, act.verb());
             let Some((built, _)) = built else { continue };
             if Some(&built) != image {
                 let name = self.name(*node);
@@ -410,6 +417,7 @@ impl<S: Site> Run<'_, S> {
         }
         self.take_in()?;
         self.hints.insert(node, hint.clone());
+        self.machines.unbooted.remove(&node);
         let started = self.site.start(node, hint);
         let started = started.map_err(|refusal| self.impossible("start", self.line(), refusal))?;
         let peer = self.site.cast().peer(node);

@@ -236,6 +236,7 @@ impl<'a, S: Site> Run<'a, S> {
             answered: 0,
             chance: chance.clone(),
             witness: Witness::new(site.cast()),
+            machines: oversights::Machines::new(site.cast()),
             site,
             step: None,
             verb: "",
@@ -260,7 +261,6 @@ impl<'a, S: Site> Run<'a, S> {
             sampled_at: Time::default(),
             steps: Vec::new(),
             actions: Vec::new(),
-            machines: oversights::Machines::default(),
             not_judged: Vec::new(),
             lingers: S::LINGERS > Duration::ZERO
                 && chance.stream(Concern::Run, "end").decide(|end| {
@@ -397,6 +397,7 @@ impl<'a, S: Site> Run<'a, S> {
         self.replace_damaged_disks()?;
         self.drive_faults()?;
         self.drive_workloads();
+        self.machines.watch_archives(now, |node| self.site.is_up(node));
         if self.sampled_at.after(SAMPLE) <= now {
             self.sampled_at = now;
             self.sample();

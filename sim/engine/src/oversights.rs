@@ -4,14 +4,16 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use zipnet_facts::{duration, variable};
+use zipnet_core::time::Time;
+use zipnet_facts::{Variable, duration, variable};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Image;
 use zipnet_scenarios_format::words::{Disk, Hosting, Platform, Word as _};
 
+use super::examine::shown;
 use super::{Run, usage};
 use crate::site::Site;
-use crate::site::cast::NodeId;
+use crate::site::cast::{Cast, NodeId};
 
 /// How many nodes a list names.
 const NAMED_MAX: usize = 3;
@@ -19,6 +21,9 @@ const NAMED_MAX: usize = 3;
 /// A deadline below this is suspect once so many rounds in a row were abandoned.
 const DEADLINE_SHORT: Duration = Duration::from_secs(1);
 const ABANDONED_MANY: u64 = 10;
+
+/// A time that is so many times below or above its default may have the wrong unit.
+const FAR_FROM_DEFAULT: u32 = 50;
 
 /// Variables that differ between the nodes of a healthy instance.
 const INDIVIDUAL: [&str; 5] =
@@ -38,11 +43,33 @@ pub(super) struct Machines {
     pub(super) hostings: LiteMap<NodeId, Hosting>,
     /// By node: the images that its last manifest admits.
     pub(super) manifests: LiteMap<NodeId, Vec<Image>>,
+    /// The days that steps have skipped, and by node the day on which it last fetched collateral.
+    pub(super) day: u64,
+    pub(super) collateral: LiteMap<NodeId, u64>,
+    /// By node: the verb that changed its platform or binary, which takes effect at its next start.
+    pub(super) unbooted: LiteMap<NodeId, &'static str>,
+    archives: Vec<NodeId>,
+    /// When an archive was last seen running, and the longest time after that in which none was.
+    archived_at: Option<Time>,
+    unarchived: (Time, Time),
     /// The images that the newest manifest admits, and the nodes that were given it.
     manifest: Option<(Vec<Image>, BTreeSet<NodeId>)>,
 }
 
 impl Machines {
+    pub(super) fn new(cast: &Cast) -> Self {
+        Self { archives: (0..cast.len()).filter(|node| cast.is_archive(*node)).collect(), ..Self::default() }
+    }
+
+    pub(super) fn watch_archives(&mut self, now: Time, is_up: impl Fn(NodeId) -> bool) {
+        let (from, to) = self.unarchived;
+        if self.archives.iter().any(|node| is_up(*node)) {
+            self.archived_at = Some(now);
+        } else if let Some(since) = self.archived_at.filter(|since| now.since(*since) > to.since(from)) {
+            self.unarchived = (since, now);
+        }
+    }
+
     pub(super) fn give_manifest(&mut self, images: &[Image], nodes: &[NodeId]) {
         self.manifests.extend(nodes.iter().map(|node| (*node, images.to_vec())));
         self.manifest.take_if(|(admitted, _)| admitted != images);
@@ -75,11 +102,18 @@ impl<S: Site> Run<'_, S> {
         for (state, nodes) in grouped(hostings.map(|(node, it)| (it.name(), *node))) {
             found.push(format!("the web server of the archive {} is still {state}", self.names(&nodes)));
         }
+        if let (from, to) = self.machines.unarchived
+            && from < to
+        {
+            let archives = self.names(&self.machines.archives);
+            found.push(format!("no archive ({archives}) was running from {} to {}", shown(from), shown(to)));
+        }
         found.extend(self.old_votes(&nodes));
         found.extend(self.outdated_statements());
         found.extend(self.ignored_settings());
         found.extend(self.manifest_mismatches(&nodes));
         found.extend(self.short_deadlines(&nodes));
+        found.extend(self.unusual_times(&nodes));
         // Relays and readers have other settings than the rest of their role.
         let kind = |node: &NodeId| {
             (
@@ -115,6 +149,11 @@ impl<S: Site> Run<'_, S> {
             line("stopped and not started again", &is_down),
             line("not restarted after set-env", &is_stale),
         ];
+        let unbooted =
+            self.machines.unbooted.iter().filter(|(node, _)| self.each.is_none() && self.site.is_up(**node));
+        let unbooted = grouped(unbooted.map(|(node, verb)| (*verb, *node)))
+            .into_iter()
+            .map(|(verb, nodes)| format!("not restarted after {verb}: {}", self.names(&nodes)));
         let refusals =
             grouped(self.machines.refusals.iter().copied()).into_iter().map(|(client, servers)| {
                 format!("{} is still refused by {}", self.name(client), self.names(&servers))
@@ -122,6 +161,7 @@ impl<S: Site> Run<'_, S> {
         nodes
             .into_iter()
             .flatten()
+            .chain(unbooted)
             .chain(self.missing_approvals())
             .chain(self.temporary_approvals())
             .chain(refusals)
@@ -202,6 +242,23 @@ impl<S: Site> Run<'_, S> {
                 "rounds keep expiring, and ZIPNET_ROUND_DEADLINE is only {deadline} on {}",
                 self.names(&nodes)
             )
+        })
+    }
+
+    /// Times that steps have set. Those of the topology have served the steps before.
+    fn unusual_times(&self, nodes: &[NodeId]) -> impl Iterator<Item = String> {
+        let cast = self.site.cast();
+        let settings =
+            nodes.iter().flat_map(|node| cast.settings(*node).iter().map(|setting| (setting, *node)));
+        let unusual = grouped(settings).into_iter().filter_map(move |((name, value), mut nodes)| {
+            let default = Variable::named(name)?.default()?;
+            let (time, usual) = (duration::parse(value).ok()?, duration::parse(default).ok()?);
+            nodes.retain(|node| cast.deployment(*node).env_of(cast.get(*node).role).get(name) != Some(value));
+            let is_far = time.min(usual).saturating_mul(FAR_FROM_DEFAULT) <= time.max(usual);
+            (is_far && !nodes.is_empty()).then_some((name, value, default, nodes))
+        });
+        unusual.map(|(name, value, default, nodes)| {
+            format!("{name} is {value} on {}, far from its default of {default}", self.names(&nodes))
         })
     }
 

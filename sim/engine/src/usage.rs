@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::id::PeerId;
-use zipnet_facts::variable::{AGGREGATOR, ALLOWED_SERVERS, RELAYS, SERVERS};
+use zipnet_facts::variable::{AGGREGATOR, ALLOWED_SERVERS, RELAY_OF, RELAYS, SERVERS};
+use zipnet_reports_format::words::counted;
 use zipnet_scenarios_format::node::Role;
 
 use super::Run;
@@ -11,7 +12,7 @@ use crate::site::Site;
 use crate::site::cast::NodeId;
 
 /// The variables that the table shows, and that need no note if they differ.
-pub(super) const SHOWN: [&str; 4] = [AGGREGATOR, ALLOWED_SERVERS, RELAYS, SERVERS];
+pub(super) const SHOWN: [&str; 5] = [AGGREGATOR, ALLOWED_SERVERS, RELAY_OF, RELAYS, SERVERS];
 
 /// The most rows of the table. Marked ones are the last to be left out.
 const ROWS_MAX: usize = 14;
@@ -63,15 +64,17 @@ impl Table {
 impl<S: Site> Run<'_, S> {
     /// `aggregators` has the peer id of the aggregator that each node reports.
     pub(super) fn usage(&self, aggregators: &BTreeMap<NodeId, String>) -> Table {
-        let kinds: [(&str, Lookup<'_>); 9] = [
+        let kinds: [(&str, Lookup<'_>); 11] = [
             ("aggregator", &|node| Some(self.aggregator_use(aggregators.get(&node)?))),
-            ("aggregator list", &|node| self.aggregator_list(node)),
+            ("aggregator list", &|node| self.aggregator_list(node, AGGREGATOR)),
             ("relay list", &|node| self.relay_list(node, Role::Aggregator)),
+            ("relay of", &|node| self.aggregator_list(node, RELAY_OF)),
             ("client's relays", &|node| self.relay_list(node, Role::Client)),
             ("pins", &|node| self.pins(node)),
             ("client allow-list", &|node| self.allow_list(node, Role::Client)),
             ("server allow-list", &|node| self.allow_list(node, Role::Server)),
             ("manifest", &|node| self.manifest(node)),
+            ("collateral", &|node| self.collateral(node)),
             ("image", &|node| {
                 Some(Use { value: self.site.cast().images.running(node)?.0.clone(), flaw: None })
             }),
@@ -116,9 +119,10 @@ impl<S: Site> Run<'_, S> {
         Use { value: peer.to_owned(), flaw: (!is_running).then(|| "not running".to_owned()) }
     }
 
-    fn aggregator_list(&self, node: NodeId) -> Option<Use> {
+    /// A server names its aggregators in `AGGREGATOR`, and a relay in `RELAY_OF`.
+    fn aggregator_list(&self, node: NodeId, variable: &str) -> Option<Use> {
         let cast = self.site.cast();
-        let listed = cast.listed_in(node, AGGREGATOR).filter(|_| cast.get(node).role == Role::Server)?;
+        let listed = cast.listed_in(node, variable)?;
         let mut running = self.up(cast.get(node).home, Role::Aggregator);
         running.retain(|other| !cast.runs_as_relay(*other));
         Some(self.list(&listed, running))
@@ -147,8 +151,10 @@ impl<S: Site> Run<'_, S> {
         }
         let roster = self.witness.roster(home);
         let absent: BTreeSet<_> = pins.iter().copied().filter(|pin| !roster.contains(pin)).collect();
+        let is_running = |peer| cast.node_of(peer).is_some_and(|server| self.site.is_up(server));
+        let how = if absent.iter().any(is_running) { "not in the roster" } else { "not running" };
         let flaw = (!absent.is_empty() && !roster.is_empty())
-            .then(|| format!("the roster lacks {}", self.peer_ranges(&absent)));
+            .then(|| format!("{how}: {}", self.peer_ranges(&absent)));
         (!pins.is_empty()).then(|| Use { value: self.peer_ranges(&pins), flaw })
     }
 
@@ -173,6 +179,17 @@ impl<S: Site> Run<'_, S> {
         Some(Use {
             value: Vec::from_iter(admitted.iter().map(|image| image.0.as_str())).join(", "),
             flaw: (!lacking.is_empty()).then(|| format!("lacks {}", Vec::from_iter(lacking).join(", "))),
+        })
+    }
+
+    /// Every node of a gated deployment verifies evidence, also if it is no guest.
+    fn collateral(&self, node: NodeId) -> Option<Use> {
+        self.site.cast().deployment(node).gated.as_ref().filter(|_| self.machines.day > 0)?;
+        let fetched = self.machines.collateral.get(&node).copied().unwrap_or(0);
+        let is_left_out = self.machines.collateral.values().any(|day| *day > fetched);
+        Some(Use {
+            value: format!("{} old", counted(self.machines.day - fetched, "day")),
+            flaw: is_left_out.then(|| "left out of the last fetch-collateral".to_owned()),
         })
     }
 
