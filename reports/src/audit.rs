@@ -125,6 +125,8 @@ impl Audit {
         if expected.relay_logs {
             missing.extend(relay_logs.clone().map(|log| format!("{log} is missing")));
             missing.extend(relays.incomplete(&files));
+        } else {
+            not_audited.extend(relays.incomplete(&files));
         }
         not_audited.extend(relay_logs);
         missing.extend((coverage.servers_audited == 0).then(|| "there is no server log".to_owned()));

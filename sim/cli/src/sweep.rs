@@ -10,7 +10,7 @@
 //! - [`merge`]: what several sweeps add up to that were shards of one.
 
 use core::time::Duration;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, mpsc};
 
 use zipnet_reports::baseline::Baselines;
@@ -45,6 +45,7 @@ use process::{Fence, Job, Outcome};
 use report::Reporter;
 use selection::Selected;
 use task::Task;
+use variant::Variant;
 
 /// Why a sweep ends after a signal.
 const INTERRUPTED: &str = "the sweep was interrupted";
@@ -98,6 +99,8 @@ pub(crate) struct Options {
     pub(crate) save_baseline: Option<PathBuf>,
     /// The failures of earlier sweeps, if their results were given.
     pub(crate) previous: Option<Memory>,
+    /// The other files that were read: a baseline, or the results that are merged.
+    pub(crate) inputs: Vec<PathBuf>,
     /// Where to write the result lines.
     pub(crate) results: Option<PathBuf>,
 }
@@ -129,16 +132,24 @@ impl Options {
     }
 
     /// Creates the folders of all outputs, and checks that they can be written. Prints the error if there is one.
-    fn prepare_outputs(&self) -> Result<(), Exit> {
+    fn prepare_outputs(&self, tasks: &[Task]) -> Result<(), Exit> {
         let mut folders = [&self.out, &self.traces].into_iter().flatten();
         folders.try_for_each(|folder| output::prepare_folder(folder))?;
-        self.prepare_files()
+        self.prepare_files(tasks)
     }
 
-    /// The same for the outputs that are single files.
-    fn prepare_files(&self) -> Result<(), Exit> {
-        let files = [&self.junit, &self.report, &self.statement, &self.save_baseline, &self.results];
-        files.into_iter().flatten().try_for_each(|file| output::prepare_file(file))
+    /// The same for the outputs that are single files. Only the results may replace an input: the previous ones.
+    fn prepare_files(&self, tasks: &[Task]) -> Result<(), Exit> {
+        let others = [&self.junit, &self.report, &self.statement, &self.save_baseline].into_iter().flatten();
+        let (others, all): (Vec<_>, Vec<_>) =
+            (others.clone().collect(), others.chain(&self.results).collect());
+        all.iter().try_for_each(|file| output::prepare_file(file))?;
+        let scenarios = tasks.iter().map(|task| Variant::split(Path::new(&task.scenario.path)).1);
+        output::refuse_overlap(
+            &all,
+            &Vec::from_iter(scenarios.chain(self.inputs.iter().map(PathBuf::as_path))),
+        )?;
+        output::refuse_overlap(&others, &Vec::from_iter(self.previous.iter().flat_map(Memory::files)))
     }
 }
 
@@ -157,7 +168,7 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, E
     if tasks.is_empty() {
         return Err(fail(Exit::NothingSelected, "nothing was selected: there is no seed to run"));
     }
-    options.prepare_outputs()?;
+    options.prepare_outputs(&tasks)?;
     options.save_baseline.as_deref().map(baselines::saved).transpose().map_err(misconfigured)?;
 
     let fence = Arc::new(Fence::default());

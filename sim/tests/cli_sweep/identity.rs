@@ -53,3 +53,22 @@ fn the_text_of_a_scenario_is_no_workflow_command() {
         assert_eq!(lines.find(|line| line.trim_start().starts_with("::") || line.contains("##[")), None);
     }
 }
+
+#[test]
+fn no_output_replaces_an_input_or_another_output() {
+    let folder = Folder::new("identity-outputs", &[]);
+    folder.exits("run a.toml --seed 0 --results r.jsonl", 0);
+    folder.write("b.jsonl", "");
+    let before = ["a.toml", "r.jsonl"].map(|file| folder.read(file));
+    for command in [
+        "run hardened:a.toml --results ./a.toml",
+        "run a.toml --baseline b.jsonl --results b.jsonl",
+        "run a.toml --previous r.jsonl --report r.jsonl",
+        "run a.toml --results new/x --junit new/../new/x",
+        "merge r.jsonl --results r.jsonl",
+        "merge r.jsonl --statement a.toml",
+    ] {
+        has(&folder.exits(command, 78).err, "would be overwritten");
+    }
+    assert_eq!(["a.toml", "r.jsonl"].map(|file| folder.read(file)), before);
+}

@@ -37,10 +37,19 @@ fn merged_results_and_those_of_earlier_releases_are_remembered() {
     let folder = Folder::new("memory-merged", &[FAILS]);
     folder.exits("run a.toml --seed 9 --results first.jsonl", 1);
     folder.exits("merge first.jsonl --results merged.jsonl", 1);
-    has(&folder.exits("merge first.jsonl --results ./first.jsonl", 78).err, "would overwrite");
     let mut old = json_lines(&folder.read("first.jsonl"));
     old[2]["clusters"] = json!([]);
     folder.write("old.jsonl", old.iter().map(|line| format!("{line}\n")).collect::<String>());
+
+    // From another folder, the file is not found, but has not been removed either.
+    folder.write("east/a.toml", folder.read("a.toml"));
+    folder.write("west/b.toml", crate::folder::HEALTHY);
+    folder.exits("run east --seed 0 --results east.jsonl", 1);
+    let from_west =
+        || Folder::at(folder.0.join("west")).exits("run b.toml --seed 0 --previous ../east.jsonl", 0);
+    has(&from_west().out, "[untested]");
+    std::fs::create_dir(folder.0.join("west/east")).unwrap();
+    has(&from_west().err, "east/a.toml does not exist, so its earlier failures are forgotten");
 
     folder.steps(&[HOLDS]);
     for previous in ["merged.jsonl", "old.jsonl"] {

@@ -59,6 +59,14 @@ fn merging_never_improves_a_result() {
 }
 
 #[test]
+fn a_killed_sweep_hides_no_failure() {
+    let folder = Folder::new("merged-unfinished", &["check.leaders = { exactly = 0 }"]);
+    let failed = sweep(&folder, "a.toml --seeds 1", 1);
+    has(&assert_merge(&folder, &[failed.clone(), Vec::new()], &[1], "an empty file"), "did not finish");
+    assert_merge(&folder, &[failed[..1].to_vec()], &[1], "only the failed run");
+}
+
+#[test]
 fn what_never_happened_in_one_sweep_is_not_made_up_for_by_another() {
     let folder = Folder::new("merged-seeds", &[]);
     let fault = "[[fault]]\nid = \"reset\"\nsay = \"A link breaks.\"\ndo.reset = { target = \"client-1\", mean_gap = \"10s\" }\n";

@@ -145,6 +145,7 @@ pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
             baselines,
             save_baseline: flags.save_baseline,
             previous,
+            inputs: flags.baseline.into_iter().collect(),
             results: flags.results,
         },
     )

@@ -105,7 +105,10 @@ fn open(folder: &Path, name: &str) -> Result<ReadOnlyDatabase, String> {
     let failed = |reason: String| format!("failed to read {}: {reason}", path.display());
     match redb::Builder::new().open_read_only(&path) {
         Ok(_) | Err(DatabaseError::RepairAborted) => repaired(&path).map_err(failed),
-        Err(reason) => Err(failed(format!("{reason}; is the server still running?"))),
+        Err(reason @ DatabaseError::DatabaseAlreadyOpen) => {
+            Err(failed(format!("{reason}; is the server still running?")))
+        }
+        Err(reason) => Err(failed(format!("{reason}; is this the state folder of a server?"))),
     }
 }
 

@@ -57,6 +57,9 @@ pub(super) fn save(path: &Path, tasks: &[Task]) -> Result<(), String> {
             }
         }
     }
+    if all == Baselines::default() {
+        return Ok(());
+    }
     output::replace(path, &all.to_text())
         .map_err(|reason| format!("failed to write {}: {reason}", path.display()))
 }

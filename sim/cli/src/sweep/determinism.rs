@@ -184,6 +184,11 @@ pub(crate) fn first_line(names: [&str; 2], left: &[String], right: &[String], st
     }
     // Long lines are shortened, and may differ only in what is left out.
     if let Some((one, other)) = left.get(first).zip(right.get(first)) {
+        if let Some((one, other)) =
+            Event::read(one).zip(Event::read(other)).filter(|_| words(one) == words(other))
+        {
+            show("both", &format!("(the times differ by {} ns)", one.nanos.abs_diff(other.nanos)));
+        }
         let same = one.bytes().zip(other.bytes()).take_while(|(one, other)| one == other).count();
         let word = one.as_bytes()[..same].iter().rposition(|byte| *byte == b' ').map_or(0, |at| at + 1);
         let is_hidden = same > LETTERS && !one[word..].starts_with('#');

@@ -2,6 +2,7 @@
 
 use zipnet_reports::baseline::RUNS_MIN;
 use zipnet_reports::coverage::Coverage;
+use zipnet_reports::words::counted;
 use zipnet_reports::{Exit, Finding, Measured, RunResult, Seen, Verdict};
 use zipnet_scenarios_format::scenario::Threshold;
 use zipnet_scenarios_format::words::{Stat, Word as _};
@@ -57,7 +58,7 @@ pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
         let seeds = results.len();
         findings.extend(never(&sometimes, &format!("it happened in none of {seeds} seeds; try more seeds")));
         findings.extend(never(&faults, &format!("the fault fired in none of {seeds} seeds; try more seeds")));
-        findings.extend(thresholds.iter().filter_map(exceeded));
+        findings.extend(thresholds.iter().filter_map(|measured| exceeded(measured, task.is_shard)));
         findings.extend(changed(&task.before, &results));
     }
     if task.until_saturated && !unfinished {
@@ -188,7 +189,8 @@ fn measured(threshold: &Threshold, results: &[&RunResult]) -> Measured {
     }
 }
 
-fn exceeded(measured: &Measured) -> Option<Finding> {
+/// In a shard, only an extreme beyond its bound is a violation. The other shards may move any other statistic back.
+fn exceeded(measured: &Measured, is_shard: bool) -> Option<Finding> {
     let Measured { metric, stat, samples, .. } = measured;
     let unit = if measured.is_time { " ms" } else { "" };
     let (verdict, detail) = match measured.value {
@@ -197,8 +199,11 @@ fn exceeded(measured: &Measured) -> Option<Finding> {
             let below = measured.min.filter(|min| value < *min).map(|min| ("at least", min));
             let above = measured.max.filter(|max| value > *max).map(|max| ("at most", max));
             let (side, bound) = below.or(above)?;
-            let found = format!("{stat} of {metric} over {samples} runs is {value}{unit}");
-            (Verdict::Violated, format!("{found}, expected {side} {bound}{unit}"))
+            let found = format!("{stat} of {metric} over {} is {value}{unit}", counted(*samples, "sample"));
+            let extreme = if below.is_some() { Stat::Min } else { Stat::Max };
+            let verdict =
+                if is_shard && stat != extreme.name() { Verdict::Inconclusive } else { Verdict::Violated };
+            (verdict, format!("{found}, expected {side} {bound}{unit}"))
         }
     };
     Some(Finding { line: measured.line, ..finding(verdict, &measured.id, &measured.say, detail) })
@@ -415,6 +420,29 @@ mod tests {
         );
         let holds = drive(misuse(), &with_control, |job| result(job.seed, Verdict::Held));
         assert_eq!(holds.exit, Exit::Violated);
+    }
+
+    #[test]
+    fn a_shard_violates_a_threshold_only_if_the_whole_sweep_must() {
+        let verdict = |stat: Stat, is_shard| {
+            let (text, stat) = (String::new, stat.name().to_owned());
+            let (value, min, max) = (Some(9), None, Some(5));
+            let measured = Measured {
+                id: text(),
+                say: text(),
+                line: 1,
+                metric: text(),
+                stat,
+                value,
+                samples: 1,
+                min,
+                max,
+                is_time: false,
+            };
+            exceeded(&measured, is_shard).unwrap().verdict
+        };
+        assert_eq!([verdict(Stat::Max, true), verdict(Stat::P50, false)], [Verdict::Violated; 2]);
+        assert_eq!([verdict(Stat::Min, true), verdict(Stat::P50, true)], [Verdict::Inconclusive; 2]);
     }
 
     #[test]

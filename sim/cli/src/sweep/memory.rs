@@ -16,9 +16,12 @@ use crate::ui::say::warn;
 /// How many failed runs are remembered of each cluster, scenario and mode.
 const RUNS_MAX: usize = 50;
 
-/// The failed runs of each cluster.
+/// The failed runs of each cluster, and the files that they were read from.
 #[derive(Debug, Default)]
-pub(crate) struct Memory(BTreeMap<Alike, BTreeSet<FailedRun>>);
+pub(crate) struct Memory {
+    failed: BTreeMap<Alike, BTreeSet<FailedRun>>,
+    files: Vec<PathBuf>,
+}
 
 impl Memory {
     /// Reads the result lines of earlier sweeps, for a sweep of these scenarios. `None` without a file. Runs with a defect
@@ -28,7 +31,7 @@ impl Memory {
         scenarios: &[Selected],
         plants: impl Fn(&str) -> bool,
     ) -> Result<Option<Self>, String> {
-        let mut memory = Self::default();
+        let mut memory = Self { files: files.to_vec(), ..Self::default() };
         for file in files {
             let unreadable = |reason| format!("failed to read {}: {reason}", file.display());
             let mut lines = input::lines(file).map_err(unreadable)?.peekable();
@@ -52,32 +55,41 @@ impl Memory {
                 }
             }
         }
-        for runs in memory.0.values_mut() {
-            let located = |run: &FailedRun| {
-                Some(FailedRun { scenario: locate(&run.scenario, scenarios)?, ..run.clone() })
+        let paths: BTreeSet<_> = memory.failed.values().flatten().map(|run| run.scenario.clone()).collect();
+        let located: BTreeMap<_, _> = paths.iter().map(|path| (path, locate(path, scenarios))).collect();
+        for runs in memory.failed.values_mut() {
+            let moved = |run: &FailedRun| {
+                Some(FailedRun { scenario: located[&run.scenario].clone()?, ..run.clone() })
             };
-            *runs = capped(runs).iter().filter_map(located).collect();
+            *runs = capped(runs).iter().filter_map(moved).collect();
         }
-        memory.0.retain(|_, runs| !runs.is_empty());
+        memory.failed.retain(|_, runs| !runs.is_empty());
         Ok((!files.is_empty()).then_some(memory))
+    }
+
+    pub(super) fn files(&self) -> impl Iterator<Item = &Path> {
+        self.files.iter().map(PathBuf::as_path)
     }
 
     fn add(&mut self, run: &RunResult, mode: &Mode) {
         if let Some(alike) = Alike::of(run) {
             let failed = FailedRun { scenario: run.scenario.clone(), mode: mode.of_runs(), seed: run.seed };
-            self.0.entry(alike).or_default().insert(failed);
+            self.failed.entry(alike).or_default().insert(failed);
         }
     }
 
     fn recall(&mut self, cluster: ClusterResult) {
-        self.0.entry(Alike::from(&cluster)).or_default().extend(cluster.runs);
+        self.failed.entry(Alike::from(&cluster)).or_default().extend(cluster.runs);
     }
 
     /// The seeds with which a scenario failed in this mode.
     pub(super) fn seeds(&self, scenario: &Selected, mode: &Mode) -> impl Iterator<Item = u64> {
         let mode = mode.of_runs();
-        let runs =
-            self.0.values().flatten().filter(move |run| run.scenario == scenario.path && run.mode == mode);
+        let runs = self
+            .failed
+            .values()
+            .flatten()
+            .filter(move |run| run.scenario == scenario.path && run.mode == mode);
         runs.map(|run| run.seed)
     }
 }
@@ -94,9 +106,10 @@ pub(super) fn clusters(tasks: &[Task], previous: Option<&Memory>) -> Vec<Cluster
         same.filter_map(|task| task.sweep.done.get(&run.seed)?.as_ref().ok())
             .any(|it| it.verdict == Verdict::Held)
     };
-    let all: BTreeSet<_> = now.0.keys().chain(previous.into_iter().flat_map(|it| it.0.keys())).collect();
+    let all: BTreeSet<_> =
+        now.failed.keys().chain(previous.into_iter().flat_map(|it| it.failed.keys())).collect();
     let cluster = |alike: &Alike| {
-        let (failing, earlier) = (now.0.get(alike), previous.and_then(|it| it.0.get(alike)));
+        let (failing, earlier) = (now.failed.get(alike), previous.and_then(|it| it.failed.get(alike)));
         let open = earlier.into_iter().flatten().filter(|run| !holds_now(run));
         let runs = capped(&failing.into_iter().flatten().chain(open).cloned().collect());
         let trend = match (failing, earlier) {
@@ -130,7 +143,7 @@ fn mode_of(run: &RunResult) -> Mode {
     }
 }
 
-/// The path by which this sweep knows the scenario of an earlier one. `None` if it no longer exists.
+/// The path by which this sweep knows the scenario of an earlier one. `None` if it was removed from its folder.
 fn locate(path: &str, scenarios: &[Selected]) -> Option<String> {
     let real = |path: &str| {
         let (variant, plain) = Variant::split(Path::new(path));
@@ -141,7 +154,14 @@ fn locate(path: &str, scenarios: &[Selected]) -> Option<String> {
         // The earlier sweep may have run in another folder.
         let name = names::short(Path::new(path));
         let mut named = scenarios.iter().filter(|it| it.stored_names.contains(&name));
-        return named.next().filter(|_| named.next().is_none()).map(|it| it.path.clone());
+        let only = named.next().filter(|_| named.next().is_none()).map(|it| it.path.clone());
+        if only.is_none()
+            && Path::new(".").join(Variant::split(Path::new(path)).1).parent().is_some_and(Path::exists)
+        {
+            warn(&format!("warning: {path} does not exist, so its earlier failures are forgotten"));
+            return None;
+        }
+        return only.or_else(|| Some(path.to_owned()));
     };
     let selected = scenarios.iter().find(|it| it.path == path || real(&it.path).as_ref() == Some(&file));
     Some(selected.map_or(path, |it| &it.path).to_owned())

@@ -14,11 +14,11 @@ use self::shards::Shard;
 use super::Options;
 use super::judge::{BASELINE, COMPLETENESS, judge};
 use super::memory::Memory;
-use super::report::Reporter;
+use super::report::{Reporter, describe};
 use super::selection::{self, Selected};
 use super::task::Task;
 use crate::about;
-use crate::ui::say::{Format, fail};
+use crate::ui::say::{Format, fail, warn};
 
 mod shards;
 mod sweeps;
@@ -61,9 +61,24 @@ pub(crate) fn run(flags: &Flags) -> Exit {
 }
 
 fn merge(flags: &Flags) -> Result<Exit, (Exit, String)> {
-    let mut shards = Vec::new();
+    let (mut shards, mut unfinished) = (Vec::new(), Vec::new());
     for file in &flags.files {
-        shards.append(&mut shards::read(file)?);
+        let (whole, rest) = shards::read(file)?;
+        shards.extend(whole);
+        unfinished.extend(rest);
+    }
+    let mut ended = shards.iter().map(Shard::least_exit).fold(Exit::Held, Exit::and);
+    for run in unfinished.iter().flat_map(|it| &it.failed) {
+        warn(&format!(
+            "error: in a sweep that did not finish, {} failed with seed {}",
+            run.scenario, run.seed
+        ));
+        warn(&describe(run));
+        ended = ended.and(run.exit());
+    }
+    let unfinished = unfinished.into_iter().next().map(|it| it.reason);
+    if let Some(reason) = unfinished.as_ref().filter(|_| shards.iter().all(|shard| shard.runs.is_empty())) {
+        return Err((ended.and(Exit::Inconclusive), reason.clone()));
     }
     refuse_duplicates(&shards)?;
     let scenarios = scenarios(&shards)?;
@@ -74,6 +89,7 @@ fn merge(flags: &Flags) -> Result<Exit, (Exit, String)> {
         report: flags.report.clone(),
         statement: flags.statement.clone(),
         results: flags.results.clone(),
+        inputs: flags.files.clone(),
         format: flags.format,
         verbose: flags.verbose,
         traces: flags.traces.clone(),
@@ -85,20 +101,14 @@ fn merge(flags: &Flags) -> Result<Exit, (Exit, String)> {
         let reason = "cannot write a statement about runs on real processes: their results do not identify the binaries";
         return Err((Exit::Configuration, reason.to_owned()));
     }
-    let mut inputs = flags.files.iter().filter_map(|file| file.canonicalize().ok());
-    if let Some(input) = inputs
-        .find(|input| flags.results.as_ref().and_then(|it| it.canonicalize().ok()).as_ref() == Some(input))
-    {
-        return Err((Exit::Configuration, format!("--results would overwrite {}", input.display())));
-    }
-    if let Err(exit) = options.prepare_files() {
-        return Ok(exit);
-    }
     let sweeps = sweeps::of(&shards);
     let (expected, missing) = sweeps::account(&sweeps, &scenarios);
     let mut tasks: Vec<Task> = scenarios.iter().flat_map(|scenario| tasks(scenario, &sweeps)).collect();
+    if let Err(exit) = options.prepare_files(&tasks) {
+        return Ok(exit);
+    }
     let judged = tasks.iter().fold(Exit::Held, |exit, task| exit.and(judge(task, None).exit));
-    let ended = shards.iter().map(Shard::least_exit).fold(Exit::Held, Exit::and);
+    let missing = unfinished.or(missing);
     let exit = if ended.outranks(judged) { ended } else { Exit::Held };
     let exit = if missing.is_some() { exit.and(Exit::Inconclusive) } else { exit };
     let mut reporter = Reporter::new(&options, &tasks);
@@ -163,8 +173,12 @@ fn scenarios(shards: &[Shard]) -> Result<Vec<Selected>, (Exit, String)> {
     }
     let paths: Vec<PathBuf> = runs.keys().map(PathBuf::from).collect();
     let scenarios = selection::read_files(&paths).map_err(|refusals| {
-        let reasons: Vec<String> = refusals.iter().map(ToString::to_string).collect();
-        (refusals.iter().fold(Exit::Held, |exit, refusal| exit.and(refusal.exit())), reasons.join("\n"))
+        let reasons = Vec::from_iter(refusals.iter().map(ToString::to_string)).join("\n");
+        let hint = "\nhint: merge reads the scenarios again, so run it in the folder in which the shards ran";
+        (
+            refusals.iter().fold(Exit::Held, |exit, refusal| exit.and(refusal.exit())),
+            reasons.replacen("error: ", "", 1) + hint,
+        )
     })?;
     for scenario in &scenarios {
         let text = about::digest(scenario.text.as_bytes());

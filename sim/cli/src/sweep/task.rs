@@ -32,6 +32,8 @@ pub(crate) struct Task {
     pub(crate) hunt: Option<Hunt>,
     /// Whether what must happen in some seed is judged.
     pub(crate) judged_over_seeds: bool,
+    /// Whether other shards have further runs of it.
+    pub(crate) is_shard: bool,
     /// Whether it has to be saturated in the end.
     pub(crate) until_saturated: bool,
     check_determinism: Permille,
@@ -152,6 +154,7 @@ impl Task {
             sweep: Sweep { remembered, waiting, ..Sweep::default() },
             hunt,
             judged_over_seeds,
+            is_shard: options.shard.count > 1,
             until_saturated,
             check_determinism: options.check_determinism,
             live: options.live.clone(),

@@ -1,9 +1,10 @@
 //! Output files and folders. They are checked before the work starts, so that no result is lost to a wrong path.
 
+use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use zipnet_reports::Exit;
 
@@ -25,6 +26,24 @@ pub(crate) fn refuse_overwrite(input: &Path, out: &Path) -> Result<(), Exit> {
     if out.canonicalize().is_ok_and(|out| input.canonicalize().is_ok_and(|input| input == out)) {
         let reason = format!("{} would be overwritten; choose another name with --out", input.display());
         return Err(fail(Exit::Configuration, reason));
+    }
+    Ok(())
+}
+
+/// Fails if an output is one of the inputs, or the same file as another output. Their folders must exist.
+pub(crate) fn refuse_overlap(outputs: &[&PathBuf], inputs: &[&Path]) -> Result<(), Exit> {
+    let planned = |path: &Path| {
+        let path = std::path::absolute(path).ok()?;
+        Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+    };
+    let mut taken: BTreeSet<_> = inputs.iter().filter_map(|input| input.canonicalize().ok()).collect();
+    // A device such as /dev/null can take several outputs.
+    for output in outputs.iter().filter(|output| output.is_file() || !output.exists()) {
+        if output.canonicalize().ok().or_else(|| planned(output)).is_some_and(|real| !taken.insert(real)) {
+            let reason =
+                format!("{} would be overwritten: it is an input or another output", output.display());
+            return Err(fail(Exit::Configuration, reason));
+        }
     }
     Ok(())
 }

@@ -29,16 +29,18 @@ pub(super) struct Shard {
     pub(super) sweep: SweepResult,
 }
 
-/// The sweeps of a file, which may hold several.
-pub(super) fn read(file: &Path) -> Result<Vec<Shard>, (Exit, String)> {
+/// The lines of a sweep that was killed.
+pub(super) struct Unfinished {
+    pub(super) reason: String,
+    /// Without the runs with a planted defect, which may have been meant to fail.
+    pub(super) failed: Vec<RunResult>,
+}
+
+/// The sweeps of a file, which may hold several, and what follows the last complete one.
+pub(super) fn read(file: &Path) -> Result<(Vec<Shard>, Option<Unfinished>), (Exit, String)> {
     let unreadable = |reason| (Exit::Configuration, format!("failed to read {}: {reason}", file.display()));
     let (mut shards, mut runs, mut scenarios) = (Vec::new(), Runs::new(), Vec::new());
-    let unfinished = || {
-        (
-            Exit::Inconclusive,
-            format!("{} has no summary line: the sweep that wrote it did not finish", file.display()),
-        )
-    };
+    let mut is_cut = false;
     for line in input::lines(file).map_err(unreadable)? {
         let (number, line) = line.map_err(unreadable)?;
         let place = format!("{}:{number}", file.display());
@@ -56,16 +58,21 @@ pub(super) fn read(file: &Path) -> Result<Vec<Shard>, (Exit, String)> {
                 if reason.is_eof()
                     || reason.is_syntax() && line.ends_with('.') && reason.column() == line.len() =>
             {
-                return Err(unfinished());
+                is_cut = true;
             }
             Err(reason) => return Err((Exit::Configuration, format!("{place}: {reason}"))),
         }
     }
-    if shards.is_empty() || !runs.is_empty() || !scenarios.is_empty() {
-        Err(unfinished())
-    } else {
-        Ok(shards)
-    }
+    let is_unfinished = is_cut || shards.is_empty() || !runs.is_empty() || !scenarios.is_empty();
+    let unfinished = is_unfinished.then(|| Unfinished {
+        reason: format!("{} has no summary line: the sweep that wrote it did not finish", file.display()),
+        failed: runs
+            .into_values()
+            .flatten()
+            .filter(|run| run.failure.is_some() && run.defect.is_none())
+            .collect(),
+    });
+    Ok((shards, unfinished))
 }
 
 impl Shard {
@@ -82,6 +89,7 @@ impl Shard {
                 && (run.failure.is_some() || !has_failed_step)
         };
         let explains_failure = sweep.stopped.is_some()
+            || mode.unlink && runs.values().flatten().all(|run| !run.unlinked)
             || scenarios.iter().any(|it| !it.findings.is_empty() || it.held < it.runs);
         let listed: BTreeSet<_> = scenarios.iter().map(|scenario| &scenario.scenario).collect();
         (count(scenarios.len()), sum(|it| it.runs)) == (sweep.scenarios, sweep.runs)
