@@ -28,8 +28,8 @@ const TIMES: f64 = 0.5;
 const STEADY: f64 = 0.2;
 /// and if it is at least so many times a minute. Rarer events come in bursts.
 const STEADY_TIMES: f64 = 5.0;
-/// A single run is an outlier if a steady rate is this many times its mean.
-const OUTLIER: f64 = 3.0;
+/// A single run is an outlier if a steady rate is this many times its mean. Random faults can triple a rate.
+const OUTLIER: f64 = 4.0;
 
 /// What happened in a minute of simulated time of a scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -98,16 +98,20 @@ impl Baseline {
         let error = deviation * (f64::from(self.runs).recip() + f64::from(now.runs).recip()).sqrt();
         let notable = if Counts::MEMORY.contains(&name) { KIB } else { SHARE * before.mean };
         let has_changed = distance > ERRORS * error && distance > notable && distance > TIMES;
-        has_changed.then(|| format!("{name}: {:.1}{}, before {:.1}", rate.mean, unit(name), before.mean))
+        let per = if is_level(name) { "" } else { " a minute" };
+        has_changed.then(|| format!("{name}: {:.1}{per}, before {:.1}", rate.mean, before.mean))
     }
 
     fn outliers(&self, runs: &[(u64, Rates)], name: &str) -> Option<String> {
-        let before = self.rates.get(name).filter(|rate| rate.is_steady())?;
+        // A level depends on the moment at which a run ends, for example in the middle of a round.
+        let before = self.rates.get(name).filter(|rate| rate.is_steady() && !is_level(name))?;
         let values = runs.iter().filter_map(|(seed, rates)| Some((*seed, *rates.get(name)?)));
         let high: Vec<_> = values.filter(|(_, value)| *value >= OUTLIER * before.mean).collect();
         let (seed, most) = high.iter().max_by(|one, other| one.1.total_cmp(&other.1))?;
-        let (unit, some, all, mean) = (unit(name), high.len(), runs.len(), before.mean);
-        Some(format!("{name}: up to {most:.1}{unit} (seed {seed}) in {some} of {all} runs, before {mean:.1}"))
+        let (some, all, mean) = (high.len(), runs.len(), before.mean);
+        Some(format!(
+            "{name}: up to {most:.1} a minute (seed {seed}) in {some} of {all} runs, before {mean:.1}"
+        ))
     }
 
     /// Why no sweep can have saved this entry.
@@ -133,10 +137,6 @@ fn rates(result: &RunResult) -> Option<Rates> {
         (name, number(count) / time)
     };
     (minutes > 0.0).then(|| counts.chain(sent).map(rate).collect())
-}
-
-fn unit(name: &str) -> &'static str {
-    if is_level(name) { "" } else { " a minute" }
 }
 
 impl Rate {
