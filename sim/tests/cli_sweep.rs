@@ -196,6 +196,8 @@ do = [{ start = { node = "client:all", bootstrap = "server:any" } }, { wait = { 
     has(&said, "without the planted defect:\n ");
     has(&said, "without `start client:all bootstrap=\"server:any\"` in step clients");
     has(&said, "Chance has little to do with it");
+    let hurried = here.run(&format!("{explain} --defect chain-records --wall-budget 1ms")).out;
+    assert!(!hurried.contains("The nearest passing run is"), "{hurried}");
     here.exits_in(explain, &[4], "it holds");
 }
 

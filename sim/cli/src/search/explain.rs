@@ -112,9 +112,10 @@ fn shortest(job: &Job, jobs: usize, flags: &Flags) -> Result<(), Exit> {
     flags.out.as_deref().map(|out| shrinker.write(out)).transpose()?;
     say("\nthe shortest scenario that fails in the same way:");
     shrinker.shrink(flags.wall_budget / 3);
-    say(&match shrinker.nearest_that_holds() {
-        Some(lacks) => format!("The nearest passing run is this one without {lacks}."),
-        None => "Removing any single one of these did not give a passing run.".to_owned(),
+    say(&match shrinker.is_conclusive().then(|| shrinker.nearest_that_holds()) {
+        None => "A larger --wall-budget is needed to name the nearest passing run.".to_owned(),
+        Some(Some(lacks)) => format!("The nearest passing run is this one without {lacks}."),
+        Some(None) => "Removing any single one of these did not give a passing run.".to_owned(),
     });
     flags.out.as_deref().map_or(Ok(()), |out| shrinker.keep(out))
 }

@@ -126,6 +126,8 @@ pub(crate) struct Shrinker {
     first: Job,
     failure: Failure,
     case: Case,
+    /// How many steps the original run began.
+    reached: usize,
     /// Removing any one of these makes the original run pass.
     mistakes: Vec<Suspect>,
     /// Whether [`Procedure`] applies. Generated steps are there to be reduced.
@@ -148,7 +150,12 @@ impl Shrinker {
         let scenario = simulated::resolve(&decided, job.seed).scenario().clone();
         let (failure, result) =
             failing::made(&Job { choices: true, ..job.clone() }).ok_or_else(|| failing::holds(job))?;
+        // The steps of a `for_each` have the name of a node behind their id.
+        let has_begun = |id: &str| {
+            result.as_ref().is_none_or(|it| it.steps.iter().any(|step| step.id.split('[').next() == Some(id)))
+        };
         Ok(Self {
+            reached: scenario.steps.iter().rposition(|step| has_begun(&step.id)).map_or(0, |last| last + 1),
             first: job.clone(),
             failure,
             case: Case { scenario, seed: job.seed, ends: Span::MAX }.as_made(result.as_ref()),
@@ -168,6 +175,11 @@ impl Shrinker {
         self.budget = budget;
         let before = (self.case.choices().len(), parts::size(&self.case.scenario));
         self.find_mistakes();
+        // This rarely changes the run, so it succeeds even if the budget allows nothing else.
+        let later = parts::Part::Tables(parts::Table::Steps, self.reached..self.case.scenario.steps.len());
+        self.take_first(&[later], |this, part| {
+            Some(Case { scenario: parts::without(&this.case.scenario, part)?, ..this.case })
+        });
         self.calm();
         while self.fewer_choices() | self.fewer_parts() | self.simpler_choices() {}
         let Case { scenario, .. } = &self.case;
@@ -202,6 +214,11 @@ impl Shrinker {
         if choices.len().max(scenario.steps.len()) > SHOWN_MAX {
             say("    …");
         }
+    }
+
+    /// Whether it has found a mistake or a minimal case. In any other case, nearly every removal shifts the timing.
+    pub(crate) fn is_conclusive(&self) -> bool {
+        !self.mistakes.is_empty() || !self.is_spent()
     }
 
     /// Describes one removal that makes the smallest case pass: a mistake, the latest choice that suffices, or else

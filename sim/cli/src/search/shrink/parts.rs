@@ -4,10 +4,10 @@ use core::ops::Range;
 
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::{NodeRef, Role, Which};
-use zipnet_scenarios_format::scenario::StepId;
+use zipnet_scenarios_format::scenario::{Expectation, StepId};
 use zipnet_scenarios_format::tuning::Tuning;
 use zipnet_scenarios_format::value::{Draw, Drawn, Int, Share, Span};
-use zipnet_scenarios_format::verbs::Do;
+use zipnet_scenarios_format::verbs::{Do, Sometimes};
 use zipnet_scenarios_format::words::Layout;
 
 /// A part that can be removed or simplified.
@@ -144,7 +144,7 @@ pub(super) fn without(scenario: &Scenario, part: &Part) -> Option<Scenario> {
     (smaller != *scenario && is_scenario()).then_some(smaller)
 }
 
-/// Leaves out steps, and with them what happens only during them.
+/// Leaves out steps, and with them what happens or is expected only during or after them.
 fn leave_out_steps(scenario: &mut Scenario, range: &Range<usize>) {
     let gone: Vec<String> = scenario.steps.drain(range.clone()).map(|step| step.id).collect();
     let remains = |during: &mut Vec<StepId>| {
@@ -154,6 +154,16 @@ fn leave_out_steps(scenario: &mut Scenario, range: &Range<usize>) {
     };
     scenario.faults.retain_mut(|fault| remains(&mut fault.during));
     scenario.workloads.retain_mut(|workload| remains(&mut workload.during));
+    let is_gone = |step: &Option<StepId>| step.as_ref().is_some_and(|step| gone.contains(&step.0));
+    let faults = &scenario.faults;
+    scenario.expects.retain(|expect| match &expect.what {
+        Expectation::Always(_) => true,
+        Expectation::Eventually { after, .. } => !is_gone(after),
+        Expectation::Sometimes { situation: Sometimes::FaultFired { fault }, during } => {
+            !is_gone(during) && faults.iter().any(|it| it.id == fault.0)
+        }
+        Expectation::Sometimes { during, .. } => !is_gone(during),
+    });
 }
 
 /// How many parts a scenario has: tables, and the verbs of steps.
@@ -166,6 +176,14 @@ pub(super) fn size(scenario: &Scenario) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn later_steps_are_left_out_with_their_faults_and_expectations() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/runbooks/08-rebuild-tdx-image.toml");
+        let whole = zipnet_scenarios_format::read(path, &std::fs::read_to_string(path).unwrap()).unwrap();
+        let first = without(&whole, &Part::Tables(Table::Steps, 1..whole.steps.len())).unwrap();
+        assert_eq!((first.steps.len(), first.faults.len()), (1, 0));
+    }
 
     #[test]
     fn a_list_is_left_out_whole_and_then_in_smaller_pieces() {
