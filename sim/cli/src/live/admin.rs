@@ -9,6 +9,8 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
+use httparse::Status;
+
 use crate::stopwatch::Stopwatch;
 
 /// What a node answered.
@@ -57,41 +59,37 @@ pub(super) fn ask(
     parse(&bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the answer is not HTTP"))
 }
 
-/// Reads a whole answer. None if it is cut off, or is something else.
+/// Parses a complete response. Returns `None` if it is truncated or malformed.
 fn parse(bytes: &[u8]) -> Option<Answer> {
-    let end = bytes.windows(4).position(|window| window == b"\r\n\r\n")?;
-    let (head, body) = (bytes.get(..end)?, bytes.get(end + 4..)?);
-    let head = str::from_utf8(head).ok()?;
-    let mut lines = head.split("\r\n");
-    let status = lines.next()?.strip_prefix("HTTP/1.")?.split(' ').nth(1)?.parse().ok()?;
+    let mut headers = [httparse::EMPTY_HEADER; 32];
+    let mut response = httparse::Response::new(&mut headers);
+    let Ok(Status::Complete(head_len)) = response.parse(bytes) else { return None };
+    let body = bytes.get(head_len..)?;
     let header = |name: &str| {
-        let mut all = head.split("\r\n").skip(1).filter_map(|line| line.split_once(':'));
-        all.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
+        str::from_utf8(response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?.value)
+            .ok()
     };
     let body = if header("transfer-encoding").is_some_and(|value| value.eq_ignore_ascii_case("chunked")) {
-        joined(body)?
+        join_chunks(body)?
     } else {
         match header("content-length") {
             Some(length) => body.get(..length.parse().ok()?)?.to_vec(),
             None => body.to_vec(),
         }
     };
-    Some(Answer { status, body: String::from_utf8(body).ok()? })
+    Some(Answer { status: response.code?, body: String::from_utf8(body).ok()? })
 }
 
-/// The chunks of a body, put together.
-fn joined(mut rest: &[u8]) -> Option<Vec<u8>> {
+fn join_chunks(mut rest: &[u8]) -> Option<Vec<u8>> {
     let mut body = Vec::new();
     loop {
-        let end = rest.windows(2).position(|window| window == b"\r\n")?;
-        let len = str::from_utf8(rest.get(..end)?).ok()?.split(';').next()?.trim();
-        let len = usize::from_str_radix(len, 16).ok()?;
-        rest = rest.get(end + 2..)?;
+        let Ok(Status::Complete((start, len))) = httparse::parse_chunk_size(rest) else { return None };
         if len == 0 {
             return Some(body);
         }
-        body.extend_from_slice(rest.get(..len)?);
-        rest = rest.get(len..)?.strip_prefix(b"\r\n")?;
+        let (chunk, after) = rest.get(start..)?.split_at_checked(usize::try_from(len).ok()?)?;
+        body.extend_from_slice(chunk);
+        rest = after.strip_prefix(b"\r\n")?;
     }
 }
 
