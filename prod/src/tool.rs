@@ -420,6 +420,6 @@ mod tests {
         let (one, other) = (fresh_secret(), fresh_secret());
         assert_ne!(one, other);
         assert_eq!(one.len(), 65);
-        assert!(!zipnet_core::key::NodeSecret::is_short(one.trim()));
+        assert!(!zipnet_core::crypto::key::NodeSecret::is_short(one.trim()));
     }
 }

@@ -19,8 +19,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
-use zipnet_core::attestation::{BootKey, Prover, report_data};
-use zipnet_core::id::Role;
+use zipnet_core::signatures::attestation::{BootKey, Prover, report_data};
+use zipnet_core::types::id::Role;
 use zipnet_node::frame::Frame;
 use zipnet_node::world::{Address, Channel, Connection, Link};
 use zipnet_prod::attestation::platform::Platform;
@@ -68,13 +68,13 @@ fn trust(root: &Path, kernel: &Path) -> Trust {
 }
 
 /// The files that operators make with `zipnet-tdx` and fetch from Intel.
-struct Desk {
+struct Fixture {
     folder: TempDir,
     key: String,
     vendor: Vendor,
 }
 
-impl Desk {
+impl Fixture {
     /// Collateral is valid for 30 days, and is so many days old. The manifest has admitted `images` for a day.
     fn new(age_days: u64, images: &[Measurement]) -> Self {
         let (folder, now) = (tempfile::tempdir().unwrap(), now());
@@ -173,7 +173,7 @@ fn tool(arguments: &[&str]) -> String {
 
 #[test]
 fn what_is_wrong_with_manifest_or_collateral_is_said_before_a_node_starts() {
-    type Spoil = fn(&Desk, &mut BTreeMap<String, String>);
+    type Spoil = fn(&Fixture, &mut BTreeMap<String, String>);
     let cases: [(Spoil, &str); 15] = [
         (
             |_, all| drop(all.remove("ZIPNET_RELEASE_KEY")),
@@ -236,13 +236,13 @@ fn what_is_wrong_with_manifest_or_collateral_is_said_before_a_node_starts() {
         (|desk, _| desk.issue_collateral(now().after(DAY)), "collateral-from-the-future: "),
     ];
     let state = tempfile::tempdir().unwrap();
-    let settings = |desk: &Desk| {
+    let settings = |desk: &Fixture| {
         let mut all = server_variables("server-1", &state.path().join("state"));
         all.extend(variables([("ZIPNET_ATTESTATION", "none")]));
         all.extend(desk.gate());
         all
     };
-    let check = |desk: &Desk, spoil: Spoil| {
+    let check = |desk: &Fixture, spoil: Spoil| {
         let (mut all, root) = (settings(desk), desk.text("root"));
         all.extend(variables([
             (ROLE, "server"),
@@ -255,13 +255,13 @@ fn what_is_wrong_with_manifest_or_collateral_is_said_before_a_node_starts() {
         Process::start("server", own.args([NODE, "--exact", "--nocapture"]), &all)
     };
     for (spoil, sentence) in cases {
-        let desk = Desk::new(1, &[NEW]);
+        let desk = Fixture::new(1, &[NEW]);
         let mut process = check(&desk, spoil);
         process.wait_text(sentence);
         process.assert_exits(78);
         assert!(!state.path().join("state").exists(), "nothing was written");
     }
-    let desk = Desk::new(1, &[NEW]);
+    let desk = Fixture::new(1, &[NEW]);
     check(&desk, |_, _| {}).assert_exits(0);
     // The shipped binary trusts only Intel's root.
     run("server", &["check"], &settings(&desk))
@@ -272,7 +272,7 @@ fn what_is_wrong_with_manifest_or_collateral_is_said_before_a_node_starts() {
 #[test]
 fn an_instance_that_is_gated_throughout_follows_its_manifest() {
     be_a_node();
-    let desk = Desk::new(1, &[OLD, NEW]);
+    let desk = Fixture::new(1, &[OLD, NEW]);
     let (old, new) = (desk.guest(OLD), desk.guest(NEW));
     let mut instance =
         Instance::new(2, |node| desk.enrol(node, if node.name == "server-3" { &old } else { &new }));
@@ -360,7 +360,7 @@ fn an_instance_that_is_gated_throughout_follows_its_manifest() {
 
 #[test]
 fn operators_are_told_before_evidence_ends() {
-    let desk = Desk::new(20, &[NEW]);
+    let desk = Fixture::new(20, &[NEW]);
     let guest = desk.guest(NEW);
     let mut instance = Instance::new(0, |node| {
         desk.place(node, &guest);
@@ -440,7 +440,7 @@ async fn show_quotes(machine: Arc<Machine>, number: u8, to: Address, stop: Arc<A
 #[expect(clippy::print_stderr, reason = "whoever measures wants to read it")]
 fn whoever_shows_a_quote_is_welcome_within_moments() {
     let _turn = cpu_turn();
-    let desk = Desk::new(1, &[NEW]);
+    let desk = Fixture::new(1, &[NEW]);
     let guest = desk.guest(NEW);
     let mut instance = Instance::new(0, |node| desk.enrol(node, &guest));
     let server = &mut instance.servers[0];
@@ -467,7 +467,7 @@ fn strangers_with_quotes_cost_no_rounds() {
     const STRANGERS: u8 = 200;
     const PERIOD: Duration = Duration::from_millis(300);
     let _turn = cpu_turn();
-    let desk = Desk::new(1, &[NEW]);
+    let desk = Fixture::new(1, &[NEW]);
     let guest = desk.guest(NEW);
     let instance = Instance::start(2, |node| {
         desk.enrol(node, &guest);

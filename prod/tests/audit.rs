@@ -10,8 +10,8 @@ use std::sync::LazyLock;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use zipnet_core::checkpoint::{Note, Origin};
-use zipnet_core::id::Digest;
+use zipnet_core::signatures::checkpoint::{Note, Origin};
+use zipnet_core::types::id::Digest;
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_reports::audit_log::{Entry, Header, Reader, Writer};
 

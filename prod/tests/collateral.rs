@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use zipnet_core::id::Role;
+use zipnet_core::types::id::Role;
 use zipnet_node::admit::edition;
 use zipnet_node::config::{Build, Config};
 use zipnet_tdx::date::{DAY, Date};

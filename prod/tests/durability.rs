@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use zipnet_core::committee::Transition;
-use zipnet_core::id::{PeerId, Role};
 use zipnet_core::machine::Report;
-use zipnet_core::message::{Command, Message};
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::wire;
+use zipnet_core::wire::message::{Command, Message};
 use zipnet_facts::ExitCode;
 use zipnet_node::consensus::codec::{self, Frame, Reply, Request};
 use zipnet_node::consensus::types::{Payload, Vote};

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use serde_json::Value;
-use zipnet_core::tree::Tree;
+use zipnet_core::crypto::tree::Tree;
 use zipnet_facts::formats::{self, Format};
 
 mod schemas;

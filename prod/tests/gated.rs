@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
-use zipnet_core::attestation::Rejection;
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::signatures::attestation::Rejection;
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::{ExitCode, Fact};
 use zipnet_node::attestation::{Platform, Quoting, Shows};
 use zipnet_node::config::{Build, Config};

@@ -10,7 +10,7 @@ mod logs;
 use std::fs;
 
 use bytes::Bytes;
-use zipnet_core::id::{LogId, Role};
+use zipnet_core::types::id::{LogId, Role};
 use zipnet_node::frame::Frame;
 use zipnet_node::gossip::book::PeerEntry;
 use zipnet_node::world::Address;

@@ -51,12 +51,12 @@ fn text(path: &Path) -> String {
 }
 
 /// A folder with a release key and a manifest that admits the image of the real quote.
-struct Desk {
+struct Fixture {
     folder: TempDir,
     key: String,
 }
 
-impl Desk {
+impl Fixture {
     fn new() -> Self {
         let folder = TempDir::new().unwrap();
         let secret = folder.path().join("release.key");
@@ -124,7 +124,7 @@ fn firmware_is_measured_in_both_orders() {
 
 #[test]
 fn a_real_quote_is_judged() {
-    let desk = Desk::new();
+    let desk = Fixture::new();
     let bound = ["--report-data", REPORT_DATA, "--at", THEN];
     let said = desk.verify("signed.json", &bound);
     assert_eq!((said.code, said.stderr.as_str()), (0, ""), "{}", said.stdout);
@@ -179,7 +179,7 @@ fn a_quote_is_shown_as_unverified() {
     }
     let shown = tool(&["quote", "show", &quote, "--format", "json"]).json();
     let verified =
-        Desk::new().verify("signed.json", &["--any-process", "--at", THEN, "--format", "json"]).json();
+        Fixture::new().verify("signed.json", &["--any-process", "--at", THEN, "--format", "json"]).json();
     for name in ["mr_td", "rtmr", "report_data", "fmspc", "platform"] {
         assert!(!shown[name].is_null() && shown[name] == verified["quote"][name], "{name}: {shown}");
     }
@@ -206,7 +206,7 @@ fn quotes_are_read_as_editors_save_them() {
 
 #[test]
 fn a_manifest_is_made_signed_shown_and_checked() {
-    let desk = Desk::new();
+    let desk = Fixture::new();
     let secret = desk.file("release.key");
     assert_eq!(fs::metadata(&secret).unwrap().permissions().mode() & 0o777, 0o600);
     let again = tool(&["manifest", "key", "--to", &secret]);
@@ -324,7 +324,7 @@ fn real_platforms_stand_as_intel_says() {
     assert_eq!(value["quotes"][0]["standard"]["told"]["refused"]["reason"], "tcb-below-every-level");
 
     // By a manifest that asks for more than the collateral has.
-    let desk = Desk::new();
+    let desk = Fixture::new();
     let more = desk.file("more.json");
     fs::write(&more, done(&["manifest", "new", "--at", "2025-01-01", "--evaluation-number-min", "18"]))
         .unwrap();

@@ -12,9 +12,9 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 use std::{env, io};
 
-use zipnet_core::checkpoint::Note;
-use zipnet_core::id::{Digest, LogId, PeerId, Role, Round, StoreId};
-use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::crypto::key::{Identity, NodeSecret};
+use zipnet_core::signatures::checkpoint::Note;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round, StoreId};
 use zipnet_facts::{Account, Fact, RoundEnd};
 use zipnet_reports::Exit;
 use zipnet_reports::audit::{Audit, Expected, Input, Judgement};

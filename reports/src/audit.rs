@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::Serialize;
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::types::id::{PeerId, Role};
 
 use self::broadcasts::Broadcasts;
 pub use self::check::{Check, Judgement};

@@ -7,8 +7,8 @@ mod legacy;
 use std::borrow::Cow;
 
 use serde::Deserialize;
-use zipnet_core::broadcast::Verdict;
-use zipnet_core::id::Round;
+use zipnet_core::types::id::Round;
+use zipnet_core::wire::broadcast::Verdict;
 use zipnet_facts::Fact;
 pub use zipnet_reports_format::effect::{Effect, Unlogged};
 

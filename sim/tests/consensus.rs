@@ -9,7 +9,7 @@ use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::{Check, Checks, Strict};
-use zipnet_core::id::{PeerId, RaftId, StoreId};
+use zipnet_core::types::id::{PeerId, RaftId, StoreId};
 use zipnet_node::consensus::types::{Entry, LogId, Payload, Vote};
 use zipnet_node::consensus::{
     Command, CorruptSnapshot, LogStore, Machine, MachineStore, Members, NodeId, OnEvent, Source, Types,

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft_rt::AsyncRuntime;
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_node::world::Address;
 use zipnet_sim::chain::{Log, Recorder};
 use zipnet_sim::network::NetworkConfig;

@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
-use zipnet_core::id::RaftId;
+use zipnet_core::types::id::RaftId;
 
 /// A change of the Raft membership. One at a time; the next is planned once it is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

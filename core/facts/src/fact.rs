@@ -7,9 +7,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
-use zipnet_core::id::{Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round, StoreId};
 use zipnet_core::machine::{Abandonment, Outcome, RequestId};
-use zipnet_core::refused::Refused;
+use zipnet_core::types::id::{Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round, StoreId};
+use zipnet_core::types::refused::Refused;
 
 use crate::change::Change;
 use crate::exit::ExitCode;

@@ -7,9 +7,9 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt::Write as _;
 
-use zipnet_core::broadcast::Verdict;
-use zipnet_core::id::{PeerId, Role, UniqueId};
-use zipnet_core::refused::Refused;
+use zipnet_core::types::id::{PeerId, Role, UniqueId};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::broadcast::Verdict;
 
 use crate::exit::ExitCode;
 use crate::fact::{Fact, RoundEnd};

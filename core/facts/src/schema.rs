@@ -6,9 +6,9 @@ use std::vec::Vec;
 use std::{env, fs, vec};
 
 use serde_json::{Map, Value, json};
-use zipnet_core::id::Role;
 use zipnet_core::machine::{Abandonment, Outcome};
-use zipnet_core::refused::Refused;
+use zipnet_core::types::id::Role;
+use zipnet_core::types::refused::Refused;
 
 use crate::exit::ExitCode;
 use crate::fact::{ROUND_END, TABLE};

@@ -1,9 +1,9 @@
 //! What an operator sets: the one table of the variables of a node. Configuration, flags, scenarios and documents take from
 //! it what a variable is called, who reads it, what it holds, and what applies if it is not set.
 
-use zipnet_core::id::Role;
-use zipnet_core::registry::CLIENTS_MAX;
+use zipnet_core::types::id::Role;
 use zipnet_core::wire::SERVERS_MAX;
+use zipnet_core::wire::registry::CLIENTS_MAX;
 
 /// What a variable holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,6 +19,7 @@
 mod attesting;
 mod derivation;
 mod described;
+pub mod descriptor;
 mod files;
 mod mistake;
 mod parameters;
@@ -28,17 +29,19 @@ mod reader;
 mod relays;
 #[cfg(test)]
 mod tests;
+pub mod tuning;
 mod value;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
-use zipnet_core::instance::{Instance, machine_signature};
-use zipnet_core::key::{CommitteeSecret, Identity, NodeSecret};
-use zipnet_core::message::Floors;
-use zipnet_core::params::RoundParams;
+use zipnet_core::crypto::key::{CommitteeSecret, Identity, NodeSecret};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::params::machine_signature;
+use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
+use zipnet_core::types::instance::Instance;
+use zipnet_core::wire::message::Floors;
 use zipnet_facts::variable::{
     ADVERTISE, ANNOUNCE_INTERVAL, AUDIT_LOG, BOOTSTRAP, CADENCE, FOLD_DEADLINE, FORMAT, INSTANCE, LISTEN,
     MESSAGE, METRICS, RELAYS, REQUIRE_COUNTERSIGNATURES, RUST_LOG, SERVERS, STATE_DIR, STRANGERS_MAX,
@@ -60,12 +63,12 @@ pub use self::value::{
     PeerAddress, is_wildcard, parse_address, parse_duration, parse_peer, parse_peer_address,
     parse_peer_addresses,
 };
-use crate::attestation::Attestation;
-use crate::descriptor::{Descriptor, address_hints};
-use crate::limits;
-pub use crate::transport::ADDRESS_LEN_MAX;
-use crate::transport::Address;
-use crate::tuning::Tuning;
+use crate::config::descriptor::{Descriptor, address_hints};
+use crate::config::tuning::Tuning;
+use crate::connection::attestation::Attestation;
+use crate::connection::limits;
+pub use crate::connection::transport::ADDRESS_LEN_MAX;
+use crate::connection::transport::Address;
 
 /// The versions and round parameters. Nodes whose builds differ refuse each other and name the difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,7 +125,7 @@ pub struct Config {
     pub audit_log: Option<String>,
     /// `ZIPNET_ANNOUNCE_INTERVAL`: the gossip cycle.
     pub announce_interval: Duration,
-    /// `ZIPNET_STRANGERS_MAX`: see [`crate::limits`].
+    /// `ZIPNET_STRANGERS_MAX`: see [`crate::connection::limits`].
     pub strangers_max: u32,
     /// The content of `ZIPNET_ALLOWED_CLIENTS`; `None`: any client may take part.
     pub allowed_clients: Option<Arc<BTreeSet<PeerId>>>,

@@ -1,5 +1,6 @@
 //! The control interface of a running node.
 
+use core::fmt::Debug;
 use core::future::Future;
 use core::pin::Pin;
 use core::task::{Context, Poll};
@@ -8,22 +9,21 @@ use std::sync::Arc;
 
 use futures_channel::{mpsc, oneshot};
 use futures_util::FutureExt as _;
-use zipnet_core::attestation::Gate;
-use zipnet_core::checkpoint::Checkpoint;
 use zipnet_core::checks::Checks;
 use zipnet_core::client::PublishError;
-use zipnet_core::descriptor::{Invalid, Operators, Statement};
-use zipnet_core::id::{PeerId, Role, Round};
-use zipnet_core::key::Signature;
+use zipnet_core::committee::parts::Entries;
+use zipnet_core::crypto::key::Signature;
 use zipnet_core::machine::{Outcome, Report, RequestId};
-use zipnet_core::parts::Entries;
-use zipnet_core::signed::SignedRecord;
+use zipnet_core::signatures::attestation::Gate;
+use zipnet_core::signatures::checkpoint::Checkpoint;
+use zipnet_core::signatures::descriptor::{Invalid, Operators, Statement};
+use zipnet_core::signatures::signed::SignedRecord;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_facts::ExitCode;
 
-use crate::admit::edition::Older;
-use crate::consensus::Fault;
-use crate::members::{NoRemoval, may_retire};
-use crate::reader::Consumer;
+use crate::committee::consensus::Fault;
+use crate::committee::members::{NoRemoval, may_retire};
+use crate::connection::admit::edition::Older;
 use crate::status::{Nodes, View};
 
 /// A request to a node.
@@ -344,4 +344,18 @@ impl Exit {
         };
         Self { code, reason: format!("failed to {reason}; {advice}") }
     }
+}
+
+/// Takes a reader's records, and may get further ones from archives. No method may block.
+pub trait Consumer: Debug + Send + Sync {
+    /// Takes each report of the machine, in order.
+    fn report(&self, report: &Report);
+    /// Takes the statements that are in force, and the earlier ones that this reader knows.
+    fn statements(&self, current: &Operators, former: &[Statement]);
+    /// Takes [`Reader::lacking`] after each step.
+    fn lacks(&self, log: Option<LogId>);
+    /// The positions that it has reached without the reader since the last call; see [`Reader::resume_after`].
+    fn take_positions(&self) -> Vec<(LogId, Round, Digest)>;
+    /// The reader has ended.
+    fn close(&self);
 }

@@ -1,7 +1,7 @@
 //! The event loop of a node, and its connections.
 //!
 //! Everything that happens to a node passes through one queue. Decisions are made by a state machine of [`zipnet_core`]
-//! or by a pure rule of [`crate::admit`]. Whatever depends on the role is asked of a [`Driver`].
+//! or by a pure rule of [`crate::connection::admit`]. Whatever depends on the role is asked of a [`Driver`].
 //!
 //! - `start`: construction; `inbox`: the queues; `check`: invariants
 //! - `handshake`, `links`: from a connection to a link; `frames`: what arrives; `records`: compact records
@@ -14,6 +14,7 @@
 mod check;
 mod counterparts;
 mod dial;
+pub mod driver;
 mod evidence;
 mod frames;
 mod handshake;
@@ -25,7 +26,6 @@ mod peers;
 mod readers;
 mod records;
 mod start;
-mod statement_store;
 mod statements;
 mod view;
 mod written;
@@ -40,13 +40,13 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::{AbortHandle, Either, join_all, select};
 use openraft_rt::AsyncRuntime;
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::key::Identity;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::crypto::random::Random;
 use zipnet_core::keyring::{Begun, Keyring, Worked};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Done, Effect, Input, Job};
-use zipnet_core::params::RoundParams;
-use zipnet_core::random::Random;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 
 pub use self::dial::BACKOFF_MAX;
@@ -59,22 +59,22 @@ use self::links::HELLO_TIMEOUT;
 pub use self::links::{Entry, Gone, Linked, Links};
 use self::records::LastRecord;
 pub use self::start::{RESEND, Startup};
-use self::statement_store::Statements;
 pub use self::written::Written;
-use crate::admit::counterparts::Counterparts;
-use crate::admit::duplicates::CHALLENGE;
-use crate::admit::{Admission, Duplicates, Own};
 use crate::config::{Config, PeerAddress};
+use crate::connection::admit::counterparts::Counterparts;
+use crate::connection::admit::duplicates::CHALLENGE;
+use crate::connection::admit::{Admission, Duplicates, Own};
+use crate::connection::frame::{Farewell, Frame, Refusal, Stage};
+use crate::connection::gossip::book::PeerBook;
+use crate::connection::gossip::{self, FailureDetector};
+use crate::connection::rate_limit::RateLimiter;
+use crate::connection::transport::{Address, Channel, LinkError};
 use crate::control::{Control, Controls, Exit, NoTransfer};
-use crate::driver::Driver;
+use crate::endpoint::driver::Driver;
 use crate::event::Event;
-use crate::frame::{Farewell, Frame, Refusal, Stage};
-use crate::gossip::book::PeerBook;
-use crate::gossip::{self, FailureDetector};
 use crate::host::{Conn, Files, Host, lock, with_files};
-use crate::rate_limit::RateLimiter;
+use crate::state_files::statement_store::Statements;
 use crate::status::Nodes;
-use crate::transport::{Address, Channel, LinkError};
 
 /// The interval of periodic work on links, peers and membership.
 pub const HOUSEKEEPING: Duration = Duration::from_millis(500);

@@ -2,21 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::attestation::{Clearance, Rejection};
-use zipnet_core::broadcast::{Contents, Status, Verdict};
-use zipnet_core::coded::LotRange;
 use zipnet_core::committee::Transition;
-use zipnet_core::evidence::Contradiction;
-use zipnet_core::id::{LogId, PeerId, RaftId, Role, Round, StoreId};
+use zipnet_core::layout::coded::LotRange;
 use zipnet_core::machine::Report;
-use zipnet_core::message::{Header, Record};
-use zipnet_core::refused::Refused;
+use zipnet_core::signatures::attestation::{Clearance, Rejection};
+use zipnet_core::signatures::evidence::Contradiction;
+use zipnet_core::types::id::{LogId, PeerId, RaftId, Role, Round, StoreId};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::broadcast::{Contents, Status, Verdict};
+use zipnet_core::wire::message::{Header, Record};
 use zipnet_facts::{Change, ExitCode, Fact, Line, RoundEnd, Stall};
 
-use crate::consensus;
-use crate::frame::{Farewell, Refusal};
+use crate::committee::consensus;
+use crate::connection::frame::{Farewell, Refusal};
+use crate::connection::transport::Address;
 use crate::status::Cause;
-use crate::transport::Address;
 
 /// Something that happened inside a node.
 #[derive(Clone, Debug)]
@@ -504,19 +504,19 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
     use std::sync::Arc;
 
-    use zipnet_core::bitmap::Bitmap;
-    use zipnet_core::id::{Digest, Epoch, GroupId, RaftId, RegistryVersion, Round};
-    use zipnet_core::key::PublicKey;
+    use zipnet_core::crypto::key::PublicKey;
+    use zipnet_core::crypto::tree::Tree;
+    use zipnet_core::layout::params::RoundParams;
     use zipnet_core::machine::{Abandonment, Outcome, RequestId};
-    use zipnet_core::message::{ClientSet, Header, Previous, Record, RosterServer, Turnout};
-    use zipnet_core::params::RoundParams;
-    use zipnet_core::refused::Refused;
-    use zipnet_core::signed::SignedRecord;
-    use zipnet_core::tree::Tree;
+    use zipnet_core::signatures::signed::SignedRecord;
+    use zipnet_core::types::bitmap::Bitmap;
+    use zipnet_core::types::id::{Digest, Epoch, GroupId, RaftId, RegistryVersion, Round};
+    use zipnet_core::types::refused::Refused;
+    use zipnet_core::wire::message::{ClientSet, Header, Previous, Record, RosterServer, Turnout};
     use zipnet_facts::{Account, Level};
 
     use super::*;
-    use crate::admit::evidence::Flaw;
+    use crate::connection::admit::evidence::Flaw;
     use crate::sample::{self, peer};
 
     fn header() -> Arc<Header> {

@@ -6,10 +6,10 @@ use std::sync::{Mutex, MutexGuard};
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::Checks;
 use zipnet_core::step::Step;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
+use crate::connection::transport::Link;
 use crate::event::Event;
-use crate::transport::Link;
 
 /// The environment of one node. Clones are cheap and share their state.
 pub trait Host: Clone + Send + Sync + 'static {

@@ -7,21 +7,21 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use zipnet_core::attestation::Clearance;
 use zipnet_core::checks::Strict;
-use zipnet_core::id::{Digest, LogId, PeerId, Role, StoreId, UniqueId};
-use zipnet_core::key::CommitteeSecret;
-use zipnet_core::params::RoundParams;
-use zipnet_core::time::Time;
+use zipnet_core::crypto::key::CommitteeSecret;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::attestation::Clearance;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, StoreId, UniqueId};
+use zipnet_core::types::time::Time;
 
 pub(crate) use self::basics::{Without, broken, peer};
 use self::no_link::NoLink;
-use crate::admit::evidence::Flaw;
-use crate::admit::hello::{Own, Present};
+use crate::connection::admit::evidence::Flaw;
+use crate::connection::admit::hello::{Own, Present};
+use crate::connection::frame::Hello;
+use crate::connection::transport::Address;
 use crate::event::Event;
-use crate::frame::Hello;
 use crate::host::{Files, Host, lock};
-use crate::transport::Address;
 
 pub(crate) const fn at(millis: u64) -> Time {
     Time(millis * 1_000_000)

@@ -11,6 +11,7 @@ mod cause;
 mod evidence;
 mod nodes;
 mod notes;
+pub mod own_rounds;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -21,22 +22,24 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use zipnet_core::attestation::{Clearance, Rejection};
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::attestation::{Clearance, Rejection};
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::fact::Name;
 
+#[doc(hidden)]
+pub use self::Diagnostic as Matter;
 pub use self::cause::{Cause, causes};
 pub use self::nodes::{NodeStatus, Nodes};
 pub(crate) use self::notes::unsafe_settings;
 use self::notes::{awaited, notes};
 pub use self::view::{Awaits, Declined, Finalized, OpenRound, RecordView, Relaying, View};
-use crate::members::ServerState;
+use crate::committee::members::ServerState;
 
 /// A cause or a note.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Matter {
+pub struct Diagnostic {
     /// Its stable name.
     pub name: Name,
     /// The full ids of the peers concerned.
@@ -45,7 +48,7 @@ pub struct Matter {
     pub text: String,
 }
 
-impl Matter {
+impl Diagnostic {
     fn new(name: &'static str, peers: &[PeerId], text: impl Into<String>) -> Self {
         let peers = peers.iter().map(PeerId::to_string).collect();
         Self { name: Name::Borrowed(name), peers, text: text.into() }
@@ -56,7 +59,7 @@ impl Matter {
     }
 }
 
-impl fmt::Display for Matter {
+impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
@@ -77,9 +80,9 @@ pub struct Status {
     /// Whether rounds finish and hide their participants, as far as this node knows.
     pub ready: bool,
     /// Why not; the names are [`Cause::NAMES`].
-    pub causes: Vec<Matter>,
+    pub causes: Vec<Diagnostic>,
     /// What an operator should know although rounds may finish.
-    pub notes: Vec<Matter>,
+    pub notes: Vec<Diagnostic>,
     /// Seconds since the start.
     pub uptime_s: u64,
     /// The committee that a server belongs to: instance, committee secret and machine signature together.
@@ -178,7 +181,7 @@ impl Status {
     #[must_use]
     pub fn of(view: &View) -> Self {
         let causes = causes(view);
-        let causes: Vec<_> = causes.iter().map(Matter::of).collect();
+        let causes: Vec<_> = causes.iter().map(Diagnostic::of).collect();
         let mut all: BTreeSet<PeerId> = view.known_servers().collect();
         all.extend(view.servers.keys());
         let servers = all.iter().map(|peer| ServerStatus {
@@ -257,7 +260,11 @@ impl Status {
     /// # Errors
     /// The causes, each a sentence.
     pub fn readiness(&self) -> Result<(), Vec<String>> {
-        if self.causes.is_empty() { Ok(()) } else { Err(self.causes.iter().map(Matter::to_string).collect()) }
+        if self.causes.is_empty() {
+            Ok(())
+        } else {
+            Err(self.causes.iter().map(Diagnostic::to_string).collect())
+        }
     }
 }
 

@@ -20,20 +20,20 @@ use futures_channel::mpsc;
 use futures_util::StreamExt;
 use openraft_rt::AsyncRuntime;
 use openraft_rt_tokio::TokioRuntime;
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
-use zipnet_core::id::{
+use zipnet_core::crypto::key::{Identity, NodeSecret, PublicKey, Signature};
+use zipnet_core::signatures::signed::Signed;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{
     Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, StoreId,
 };
-use zipnet_core::instance::Instance;
-use zipnet_core::key::{Identity, NodeSecret, PublicKey, Signature};
-use zipnet_core::message::{
+use zipnet_core::types::instance::Instance;
+use zipnet_core::types::time::Time;
+use zipnet_core::wire;
+use zipnet_core::wire::message::{
     Bundle, Envelope, Header, HeaderSignature, LiveHeader, Message, Previous, RosterServer,
 };
-use zipnet_core::registry::ClientRegistry;
-use zipnet_core::signed::Signed;
-use zipnet_core::time::Time;
-use zipnet_core::wire;
+use zipnet_core::wire::registry::ClientRegistry;
 use zipnet_node::admit::{Own, Present};
 use zipnet_node::attestation::Attestation;
 use zipnet_node::config::{AggregatorPart, Build, Config, Derivations, Format, Part, Wanted};

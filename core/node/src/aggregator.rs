@@ -5,20 +5,20 @@ pub(crate) mod trusted;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use zipnet_core::aggregator::{self, Aggregator, Believed};
+use zipnet_core::aggregator::{self, Aggregator, TrustedServers};
 use zipnet_core::checks::Checks;
 use zipnet_core::committee::Transition;
-use zipnet_core::id::{Epoch, PeerId, Role};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Effect, Input, Report};
-use zipnet_core::message::Turnout;
-use zipnet_core::params::RoundParams;
 use zipnet_core::step::Step;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Epoch, PeerId, Role};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Turnout;
 use zipnet_link::control::{Control, Controls, Exit};
-use zipnet_link::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
+use zipnet_link::drivers::runner::Runner;
+use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
 use zipnet_link::endpoint::{Entry, Gone, Mailbox, RESEND, Startup, Written};
 use zipnet_link::host::{Conn, Host};
-use zipnet_link::runner::Runner;
 
 use crate::admit::ConnectionId;
 use crate::admit::evidence::Question;
@@ -27,10 +27,10 @@ use crate::event::{Event, Observer};
 use crate::frame::{Frame, Refusal};
 use crate::gossip::Gossip;
 use crate::host::{Node, NodeHost};
-use crate::quotes::Forwarding;
+use crate::services::quotes::Forwarding;
+use crate::services::survey::{self, Survey};
 use crate::status::{Awaits, OpenRound, RecordView, View};
-use crate::survey::{self, Survey};
-use crate::{quotes, witness};
+use crate::{services::quotes, services::witness};
 
 pub(crate) async fn run<W: Observer, C: Checks>(
     host: &NodeHost<W, C>,
@@ -80,7 +80,7 @@ struct AggregatorDriver<W: Observer, C: Checks> {
     params: RoundParams,
     pins: BTreeSet<PeerId>,
     /// The trusted servers, as the state folder has them.
-    saved: Written<Believed>,
+    saved: Written<TrustedServers>,
     /// The results of writing them.
     writes: Mailbox<NodeHost<W, C>, Result<(), trusted::StoreError>>,
     /// The roles and quotes of registered clients and trusted servers that are offline. A node that restarts asks for them.

@@ -42,14 +42,16 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, Fatal, Initializ
 use openraft::{ChangeMembers, Config, ServerState, SnapshotPolicy, StepDownPolicy};
 use openraft_rt::{AsyncRuntime, Instant, WatchReceiver};
 use zipnet_core::checks::Checks;
-use zipnet_core::id::RaftId;
-use zipnet_core::random::Random;
-pub use zipnet_link::consensus::{Event, Fault};
+use zipnet_core::crypto::random::Random;
+use zipnet_core::types::id::RaftId;
+pub use zipnet_link::committee::consensus::{Event, Fault};
 use zipnet_link::control::Exit;
 use zipnet_link::host::lock;
 
+#[doc(hidden)]
+pub use self::AcceptedSenders as Believed;
 use self::database::Database;
-pub use self::guard::{Believed, Refusal};
+pub use self::guard::{AcceptedSenders, Refusal};
 pub use self::machine::{
     CorruptSnapshot, FILE as MACHINE_FILE, Machine, MachineStore, SnapshotBuilder, Source,
 };
@@ -243,7 +245,7 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
 
     /// Says whom to believe from here on, beside the voters of the last and of the last committed membership in the log.
     /// A node that has no log believes nobody before.
-    pub fn believe(&self, believed: Believed) {
+    pub fn believe(&self, believed: AcceptedSenders) {
         self.0.calls.believe(believed);
     }
 

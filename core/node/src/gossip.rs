@@ -1,7 +1,7 @@
 //! Who is alive, by rumour: a sans-IO wrapper of foca (SWIM) among servers and the aggregator.
 //!
 //! Gossip alone decides nothing. It hints at whom to dial, and its silence makes nobody lose a vote; membership is
-//! [`crate::members`]'s, by what the log says. Addresses travel as signed entries in [`book`].
+//! [`crate::server::members`]'s, by what the log says. Addresses travel as signed entries in [`book`].
 //!
 //! Driven like the role machines: [`Gossip::handle`] for everything that happens, [`Gossip::deadline`] for the next tick.
 
@@ -16,11 +16,11 @@ use foca::{
     AccumulatingRuntime, Codec as _, Foca, Header, Member, Message, NoCustomBroadcast, OwnedNotification,
     State, Timer,
 };
-use zipnet_core::id::PeerId;
-use zipnet_core::random::Random;
-use zipnet_core::time::Time;
-use zipnet_link::gossip::FailureDetector;
-pub use zipnet_link::gossip::{DATAGRAM_BYTES_MAX, Effect, Input, book};
+use zipnet_core::crypto::random::Random;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
+use zipnet_link::connection::gossip::FailureDetector;
+pub use zipnet_link::connection::gossip::{DATAGRAM_BYTES_MAX, Effect, Input, book};
 
 use self::book::DIGEST_LEN_MAX;
 

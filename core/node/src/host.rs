@@ -2,7 +2,7 @@
 
 use zipnet_core::checks::Checks;
 use zipnet_core::step::Step;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_link::endpoint::Endpoint;
 use zipnet_link::host::Host;
 

@@ -14,7 +14,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 
 use redb::{BackendError, Database, ReadOnlyTable, ReadTransaction, StorageBackend, TableDefinition};
-use zipnet_link::consensus::Fault;
+use zipnet_link::committee::consensus::Fault;
 use zipnet_link::host::lock;
 
 /// The size of redb's pages.

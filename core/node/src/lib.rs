@@ -6,50 +6,45 @@
 //!
 //! Start at [`node::run`] and [`world`].
 //!
-//! - [`consensus`]: the replicated log and its storage; the only module that uses openraft.
-//! - [`believed`]: the servers whose Raft messages are accepted, besides the voters.
-//! - [`members`]: changes of the Raft membership.
+//! - [`server`]: the driver of a server, with the founding, membership and migration of its committee.
+//! - [`consensus`]: the replicated log and its storage, on openraft.
 //! - [`gossip`]: the failure detector.
-//! - [`founding`], [`migration`], [`kept`]: how a committee starts a new log, and what becomes of the old one.
 //! - [`integrity`]: databases that detect a damaged disk.
-//! - [`event`], [`metrics`], [`plan`]: what an operator sees.
+//! - [`event`], [`metrics`]: what an operator sees.
 #![forbid(unsafe_code)]
 
 mod aggregator;
-pub mod believed;
 pub mod consensus;
 pub mod event;
-pub mod founding;
 pub mod gossip;
 mod host;
 pub mod integrity;
-pub mod kept;
-pub mod members;
 #[cfg(test)]
 mod memory;
 pub mod metrics;
-pub mod migration;
 pub mod node;
-pub mod plan;
-mod quotes;
 mod relay;
 #[cfg(test)]
 mod sample;
-mod server;
-mod survey;
-mod witness;
+pub mod server;
+mod services;
 pub mod world;
 
-pub use zipnet_link::{
-    admit, attestation, config, descriptor, frame, remembered, status, succession, tuning,
-};
+pub use zipnet_link::config::{self, descriptor, tuning};
+pub use zipnet_link::connection::{admit, attestation, frame};
+pub use zipnet_link::state_files::{remembered, succession};
+pub use zipnet_link::status;
 
-/// [`zipnet_link::rate_limit`] under its earlier names.
+// Released paths, which programs may still use.
+#[doc(hidden)]
+pub use self::server::{accepted_senders as believed, founding, kept, members, migration, plan};
+
+/// [`zipnet_link::connection::rate_limit`] under its earlier names.
 pub mod allowance {
-    pub use zipnet_link::rate_limit::{Rate, RateLimiter as Allowances, RequestKind as Deed};
+    pub use zipnet_link::connection::rate_limit::{Rate, RateLimiter as Allowances, RequestKind as Deed};
 }
 
-/// [`zipnet_link::limits`] under its earlier names.
+/// [`zipnet_link::connection::limits`] under its earlier names.
 pub mod slots {
-    pub use zipnet_link::limits::{ConnectionLimits as Slots, PendingHandshakes as Door, *};
+    pub use zipnet_link::connection::limits::{ConnectionLimits as Slots, PendingHandshakes as Door, *};
 }

@@ -9,9 +9,9 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::committee::Transition;
-use zipnet_core::id::{PeerId, Role};
 use zipnet_core::machine::Report;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
 
 use crate::consensus;
 use crate::event::{Decoding, Event, Holds};
@@ -585,15 +585,15 @@ fn escaped(value: &str) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use zipnet_core::bitmap::Bitmap;
-    use zipnet_core::broadcast::{Status, Verdict};
-    use zipnet_core::id::{Digest, Epoch, GroupId, LogId, RaftId, RegistryVersion, Round, StoreId};
-    use zipnet_core::key::PublicKey;
+    use zipnet_core::crypto::key::PublicKey;
+    use zipnet_core::crypto::tree::Tree;
+    use zipnet_core::layout::params::RoundParams;
     use zipnet_core::machine::Abandonment;
-    use zipnet_core::message::{ClientSet, Header, Previous, Record, RosterServer, Turnout};
-    use zipnet_core::params::RoundParams;
-    use zipnet_core::refused::Refused;
-    use zipnet_core::tree::Tree;
+    use zipnet_core::types::bitmap::Bitmap;
+    use zipnet_core::types::id::{Digest, Epoch, GroupId, LogId, RaftId, RegistryVersion, Round, StoreId};
+    use zipnet_core::types::refused::Refused;
+    use zipnet_core::wire::broadcast::{Status, Verdict};
+    use zipnet_core::wire::message::{ClientSet, Header, Previous, Record, RosterServer, Turnout};
 
     use super::*;
     use crate::admit::evidence::Flaw;

@@ -4,7 +4,7 @@ use zipnet_core::checks::Checks;
 pub use zipnet_link::control::{
     Controls, Distribution, Exit, Fate, Handle, Made, NoTransfer, NotTaken, Receipt, control,
 };
-use zipnet_link::{client, reader};
+use zipnet_link::{drivers::client, drivers::reader};
 
 use crate::config::{Config, Part};
 use crate::event::{Event, Observer};

@@ -4,17 +4,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zipnet_core::aggregator::relay::{self, Relay};
 use zipnet_core::checks::Checks;
-use zipnet_core::id::{PeerId, Role};
 use zipnet_core::machine::{Effect, Input};
+use zipnet_core::relay::{self, Relay};
 use zipnet_core::step::Step;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
 use zipnet_link::control::{Control, Controls, Exit};
-use zipnet_link::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
+use zipnet_link::drivers::runner::Runner;
+use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
 use zipnet_link::endpoint::{Entry, RESEND, Startup};
 use zipnet_link::host::{Conn, Host};
-use zipnet_link::runner::Runner;
 
 use crate::admit::ConnectionId;
 use crate::admit::evidence::Question;
@@ -22,9 +22,9 @@ use crate::config::{AggregatorPart, Config};
 use crate::event::Observer;
 use crate::frame::{Frame, Refusal};
 use crate::host::{Node, NodeHost};
-use crate::quotes::{self, Forwarding};
+use crate::services::quotes::{self, Forwarding};
+use crate::services::survey;
 use crate::status::{RecordView, Relaying, View};
-use crate::survey;
 
 pub(crate) async fn run<W: Observer, C: Checks>(
     host: &NodeHost<W, C>,

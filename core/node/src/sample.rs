@@ -3,7 +3,7 @@
 #[path = "../../link/src/sample/basics.rs"]
 mod basics;
 
-use zipnet_core::id::{RaftId, StoreId};
+use zipnet_core::types::id::{RaftId, StoreId};
 
 pub(crate) use self::basics::{Without, broken, peer};
 

@@ -7,12 +7,18 @@
 //! - `heartbeats`: pings for aggregator failover
 //! - `view`: the status page
 
+pub mod accepted_senders;
+pub mod founding;
 mod heartbeats;
 pub(crate) mod identity;
+pub mod kept;
 mod leader_contact;
 mod links;
 mod member;
+pub mod members;
 mod membership;
+pub mod migration;
+pub mod plan;
 mod reach;
 mod start;
 mod unjoined;
@@ -24,18 +30,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use zipnet_core::checkpoint::{Checkpoint, Origin};
 use zipnet_core::checks::Checks;
-use zipnet_core::id::{LogId, PeerId, RaftId};
 use zipnet_core::machine::{Effect, Input};
-use zipnet_core::message::{Command, Message};
+use zipnet_core::signatures::checkpoint::{Checkpoint, Origin};
 use zipnet_core::step::Step;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{LogId, PeerId, RaftId};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{Command, Message};
 use zipnet_core::{server, wire};
 use zipnet_facts::ExitCode;
 use zipnet_link::control::{Control, Controls, Exit, Made};
-use zipnet_link::driver::Driver;
 use zipnet_link::endpoint::Mailbox;
+use zipnet_link::endpoint::driver::Driver;
 use zipnet_link::host::{Conn, Host, lock};
 
 use self::heartbeats::{HEARTBEAT, Heartbeats};
@@ -51,8 +57,8 @@ use crate::consensus::{self, Consensus, Fault};
 use crate::event::{Event, Observer};
 use crate::frame::{Farewell, Frame, Refusal};
 use crate::host::{Node, NodeHost};
-use crate::survey::{self, Survey};
-use crate::witness;
+use crate::services::survey::{self, Survey};
+use crate::services::witness;
 use crate::world::{Channel, Connection};
 
 /// How long the status page shows a server with another log. The operator has to choose between the logs.

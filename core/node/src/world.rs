@@ -4,9 +4,11 @@ use core::fmt;
 use std::io;
 
 use openraft_rt::AsyncRuntime;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
+pub use zipnet_link::connection::transport::{
+    Address, Channel, Connection, Link, LinkError, LinkVersion, Violation,
+};
 use zipnet_link::host::{Files, with_files};
-pub use zipnet_link::transport::{Address, Channel, Connection, Link, LinkError, LinkVersion, Violation};
 
 /// Everything a node needs from outside. Cheap to clone; all clones are the same world of the same node.
 pub trait World: Clone + fmt::Debug + Send + Sync + 'static {

@@ -14,13 +14,13 @@ use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft_rt_tokio::TokioRuntime;
 use zipnet_core::checks::{Check, Checks, Strict};
-use zipnet_core::id::{PeerId, RaftId, StoreId};
+use zipnet_core::types::id::{PeerId, RaftId, StoreId};
 use zipnet_link::host::lock;
 use zipnet_node::consensus::codec::{Ballot, Frame, Reply, Request, encode_frame};
 use zipnet_node::consensus::recording::Voters;
 use zipnet_node::consensus::types::{Entry, LogId, Membership, Payload, Vote};
 use zipnet_node::consensus::{
-    Believed, ChangeError, Command, Consensus, CorruptSnapshot, Event, LOG_FILE, LogStore, Machine,
+    AcceptedSenders, ChangeError, Command, Consensus, CorruptSnapshot, Event, LOG_FILE, LogStore, Machine,
     MachineStore, Members, NodeId, OnEvent, OpenError, Refusal, Role, Source, Transport, Types, recording,
 };
 use zipnet_node::tuning::Tuning;
@@ -273,7 +273,8 @@ fn any_number_found_one_group_and_each_disk_tells_who_voted() {
         }
         assert_eq!(recording::voters(&Memory::default().disk).unwrap(), Voters::Pristine);
         // Three found it, one gets it from them before it would do so itself, and one never comes.
-        let founder = Believed { named: voters.clone(), holds_vote: true, ..Believed::default() };
+        let founder =
+            AcceptedSenders { named: voters.clone(), holds_vote: true, ..AcceptedSenders::default() };
         for number in [1, 2, 4] {
             group.node(number).believe(founder.clone());
         }
@@ -483,7 +484,7 @@ fn messages_that_lie_about_their_sender_are_refused() {
     block_on(async {
         let group = Group::start(1).await;
         let node = group.node(1);
-        node.believe(Believed { pointed: [id(2), id(3)].into(), ..Believed::default() });
+        node.believe(AcceptedSenders { pointed: [id(2), id(3)].into(), ..AcceptedSenders::default() });
         let vote = |committed| {
             let node = NodeId(id(2));
             if committed { Vote::new_committed(9, node) } else { Vote::new(9, node) }
@@ -578,7 +579,7 @@ impl Group {
         .await
         .expect("the disk is in order");
         // As a server is pointed to the one that began.
-        consensus.believe(Believed { pointed: [id(1)].into(), ..Believed::default() });
+        consensus.believe(AcceptedSenders { pointed: [id(1)].into(), ..AcceptedSenders::default() });
         lock(&self.0).get_mut(&id(number)).expect("the node was opened").consensus = Some(consensus);
     }
 

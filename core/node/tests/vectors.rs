@@ -8,24 +8,24 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use zipnet_core::attestation::{BootKey, Prover};
-use zipnet_core::checkpoint::{Checkpoint, Origin};
-use zipnet_core::id::{Digest, GroupId, LogId, PeerId, RaftId, Role, StoreId, UNIVERSE, UniqueId};
-use zipnet_core::key::{CommitteeSecret, Identity, NodeSecret};
-use zipnet_core::params::RoundParams;
-use zipnet_core::random::Random;
-use zipnet_core::time::Time;
-use zipnet_core::tree::Tree;
+use zipnet_core::crypto::key::{CommitteeSecret, Identity, NodeSecret};
+use zipnet_core::crypto::random::Random;
+use zipnet_core::crypto::tree::Tree;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::attestation::{BootKey, Prover};
+use zipnet_core::signatures::checkpoint::{Checkpoint, Origin};
+use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, RaftId, Role, StoreId, UNIVERSE, UniqueId};
+use zipnet_core::types::time::Time;
 use zipnet_node::admit::duplicates::before;
 use zipnet_node::admit::{Own, Present};
 use zipnet_node::consensus::codec::{Ballot, Frame as Message, Reply, Request, encode_frame};
 use zipnet_node::consensus::types::{
     self, Entry, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote,
 };
-use zipnet_node::founding::Former;
 use zipnet_node::frame::{Farewell, Frame, Hello, Refusal};
 use zipnet_node::gossip::book::PeerEntry;
 use zipnet_node::gossip::{Effect, Gossip, Input};
+use zipnet_node::server::founding::Former;
 use zipnet_node::world::Address;
 
 const EXPORTER: [u8; 32] = [0x65; 32];

@@ -6,11 +6,11 @@ use std::hint::black_box;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use zipnet_core::broadcast::{Contents, Delivered};
-use zipnet_core::coded::{Code, Decoded, Entry, LotRange, decode, write};
-use zipnet_core::id::{Digest, GroupId, PeerId};
-use zipnet_core::key::{PublicKey, RoundSecret};
-use zipnet_core::pad::{End, pair_key, xor_pad};
+use zipnet_core::crypto::key::{PublicKey, RoundSecret};
+use zipnet_core::crypto::pad::{PadParty, pair_key, xor_pad};
+use zipnet_core::layout::coded::{Code, Decoded, Entry, LotRange, decode, write};
+use zipnet_core::types::id::{Digest, GroupId, PeerId};
+use zipnet_core::wire::broadcast::{Contents, Delivered};
 
 const HEADER: Digest = Digest([3; 32]);
 
@@ -135,7 +135,7 @@ fn decoding(budget: Duration, case: &Case) -> bool {
 
 /// Whether sealing cover for three servers takes as long as sealing a message of this length.
 fn sealing(budget: Duration, code: Code, length: u16) -> bool {
-    let end = |number| End { peer: PeerId([number; 32]), round_key: PublicKey([number; 32]) };
+    let end = |number| PadParty { peer: PeerId([number; 32]), round_key: PublicKey([number; 32]) };
     let pairs = [1, 2, 3].map(|number| pair_key(&[number; 32], &end(1), &end(2), &GroupId([3; 32])));
     let seal = |entry: Entry, padded: &[u8], mask: u8| {
         let mut vector = vec![0; code.vector_bytes()];

@@ -16,20 +16,20 @@ use aes::Aes128;
 use aes::cipher::{KeyIvInit, StreamCipher};
 use criterion::{Criterion, Throughput};
 use ctr::{Ctr64BE, Ctr128BE};
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Check, Checks};
-use zipnet_core::fold::xor_into;
-use zipnet_core::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
-use zipnet_core::key::{Identity, NodeSecret, PublicKey, RoundSecret, verify};
+use zipnet_core::crypto::key::{Identity, NodeSecret, PublicKey, RoundSecret, verify};
+use zipnet_core::crypto::pad::{PadParty, PairKey, pair_key, xor_pad};
+use zipnet_core::crypto::tree::Tree;
 use zipnet_core::keyring::Keyring;
+use zipnet_core::layout::fold::xor_into;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::partial::{finalise, partial_body};
+use zipnet_core::layout::seal::seal;
+use zipnet_core::layout::slot::{message_tree, write_slot};
 use zipnet_core::machine::{Done, Job};
-use zipnet_core::message::{ClientSet, Floors, Header, Previous, Record, RosterServer};
-use zipnet_core::pad::{End, PairKey, pair_key, xor_pad};
-use zipnet_core::params::RoundParams;
-use zipnet_core::partial::{finalise, partial_body};
-use zipnet_core::seal::seal;
-use zipnet_core::slot::{message_tree, write_slot};
-use zipnet_core::tree::Tree;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
+use zipnet_core::wire::message::{ClientSet, Floors, Header, Previous, Record, RosterServer};
 
 const PARAMS: RoundParams = RoundParams::DEFAULT;
 const HEADER: Digest = Digest([3; 32]);
@@ -47,8 +47,8 @@ struct Pair {
     reference: Box<dyn FnMut()>,
 }
 
-fn end(number: u8) -> End {
-    End { peer: PeerId([number; 32]), round_key: PublicKey([number; 32]) }
+fn end(number: u8) -> PadParty {
+    PadParty { peer: PeerId([number; 32]), round_key: PublicKey([number; 32]) }
 }
 
 fn pair_keys(count: usize) -> Vec<PairKey> {
@@ -159,7 +159,7 @@ fn job() -> Pair {
         unreachable!("a bundle was asked for")
     };
     let seed = |number: usize| *blake3::hash(&number.to_le_bytes()).as_bytes();
-    let client = |number: usize| End {
+    let client = |number: usize| PadParty {
         peer: PeerId(seed(number)),
         round_key: RoundSecret::from_seed(&seed(number)).public(),
     };

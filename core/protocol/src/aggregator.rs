@@ -19,35 +19,40 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+#[doc(hidden)]
+pub use self::TrustedServers as Believed;
 use self::absences::Absences;
 use self::absentees::Absentees;
 pub use self::absentees::ROUNDS_LEFT_OUT;
 use self::allow_list::AllowList;
 use self::countersignatures::Forwarder;
 use self::delegating::{Relays, listeners};
-use self::live_round::LiveRound;
-use self::record_store::RecordStore;
+pub(crate) use self::live_round::LiveRound;
+pub(crate) use self::record_store::RecordStore;
 use self::replicas::Replicas;
 pub use self::standby::STAND_BY;
 use self::standby::Standby;
-use crate::belief::Belief;
-pub use crate::belief::Believed;
+pub use self::trusted_servers::TrustedServers;
+use crate::aggregator::trusted_servers::Belief;
 use crate::checks::{Check, Checks};
 use crate::committee::{self, FAREWELLS_KEPT};
-use crate::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
+use crate::layout::params::RoundParams;
+use crate::machine::own_bundle::OwnBundle;
+use crate::machine::retry::Retry;
 use crate::machine::{Deadline, Done, Effect, Handled, Input, Outbox, Report};
-use crate::message::{
-    Announcement, Bundle, ClientBatch, Command, Disclaimer, Header, LiveHeader, Message, Record, Standing,
-};
-use crate::own_bundle::OwnBundle;
-use crate::params::RoundParams;
-use crate::refused::Refused;
-use crate::registry::ClientRegistry;
-use crate::retry::Retry;
-use crate::signed::{Attributed, Verified};
-use crate::signing::Invalid;
-use crate::time::Time;
+#[doc(hidden)]
+pub use crate::relay;
+use crate::signatures::signed::{Attributed, Verified};
+use crate::signatures::signing::Invalid;
+use crate::types::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
 use crate::wire;
+use crate::wire::message::{
+    AnnouncedState, Announcement, Bundle, ClientBatch, Command, Disclaimer, Header, LiveHeader, Message,
+    Record,
+};
+use crate::wire::registry::ClientRegistry;
 
 mod absences;
 mod absentees;
@@ -62,9 +67,9 @@ mod paths;
 mod record_store;
 mod records;
 mod registration;
-pub mod relay;
 mod replicas;
 mod standby;
+mod trusted_servers;
 
 /// What an aggregator is told at its start.
 #[derive(Clone, Debug)]
@@ -83,7 +88,7 @@ pub struct Config {
     /// Whom the operator pointed this node to (`ZIPNET_BOOTSTRAP`). Without pins, the servers among them are believed.
     pub bootstrap: Vec<PeerId>,
     /// What the process before kept of whom it believed.
-    pub believed: Believed,
+    pub believed: TrustedServers,
     /// How long after the receipt of a live header envelopes are waited for, if enough came earlier. Extended while
     /// they still arrive.
     pub fold_deadline: Duration,
@@ -110,16 +115,16 @@ const REPLICAS_KEPT: usize = 8;
 const CHANGE_PAUSE: u32 = 5;
 
 /// Headers whose rosters are kept to check records with.
-const HEADERS_KEPT: usize = 64;
+pub(crate) const HEADERS_KEPT: usize = 64;
 
 /// The most logs whose newest round is remembered after the aggregator has turned to another one.
 const LOGS_KEPT: usize = 16;
 
 /// The most disclaimed headers that a client is told of when it links or asks: the newest.
-const DISCLAIMED_PER_ANSWER: usize = 4;
+pub(crate) const DISCLAIMED_PER_ANSWER: usize = 4;
 
 /// A bundle is repeated this many times less often than other things: servers that know it send the registry each time.
-const BUNDLE_PACE: u32 = 5;
+pub(crate) const BUNDLE_PACE: u32 = 5;
 
 /// While too few clients take part, the servers are told so this many times less often than other things.
 const TURNOUT_PACE: u32 = 2;
@@ -447,7 +452,7 @@ impl<C: Checks> Aggregator<C> {
 
     /// What the next process of this aggregator should know about whom to believe.
     #[must_use]
-    pub fn believed(&self) -> Believed {
+    pub fn believed(&self) -> TrustedServers {
         self.belief.kept()
     }
 
@@ -737,7 +742,7 @@ impl<C: Checks> Aggregator<C> {
             {
                 continue;
             }
-            if announcement.standing != Standing::Leaving {
+            if announcement.standing != AnnouncedState::Leaving {
                 return Err(("retired", Refused::Malformed));
             }
             news.push(match news.iter().find(|earlier| ***earlier == *announcement) {

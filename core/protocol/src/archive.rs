@@ -6,7 +6,7 @@
 
 use core::fmt;
 
-use crate::id::Round;
+use crate::types::id::Round;
 
 mod file;
 mod index;

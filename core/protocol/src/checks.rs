@@ -6,10 +6,10 @@
 
 use core::fmt::Debug;
 
-use crate::coded::{self, Code, Decoded, LotRange};
-use crate::id::{Digest, PeerId};
-use crate::key::{self, PublicKey, Signature};
-use crate::message::Header;
+use crate::crypto::key::{self, PublicKey, Signature};
+use crate::layout::coded::{self, Code, Decoded, LotRange};
+use crate::types::id::{Digest, PeerId};
+use crate::wire::message::Header;
 
 /// A rule that a defective build could lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

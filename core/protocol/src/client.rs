@@ -28,18 +28,18 @@ use self::series::{Part, Participation};
 use self::standbys::Standbys;
 use crate::checks::Checks;
 use crate::committee::FAREWELLS_KEPT;
-use crate::descriptor::Pins;
-use crate::id::{Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
+use crate::crypto::pad::PadParty;
+use crate::layout::params::RoundParams;
+use crate::layout::slot::Payload;
+use crate::machine::own_bundle::OwnBundle;
 use crate::machine::{self, Deadline, Done, Effect, Handled, Outbox, RequestId};
-use crate::message::{Announcement, Bundle, Header, LiveHeader, Message, Proof, RosterServer};
-use crate::own_bundle::OwnBundle;
-use crate::pad::End;
-use crate::params::RoundParams;
-use crate::refused::Refused;
-use crate::signed::SignedRecord;
-use crate::slot::Payload;
-use crate::time::Time;
+use crate::signatures::descriptor::Pins;
+use crate::signatures::signed::SignedRecord;
+use crate::types::id::{Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
 use crate::wire;
+use crate::wire::message::{Announcement, Bundle, Header, LiveHeader, Message, Proof, RosterServer};
 use crate::wire::relay::RelayMessage;
 
 mod attestation;
@@ -116,7 +116,7 @@ pub enum Input {
     /// Messages go only into rounds whose header requires at least this many participants (`ZIPNET_MIN_PARTICIPANTS`).
     /// Other rounds get cover traffic.
     ParticipantFloor(u32),
-    /// Headers, disclaimers and records count only with the [countersignatures](crate::countersign) of their whole roster
+    /// Headers, disclaimers and records count only with the [countersignatures](crate::signatures::countersign) of their whole roster
     /// (`ZIPNET_REQUIRE_COUNTERSIGNATURES`). Implies [`Config::gates_servers`]. Given before the first link.
     RequireCountersignatures,
     /// The relays that this client may use (`ZIPNET_RELAYS`). Given before the first link.
@@ -124,7 +124,7 @@ pub enum Input {
     /// What came of the evidence of a server that was [to be judged](Client::to_be_judged).
     ServerJudged {
         /// Whose, and which round key it vouches for.
-        server: End,
+        server: PadParty,
         /// Whether it runs what it has to. A later verdict replaces an earlier one.
         admitted: bool,
     },
@@ -415,7 +415,7 @@ impl<C: Checks> Client<C> {
 
     /// Those [to be judged](Client::to_be_judged) of whom this client has no verdict.
     #[must_use]
-    pub fn unjudged(&self) -> Vec<End> {
+    pub fn unjudged(&self) -> Vec<PadParty> {
         self.attestations.unverified()
     }
 

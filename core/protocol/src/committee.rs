@@ -19,29 +19,30 @@ use core::slice;
 
 use serde::{Deserialize, Serialize};
 
-use crate::bitmap::{Bitmap, index};
-use crate::broadcast::Contents;
 use crate::checks::{Check, Checks};
-use crate::digest::{chain_digest, state_digest};
-use crate::fold::xor_into;
-use crate::id::{Counter, Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
-use crate::machine::Abandonment;
-use crate::message::{
-    Aggregate, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Command, Header, HeaderSignature,
-    LiveHeader, Partial, Previous, Record, RecordSignature, RosterServer, Standing, Testimony,
+use crate::crypto::digest::{chain_digest, state_digest};
+use crate::layout::fold::xor_into;
+use crate::layout::params::RoundParams;
+use crate::signatures::signed::{Attributed, Signed, SignedRecord, is_majority};
+use crate::types::bitmap::{Bitmap, index};
+use crate::types::id::{Counter, Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
+use crate::types::refused::Refused;
+use crate::wire::broadcast::Contents;
+use crate::wire::message::{
+    Aggregate, AnnouncedState, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Command, Header,
+    HeaderSignature, LiveHeader, Partial, Previous, Record, RecordSignature, RosterServer, Testimony,
 };
-use crate::params::RoundParams;
-use crate::refused::Refused;
-use crate::registry::ClientRegistry;
-use crate::signed::{Attributed, Signed, SignedRecord, is_majority};
+use crate::wire::registry::ClientRegistry;
+pub use crate::wire::registry::{REFUSED_MIN, REFUSED_SHARE, refused_max};
 
+pub mod parts;
 mod series;
 mod snapshot;
 mod transition;
 
 pub use series::Series;
 pub use snapshot::{BadSnapshot, first_snapshot};
-pub use transition::Transition;
+pub use transition::{Abandonment, Transition};
 
 /// What every server of a committee has in common.
 #[derive(Clone, Debug)]
@@ -62,7 +63,7 @@ pub struct Server {
     /// Of its last announcement.
     pub counter: Counter,
     /// What it last announced.
-    pub standing: Standing,
+    pub standing: AnnouncedState,
     /// Who testified that it is dead, since it registered.
     pub testimonies: BTreeSet<PeerId>,
     /// Of its last refusal of a client.
@@ -74,8 +75,8 @@ impl Server {
     #[must_use]
     pub fn takes_part(&self) -> bool {
         match self.standing {
-            Standing::Registered | Standing::Leaving => true,
-            Standing::Departed => false,
+            AnnouncedState::Registered | AnnouncedState::Leaving => true,
+            AnnouncedState::Departed => false,
         }
     }
 }
@@ -212,19 +213,12 @@ pub const RECORDS_KEPT: usize = 8;
 /// For how many rounds a refused client may not register again.
 pub const BARRED_ROUNDS: u64 = 16;
 
-/// How many clients one server may refuse in any case. Above that it is one of [`REFUSED_SHARE`] of the registry.
-pub const REFUSED_MIN: u32 = 16;
-
-/// See [`REFUSED_MIN`].
-pub const REFUSED_SHARE: u32 = 4;
-
 /// How many farewells are kept for clients.
 pub const FAREWELLS_KEPT: usize = 16;
 
 /// Candidates for aggregator that one server approves at a time.
 const CANDIDATES_MAX: usize = 8;
 
-const _: () = assert!(REFUSED_SHARE > 2, "no server keeps out half of the clients of a large registry");
 const _: () = assert!(RECORDS_KEPT > 1, "a record can still be signed when the next one is made");
 
 /// The replicated machine.
@@ -233,13 +227,6 @@ pub struct Committee<C> {
     config: Config,
     checks: C,
     state: State,
-}
-
-/// How many clients one server may refuse where so many are registered: without a bound it could thin out a round until
-/// one message has nobody to hide among.
-#[must_use]
-pub fn refused_max(registered: u32) -> usize {
-    index(REFUSED_MIN.max(registered / REFUSED_SHARE))
 }
 
 impl<C: Checks> Committee<C> {
@@ -761,7 +748,7 @@ impl<C: Checks> Committee<C> {
         let server = bundle.peer;
         if bundle.role != Role::Server
             || bundle.floors.is_none()
-            || announcement.standing != Standing::Registered
+            || announcement.standing != AnnouncedState::Registered
         {
             return Err(Refused::WrongRole);
         }
@@ -782,7 +769,7 @@ impl<C: Checks> Committee<C> {
             if announcement.counter <= known.counter {
                 return Err(Refused::StaleCounter);
             }
-            if known.standing == Standing::Leaving {
+            if known.standing == AnnouncedState::Leaving {
                 return Err(Refused::Retired);
             }
         }
@@ -794,7 +781,7 @@ impl<C: Checks> Committee<C> {
             Server {
                 bundle: bundle.clone(),
                 counter: announcement.counter,
-                standing: Standing::Registered,
+                standing: AnnouncedState::Registered,
                 testimonies: BTreeSet::new(),
                 refusal_counter,
             },
@@ -811,10 +798,10 @@ impl<C: Checks> Committee<C> {
         announcement: &Announcement,
         transitions: &mut Vec<Transition>,
     ) -> Result<(), Refused> {
-        let server = self.check_announcement(announcement, Standing::Departed)?;
-        let leaving = server.standing == Standing::Leaving;
+        let server = self.check_announcement(announcement, AnnouncedState::Departed)?;
+        let leaving = server.standing == AnnouncedState::Leaving;
         server.counter = announcement.counter;
-        server.standing = Standing::Departed;
+        server.standing = AnnouncedState::Departed;
         self.withdraw_refusals(&announcement.server);
         self.abandon_without(index, &announcement.server, transitions);
         transitions.push(Transition::ServerDeparted { server: announcement.server });
@@ -829,14 +816,14 @@ impl<C: Checks> Committee<C> {
         announcement: &Announcement,
         transitions: &mut Vec<Transition>,
     ) -> Result<(), Refused> {
-        let server = self.check_announcement(announcement, Standing::Leaving)?;
+        let server = self.check_announcement(announcement, AnnouncedState::Leaving)?;
         server.counter = announcement.counter;
         match server.standing {
-            Standing::Registered | Standing::Leaving => {
-                server.standing = Standing::Leaving;
+            AnnouncedState::Registered | AnnouncedState::Leaving => {
+                server.standing = AnnouncedState::Leaving;
                 transitions.push(Transition::ServerLeaving { server: announcement.server });
             }
-            Standing::Departed => self.retire(announcement.server, false, transitions),
+            AnnouncedState::Departed => self.retire(announcement.server, false, transitions),
         }
         if self.state.farewells.len() == FAREWELLS_KEPT {
             self.state.farewells.pop_front();
@@ -848,7 +835,7 @@ impl<C: Checks> Committee<C> {
     fn check_announcement(
         &mut self,
         announcement: &Announcement,
-        standing: Standing,
+        standing: AnnouncedState,
     ) -> Result<&mut Server, Refused> {
         self.require_log(announcement.log)?;
         if announcement.standing != standing {
@@ -893,7 +880,7 @@ impl<C: Checks> Committee<C> {
             .push(Transition::ServerTestified { server: testimony.server, witness: testimony.witness });
         let witnesses = server.testimonies.intersection(&others).count();
         if is_majority(witnesses, others.len()) {
-            let forced = server.standing != Standing::Leaving;
+            let forced = server.standing != AnnouncedState::Leaving;
             self.abandon_without(index, &testimony.server, transitions);
             self.retire(testimony.server, forced, transitions);
         }

@@ -8,25 +8,25 @@ use core::marker::PhantomData;
 
 use zeroize::Zeroizing;
 
-use crate::attestation::BootKey;
-use crate::bitmap::Bitmap;
 use crate::checks::{Check, Checks, Mixed, Mixture, Strict};
-use crate::countersign::{Countersignatures, Kind, Request, Topic};
-use crate::delegation::Delegation;
-use crate::fold::xor_into;
-use crate::id::{Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
-use crate::key::{Identity, NodeSecret, PublicKey, RoundSecret, Signature};
+use crate::crypto::key::{Identity, NodeSecret, PublicKey, RoundSecret, Signature};
+use crate::crypto::pad::{PadParty, PairKey, pair_key};
+use crate::crypto::random::Random;
+use crate::layout::fold::xor_into;
+use crate::layout::params::RoundParams;
+use crate::layout::partial::partial_body;
 use crate::machine::{Done, Job};
-use crate::message::{
+use crate::signatures::attestation::BootKey;
+use crate::signatures::countersign::{Countersignatures, Kind, Request, Topic};
+use crate::signatures::delegation::Delegation;
+use crate::signatures::signed::Signed;
+use crate::types::bitmap::Bitmap;
+use crate::types::id::{Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
+use crate::wire::message::{
     Aggregate, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Disclaimer, Floors, Header,
     HeaderSignature, Partial, RecordSignature, Testimony,
 };
-use crate::pad::{End, PairKey, pair_key};
-use crate::params::RoundParams;
-use crate::partial::partial_body;
-use crate::random::Random;
-use crate::registry::ClientRegistry;
-use crate::signed::Signed;
+use crate::wire::registry::ClientRegistry;
 
 mod sealing;
 
@@ -73,7 +73,7 @@ struct RoundKeys {
     pairs: Pairs,
     promise: Option<Promise>,
     /// In a coded instance: the newest first header under which a partial was begun, and the clients of that partial.
-    first: Option<(Digest, Arc<[End]>)>,
+    first: Option<(Digest, Arc<[PadParty]>)>,
 }
 
 /// The newest header that a round key has signed. A later one ends it.
@@ -103,7 +103,7 @@ enum Given {
 #[derive(Debug, Default)]
 struct Pairs {
     group: GroupId,
-    keys: BTreeMap<End, (PairKey, u64)>,
+    keys: BTreeMap<PadParty, (PairKey, u64)>,
     job: u64,
 }
 
@@ -439,19 +439,19 @@ impl<C: Checks> Keyring<C> {
     }
 
     /// Whether a partial over these clients omits all that the newest header signature excluded.
-    fn respects_exclusions(&self, header: &Header, registry: &ClientRegistry, clients: &[End]) -> bool {
+    fn respects_exclusions(&self, header: &Header, registry: &ClientRegistry, clients: &[PadParty]) -> bool {
         let promise = self.round.as_ref().and_then(|keys| keys.promise.as_ref());
         let Some(Promise { refused, .. }) = promise.filter(|promise| promise.refused.count_ones() > 0) else {
             return true;
         };
         let is_admitted =
-            |client: &End| registry.index_of(&client.peer).is_some_and(|place| !refused.get(place));
+            |client: &PadParty| registry.index_of(&client.peer).is_some_and(|place| !refused.get(place));
         registry.set() == header.clients && clients.iter().all(is_admitted)
     }
 
     /// Whether a partial over these clients, if it is for a repeat, covers exactly those of this key's partial for the
     /// first round. Otherwise the aggregator could drop a client and see which message disappears.
-    fn repeats_exactly(&self, header: &Header, clients: &[End]) -> bool {
+    fn repeats_exactly(&self, header: &Header, clients: &[PadParty]) -> bool {
         let Some(repeat) = header.repeat.filter(|_| self.checks.enforce(Check::RepeatClients)) else {
             return true;
         };
@@ -515,12 +515,12 @@ impl<C: Checks> Keyring<C> {
         epoch: Epoch,
         group: GroupId,
         mixing: Option<(RoundParams, Digest)>,
-        clients: &[End],
+        clients: &[PadParty],
         threads: usize,
     ) -> Option<Vec<Share<C>>> {
         let me = self.peer();
         let round = self.round.as_mut().filter(|keys| keys.announced_by(epoch))?;
-        let own = end(&self.checks, End { peer: me, round_key: round.public });
+        let own = end(&self.checks, PadParty { peer: me, round_key: round.public });
         let common =
             Arc::new(Common { secret: round.secret.clone(), public: round.public, own, group, mixing });
         let ends = clients.iter().map(|client| end(&self.checks, *client));
@@ -556,8 +556,8 @@ impl<C: Checks> Keyring<C> {
 }
 
 /// What of an end goes into a pair key.
-fn end<C: Checks>(checks: &C, end: End) -> End {
-    if checks.enforce(Check::PadEnds) { end } else { End { peer: PeerId::default(), ..end } }
+fn end<C: Checks>(checks: &C, end: PadParty) -> PadParty {
+    if checks.enforce(Check::PadEnds) { end } else { PadParty { peer: PeerId::default(), ..end } }
 }
 
 impl RoundKeys {
@@ -609,7 +609,7 @@ pub struct Share<C> {
     checks: PhantomData<C>,
     common: Arc<Common>,
     /// With whom, and the pair key if there is one already.
-    ends: Vec<(End, Option<PairKey>)>,
+    ends: Vec<(PadParty, Option<PairKey>)>,
 }
 
 /// What is the same in all shares of a job.
@@ -618,7 +618,7 @@ struct Common {
     secret: RoundSecret,
     public: PublicKey,
     /// As it goes into pair keys.
-    own: End,
+    own: PadParty,
     group: GroupId,
     /// Which pads are wanted, if the job is to make any.
     mixing: Option<(RoundParams, Digest)>,
@@ -628,7 +628,7 @@ struct Common {
 #[derive(Debug)]
 pub struct Worked {
     common: Arc<Common>,
-    fresh: Vec<(End, PairKey)>,
+    fresh: Vec<(PadParty, PairKey)>,
     mix: Option<Mix>,
 }
 
@@ -688,16 +688,16 @@ impl Pairs {
     fn known(
         &mut self,
         group: GroupId,
-        ends: impl Iterator<Item = End>,
+        ends: impl Iterator<Item = PadParty>,
         uses: bool,
-    ) -> Vec<(End, Option<PairKey>)> {
+    ) -> Vec<(PadParty, Option<PairKey>)> {
         self.turn(group, uses);
         let job = self.job;
         let take = |(pair, used): &mut (PairKey, u64)| {
             *used = job;
             pair.clone()
         };
-        let ends: Vec<End> = ends.collect();
+        let ends: Vec<PadParty> = ends.collect();
         let pairs: Vec<Option<PairKey>> = if ends.is_sorted() {
             let mut keys = self.keys.iter_mut().peekable();
             let find = |end| {
@@ -713,7 +713,7 @@ impl Pairs {
     }
 
     /// Takes in pair keys that were agreed on elsewhere.
-    fn add(&mut self, group: GroupId, fresh: Vec<(End, PairKey)>) {
+    fn add(&mut self, group: GroupId, fresh: Vec<(PadParty, PairKey)>) {
         if self.group == group {
             let job = self.job;
             self.keys.extend(fresh.into_iter().map(|(end, pair)| (end, (pair, job))));
@@ -731,8 +731,8 @@ impl Pairs {
         &mut self,
         secret: &RoundSecret,
         group: GroupId,
-        ends: impl Iterator<Item = End>,
-        derive: impl Fn(&[u8; 32], &End) -> PairKey,
+        ends: impl Iterator<Item = PadParty>,
+        derive: impl Fn(&[u8; 32], &PadParty) -> PairKey,
     ) -> Option<Vec<PairKey>> {
         self.turn(group, true);
         let job = self.job;
@@ -761,9 +761,9 @@ mod tests {
         let end = |number: u64| {
             let mut peer = PeerId::default();
             peer.0[..8].copy_from_slice(&number.to_be_bytes());
-            End { peer, round_key: PublicKey([9; 32]) }
+            PadParty { peer, round_key: PublicKey([9; 32]) }
         };
-        let me = End { peer: PeerId([1; 32]), round_key: PublicKey([8; 32]) };
+        let me = PadParty { peer: PeerId([1; 32]), round_key: PublicKey([8; 32]) };
         let pair = pair_key(&[7; 32], &end(0), &me, &GroupId::default());
         let mut pairs = Pairs::default();
         let batch = u64::try_from(PAIRS_MAX / 4).expect("few");

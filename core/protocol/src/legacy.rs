@@ -14,7 +14,7 @@ use self::format::{Command, State, decode};
 pub use self::format::{Participants, Record};
 use self::members::Members;
 use self::rounds::Rounds;
-use crate::id::{Digest, LogId, PeerId};
+use crate::types::id::{Digest, LogId, PeerId};
 use crate::wire;
 
 mod format;

@@ -19,26 +19,31 @@ use core::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::bitmap::Bitmap;
-use crate::checkpoint::Note;
-use crate::coded::Entry;
+pub use crate::committee::Abandonment;
 use crate::committee::Transition;
-use crate::countersign::{self, Countersignatures, Exchange};
-use crate::delegation::Delegation;
-use crate::evidence::Contradiction;
-use crate::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round};
-use crate::message::{
-    Aggregate, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Command, Disclaimer, Envelope,
-    Header, HeaderSignature, Message, Partial, Record, RecordSignature, Standing, Testimony, Turnout,
-};
-use crate::pad::End;
-use crate::refused::Refused;
-use crate::registry::ClientRegistry;
-use crate::slot::Payload;
-use crate::time::Time;
-use crate::tree::Tree;
+use crate::crypto::pad::PadParty;
+use crate::crypto::tree::Tree;
+use crate::layout::coded::Entry;
+use crate::layout::slot::Payload;
+use crate::signatures::checkpoint::Note;
+use crate::signatures::countersign::{self, Countersignatures, Exchange};
+use crate::signatures::delegation::Delegation;
+use crate::signatures::evidence::Contradiction;
+use crate::types::bitmap::Bitmap;
+use crate::types::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
 use crate::wire;
+use crate::wire::message::{
+    Aggregate, AnnouncedState, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Command,
+    Disclaimer, Envelope, Header, HeaderSignature, Message, Partial, Record, RecordSignature, Testimony,
+    Turnout,
+};
+use crate::wire::registry::ClientRegistry;
 use crate::wire::relay::RelayMessage;
+
+pub(crate) mod own_bundle;
+pub(crate) mod retry;
 
 /// What happens to a machine of any role. Servers and clients have further inputs of their own. What is not an input cannot
 /// influence a machine: a log of (time, input) is a whole run.
@@ -51,7 +56,7 @@ pub enum Input {
     Received {
         /// Who sent them.
         from: PeerId,
-        /// An encoded [`crate::message::Message`].
+        /// An encoded [`crate::wire::message::Message`].
         bytes: Bytes,
     },
     /// Countersignatures, or a request for them, arrived over a link authenticated as `from`.
@@ -97,7 +102,7 @@ impl fmt::Debug for Input {
 /// Something a machine wants done. Effects are carried out in the order they were pushed.
 #[derive(Clone, Debug)]
 pub enum Effect {
-    /// Give this encoded [`crate::message::Message`] to a linked peer. If there is no link, it is lost; machines repeat
+    /// Give this encoded [`crate::wire::message::Message`] to a linked peer. If there is no link, it is lost; machines repeat
     /// what matters.
     Send {
         /// To whom.
@@ -112,7 +117,7 @@ pub enum Effect {
         /// What to send.
         exchange: Arc<Exchange>,
     },
-    /// Bring this command into the log: through consensus on the leader, as a [`crate::message::Message::Propose`] to
+    /// Bring this command into the log: through consensus on the leader, as a [`crate::wire::message::Message::Propose`] to
     /// the leader elsewhere. May get lost; machines repeat until they see it applied.
     Propose(Command),
     /// Perform with the keyring and return the result as an input.
@@ -281,7 +286,7 @@ pub enum Job {
         /// Of the present bundle.
         key_epoch: Epoch,
         /// Clients that are new in the registry.
-        clients: Arc<[End]>,
+        clients: Arc<[PadParty]>,
     },
     /// Server: XORs the pads with the participants. Heavy.
     MakePartial {
@@ -292,7 +297,7 @@ pub enum Job {
         /// Digest of the aggregate.
         aggregate: Digest,
         /// The participants.
-        clients: Arc<[End]>,
+        clients: Arc<[PadParty]>,
         /// The registry that the header pins. It tells the keyring which clients its header signature excluded.
         registry: ClientRegistry,
     },
@@ -329,7 +334,7 @@ pub enum Job {
         /// Last one plus one.
         counter: Counter,
         /// What to say.
-        standing: Standing,
+        standing: AnnouncedState,
     },
     /// Server: testifies that another server is dead.
     Testify {
@@ -401,7 +406,7 @@ pub enum Job {
         header: Arc<Header>,
         /// Of the client's bundle.
         epoch: Epoch,
-        /// Exactly [`crate::params::RoundParams::payload_bytes`] bytes, also of cover traffic: it takes the same way and
+        /// Exactly [`crate::layout::params::RoundParams::payload_bytes`] bytes, also of cover traffic: it takes the same way and
         /// is masked at its end.
         payload: Payload,
         /// Nothing is written: cover traffic.
@@ -515,37 +520,6 @@ impl Outcome {
             Self::Collided => "collided",
             Self::Dropped => "dropped",
             Self::Unknown => "unknown",
-        }
-    }
-}
-
-/// Why a round was abandoned.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Abandonment {
-    /// Some rostered server did not sign the header in time.
-    Unsigned,
-    /// No valid aggregate came in time.
-    NoAggregate,
-    /// The same, and the aggregator has said that too few envelopes had come.
-    TooFewEnvelopes,
-    /// Some rostered server gave no partial in time, left or took a new key.
-    MissingPartial,
-}
-
-impl Abandonment {
-    /// All of them, in declaration order.
-    pub const ALL: [Self; 4] =
-        [Self::Unsigned, Self::NoAggregate, Self::TooFewEnvelopes, Self::MissingPartial];
-
-    /// The stable name.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Unsigned => "unsigned",
-            Self::NoAggregate => "no-aggregate",
-            Self::TooFewEnvelopes => "too-few-envelopes",
-            Self::MissingPartial => "missing-partial",
         }
     }
 }

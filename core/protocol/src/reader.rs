@@ -22,20 +22,20 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::aggregator::RECORD_BYTES_KEPT;
-use crate::bitmap::index;
-use crate::broadcast;
 use crate::checks::{Check, Checks};
 use crate::committee::RECORDS_KEPT;
-use crate::descriptor::Pins;
-use crate::evidence::Contradiction;
-use crate::id::{Digest, LogId, PeerId, Role, Round};
+use crate::layout::params::RoundParams;
 use crate::machine::{Deadline, Effect, Handled, Input, Outbox, Report};
-use crate::message::{Message, Record, RecordSignature};
-use crate::params::RoundParams;
-use crate::refused::Refused;
-use crate::signed::{SignedRecord, Verified, is_majority};
-use crate::time::Time;
+use crate::signatures::descriptor::Pins;
+use crate::signatures::evidence::Contradiction;
+use crate::signatures::signed::{SignedRecord, Verified, is_majority};
+use crate::types::bitmap::index;
+use crate::types::id::{Digest, LogId, PeerId, Role, Round};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
 use crate::wire;
+use crate::wire::broadcast;
+use crate::wire::message::{Message, Record, RecordSignature};
 
 /// What a reader is told at its start.
 #[derive(Clone, Debug)]

@@ -18,19 +18,21 @@ use self::late_servers::LateServers;
 use self::presence::Presence;
 use self::promises::Promises;
 use self::rate_limiter::{RateLimiter, RequestKind};
-use crate::bitmap::{Bitmap, index};
 use crate::checks::{Check, Checks};
+use crate::committee::parts::Parts;
 use crate::committee::{self, Committee};
-use crate::id::{Digest, Epoch, LogId, PeerId, Role, Round};
+use crate::crypto::pad::PadParty;
+use crate::crypto::random::Random;
+use crate::machine::retry::Retry;
 use crate::machine::{self, Abandonment, Deadline, Done, Effect, Job, Outbox};
-use crate::message::{Aggregate, Announcement, Bundle, Command, Floors, Message, Standing, Turnout};
-use crate::pad::End;
-use crate::parts::Parts;
-use crate::random::Random;
-use crate::registry::ClientRegistry;
-use crate::retry::Retry;
-use crate::signed::Verified;
-use crate::time::Time;
+use crate::signatures::signed::Verified;
+use crate::types::bitmap::{Bitmap, index};
+use crate::types::id::{Digest, Epoch, LogId, PeerId, Role, Round};
+use crate::types::time::Time;
+use crate::wire::message::{
+    Aggregate, AnnouncedState, Announcement, Bundle, Command, Floors, Message, Turnout,
+};
+use crate::wire::registry::ClientRegistry;
 
 mod allow_list;
 mod countersigning;
@@ -146,7 +148,7 @@ pub enum Input {
     /// What came of the evidence of a registered client.
     ClientJudged {
         /// Whose, and which round key it vouches for.
-        client: End,
+        client: PadParty,
         /// Whether it runs what it has to. A later verdict replaces an earlier one.
         admitted: bool,
     },
@@ -275,7 +277,7 @@ pub struct Server<C> {
     /// The clients that the operator of this server refuses.
     unwanted: BTreeSet<PeerId>,
     /// What came of the evidence of registered clients, where it is asked for.
-    judged: BTreeMap<End, bool>,
+    judged: BTreeMap<PadParty, bool>,
     /// `None`: any client may take part.
     allow_list: Option<AllowList>,
     /// What other servers said when they left and nobody led, by server: it is brought into the log once they are gone.
@@ -686,7 +688,7 @@ impl<C: Checks> Server<C> {
     /// Whether this server's farewell is in the log and its departure is not.
     fn is_leaving(&self) -> bool {
         let entry = self.committee.servers().get(&self.config.me);
-        entry.is_some_and(|entry| entry.standing == Standing::Leaving)
+        entry.is_some_and(|entry| entry.standing == AnnouncedState::Leaving)
     }
 
     fn leads(&self) -> bool {
@@ -749,14 +751,14 @@ impl<C: Checks> Server<C> {
                 self.tried.remove(&Want::Register);
             }
             Done::Announced(announcement) => match announcement.standing {
-                Standing::Registered => {
+                AnnouncedState::Registered => {
                     let fresh = self.bundle.as_ref().filter(|bundle| bundle.epoch == announcement.epoch);
                     if let Some(bundle) = fresh.cloned() {
                         out.push(Effect::Propose(Command::RegisterServer { bundle, announcement }));
                     }
                 }
-                Standing::Departed => self.say_farewell(Command::DepartServer(announcement), out),
-                Standing::Leaving => self.say_farewell(Command::RetireServer(announcement), out),
+                AnnouncedState::Departed => self.say_farewell(Command::DepartServer(announcement), out),
+                AnnouncedState::Leaving => self.say_farewell(Command::RetireServer(announcement), out),
             },
             Done::HeaderSigned(signature) => self.promises.header_signed(signature, out),
             Done::PartialMade(partial) => {
@@ -869,7 +871,7 @@ impl<C: Checks> Server<C> {
         }
         // One that leaves and has lost its keys cannot register again: nothing is left to it but to go.
         let keyless = self.is_leaving() && self.caught_up && !self.is_registered();
-        if self.retiring && entry.is_some_and(|entry| entry.standing == Standing::Registered) {
+        if self.retiring && entry.is_some_and(|entry| entry.standing == AnnouncedState::Registered) {
             wanted.push(Want::Retire);
         } else if (self.may_depart() || keyless) && entry.is_some_and(committee::Server::takes_part) {
             wanted.push(Want::Depart);
@@ -917,13 +919,13 @@ impl<C: Checks> Server<C> {
                 }
             }
             (Want::Open(_), Some(log)) => self.attempt_open(log, out),
-            (Want::Retire, Some(log)) => self.announce(log, Standing::Leaving, out),
-            (Want::Depart, Some(log)) => self.announce(log, Standing::Departed, out),
+            (Want::Retire, Some(log)) => self.announce(log, AnnouncedState::Leaving, out),
+            (Want::Depart, Some(log)) => self.announce(log, AnnouncedState::Departed, out),
             (Want::Carry(server), Some(_)) => {
                 if let Some(said) = self.entrusted.get(&server).map(|said| **said) {
                     out.push(Effect::Propose(match said.standing {
-                        Standing::Leaving => Command::RetireServer(said),
-                        Standing::Registered | Standing::Departed => Command::DepartServer(said),
+                        AnnouncedState::Leaving => Command::RetireServer(said),
+                        AnnouncedState::Registered | AnnouncedState::Departed => Command::DepartServer(said),
                     }));
                 }
             }

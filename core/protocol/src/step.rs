@@ -4,11 +4,11 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::descriptor::Pins;
-use crate::id::{Digest, LogId, PeerId, Round};
 use crate::machine::{self, Outbox};
-use crate::registry::ClientRegistry;
-use crate::time::Time;
+use crate::signatures::descriptor::Pins;
+use crate::types::id::{Digest, LogId, PeerId, Round};
+use crate::types::time::Time;
+use crate::wire::registry::ClientRegistry;
 use crate::{aggregator, client, reader, server};
 
 /// Something that was done with a machine.

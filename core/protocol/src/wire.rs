@@ -14,7 +14,12 @@
 //! The kind is the number of the enum's variant in postcard's own encoding, which is one byte below 128; the functions
 //! `kind` and `command_kind` pin the numbers, so that a variant moved in the source breaks a test and not the network.
 
+pub mod broadcast;
+pub mod compact;
+pub mod message;
+pub mod registry;
 pub mod relay;
+pub mod series;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -24,12 +29,14 @@ use core::fmt;
 use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
-use crate::bitmap::index;
-use crate::message::{Bundle, ClientBatch, Command, Envelope, Header, LiveHeader, Message, Proof, Record};
-use crate::params::VECTOR_BYTES_MAX;
-use crate::registry::{CLIENTS_MAX, PATH_MAX};
+use crate::layout::params::VECTOR_BYTES_MAX;
+use crate::types::bitmap::index;
+use crate::wire::message::{
+    Bundle, ClientBatch, Command, Envelope, Header, LiveHeader, Message, Proof, Record,
+};
+use crate::wire::registry::{CLIENTS_MAX, PATH_MAX};
 
-/// The version of everything in this module and in [`crate::signing`]. Nodes of different versions refuse each other.
+/// The version of everything in this module and in [`crate::signatures::signing`]. Nodes of different versions refuse each other.
 pub const WIRE_VERSION: u8 = 1;
 
 /// The longest message or command: 80 MiB, which is the longest vector and room for the rest.

@@ -9,20 +9,20 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use zipnet_core::aggregator::{self, Aggregator};
-use zipnet_core::broadcast::Contents;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::client::{self, Client};
 use zipnet_core::committee;
 use zipnet_core::committee::Transition;
-use zipnet_core::id::{Digest, Epoch, GroupId, PeerId, Role, Round, UniqueId};
+use zipnet_core::crypto::random::Random;
 use zipnet_core::keyring::Keyring;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Effect, Input, Job, Outbox, Outcome, Report, RequestId};
-use zipnet_core::message::{Command, Floors, Message, Record};
-use zipnet_core::params::RoundParams;
-use zipnet_core::random::Random;
 use zipnet_core::server::{self, Server};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, Epoch, GroupId, PeerId, Role, Round, UniqueId};
+use zipnet_core::types::time::Time;
 use zipnet_core::wire;
+use zipnet_core::wire::broadcast::Contents;
+use zipnet_core::wire::message::{Command, Floors, Message, Record};
 
 use crate::primitives::sample::{LOG, secret};
 use crate::roles::cast::Cast;

@@ -8,27 +8,28 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::digest::{Context, chain_digest};
-use zipnet_core::fold::Fold;
-use zipnet_core::id::{
+use zipnet_core::crypto::digest::{Context, chain_digest};
+use zipnet_core::crypto::key::{CommitteeSecret, Identity, NodeSecret, RoundSecret, Signature};
+use zipnet_core::crypto::pad::{PadParty, PairKey, pad_key, pair_key, xor_pad};
+use zipnet_core::crypto::tree::Tree;
+use zipnet_core::layout::fold::Fold;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::params::machine_signature;
+use zipnet_core::layout::partial::{finalise, partial_body};
+use zipnet_core::layout::seal::seal;
+use zipnet_core::layout::slot::message_tree;
+use zipnet_core::layout::slot::tag;
+use zipnet_core::signatures::signed::Signed;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{
     Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UNIVERSE, UniqueId,
 };
-use zipnet_core::instance::{Instance, machine_signature};
-use zipnet_core::key::{CommitteeSecret, Identity, NodeSecret, RoundSecret, Signature};
-use zipnet_core::message::{
+use zipnet_core::types::instance::Instance;
+use zipnet_core::wire::message::{
     Aggregate, Boot, Bundle, ClientSet, Envelope, Floors, Header, HeaderSignature, Message, Partial,
     Previous, Record, RecordSignature, RosterServer,
 };
-use zipnet_core::pad::{End, PairKey, pad_key, pair_key, xor_pad};
-use zipnet_core::params::RoundParams;
-use zipnet_core::partial::{finalise, partial_body};
-use zipnet_core::registry::ClientRegistry;
-use zipnet_core::seal::seal;
-use zipnet_core::signed::Signed;
-use zipnet_core::slot::message_tree;
-use zipnet_core::slot::tag;
-use zipnet_core::tree::Tree;
+use zipnet_core::wire::registry::ClientRegistry;
 use zipnet_core::wire::{WIRE_VERSION, encode};
 
 mod coded;
@@ -71,7 +72,7 @@ fn round_secret(name: &str) -> (String, RoundSecret) {
 
 fn pair(client: &RoundSecret, server: &RoundSecret, peers: (PeerId, PeerId)) -> PairKey {
     let shared = client.agree(&server.public()).expect("honest keys contribute");
-    let end = |peer: PeerId, secret: &RoundSecret| End { peer, round_key: secret.public() };
+    let end = |peer: PeerId, secret: &RoundSecret| PadParty { peer, round_key: secret.public() };
     pair_key(&shared, &end(peers.0, client), &end(peers.1, server), &GROUP)
 }
 
@@ -523,7 +524,7 @@ fn wire() {
                 case(
                     "a proposal: a command inside a message; the bitmap has spare bits, the round two bytes",
                     signed.signed_digest(),
-                    Message::Propose(zipnet_core::message::Command::SignHeader(signed)),
+                    Message::Propose(zipnet_core::wire::message::Command::SignHeader(signed)),
                 ),
                 case("an envelope with a body of four bytes", envelope.signed_digest(), Message::Envelope(envelope)),
                 {

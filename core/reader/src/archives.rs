@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use zipnet_core::archive::{File, Flaw, Index};
-use zipnet_core::id::LogId;
-use zipnet_core::params::RoundParams;
-use zipnet_core::time::Time;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::LogId;
+use zipnet_core::types::time::Time;
 
 use crate::layout::{INDEX, PARTIAL, SEALED, file_name, parameters_name, parse_parameters};
 use crate::{FetchError, Io, Limits, Settings};

@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use zipnet_core::archive::{Link, Start};
 use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::Report;
-use zipnet_core::params::RoundParams;
-use zipnet_core::refused::Refused;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
 
 use crate::archives::Archives;
 use crate::feed::Event;

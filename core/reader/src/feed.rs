@@ -6,11 +6,11 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 
 use futures_util::task::AtomicWaker;
-use zipnet_core::descriptor::{Operators, Statement};
-use zipnet_core::id::{Digest, LogId, Round};
 use zipnet_core::machine::Report;
+use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::types::id::{Digest, LogId, Round};
+use zipnet_link::drivers::reader::Consumer;
 use zipnet_link::host::lock;
-use zipnet_link::reader::Consumer;
 
 use crate::trust::Trust;
 use crate::{Position, Settings};

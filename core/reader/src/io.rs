@@ -3,12 +3,12 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use zipnet_core::checkpoint::Note;
-use zipnet_core::id::{Digest, LogId, Round};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::Report;
-use zipnet_core::message::Record;
-use zipnet_core::params::RoundParams;
-use zipnet_core::time::Time;
+use zipnet_core::signatures::checkpoint::Note;
+use zipnet_core::types::id::{Digest, LogId, Round};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Record;
 
 use crate::Position;
 

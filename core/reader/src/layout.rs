@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use zipnet_core::archive::HEADER;
-use zipnet_core::id::LogId;
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::LogId;
 use zipnet_link::config::{parameter_settings, parse_peer, read_parameters};
 
 /// The list of logs.

@@ -3,7 +3,7 @@
 use core::fmt;
 use core::str::FromStr;
 
-use zipnet_core::id::{Digest, LogId, Round};
+use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_link::config::parse_peer;
 
 /// A broadcast by its log, round and digest. A round alone is no position, because every log starts at r1.

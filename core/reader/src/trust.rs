@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::archive::Link;
-use zipnet_core::descriptor::{Operators, Statement};
-use zipnet_core::id::{LogId, PeerId};
-use zipnet_core::signed::SignedRecord;
+use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::signatures::signed::SignedRecord;
+use zipnet_core::types::id::{LogId, PeerId};
 
 /// The servers that a reader pins, and those that it pinned earlier.
 #[derive(Clone, Debug, Default)]

@@ -10,8 +10,8 @@ use std::io;
 
 use zipnet_core::archive::{Entry, File, Flaw, ROUNDS_PER_FILE, file_of};
 use zipnet_core::checks::Strict;
-use zipnet_core::id::{Digest, LogId};
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::{Digest, LogId};
 
 use crate::layout::{
     INDEX, PARTIAL, SEALED, file_name, order_name, order_text, parameters_name, parameters_text,

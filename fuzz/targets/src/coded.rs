@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::coded::{
+use zipnet_core::layout::coded::{
     Code, DIRECTORY_BYTES, Decoded, ENTRIES_MAX, Entry, LotRange, PIECES_MAX, decode, write,
 };
-use zipnet_core::fold::xor_into;
-use zipnet_core::id::Digest;
+use zipnet_core::layout::fold::xor_into;
+use zipnet_core::types::id::Digest;
 
 use crate::Verdict;
 use crate::draw::{Draw, Script};

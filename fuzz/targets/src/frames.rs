@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use zipnet_core::attestation::{BootKey, Evidence, Prover};
 use zipnet_core::checks::Strict;
-use zipnet_core::id::{Digest, LogId, RaftId, Role, StoreId, UniqueId};
-use zipnet_core::key::{CommitteeSecret, Identity, NodeSecret, Signature};
-use zipnet_core::time::Time;
-use zipnet_core::tree::Tree;
+use zipnet_core::crypto::key::{CommitteeSecret, Identity, NodeSecret, Signature};
+use zipnet_core::crypto::tree::Tree;
+use zipnet_core::signatures::attestation::{BootKey, Evidence, Prover};
+use zipnet_core::types::id::{Digest, LogId, RaftId, Role, StoreId, UniqueId};
+use zipnet_core::types::time::Time;
 use zipnet_node::admit::{Own, Present, judge_hello};
 use zipnet_node::frame::{Farewell, Frame, Refusal};
 use zipnet_node::gossip::book::{

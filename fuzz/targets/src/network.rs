@@ -9,15 +9,15 @@ use zipnet_core::aggregator::{self, Aggregator};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::client::{self, Client};
 use zipnet_core::committee;
-use zipnet_core::id::{Epoch, GroupId, LogId, PeerId, Role, UniqueId};
-use zipnet_core::key::{self, Identity, NodeSecret, Signature};
+use zipnet_core::crypto::key::{self, Identity, NodeSecret, Signature};
 use zipnet_core::keyring::Keyring;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Effect, Input, Outbox, RequestId};
-use zipnet_core::message::{Command, Floors, Message};
-use zipnet_core::params::RoundParams;
 use zipnet_core::server::{self, Server};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Epoch, GroupId, LogId, PeerId, Role, UniqueId};
+use zipnet_core::types::time::Time;
 use zipnet_core::wire;
+use zipnet_core::wire::message::{Command, Floors, Message};
 
 pub(crate) const LOG: LogId = LogId([0x10; 32]);
 pub(crate) const INSTANCE: UniqueId = UniqueId([0x40; 32]);
@@ -154,7 +154,7 @@ impl Node {
                     params: params(),
                     pins: vec![],
                     bootstrap: vec![],
-                    believed: aggregator::Believed::default(),
+                    believed: aggregator::TrustedServers::default(),
                     fold_deadline: Duration::from_secs(2),
                     resend: RESEND,
                     expire_after: Duration::from_secs(60),

@@ -5,9 +5,9 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use bytes::Bytes;
-use zipnet_core::id::PeerId;
-use zipnet_core::random::Random;
-use zipnet_core::time::Time;
+use zipnet_core::crypto::random::Random;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
 use zipnet_node::gossip::{DATAGRAM_BYTES_MAX, Effect, GOSSIP_VERSION, Gossip, Input, PEERS_MAX};
 
 use crate::Verdict;

@@ -3,7 +3,7 @@
 use zipnet_core::committee::Committee;
 use zipnet_core::machine::{Effect, Outbox};
 use zipnet_core::server;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 use crate::Verdict;
 use crate::memory::bounded;

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
-use zipnet_core::compact;
-use zipnet_core::delegation::Delegation;
-use zipnet_core::id::{Counter, Digest, Epoch, PeerId, Round};
-use zipnet_core::key::Signature;
-use zipnet_core::message::{ClientRefusal, Command, Message};
-use zipnet_core::params::RoundParams;
-use zipnet_core::refused::Refused;
-use zipnet_core::signed::{Attributed, Signed};
+use zipnet_core::crypto::key::Signature;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::delegation::Delegation;
+use zipnet_core::signatures::signed::{Attributed, Signed};
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Counter, Digest, Epoch, PeerId, Round};
+use zipnet_core::types::refused::Refused;
 use zipnet_core::wire;
+use zipnet_core::wire::compact;
+use zipnet_core::wire::message::{ClientRefusal, Command, Message};
 use zipnet_core::wire::relay::{Assignment, RegistryChange, RelayMessage, Sum};
 
 use crate::Verdict;

@@ -140,7 +140,7 @@ impl core::fmt::Display for About {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::params::RoundParams;
+    use zipnet_core::layout::params::RoundParams;
 
     use super::*;
 

@@ -29,10 +29,10 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixListener, UnixStream};
 use zipnet_core::checks::Strict;
-use zipnet_core::id::{PeerId, Role, Round};
+use zipnet_core::types::id::{PeerId, Role, Round};
 use zipnet_node::config::parse_peer;
-use zipnet_node::members::{NoRemoval, ServerState};
 use zipnet_node::node::Handle;
+use zipnet_node::server::members::{NoRemoval, ServerState};
 use zipnet_node::status::View;
 use zipnet_world::network::DEAD_AFTER;
 
@@ -57,7 +57,7 @@ const REMOTE_BYTES_MAX: usize = 4 << 20;
 const LEAVE_LOOK: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug)]
-struct Desk {
+struct AdminState {
     observed: Observed,
     /// Of a server.
     refusals: Option<Refusals>,
@@ -117,7 +117,7 @@ pub async fn serve(listener: UnixListener, observed: Observed, refusals: Option<
 }
 
 pub(crate) fn routes(observed: Observed, refusals: Option<Refusals>) -> Router {
-    let desk = Desk { observed: observed.clone(), refusals };
+    let state = AdminState { observed: observed.clone(), refusals };
     let orders = Router::new()
         .route("/stop", post(stop))
         .route("/retire", post(retire))
@@ -130,29 +130,31 @@ pub(crate) fn routes(observed: Observed, refusals: Option<Refusals>) -> Router {
         .route("/parts/{round}", get(record_parts))
         .route(
             "/refuse/{client}",
-            post(async |desk: State<Desk>, client: Segment<String>| change_refusal(desk, client, true).await),
+            post(async |state: State<AdminState>, client: Segment<String>| {
+                change_refusal(state, client, true).await
+            }),
         )
         .route(
             "/unrefuse/{client}",
-            post(async |desk: State<Desk>, client: Segment<String>| {
-                change_refusal(desk, client, false).await
+            post(async |state: State<AdminState>, client: Segment<String>| {
+                change_refusal(state, client, false).await
             }),
         )
-        .with_state(desk);
+        .with_state(state);
     publishing::routes(observed.handle.clone()).merge(orders).merge(pages().with_state(observed))
 }
 
-async fn stop(State(desk): State<Desk>) -> Response {
-    desk.observed.handle.stop();
+async fn stop(State(state): State<AdminState>) -> Response {
+    state.observed.handle.stop();
     json(&serde_json::json!({ "stopping": true }))
 }
 
-async fn retire(State(desk): State<Desk>) -> Response {
-    retired(&desk, None).await
+async fn retire(State(state): State<AdminState>) -> Response {
+    retired(&state, None).await
 }
 
-async fn retired(desk: &Desk, dead: Option<PeerId>) -> Response {
-    let handle = &desk.observed.handle;
+async fn retired(state: &AdminState, dead: Option<PeerId>) -> Response {
+    let handle = &state.observed.handle;
     // A server that has announced its retirement has waited for dead links already.
     let is_announced =
         |view: View| dead.is_none() && view.servers.get(&view.me) == Some(&ServerState::Leaving);
@@ -165,10 +167,10 @@ async fn retired(desk: &Desk, dead: Option<PeerId>) -> Response {
 }
 
 /// Retires this server, and stops it one gossip cycle after the log has that.
-async fn leave(State(desk): State<Desk>) -> Response {
-    let answer = retired(&desk, None).await;
+async fn leave(State(state): State<AdminState>) -> Response {
+    let answer = retired(&state, None).await;
     if answer.status().is_success() {
-        let handle = desk.observed.handle;
+        let handle = state.observed.handle;
         drop(tokio::spawn(async move {
             while let Some(view) = handle.view().await {
                 if matches!(view.servers.get(&view.me), Some(ServerState::Leaving | ServerState::Retired)) {
@@ -182,23 +184,23 @@ async fn leave(State(desk): State<Desk>) -> Response {
     answer
 }
 
-async fn transfer(State(desk): State<Desk>, peer: Option<Segment<String>>) -> Response {
+async fn transfer(State(state): State<AdminState>, peer: Option<Segment<String>>) -> Response {
     let to = match peer.map(|Segment(peer)| parse_peer(&peer).ok_or(peer)).transpose() {
         Ok(to) => to,
         Err(written) => return no_peer(&written),
     };
-    match desk.observed.handle.transfer_leadership(to).await {
+    match state.observed.handle.transfer_leadership(to).await {
         Some(Ok(to)) => json(&serde_json::json!({ "to": to.to_string() })),
         Some(Err(refusal)) => refused(&refusal.to_string()),
         None => gone(),
     }
 }
 
-async fn retire_dead(State(desk): State<Desk>, Segment(peer): Segment<String>) -> Response {
+async fn retire_dead(State(state): State<AdminState>, Segment(peer): Segment<String>) -> Response {
     let Some(peer): Option<PeerId> = parse_peer(&peer) else {
         return no_peer(&peer);
     };
-    retired(&desk, Some(peer)).await
+    retired(&state, Some(peer)).await
 }
 
 fn no_peer(written: &str) -> Response {
@@ -206,11 +208,11 @@ fn no_peer(written: &str) -> Response {
 }
 
 /// The aggregator may be known by rumour only, or not yet: whoever is named is waited for.
-async fn approve(State(desk): State<Desk>, Segment(peer): Segment<String>) -> Response {
+async fn approve(State(state): State<AdminState>, Segment(peer): Segment<String>) -> Response {
     let Some(peer): Option<PeerId> = parse_peer(&peer) else {
         return no_peer(&peer);
     };
-    let handle = desk.observed.handle.clone();
+    let handle = state.observed.handle.clone();
     let Some(view) = handle.view().await else { return gone() };
     if view.role != Role::Server {
         return refused("approve an aggregator: only a server can do that");
@@ -227,8 +229,8 @@ async fn approve(State(desk): State<Desk>, Segment(peer): Segment<String>) -> Re
 }
 
 /// A record and what it was made of: what the reference in Python audits.
-async fn record_parts(State(desk): State<Desk>, Segment(round): Segment<u64>) -> Response {
-    let Some(made) = desk.observed.handle.parts(Round(round)).await else {
+async fn record_parts(State(state): State<AdminState>, Segment(round): Segment<u64>) -> Response {
+    let Some(made) = state.observed.handle.parts(Round(round)).await else {
         return (StatusCode::NOT_FOUND, "this node does not hold the parts of that round\n").into_response();
     };
     let pieces = stream::iter(parts::pieces(made).map(Ok::<_, Infallible>));
@@ -236,13 +238,13 @@ async fn record_parts(State(desk): State<Desk>, Segment(round): Segment<u64>) ->
 }
 
 /// Whom the operator of this server refuses, and what has become of that.
-async fn refused_clients(State(desk): State<Desk>) -> Response {
-    let Some(refusals) = &desk.refusals else { return wrong(NO_SERVER) };
+async fn refused_clients(State(state): State<AdminState>) -> Response {
+    let Some(refusals) = &state.refusals else { return wrong(NO_SERVER) };
     let clients = match refusals.clients() {
         Ok(clients) => clients,
         Err(sentence) => return refused(&sentence),
     };
-    let Some(view) = desk.observed.handle.view().await else { return gone() };
+    let Some(view) = state.observed.handle.view().await else { return gone() };
     let none = BTreeSet::new();
     let own = view.refusals.get(&view.me).unwrap_or(&none);
     let clients: Vec<_> = clients
@@ -261,14 +263,14 @@ async fn refused_clients(State(desk): State<Desk>) -> Response {
 /// Refuses a client, or withdraws that. It is named by its peer id, or by the beginning of it if it is registered or
 /// stands on the list.
 async fn change_refusal(
-    State(desk): State<Desk>,
+    State(state): State<AdminState>,
     Segment(written): Segment<String>,
     refuse: bool,
 ) -> Response {
-    let Some(refusals) = &desk.refusals else { return wrong(NO_SERVER) };
+    let Some(refusals) = &state.refusals else { return wrong(NO_SERVER) };
     let client = match parse_peer(&written) {
         Some(client) => client,
-        None => match find(refusals, &desk.observed.handle, &written).await {
+        None => match find(refusals, &state.observed.handle, &written).await {
             Ok(client) => client,
             Err(sentence) => return refused(&sentence),
         },

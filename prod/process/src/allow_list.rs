@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
 use zipnet_node::config::{parse_allowed_clients, parse_allowed_servers, parse_peer_addresses};
 use zipnet_node::node::Handle;

@@ -12,8 +12,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, channel, sync_chan
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use zipnet_core::key::Identity;
-use zipnet_core::params::RoundParams;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::variable::{
     ANNOUNCE_INTERVAL, FIRST_VOTERS, FOLD_DEADLINE, MIN_PARTICIPANTS, MIN_SERVERS, ROUND_DEADLINE,
     ROUND_PERIOD,
@@ -270,8 +270,8 @@ pub fn tidy(folder: &Path) -> io::Result<()> {
 mod tests {
     use std::sync::Arc;
 
-    use zipnet_core::id::Role;
-    use zipnet_core::key::NodeSecret;
+    use zipnet_core::crypto::key::NodeSecret;
+    use zipnet_core::types::id::Role;
     use zipnet_node::node::control;
     use zipnet_reports_format::audit_log;
 

@@ -13,7 +13,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use console::Term;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use textwrap::{Options, WordSplitter};
-use zipnet_core::id::Role;
+use zipnet_core::types::id::Role;
 use zipnet_facts::variable::Holds;
 use zipnet_facts::{ExitCode, VARIABLES, Variable};
 use zipnet_node::config::{PeerAddress, is_harmless, is_hidden, is_plain_name, parse_peer_addresses};

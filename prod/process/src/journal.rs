@@ -14,8 +14,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use env_filter::Filter;
 use serde::Serialize;
-use zipnet_core::id::PeerId;
-use zipnet_core::key::Identity;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::{Account, Fact, Level};
 use zipnet_node::config::{Config, Format};
 use zipnet_node::node::Handle;
@@ -304,7 +304,7 @@ fn render(format: Format, now: SystemTime, account: &Account) -> String {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Round;
+    use zipnet_core::types::id::Round;
 
     use super::*;
 

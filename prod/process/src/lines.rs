@@ -3,7 +3,7 @@
 use std::io::{BufRead, Read as _};
 
 use tokio::sync::mpsc;
-use zipnet_core::params::{Layout, RoundParams};
+use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_facts::variable::{MAX_MESSAGE_BYTES, SLOT_BYTES};
 
 /// Why a message that is too long is refused.
@@ -66,7 +66,7 @@ fn read_line(from: &mut impl BufRead, payload_bytes: usize) -> std::io::Result<O
 mod tests {
     use std::io::{self, BufReader, Read};
 
-    use zipnet_core::coded::Code;
+    use zipnet_core::layout::coded::Code;
 
     use super::*;
 

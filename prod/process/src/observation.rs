@@ -17,12 +17,12 @@ use hyper_util::service::TowerToHyperService;
 use nix::errno::Errno;
 use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_node::config::parse_peer;
 use zipnet_node::event::Event;
 use zipnet_node::metrics::Metrics;
 use zipnet_node::node::Handle;
-use zipnet_node::plan::{Plan, Step};
+use zipnet_node::server::plan::{Plan, Step};
 use zipnet_node::status::{Nodes, Status, View};
 
 use crate::usage;

@@ -38,11 +38,11 @@ fn hexadecimal(bytes: impl AsRef<[u8]> + Send) -> impl Iterator<Item = Bytes> + 
 mod tests {
     use std::sync::Arc;
 
-    use zipnet_core::bitmap::Bitmap;
-    use zipnet_core::id::{Digest, LogId, PeerId, Round};
-    use zipnet_core::message::{Message, Record};
-    use zipnet_core::signed::SignedRecord;
-    use zipnet_core::tree::Tree;
+    use zipnet_core::crypto::tree::Tree;
+    use zipnet_core::signatures::signed::SignedRecord;
+    use zipnet_core::types::bitmap::Bitmap;
+    use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+    use zipnet_core::wire::message::{Message, Record};
 
     use super::*;
 

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use clap::ArgMatches;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
-use zipnet_core::id::Role;
-use zipnet_core::key::Identity;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::types::id::Role;
 use zipnet_facts::{ExitCode, Fact};
 use zipnet_node::config::{Config, Part};
 use zipnet_node::event::Event;
@@ -301,8 +301,9 @@ async fn serve(
         Part::Aggregator(_) | Part::Client(_) | Part::Reader(_) => None,
     };
     let started = Instant::now();
-    let now =
-        move || zipnet_core::time::Time(u64::try_from(started.elapsed().as_nanos()).unwrap_or(u64::MAX));
+    let now = move || {
+        zipnet_core::types::time::Time(u64::try_from(started.elapsed().as_nanos()).unwrap_or(u64::MAX))
+    };
     let metrics = Metrics::new(now(), config.instance.name(), me, &about, floor);
     let observed = Observed::new(handle.clone(), metrics, now);
     let departed = Arc::new(OnceLock::new());

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_node::config::{list_lines, parse_peer_line, parse_peer_list};
 use zipnet_node::node::Handle;
 use zipnet_world::disk::Folder;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
-use zipnet_core::id::Role;
+use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR, Holds};
 use zipnet_node::config::{Build, Config, ConfigError, PARAMETER_VARIABLES, is_path, is_plain_value};

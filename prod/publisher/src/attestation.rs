@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_link::config::{Config as NodeConfig, Part};
+use zipnet_link::connection::frame::Refusal;
 use zipnet_link::event::Event;
-use zipnet_link::frame::Refusal;
 use zipnet_link::host::lock;
 
 use crate::warning::Warning;

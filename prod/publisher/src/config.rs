@@ -7,9 +7,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use zipnet_core::id::{PeerId, Role, Round, UniqueId};
-use zipnet_core::key::NodeSecret;
-use zipnet_core::params::{Layout, RoundParams};
+use zipnet_core::crypto::key::NodeSecret;
+use zipnet_core::layout::params::{Layout, RoundParams};
+use zipnet_core::types::id::{PeerId, Role, Round, UniqueId};
 use zipnet_facts::variable::{
     DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN,
 };
@@ -17,8 +17,8 @@ use zipnet_link::config::{
     Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
     parameter_settings, read_parameters,
 };
+use zipnet_link::connection::transport::Address;
 use zipnet_link::status::CONNECT_TIMEOUT;
-use zipnet_link::transport::Address;
 use zipnet_reader::{ARCHIVE_WAIT, Position, Settings};
 use zipnet_transport::archive::Source;
 use zipnet_transport::attestation::Trust;
@@ -401,7 +401,7 @@ impl Config {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_link::descriptor::Descriptor;
+    use zipnet_link::config::descriptor::Descriptor;
 
     use super::*;
 

@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::watch;
 use zipnet_core::client::PublishError;
-use zipnet_core::id::{Role, Round};
 use zipnet_core::machine::{Outcome, Report, RequestId};
+use zipnet_core::types::id::{Role, Round};
 use zipnet_facts::ExitCode;
+use zipnet_link::connection::frame::Refusal;
 use zipnet_link::control;
-use zipnet_link::frame::Refusal;
 use zipnet_transport::client::{Embedded, expire_after};
 
 use crate::config::Config;

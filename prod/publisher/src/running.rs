@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::ExitCode;
+use zipnet_link::connection::frame::Refusal;
 use zipnet_link::control::{Exit, Handle, Output};
 use zipnet_link::event::Event;
-use zipnet_link::frame::Refusal;
 use zipnet_link::status;
 use zipnet_transport::client::Embedded;
 use zipnet_transport::network::Unanswered;

@@ -4,8 +4,8 @@ use core::fmt;
 use core::time::Duration;
 use std::sync::Arc;
 
-use zipnet_core::id::Round;
-use zipnet_link::status::{self, Matter};
+use zipnet_core::types::id::Round;
+use zipnet_link::status::{self, Diagnostic};
 
 /// Something that puts anonymity or delivery at risk. No warning depends on whether a publisher writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,7 +115,7 @@ impl Status {
     }
 }
 
-fn warnings(matters: &[Matter]) -> Vec<Warning> {
+fn warnings(matters: &[Diagnostic]) -> Vec<Warning> {
     matters.iter().map(|matter| Warning::new(&matter.name, matter)).collect()
 }
 

@@ -10,9 +10,9 @@ use zipnet::{
     Broadcast, Config, ConnectError, Doubt, ExitCode, Outcome, Publisher, Reader, Refusal, Round, SendError,
     Verdict,
 };
-use zipnet_core::coded::Code;
-use zipnet_core::id::{Role, UniqueId};
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::coded::Code;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::{Role, UniqueId};
 use zipnet_node::config::{Build, Config as NodeConfig};
 use zipnet_node::node::{self, Exit, Handle};
 use zipnet_node::world::Link;

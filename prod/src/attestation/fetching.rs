@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, ArgMatches, Command};
-use zipnet_tdx::collateral::{Collateral, PckCa, Standing, Verified};
+use zipnet_tdx::collateral::{Collateral, PckCa, Validity, Verified};
 use zipnet_tdx::measurement::Fmspc;
 use zipnet_tdx::verifier::{Verifier, platform_of};
 use zipnet_world::attestation::is_early;
@@ -104,7 +104,7 @@ pub(super) fn fetch(matches: &ArgMatches) -> Outcome {
             if request.early && !is_early(&path) {
                 flags::say(&format!("warning: nodes enforce {name}, because it is not named early*"));
             }
-            if collateral.standing(time(matches)) == Standing::Soon {
+            if collateral.standing(time(matches)) == Validity::Soon {
                 flags::say(&format!("warning: {name} expires soon: see `zipnet-tdx collateral`"));
             }
             Ok(())

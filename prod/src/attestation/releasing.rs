@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgMatches, Command};
 use serde_json::json;
-use zipnet_core::key::NodeSecret;
+use zipnet_core::crypto::key::NodeSecret;
 use zipnet_node::config::parse_peer;
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::{Release, ReleaseKey, ReleaseSecret};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, ArgMatches, Command};
 use serde_json::{Value, json};
-use zipnet_tdx::collateral::{Collateral, Standing};
+use zipnet_tdx::collateral::{Collateral, Validity};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::ReleaseKey;
 use zipnet_tdx::policy::Policy;
@@ -46,7 +46,7 @@ pub(super) fn collateral(matches: &ArgMatches) -> Outcome {
         return fetching::fetch(matches);
     }
     let now = time(matches);
-    let (mut text, mut values, mut worst) = (String::new(), Vec::new(), Standing::Ok);
+    let (mut text, mut values, mut worst) = (String::new(), Vec::new(), Validity::Ok);
     for path in matches.get_many::<PathBuf>("file").into_iter().flatten() {
         let collateral = Verifier::intel()
             .verify_collateral(read_collateral(path)?)
@@ -59,9 +59,9 @@ pub(super) fn collateral(matches: &ArgMatches) -> Outcome {
         for part in collateral.parts() {
             let standing = part.standing(now);
             let left = match standing {
-                Standing::Expired if now < part.issued => format!("valid from {} on", part.issued),
-                Standing::Expired => format!("expired {} ago", span(part.until.until(now))),
-                Standing::Ok | Standing::Soon => format!("{} left", span(now.until(part.until))),
+                Validity::Expired if now < part.issued => format!("valid from {} on", part.issued),
+                Validity::Expired => format!("expired {} ago", span(part.until.until(now))),
+                Validity::Ok | Validity::Soon => format!("{} left", span(now.until(part.until))),
             };
             line(
                 &mut text,
@@ -84,11 +84,11 @@ pub(super) fn collateral(matches: &ArgMatches) -> Outcome {
     Ok(code(worst))
 }
 
-const fn code(standing: Standing) -> u8 {
+const fn code(standing: Validity) -> u8 {
     match standing {
-        Standing::Ok => 0,
-        Standing::Soon => 1,
-        Standing::Expired => 2,
+        Validity::Ok => 0,
+        Validity::Soon => 1,
+        Validity::Expired => 2,
     }
 }
 
@@ -181,7 +181,7 @@ struct Verdict {
 
 impl Question {
     fn answer(&self, quotes: &[(String, Vec<u8>)]) -> Answer {
-        let stale = self.standard.iter().any(|one| one.standing(self.now) != Standing::Ok);
+        let stale = self.standard.iter().any(|one| one.standing(self.now) != Validity::Ok);
         let mut worst = u8::from(stale);
         let (mut text, mut values) = (String::new(), Vec::new());
         for (name, quote) in quotes {

@@ -2,8 +2,8 @@
 
 use clap::{ArgAction, ArgGroup, ArgMatches, Command};
 use serde_json::{Value, json};
-use zipnet_core::id::PeerId;
-use zipnet_core::instance::Instance;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::instance::Instance;
 use zipnet_node::config::parse_peer;
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::ReleaseKey;

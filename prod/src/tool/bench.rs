@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
 use serde::Serialize;
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
 
 use self::ledger::MESSAGE;
 use super::processes::bin_dir;

@@ -17,8 +17,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches, Command};
-use zipnet_core::descriptor::Statement;
-use zipnet_core::id::PeerId;
+use zipnet_core::signatures::descriptor::Statement;
+use zipnet_core::types::id::PeerId;
 use zipnet_node::descriptor::{Descriptor, Unreadable, parse_statement};
 
 pub(super) use self::create::with_defaults;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, ArgMatches, Command};
 use serde::{Deserialize, Serialize};
 use zipnet::{Contradiction, Digest, LogId, PeerId, RecordSignature, Round, Tree};
-use zipnet_core::key::Signature;
+use zipnet_core::crypto::key::Signature;
 
 use super::Outcome;
 use crate::{files, flags};
@@ -165,7 +165,7 @@ fn read(path: &Path) -> Result<Contradiction, String> {
 #[cfg(test)]
 mod tests {
     use zipnet::NodeSecret;
-    use zipnet_core::key::Identity;
+    use zipnet_core::crypto::key::Identity;
 
     use super::*;
 

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
+use zipnet_core::layout::slot::{SlotContent, read_slots, trimmed};
 use zipnet_core::legacy::StoredRecord;
-use zipnet_core::slot::{SlotContent, read_slots, trimmed};
 use zipnet_node::config::Build;
 use zipnet_world::migration;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use clap::{ArgMatches, Command};
 use zipnet::{Config, PeerAddress, Reader, Round};
-use zipnet_core::descriptor::{Declaration, ENTRIES_MAX};
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX};
 
 use super::processes::{Network, Node, bin_dir, keep};
 use super::tail::Style;

@@ -55,7 +55,7 @@ fn folded(text: &str, columns: usize) -> String {
 
 /// The payload of a slot, for programs.
 pub(super) fn slot(number: u32, payload: &[u8]) -> Value {
-    text_or_hex(number, zipnet_core::slot::trimmed(payload), payload)
+    text_or_hex(number, zipnet_core::layout::slot::trimmed(payload), payload)
 }
 
 /// A message of a coded round, for programs. Both forms have its exact bytes.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::ArgMatches;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use zipnet_core::id::Role;
+use zipnet_core::types::id::Role;
 use zipnet_node::config::parse_address;
 
 use crate::admin;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::{Arg, ArgMatches};
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::{ExitCode, Variable};
 use zipnet_node::config::{Build, PARAMETER_VARIABLES, read_parameters};
 

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
-use zipnet_core::id::Role;
+use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::machine::Outcome as Fate;
-use zipnet_core::params::{Layout, RoundParams};
+use zipnet_core::types::id::Role;
 use zipnet_node::status::Status;
 
 use super::Outcome;

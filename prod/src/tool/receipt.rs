@@ -4,7 +4,7 @@ use std::path::Path;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet::{Broadcast, InclusionProof, PeerId};
-use zipnet_core::checkpoint::verifier_key;
+use zipnet_core::signatures::checkpoint::verifier_key;
 use zipnet_reports::input;
 
 use super::{Outcome, descriptor, message};

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use zipnet::{Digest, LogId, NodeSecret, Position, Round};
 use zipnet_core::archive::Entry;
 use zipnet_core::checks::Strict;
-use zipnet_core::instance::Instance;
-use zipnet_core::key::Identity;
-use zipnet_core::message::Record;
-use zipnet_core::params::RoundParams;
-use zipnet_core::signed::SignedRecord;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::signed::SignedRecord;
+use zipnet_core::types::instance::Instance;
+use zipnet_core::wire::message::Record;
 use zipnet_transport::archive::{Source, Writer};
 
 use crate::support::{NAME, Process, reserved_address, secret_of, until, variables};

@@ -7,11 +7,11 @@ use std::process::Command;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use zipnet::{Config, ConnectError, Outcome, Publisher, Reader, Refusal};
-use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_tdx::date::Date;
 use zipnet_world::attestation::now;
 
-use super::{Desk, KERNEL, NEW, OLD, ROOT, trust};
+use super::{Fixture, KERNEL, NEW, OLD, ROOT, trust};
 use crate::support::kernel::Kernel;
 use crate::support::{
     Instance, NAME, Node, PATIENCE, Process, REFUSED_FOR, WITHIN_REFUSED_FOR, patient, secret_of, variables,
@@ -24,7 +24,7 @@ fn config(bootstrap: &Node) -> Config {
 }
 
 fn secret(name: &str) -> NodeSecret {
-    NodeSecret::from_text(&secret_of(name), &zipnet_core::instance::Instance::new(NAME).unwrap())
+    NodeSecret::from_text(&secret_of(name), &zipnet_core::types::instance::Instance::new(NAME).unwrap())
 }
 
 #[track_caller]
@@ -48,7 +48,7 @@ async fn publish_and_read(publisher: &Publisher, reader: &mut Reader, text: &str
 
 #[test]
 fn gated_clients_publish_and_read_with_quotes_only() {
-    let desk = Desk::new(1, &[NEW]);
+    let desk = Fixture::new(1, &[NEW]);
     let (old, new) = (desk.guest(OLD), desk.guest(NEW));
     let instance = Instance::start(2, |node| {
         patient(node);
@@ -92,7 +92,7 @@ fn gated_clients_publish_and_read_with_quotes_only() {
 
 #[test]
 fn exempt_readers_read_but_get_no_rights_of_a_client() {
-    let desk = Desk::new(1, &[NEW]);
+    let desk = Fixture::new(1, &[NEW]);
     let guest = desk.guest(NEW);
     let instance = Instance::start(2, |node| {
         patient(node);
@@ -147,7 +147,7 @@ fn be_the_program() {
 #[test]
 fn a_program_reads_the_environment_of_an_image() {
     be_the_program();
-    let desk = Desk::new(1, &[NEW]);
+    let desk = Fixture::new(1, &[NEW]);
     let guest = desk.guest(NEW);
     // The nodes keep the first manifest.
     fs::copy(desk.path("manifest.json"), desk.path("first.json")).unwrap();

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::json;
-use zipnet_core::checkpoint::{Note, Origin};
+use zipnet_core::signatures::checkpoint::{Note, Origin};
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_reports::audit_log::{Entry, Header, MAGIC, Reader};
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::id::{Counter, Epoch, LogId, RegistryVersion, Role, Round};
-use zipnet_core::key::{PublicKey, Signature};
-use zipnet_core::message::{Header, HeaderSignature, LiveHeader, Message, RosterServer};
-use zipnet_core::signed::Signed;
+use zipnet_core::crypto::key::{PublicKey, Signature};
+use zipnet_core::signatures::signed::Signed;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Counter, Epoch, LogId, RegistryVersion, Role, Round};
 use zipnet_core::wire;
+use zipnet_core::wire::message::{Header, HeaderSignature, LiveHeader, Message, RosterServer};
 use zipnet_facts::ExitCode;
 use zipnet_node::frame::Frame;
 use zipnet_node::world::{Address, Channel, Connection, Link};

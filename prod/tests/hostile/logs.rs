@@ -7,11 +7,11 @@ use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 use zipnet_core::checks::Strict;
 use zipnet_core::committee::{self, Committee};
-use zipnet_core::id::{LogId, PeerId, RaftId, Role, StoreId};
-use zipnet_core::key::CommitteeSecret;
-use zipnet_core::message::Command;
-use zipnet_core::params::RoundParams;
+use zipnet_core::crypto::key::CommitteeSecret;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::{LogId, PeerId, RaftId, Role, StoreId};
 use zipnet_core::wire;
+use zipnet_core::wire::message::Command;
 use zipnet_node::admit::{Present, YIELDS_MAX};
 use zipnet_node::config::{Build, parse_peer};
 use zipnet_node::consensus::codec::{self, Request};
@@ -190,7 +190,7 @@ fn a_server_gives_up_so_many_logs_for_those_of_others_and_no_more() {
 
 /// Forged committee snapshots: an empty one, one of another log, and one of the same log without members.
 fn made_up_states(log: LogId) -> [Bytes; 3] {
-    let instance = zipnet_core::instance::Instance::new(NAME).expect("it is a name");
+    let instance = zipnet_core::types::instance::Instance::new(NAME).expect("it is a name");
     let secret = CommitteeSecret::from_text(COMMITTEE_SECRET, &instance);
     let build = Build::CURRENT;
     let group = secret.group_id(&instance, &build.signature());

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::time::timeout;
-use zipnet_core::id::{Digest, Role, StoreId, UNIVERSE, UniqueId};
-use zipnet_core::key::{CommitteeSecret, Identity, NodeSecret};
-use zipnet_core::params::RoundParams;
+use zipnet_core::crypto::key::{CommitteeSecret, Identity, NodeSecret};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::{Digest, Role, StoreId, UNIVERSE, UniqueId};
 use zipnet_node::admit::{Own, Present};
 use zipnet_node::config::Build;
 use zipnet_node::frame::{Frame, Hello, Refusal};
@@ -36,7 +36,7 @@ impl Attacker {
     pub(crate) fn from(address: Ipv4Addr, name: &str, role: Role, committee_secret: Option<&str>) -> Self {
         let identity = identity(name);
         let build = Build::CURRENT;
-        let instance = zipnet_core::instance::Instance::new(NAME).expect("it is a name");
+        let instance = zipnet_core::types::instance::Instance::new(NAME).expect("it is a name");
         let own = Own {
             peer: identity.peer(),
             role,

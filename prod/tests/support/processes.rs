@@ -18,8 +18,8 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 use zipnet_core::archive::{File, file_of};
-use zipnet_core::id::{LogId, PeerId, Round, UniqueId};
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::{LogId, PeerId, Round, UniqueId};
 use zipnet_node::config::parse_peer;
 
 use super::machine::{own_host, reserved_address};

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
-use zipnet_core::id::{PeerId, UniqueId};
-use zipnet_core::key::Identity;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::types::id::{PeerId, UniqueId};
 use zipnet_link::config::PeerAddress;
-use zipnet_link::remembered;
-use zipnet_link::transport::Address;
+use zipnet_link::connection::transport::Address;
+use zipnet_link::state_files::remembered;
 
 use crate::folder::{OWN, PORT, StateFolder};
 use crate::network::{Limits, QuicLink};
@@ -256,7 +256,7 @@ mod tests {
     fn the_port_that_the_system_chose_is_used_again() {
         let scratch = tempfile::tempdir().unwrap();
         let folder = StateFolder::open(scratch.path()).unwrap();
-        let identity = Identity::from_secret(&zipnet_core::key::NodeSecret::from_bytes([0x11; 32]));
+        let identity = Identity::from_secret(&zipnet_core::crypto::key::NodeSecret::from_bytes([0x11; 32]));
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let _entered = runtime.enter();
         // This process has a loopback address of its own, because process ids have at most 22 bits.

@@ -11,8 +11,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use zipnet_facts::Fact;
 use zipnet_facts::variable::{ATTESTATION, COLLATERAL, MANIFEST};
-use zipnet_link::attestation::{Platform, Shows};
 use zipnet_link::config::{Config, GateFiles};
+use zipnet_link::connection::attestation::{Platform, Shows};
 use zipnet_link::control::Handle;
 use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral, Selection};
 use zipnet_tdx::date::Date;

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zipnet_core::checks::Strict;
-use zipnet_core::key::Identity;
+use zipnet_core::crypto::key::Identity;
 use zipnet_core::machine::RequestId;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_facts::{ExitCode, Fact};
-use zipnet_link::admit::edition;
+use zipnet_link::config::descriptor::STATEMENTS_FILE;
 use zipnet_link::config::{Config, Derivations, Part};
+use zipnet_link::connection::admit::edition;
 use zipnet_link::control::{Exit, Handle, Output};
-use zipnet_link::descriptor::STATEMENTS_FILE;
 use zipnet_link::event::Event;
 use zipnet_link::host::Host;
-use zipnet_link::{client, reader, remembered};
+use zipnet_link::{drivers::client, drivers::reader, state_files::remembered};
 
 use crate::addresses::default_folder;
 use crate::attestation::{Criteria, Trust};
@@ -233,7 +233,7 @@ impl Host for ClientHost {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Role;
+    use zipnet_core::types::id::Role;
     use zipnet_link::config::Build;
 
     use super::*;

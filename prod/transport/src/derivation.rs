@@ -7,11 +7,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io, mem};
 
-use zipnet_core::id::{GroupId, PeerId};
-use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::crypto::key::{Identity, NodeSecret};
+use zipnet_core::types::id::{GroupId, PeerId};
 use zipnet_facts::variable::{COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION, SECRET, SECRET_DERIVATION};
 use zipnet_link::config::{Config, Derivation, Part};
-use zipnet_link::remembered;
+use zipnet_link::state_files::remembered;
 
 use crate::addresses::default_folder;
 use crate::folder::{LEGACY_IDS, OWN, StateFolder};

@@ -21,12 +21,12 @@ use quinn::{EndpointConfig, IdleTimeout, TransportConfig, VarInt};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout, timeout_at};
-use zipnet_core::id::PeerId;
-use zipnet_core::key::Identity;
-use zipnet_core::time::Time;
-use zipnet_link::gossip::DATAGRAM_BYTES_MAX;
-use zipnet_link::limits::{self, Origin, PendingHandshakes};
-use zipnet_link::transport::{Address, Connection, IDLE_TIMEOUT, Link, LinkError};
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
+use zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX;
+use zipnet_link::connection::limits::{self, Origin, PendingHandshakes};
+use zipnet_link::connection::transport::{Address, Connection, IDLE_TIMEOUT, Link, LinkError};
 
 mod connection;
 pub mod framing;
@@ -52,7 +52,7 @@ const HEAD_START: Duration = Duration::from_millis(250);
 const ADDRESSES_MAX: usize = 8;
 const _: () = assert!(HEAD_START.as_millis() * (ADDRESSES_MAX as u128) < HANDSHAKE_TIMEOUT.as_millis() / 2);
 /// The hard limit on connections. It leaves room for opening and closing ones above the number that
-/// [`zipnet_link::limits`] lets the node keep.
+/// [`zipnet_link::connection::limits`] lets the node keep.
 const CONNECTIONS_MAX: usize = 2 * limits::CONNECTIONS_MAX;
 /// With this many pending handshakes, new peers must first validate their address with a QUIC retry.
 const HANDSHAKES_BEFORE_RETRY: usize = 64;
@@ -407,7 +407,7 @@ pub fn bind_socket(listen: SocketAddr) -> io::Result<UdpSocket> {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::key::NodeSecret;
+    use zipnet_core::crypto::key::NodeSecret;
 
     use super::*;
 

@@ -11,7 +11,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
-use zipnet_link::attestation::{self as node, Quoting};
+use zipnet_link::connection::attestation::{self as node, Quoting};
 use zipnet_tdx::measurement::ReportData;
 use zipnet_tdx::quote::Quote;
 use zipnet_tdx::verifier::Verifier;

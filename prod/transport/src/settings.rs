@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use zipnet_core::id::Role;
+use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, Holds};
 use zipnet_input::FILE_BYTES_MAX;

@@ -4,7 +4,7 @@ use core::num::NonZero;
 use std::sync::LazyLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 /// The monotonic time of a node that began at `start`.
 #[must_use]

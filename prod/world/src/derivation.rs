@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use zipnet_core::id::{GroupId, PeerId};
+use zipnet_core::types::id::{GroupId, PeerId};
 use zipnet_node::config::Config;
-use zipnet_node::migration::{self, NODE_FILE};
+use zipnet_node::server::migration::{self, NODE_FILE};
 pub use zipnet_transport::derivation::remember;
 
 use crate::read_only;

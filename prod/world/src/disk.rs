@@ -35,9 +35,9 @@ impl Deref for Folder {
 const FILES: [&str; 12] = [
     zipnet_node::remembered::FILE,
     zipnet_node::succession::FILE,
-    zipnet_node::founding::FILE,
+    zipnet_node::server::founding::FILE,
     zipnet_node::admit::edition::FILE,
-    zipnet_node::kept::FILE,
+    zipnet_node::server::kept::FILE,
     zipnet_node::descriptor::STATEMENTS_FILE,
     LEGACY_IDS,
     PORT,
@@ -77,7 +77,7 @@ impl Content {
                 }
                 let a_nodes = |path: &&PathBuf| {
                     DATABASES.iter().any(|name| path.ends_with(name))
-                        || path.ends_with(zipnet_node::founding::FILE)
+                        || path.ends_with(zipnet_node::server::founding::FILE)
                 };
                 let (known, foreign): (Vec<_>, Vec<_>) = inside.iter().partition(a_nodes);
                 content.is_of_a_node |= !known.is_empty();

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::key::Identity;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::Fact;
 use zipnet_node::config::{Config, is_wildcard};
 use zipnet_node::world::{Address, Link};

@@ -1,4 +1,4 @@
-//! Migrates a state folder of format 1 before its node starts. [`zipnet_node::migration`] explains the design.
+//! Migrates a state folder of format 1 before its node starts. [`zipnet_node::server::migration`] explains the design.
 //!
 //! The old databases are read without being changed, and then moved to [`KEPT`]. Everything that the server needs from them
 //! is on disk before the first one moves, and the folder that receives them is renamed last. So after a crash, the next
@@ -9,13 +9,13 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::{fmt, io};
 
-use zipnet_core::id::{GroupId, PeerId};
 use zipnet_core::legacy::StoredRecord;
+use zipnet_core::types::id::{GroupId, PeerId};
 use zipnet_facts::{ExitCode, Refusal};
 use zipnet_node::config::{Config, Derivation};
 use zipnet_node::consensus::{LOG_FILE, MACHINE_FILE, OpenError};
-use zipnet_node::founding::{self, Former};
-use zipnet_node::migration::{self, Contents, Legacy, NODE_FILE, Unreadable};
+use zipnet_node::server::founding::{self, Former};
+use zipnet_node::server::migration::{self, Contents, Legacy, NODE_FILE, Unreadable};
 use zipnet_node::succession;
 use zipnet_node::world::Disk;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use zipnet_core::checks::Strict;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_node::config::Config;
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::node::{self, Controls, Exit};

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tokio::time::{sleep, timeout};
-use zipnet_core::id::UniqueId;
-use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::crypto::key::{Identity, NodeSecret};
+use zipnet_core::types::id::UniqueId;
 use zipnet_core::wire::MESSAGE_BYTES_MAX;
 use zipnet_node::frame::FRAME_BYTES_MAX;
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, LinkVersion, Violation};

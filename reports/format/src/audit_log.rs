@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read as _, Write};
 
 use serde::{Deserialize, Serialize};
-use zipnet_core::checkpoint::{Checkpoint, Note, Origin};
-use zipnet_core::id::{Digest, PeerId, Role};
-use zipnet_core::key::{Identity, Signature};
-use zipnet_core::tree::{Frontier, Tree, leaf};
+use zipnet_core::crypto::key::{Identity, Signature};
+use zipnet_core::crypto::tree::{Frontier, Tree, leaf};
+use zipnet_core::signatures::checkpoint::{Checkpoint, Note, Origin};
+use zipnet_core::types::id::{Digest, PeerId, Role};
 use zipnet_facts::Account;
 
 use crate::blocks::{self, BLOCK_BYTES, Damage, Flaw};

@@ -4,14 +4,14 @@ use core::fmt;
 use std::path::Path;
 
 use serde::Deserialize;
-use zipnet_core::broadcast::{Contents, Status, Verdict};
-use zipnet_core::checkpoint::{Note, Origin};
-use zipnet_core::id::{Digest, LogId, PeerId, Round};
-use zipnet_core::message::Record;
-use zipnet_core::params::RoundParams;
-use zipnet_core::signed::is_majority;
-use zipnet_core::slot::trimmed;
-use zipnet_core::tree::Tree;
+use zipnet_core::crypto::tree::Tree;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::slot::trimmed;
+use zipnet_core::signatures::checkpoint::{Note, Origin};
+use zipnet_core::signatures::signed::is_majority;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::wire::broadcast::{Contents, Status, Verdict};
+use zipnet_core::wire::message::Record;
 
 use crate::input;
 

@@ -3,7 +3,7 @@
 //! Some objects have further fields that no log may show, such as the request that a client has sealed.
 
 use serde::{Deserialize, Serialize};
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::Fact;
 
 /// The detail of an event of the kind `effect`.

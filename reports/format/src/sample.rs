@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::crypto::key::{Identity, NodeSecret};
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::{Account, Fact};
 
 use crate::audit_log::{Entry, Header};

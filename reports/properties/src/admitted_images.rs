@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject};

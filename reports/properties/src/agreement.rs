@@ -1,7 +1,7 @@
 //! No two nodes ever disagree about the output of a finished round.
 
-use zipnet_core::id::{Digest, LogId, PeerId, Round};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::recent::Recent;

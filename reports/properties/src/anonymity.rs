@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::id::{Digest, PeerId, Role, Round};
 use zipnet_core::machine::RequestId;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, PeerId, Role, Round};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use self::algebra::{Sum, eliminate, is_sum_of};

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use litemap::LiteMap;
-use zipnet_core::id::{PeerId, Role, Round};
-use zipnet_core::refused::Refused;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, Role, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Refusal};
 
 use self::divergence::Divergence;
@@ -164,8 +164,8 @@ impl Property for Blame {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::{Digest, LogId};
-    use zipnet_core::key::PublicKey;
+    use zipnet_core::crypto::key::PublicKey;
+    use zipnet_core::types::id::{Digest, LogId};
     use zipnet_facts::Stall;
 
     use super::super::sample::{Judge, peer, started};

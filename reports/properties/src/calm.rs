@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use zipnet_core::id::{Role, Round};
 use zipnet_core::machine::{Abandonment, Outcome, RequestId};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Role, Round};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::faults::Faults;
@@ -141,9 +141,9 @@ impl Property for Calm {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Digest;
-    use zipnet_core::key::PublicKey;
+    use zipnet_core::crypto::key::PublicKey;
     use zipnet_core::machine::RequestId;
+    use zipnet_core::types::id::Digest;
 
     use super::super::sample::{Judge, header_digest, opened, peer, record, started};
     use super::*;

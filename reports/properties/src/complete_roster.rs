@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_core::id::{Digest, PeerId, Role, Round};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, PeerId, Role, Round};
+use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
 use super::faults::Faults;

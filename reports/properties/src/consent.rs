@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::machine::{Effect, Job};
 use zipnet_core::step::Step;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject};
@@ -133,10 +133,10 @@ impl Property for Consent {
 #[cfg(test)]
 mod tests {
     use zipnet_core::client;
-    use zipnet_core::descriptor::Pins;
-    use zipnet_core::id::Epoch;
+    use zipnet_core::layout::slot::Payload;
     use zipnet_core::machine::{Input, Outbox};
-    use zipnet_core::slot::Payload;
+    use zipnet_core::signatures::descriptor::Pins;
+    use zipnet_core::types::id::Epoch;
 
     use super::super::sample::{Judge, header, header_digest, peer, subject};
     use super::*;

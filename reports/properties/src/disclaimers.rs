@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::recent::Recent;

@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use litemap::LiteMap;
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
 
 use super::{Seen, Subject};
 

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use litemap::LiteMap;
 use zipnet_core::checks::Mixed;
-use zipnet_core::key::PublicKey;
-use zipnet_core::time::Time;
+use zipnet_core::crypto::key::PublicKey;
+use zipnet_core::types::time::Time;
 
 use super::{Property, Seen, Subject};
 

@@ -1,7 +1,7 @@
 //! The gauges of a server show what it holds.
 
 use litemap::LiteMap;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 use super::{Property, Seen, Subject};
 

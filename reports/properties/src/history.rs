@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Level};
 use zipnet_reports_format::{Related, Seconds};
 
@@ -186,7 +186,7 @@ fn needed<T: Copy>(mut items: Vec<T>, fails: impl Fn(&[T]) -> bool) -> Vec<T> {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::{Digest, Round, StoreId};
+    use zipnet_core::types::id::{Digest, Round, StoreId};
 
     use super::super::Watch;
     use super::super::sample::{peer, subject};

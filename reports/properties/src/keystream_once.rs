@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::recent::Recent;

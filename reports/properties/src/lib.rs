@@ -88,18 +88,18 @@ mod tests;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::broadcast::Contents;
 use zipnet_core::checks::Mixed;
 use zipnet_core::client;
-use zipnet_core::coded::Entry;
-use zipnet_core::descriptor::{Operators, Statement};
-use zipnet_core::id::{Digest, GroupId, PeerId, Role, Round};
-use zipnet_core::key::PublicKey;
+use zipnet_core::crypto::key::PublicKey;
+use zipnet_core::layout::coded::Entry;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{self, Done, RequestId};
-use zipnet_core::message::Record;
-use zipnet_core::params::RoundParams;
+use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::step::{self, Step};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, GroupId, PeerId, Role, Round};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::broadcast::Contents;
+use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
 /// A node as a property knows it. A restart keeps it, a fresh identity does not.

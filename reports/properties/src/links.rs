@@ -11,8 +11,8 @@ mod dialing;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use zipnet_core::id::PeerId;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
 
 use self::delivery::Delivery;
 use self::dialing::Dialing;
@@ -108,9 +108,9 @@ impl Property for Links {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Role;
     use zipnet_core::machine::{Effect, Input, Outbox};
     use zipnet_core::step::{self, Step};
+    use zipnet_core::types::id::Role;
     use zipnet_facts::{Fact, Refusal};
 
     use super::super::sample::{Judge, peer, started};

@@ -5,9 +5,9 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_core::id::{GroupId, LogId, PeerId, Round};
-use zipnet_core::refused::Refused;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{GroupId, LogId, PeerId, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::faults::Faults;
@@ -185,7 +185,7 @@ impl Property for Manners {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Role;
+    use zipnet_core::types::id::Role;
 
     use super::super::sample::{Judge, log_started, peer, started_in};
     use super::*;

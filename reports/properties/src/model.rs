@@ -30,10 +30,10 @@ mod words;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_core::id::Round;
 use zipnet_core::server::Input::Committed;
 use zipnet_core::step::{Input, Step};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::Round;
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use self::aggregator::Aggregator;

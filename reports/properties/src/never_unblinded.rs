@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::{Digest, PeerId, Round};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, PeerId, Round};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject};

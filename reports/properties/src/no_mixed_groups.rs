@@ -1,8 +1,8 @@
 //! No record is made of contributions of two groups or logs.
 
 use litemap::LiteMap;
-use zipnet_core::id::{GroupId, LogId, PeerId};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{GroupId, LogId, PeerId};
+use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
 use super::{Property, Seen, Start, Subject};
@@ -98,7 +98,7 @@ impl Property for NoMixedGroups {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Digest;
+    use zipnet_core::types::id::Digest;
 
     use super::super::sample::{Judge, again, lines_lost, log_started, record, started, started_in};
     use super::*;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use litemap::LiteMap;
-use zipnet_core::id::{Digest, LogId, PeerId, RaftId, StoreId};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, LogId, PeerId, RaftId, StoreId};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::recent::Recent;
@@ -277,7 +277,8 @@ mod tests {
     #[test]
     fn what_is_replayed_belongs_to_the_log_that_a_server_takes_back() {
         let applied = |digest| Fact::EntryApplied { index: 0, term: 0, digest: Digest([digest; 32]) };
-        let spawning = || Fact::Spawning { role: zipnet_core::id::Role::Server, peer: peer("server-1") };
+        let spawning =
+            || Fact::Spawning { role: zipnet_core::types::id::Role::Server, peer: peer("server-1") };
         for (replayed, holds) in [(1, true), (2, false)] {
             let mut judge = Judge::new(OneLeader::default());
             for store in [1, 2] {

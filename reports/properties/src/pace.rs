@@ -3,9 +3,9 @@
 use core::time::Duration;
 
 use litemap::LiteMap;
-use zipnet_core::id::{Digest, PeerId, Role, Round};
 use zipnet_core::machine::Abandonment;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, PeerId, Role, Round};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::faults::Faults;

@@ -2,8 +2,8 @@
 //! than its own.
 
 use litemap::LiteMap;
-use zipnet_core::id::Digest;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::Digest;
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::recent::Recent;
@@ -87,7 +87,7 @@ impl Property for ParticipantFloor {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::{Digest, LogId, Round};
+    use zipnet_core::types::id::{Digest, LogId, Round};
 
     use super::super::Start;
     use super::super::sample::{Judge, made, opened, peer, record};

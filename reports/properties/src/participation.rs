@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use litemap::LiteMap;
-use zipnet_core::id::{LogId, PeerId, Role, Round};
-use zipnet_core::refused::Refused;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{LogId, PeerId, Role, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::faults::Faults;
@@ -169,8 +169,8 @@ impl Property for Participation {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Digest;
-    use zipnet_core::key::PublicKey;
+    use zipnet_core::crypto::key::PublicKey;
+    use zipnet_core::types::id::Digest;
 
     use super::super::sample::{Judge, peer, record, sealed, started};
     use super::*;

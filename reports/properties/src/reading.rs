@@ -13,10 +13,10 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use zipnet_core::descriptor::Statement;
-use zipnet_core::id::{Digest, LogId, PeerId, Round};
-use zipnet_core::message::Record;
-use zipnet_core::time::Time;
+use zipnet_core::signatures::descriptor::Statement;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject};

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::client::ATTEMPTS_MAX;
-use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::machine::{Outcome, RequestId};
-use zipnet_core::message::{Header, Record};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{Header, Record};
 use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject, hash, messages};
@@ -328,10 +328,10 @@ impl Property for Receipts {
 mod tests {
     use core::time::Duration;
 
-    use zipnet_core::params::RoundParams;
-    use zipnet_core::slot::write_slot;
+    use zipnet_core::layout::params::RoundParams;
+    use zipnet_core::layout::slot::write_slot;
 
-    use zipnet_core::coded::Decoded;
+    use zipnet_core::layout::coded::Decoded;
 
     use super::super::sample::{
         Judge, RecordSample, coded_record, delivered, disclaimed, first_header, header_digest, lines_lost,

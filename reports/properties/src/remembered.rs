@@ -8,9 +8,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
 use zipnet_core::checks::{Check, Checks, Strict};
-use zipnet_core::coded::{Code, Decoded, LotRange};
-use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::key::{self, Signature};
+use zipnet_core::crypto::key::{self, Signature};
+use zipnet_core::layout::coded::{Code, Decoded, LotRange};
+use zipnet_core::types::id::{Digest, PeerId};
 
 /// The cache capacity, more than a round of the largest cluster needs. A full cache is cleared.
 const KEPT_MAX: usize = 1_024;
@@ -64,8 +64,8 @@ impl Checks for Remembering {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::UniqueId;
-    use zipnet_core::key::{Identity, NodeSecret};
+    use zipnet_core::crypto::key::{Identity, NodeSecret};
+    use zipnet_core::types::id::UniqueId;
 
     use super::*;
 

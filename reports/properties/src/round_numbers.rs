@@ -1,8 +1,8 @@
 //! Round numbers never repeat and never go back.
 
 use litemap::LiteMap;
-use zipnet_core::id::{Digest, LogId, Round};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, LogId, Round};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::recent::Recent;

@@ -2,19 +2,19 @@
 
 use core::time::Duration;
 
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::coded::{Code, Decoded, Entry, LotRange};
-use zipnet_core::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round};
-use zipnet_core::key::{PublicKey, Signature};
+use zipnet_core::crypto::key::{PublicKey, Signature};
+use zipnet_core::crypto::tree::Tree;
+use zipnet_core::layout::coded::{Code, Decoded, Entry, LotRange};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{self, Done, Outbox, RequestId};
-use zipnet_core::message::{ClientSet, Envelope, Header, Previous, Record, RosterServer};
-use zipnet_core::params::RoundParams;
-use zipnet_core::series::Repeat;
 use zipnet_core::step::{self, Step};
-use zipnet_core::time::Time;
-use zipnet_core::tree::Tree;
-use zipnet_core::{broadcast, client};
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{ClientSet, Envelope, Header, Previous, Record, RosterServer};
+use zipnet_core::wire::series::Repeat;
+use zipnet_core::{client, wire::broadcast};
 use zipnet_facts::{Fact, RoundEnd};
 
 use super::{Property, Seen, Start, Subject};
@@ -151,7 +151,7 @@ pub(super) fn subject(name: &str) -> Subject {
 
 /// The peer that a name stands for.
 pub(super) fn peer(name: &str) -> PeerId {
-    PeerId(*zipnet_core::id::UniqueId::from_text(name).as_bytes())
+    PeerId(*zipnet_core::types::id::UniqueId::from_text(name).as_bytes())
 }
 
 /// A process begins.

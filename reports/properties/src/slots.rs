@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::coded::Entry;
-use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::message::Record;
-use zipnet_core::params::RoundParams;
-use zipnet_core::time::Time;
+use zipnet_core::layout::coded::Entry;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject, hash, messages};
@@ -182,7 +182,7 @@ impl Property for Slots {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::slot::write_slot;
+    use zipnet_core::layout::slot::write_slot;
 
     use super::super::sample::{Judge, coded_record, delivered, first_header, header_digest, peer, record};
     use super::*;

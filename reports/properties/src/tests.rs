@@ -1,5 +1,5 @@
-use zipnet_core::id::{LogId, Round, StoreId};
 use zipnet_core::machine::Abandonment;
+use zipnet_core::types::id::{LogId, Round, StoreId};
 
 use super::sample::{
     Judge, again, header_digest, lines_lost, log_started, made, opened, partial, peer, record, sealed,

@@ -4,15 +4,15 @@ mod pads;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::broadcast::{Contents, Verdict};
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::coded::{Code, ENTRIES_MAX, TAG_BYTES};
-use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::layout::coded::{Code, ENTRIES_MAX, TAG_BYTES};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{self, Done};
-use zipnet_core::message::Record;
-use zipnet_core::params::RoundParams;
 use zipnet_core::step::{Input, Step};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::broadcast::{Contents, Verdict};
+use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
 use self::pads::Pads;
@@ -168,10 +168,10 @@ impl Property for Validity {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::bitmap::Bitmap;
-    use zipnet_core::slot::write_slot;
+    use zipnet_core::layout::slot::write_slot;
+    use zipnet_core::types::bitmap::Bitmap;
 
-    use zipnet_core::coded::Decoded;
+    use zipnet_core::layout::coded::Decoded;
 
     use super::super::sample::{
         Judge, RecordSample, coded_record, delivered, first_header, header_digest, record,

@@ -4,8 +4,8 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_core::id::{Digest, LogId, PeerId, Role, StoreId};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, StoreId};
+use zipnet_core::types::time::Time;
 use zipnet_facts::{Change, Fact};
 
 use super::faults::Faults;
@@ -243,8 +243,8 @@ impl Property for Votes {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::{Digest, Epoch, StoreId};
-    use zipnet_core::key::PublicKey;
+    use zipnet_core::crypto::key::PublicKey;
+    use zipnet_core::types::id::{Digest, Epoch, StoreId};
 
     use super::super::sample::{Judge, lines_lost, peer};
     use super::*;
@@ -328,7 +328,7 @@ mod tests {
     #[test]
     fn a_leader_admits_only_servers_on_its_list() {
         let admits = |name| {
-            let id = zipnet_core::id::RaftId { peer: peer(name), store: StoreId(9) };
+            let id = zipnet_core::types::id::RaftId { peer: peer(name), store: StoreId(9) };
             Fact::MembershipChange { change: Change::AddLearner(id) }
         };
         let mut judge = judge();

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use zipnet_core::broadcast::Status;
-use zipnet_core::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::wire::broadcast::Status;
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_reports_format::broadcast::{Broadcast, Printed};
 

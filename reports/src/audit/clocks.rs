@@ -3,7 +3,7 @@
 use core::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_facts::Fact;
 use zipnet_reports_format::audit_log::Entry;
 

@@ -6,8 +6,8 @@ use std::io::{BufRead, Cursor};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::tree::Tree;
+use zipnet_core::crypto::tree::Tree;
+use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_reports_format::audit_log::{Header, Reader};
 use zipnet_reports_format::blocks::{Damage, Flaw};
 use zipnet_reports_format::input;

@@ -4,7 +4,7 @@ use core::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::io::BufRead;
 
-use zipnet_core::id::StoreId;
+use zipnet_core::types::id::StoreId;
 use zipnet_facts::Fact;
 use zipnet_reports_format::audit_log::{Entry, Header, Reader};
 

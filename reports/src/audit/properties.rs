@@ -1,6 +1,6 @@
 //! Shows the facts of the logs to those properties that facts suffice for.
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::check::{Check, Judgement};

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::{PeerId, Round};
+use zipnet_core::types::id::{PeerId, Round};
 use zipnet_facts::Fact;
 
 use super::files::Files;

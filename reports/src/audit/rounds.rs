@@ -4,7 +4,7 @@ use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use zipnet_core::id::{LogId, PeerId, Round};
+use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_reports_format::audit_log::{Entry, Header};
 

@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use zipnet_core::id::{Digest, LogId, Round, StoreId};
+use zipnet_core::types::id::{Digest, LogId, Round, StoreId};
 use zipnet_facts::{ExitCode, Fact, RoundEnd};
 use zipnet_reports_format::audit_log::{Entry, Header, Writer};
 

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use zipnet_core::checkpoint::{Note, Origin};
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::tree::{Frontier, Tree};
+use zipnet_core::crypto::tree::{Frontier, Tree};
+use zipnet_core::signatures::checkpoint::{Note, Origin};
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::Fact;
 use zipnet_reports_format::audit_log::{Entry, Header};
 

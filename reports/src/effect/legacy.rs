@@ -1,6 +1,6 @@
 //! Effects in traces of version 1, like `Core(Applied(RoundOpened { … }))`. No build writes them any more, so the text is fixed.
 
-use zipnet_core::id::Round;
+use zipnet_core::types::id::Round;
 
 use super::Milestone;
 

@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-pub use zipnet_core::id::Role;
+pub use zipnet_core::types::id::Role;
 
 /// Which nodes of a role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

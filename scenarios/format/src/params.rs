@@ -1,7 +1,7 @@
 //! The round parameters of a deployment: `params`.
 
-use zipnet_core::coded::{Code, PIECES_MAX, ROW_BYTES_MAX, TAG_BYTES};
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::coded::{Code, PIECES_MAX, ROW_BYTES_MAX, TAG_BYTES};
+use zipnet_core::layout::params::RoundParams;
 
 use crate::body::Body;
 use crate::diagnostic::Kind;

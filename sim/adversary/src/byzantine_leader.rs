@@ -10,12 +10,12 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use litemap::LiteMap;
 use openraft::entry::RaftEntry;
-use zipnet_core::id::{PeerId, RaftId};
-use zipnet_core::key::{Identity, Signature};
-use zipnet_core::message::{Announcement, Command, Disclaimer, Header, Message, Standing};
-use zipnet_core::signed::Signed;
-use zipnet_core::time::Time;
+use zipnet_core::crypto::key::{Identity, Signature};
+use zipnet_core::signatures::signed::Signed;
+use zipnet_core::types::id::{PeerId, RaftId};
+use zipnet_core::types::time::Time;
 use zipnet_core::wire;
+use zipnet_core::wire::message::{AnnouncedState, Announcement, Command, Disclaimer, Header, Message};
 use zipnet_node::consensus::codec::{Ballot, Frame, Reply, Request, decode_frame, encode_frame};
 use zipnet_node::consensus::types::{
     Command as Bytecode, Entry, LogId, NodeId, Payload, SnapshotMeta, StoredMembership, Vote,
@@ -346,7 +346,7 @@ impl Heard {
             server: identity.peer(),
             epoch: known.bundle.epoch,
             counter: known.counter.next(),
-            standing: Standing::Departed,
+            standing: AnnouncedState::Departed,
             signature: Signature::default(),
         };
         word.signature = identity.sign(&word.signed_digest());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use litemap::LiteMap;
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_sim_world::random::Random;
 
 use super::replayer::kind;

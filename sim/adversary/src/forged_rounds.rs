@@ -8,18 +8,18 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use litemap::LiteMap;
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::broadcast::Contents;
-use zipnet_core::id::{Counter, Digest, Epoch, LogId, PeerId, Round};
-use zipnet_core::key::Signature;
-use zipnet_core::message::{
-    Announcement, Bundle, Header, HeaderSignature, LiveHeader, Message, Previous, Proof, Record,
-    RecordSignature, RosterServer, Standing,
-};
-use zipnet_core::refused::Refused;
-use zipnet_core::registry::ClientRegistry;
-use zipnet_core::series::Repeat;
+use zipnet_core::crypto::key::Signature;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Counter, Digest, Epoch, LogId, PeerId, Round};
+use zipnet_core::types::refused::Refused;
 use zipnet_core::wire;
+use zipnet_core::wire::broadcast::Contents;
+use zipnet_core::wire::message::{
+    AnnouncedState, Announcement, Bundle, Header, HeaderSignature, LiveHeader, Message, Previous, Proof,
+    Record, RecordSignature, RosterServer,
+};
+use zipnet_core::wire::registry::ClientRegistry;
+use zipnet_core::wire::series::Repeat;
 use zipnet_node::world::Channel;
 use zipnet_sim_world::random::Random;
 
@@ -143,7 +143,11 @@ impl Play {
             Scene::Disclaimers => unsigned_aborts(&recent(&self.headers, &mut self.random)?),
             Scene::Farewell => {
                 let server = *self.random.pick(&ring.peers())?;
-                let standing = if self.random.permille(200) { Standing::Leaving } else { Standing::Departed };
+                let standing = if self.random.permille(200) {
+                    AnnouncedState::Leaving
+                } else {
+                    AnnouncedState::Departed
+                };
                 Message::Retired {
                     announcements: vec![Announcement {
                         log: self.log,

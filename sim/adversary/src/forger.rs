@@ -8,16 +8,17 @@ mod relaying;
 
 use std::collections::BTreeSet;
 
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::broadcast::Contents;
-use zipnet_core::descriptor::Statement;
-use zipnet_core::id::{Counter, Epoch, PeerId};
-use zipnet_core::key::{Identity, Signature};
-use zipnet_core::message::{
-    Announcement, Command, LiveHeader, Message, Record, RecordSignature, RosterServer, Standing, Testimony,
-};
-use zipnet_core::signed::Signed as _;
+use zipnet_core::crypto::key::{Identity, Signature};
+use zipnet_core::signatures::descriptor::Statement;
+use zipnet_core::signatures::signed::Signed as _;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Counter, Epoch, PeerId};
 use zipnet_core::wire;
+use zipnet_core::wire::broadcast::Contents;
+use zipnet_core::wire::message::{
+    AnnouncedState, Announcement, Command, LiveHeader, Message, Record, RecordSignature, RosterServer,
+    Testimony,
+};
 use zipnet_node::consensus::codec::{Frame, Request};
 use zipnet_node::consensus::types::{LogId, Membership, SnapshotMeta, StoredMembership};
 use zipnet_node::world::Channel;
@@ -138,7 +139,7 @@ impl Forger {
             server,
             epoch,
             counter: Counter(1 << 20),
-            standing: Standing::Leaving,
+            standing: AnnouncedState::Leaving,
             signature,
         })
     }

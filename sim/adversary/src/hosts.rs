@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::countersign::{Countersignatures, Exchange, Kind, Topic};
-use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::key::Signature;
-use zipnet_core::message::{Disclaimer, Message, Record, RecordSignature};
-use zipnet_core::signed::Signed;
+use zipnet_core::crypto::key::Signature;
+use zipnet_core::signatures::countersign::{Countersignatures, Exchange, Kind, Topic};
+use zipnet_core::signatures::signed::Signed;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::wire;
+use zipnet_core::wire::message::{Disclaimer, Message, Record, RecordSignature};
 use zipnet_node::frame::Frame;
 use zipnet_node::world::Channel;
 

@@ -24,13 +24,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Check;
 use zipnet_core::committee;
-use zipnet_core::id::{Digest, PeerId, UniqueId};
-use zipnet_core::key::Identity;
-use zipnet_core::message::{Aggregate, Command, Header, Message, Partial, RecordSignature};
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Digest, PeerId, UniqueId};
 use zipnet_core::wire;
+use zipnet_core::wire::message::{Aggregate, Command, Header, Message, Partial, RecordSignature};
 use zipnet_core::wire::relay::RelayMessage;
 use zipnet_node::consensus::codec::{decode_frame, encode_frame};
 use zipnet_node::world::Channel;
@@ -57,10 +57,12 @@ mod series;
 mod signed_mutator;
 mod stranger;
 
+#[doc(hidden)]
+pub use self::PublicRoundData as Hearsay;
 pub use self::overheard::Overheard;
 pub use self::quote_replay::Shown;
 pub use self::ring::Ring;
-pub use self::stranger::Hearsay;
+pub use self::stranger::PublicRoundData;
 
 use self::byzantine_leader::{ByzantineLeader, Plot, Way};
 use self::censor::Censor;
@@ -131,7 +133,13 @@ struct Shared {
 impl Liar {
     /// Creates an initially honest node with the state that adversaries share: the log, public round data, attestation
     /// evidence and keys. If `remembers` is set, it records messages so that it can replay them.
-    pub fn new(overheard: Overheard, hearsay: Hearsay, shown: Shown, ring: Ring, remembers: bool) -> Self {
+    pub fn new(
+        overheard: Overheard,
+        public_data: PublicRoundData,
+        shown: Shown,
+        ring: Ring,
+        remembers: bool,
+    ) -> Self {
         let shared = Shared {
             deviation: Deviation::Honest,
             secret: [0; 32],
@@ -140,7 +148,7 @@ impl Liar {
             excluded: None,
             partials: Vec::new(),
             byzantine_leader: ByzantineLeader::default(),
-            stranger: Stranger::new(hearsay),
+            stranger: Stranger::new(public_data),
             replayer: Replayer::new(remembers),
             forger: None,
             censor: None,

@@ -89,12 +89,12 @@ impl Mutator {
 mod tests {
     use std::collections::BTreeSet;
 
-    use zipnet_core::coded::{Code, LotRange};
-    use zipnet_core::id::Digest;
-    use zipnet_core::message::{Floors, Header};
-    use zipnet_core::params::RoundParams;
-    use zipnet_core::registry::ClientRegistry;
-    use zipnet_core::series::Repeat;
+    use zipnet_core::layout::coded::{Code, LotRange};
+    use zipnet_core::layout::params::RoundParams;
+    use zipnet_core::types::id::Digest;
+    use zipnet_core::wire::message::{Floors, Header};
+    use zipnet_core::wire::registry::ClientRegistry;
+    use zipnet_core::wire::series::Repeat;
 
     use super::*;
 

@@ -1,12 +1,12 @@
 //! Building blocks that several adversaries use.
 
 use bytes::Bytes;
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::broadcast;
-use zipnet_core::coded::{Decoded, Entry, LotRange};
-use zipnet_core::key::Signature;
-use zipnet_core::message::{Disclaimer, Header, Message, RosterServer};
+use zipnet_core::crypto::key::Signature;
+use zipnet_core::layout::coded::{Decoded, Entry, LotRange};
+use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::wire;
+use zipnet_core::wire::broadcast;
+use zipnet_core::wire::message::{Disclaimer, Header, Message, RosterServer};
 use zipnet_node::frame::Frame;
 use zipnet_node::world::{Channel, LinkVersion};
 use zipnet_sim_world::random::Random;

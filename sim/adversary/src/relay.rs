@@ -1,7 +1,7 @@
 //! What a Byzantine relay does to its sums. They are not signed, so the aggregator can check only whom they list.
 
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::refused::Refused;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::relay::RelayMessage;
 use zipnet_scenarios_values::words::Deviation;
 

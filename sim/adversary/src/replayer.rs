@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use litemap::LiteMap;
-use zipnet_core::countersign::Exchange;
-use zipnet_core::id::PeerId;
-use zipnet_core::message::{Command, Message};
+use zipnet_core::signatures::countersign::Exchange;
+use zipnet_core::types::id::PeerId;
 use zipnet_core::wire;
+use zipnet_core::wire::message::{Command, Message};
 use zipnet_node::consensus::codec::{Frame, Request, decode_frame};
 use zipnet_node::consensus::types::Payload;
 use zipnet_node::frame::Frame as LinkFrame;

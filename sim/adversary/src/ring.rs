@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::key::{Identity, NodeSecret, Signature};
-use zipnet_core::message::{Command, Message, RecordSignature};
-use zipnet_core::signed::{Attributed, Signed};
+use zipnet_core::crypto::key::{Identity, NodeSecret, Signature};
+use zipnet_core::signatures::signed::{Attributed, Signed};
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::wire::message::{Command, Message, RecordSignature};
 use zipnet_sim_world::util::lock;
 
 /// The keys of all nodes that joined the ring, and of two unregistered peers. Clones share state.

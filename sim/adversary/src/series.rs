@@ -1,12 +1,12 @@
 //! Attacks on the series of a coded instance, by its aggregator, its leader or one of its clients.
 
-use zipnet_core::coded::{self, ENTRIES_MAX, Entry, LotRange, PIECES_MAX};
-use zipnet_core::id::{Digest, PeerId, Round};
-use zipnet_core::key::Identity;
-use zipnet_core::message::{Envelope, Header, LiveHeader, Message, Proof};
-use zipnet_core::series::Repeat;
-use zipnet_core::signed::Signed as _;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::layout::coded::{self, ENTRIES_MAX, Entry, LotRange, PIECES_MAX};
+use zipnet_core::signatures::signed::Signed as _;
+use zipnet_core::types::id::{Digest, PeerId, Round};
 use zipnet_core::wire;
+use zipnet_core::wire::message::{Envelope, Header, LiveHeader, Message, Proof};
+use zipnet_core::wire::series::Repeat;
 use zipnet_scenarios_values::words::Deviation;
 use zipnet_sim_world::random::Random;
 

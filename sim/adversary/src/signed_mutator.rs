@@ -4,13 +4,13 @@
 
 use bytes::Bytes;
 use litemap::LiteMap;
-use zipnet_core::id::{Counter, Epoch, PeerId, Role};
-use zipnet_core::key::Signature;
-use zipnet_core::message::{
-    Aggregate, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Command, Floors, Header,
-    HeaderSignature, Message, Standing, Testimony,
-};
+use zipnet_core::crypto::key::Signature;
+use zipnet_core::types::id::{Counter, Epoch, PeerId, Role};
 use zipnet_core::wire;
+use zipnet_core::wire::message::{
+    Aggregate, AnnouncedState, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Command, Floors,
+    Header, HeaderSignature, Message, Testimony,
+};
 use zipnet_node::world::Channel;
 use zipnet_sim_world::random::Random;
 
@@ -136,10 +136,13 @@ impl SignedMutator {
             45..55 => {
                 let floors = Some(Floors { participants: 1, servers: Some(1) });
                 let bundle = Bundle { floors, ..made_up(server, Role::Server, epoch.next()) };
-                Command::RegisterServer { bundle, announcement: said(Standing::Registered, epoch.next()) }
+                Command::RegisterServer {
+                    bundle,
+                    announcement: said(AnnouncedState::Registered, epoch.next()),
+                }
             }
-            55..63 => Command::DepartServer(said(Standing::Departed, epoch)),
-            63 => Command::RetireServer(said(Standing::Leaving, epoch)),
+            55..63 => Command::DepartServer(said(AnnouncedState::Departed, epoch)),
+            63 => Command::RetireServer(said(AnnouncedState::Leaving, epoch)),
             64..74 => Command::TestifyDead(Testimony {
                 log,
                 server: anybody.peer,

@@ -7,16 +7,16 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use litemap::LiteMap;
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::id::{
+use zipnet_core::crypto::key::{Identity, NodeSecret, PublicKey, Signature};
+use zipnet_core::signatures::signed::Signed;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{
     Counter, Digest, Epoch, LogId, PeerId, RaftId, RegistryVersion, Role, Round, StoreId, UniqueId,
 };
-use zipnet_core::key::{Identity, NodeSecret, PublicKey, Signature};
-use zipnet_core::message::{
+use zipnet_core::wire;
+use zipnet_core::wire::message::{
     Header, HeaderSignature, LiveHeader, Message, Record, RecordSignature, RosterServer,
 };
-use zipnet_core::signed::Signed;
-use zipnet_core::wire;
 use zipnet_node::consensus::codec::{self, Reply};
 use zipnet_node::frame::{Farewell, Frame, Hello, Refusal};
 use zipnet_node::gossip::book::{ENTRIES_LEN_MAX, PeerEntry};
@@ -59,7 +59,7 @@ pub(super) const fn is_one(deviation: Deviation) -> bool {
 
 /// The public round data that any client receives, shared among unregistered peers. Clones share state.
 #[derive(Clone, Debug, Default)]
-pub struct Hearsay(Arc<Mutex<Public>>);
+pub struct PublicRoundData(Arc<Mutex<Public>>);
 
 #[derive(Debug, Default)]
 struct Public {
@@ -67,7 +67,7 @@ struct Public {
     record: Option<Record>,
 }
 
-impl Hearsay {
+impl PublicRoundData {
     fn with<T>(&self, act: impl FnOnce(&mut Public) -> T) -> T {
         act(&mut lock(&self.0))
     }
@@ -75,7 +75,7 @@ impl Hearsay {
 
 /// The state of one unregistered peer.
 pub(super) struct Stranger {
-    hearsay: Hearsay,
+    public_data: PublicRoundData,
     identity: Option<Identity>,
     random: Random,
     /// The role that each peer claimed in its last hello.
@@ -90,9 +90,9 @@ pub(super) struct Stranger {
 }
 
 impl Stranger {
-    pub(super) fn new(hearsay: Hearsay) -> Self {
+    pub(super) fn new(public_data: PublicRoundData) -> Self {
         Self {
-            hearsay,
+            public_data,
             identity: None,
             random: Random::new(0),
             roles: LiteMap::new(),
@@ -134,10 +134,10 @@ impl Stranger {
             Channel::Protocol if deviation == Deviation::Usurp => {
                 match wire::decode(message) {
                     Ok(Message::LiveFor { live, .. }) => {
-                        self.hearsay.with(|public| public.header = Some(live.header));
+                        self.public_data.with(|public| public.header = Some(live.header));
                     }
                     Ok(Message::Record { record, .. }) => {
-                        self.hearsay.with(|public| public.record = Some(record));
+                        self.public_data.with(|public| public.record = Some(record));
                     }
                     Ok(_) | Err(_) => {}
                 }
@@ -213,7 +213,7 @@ impl Stranger {
     /// Poses as a server that continued without the committee: same log id, but rounds far ahead.
     fn usurp(&self) -> Vec<(Channel, Bytes)> {
         let Some(identity) = &self.identity else { return Vec::new() };
-        let (header, record) = self.hearsay.with(|public| (public.header.clone(), public.record.clone()));
+        let (header, record) = self.public_data.with(|public| (public.header.clone(), public.record.clone()));
         let Some(header) = header else { return Vec::new() };
         let (version, counter) = (RegistryVersion(1), Counter(1));
         let registry = Message::Registry { log: header.log, version, counter, clients: Vec::new() };
@@ -399,7 +399,7 @@ mod tests {
     const OTHER: PeerId = PeerId([7; 32]);
 
     fn stranger(secret: u8) -> Stranger {
-        let mut stranger = Stranger::new(Hearsay::default());
+        let mut stranger = Stranger::new(PublicRoundData::default());
         let identity = Identity::from_secret(&NodeSecret::from_bytes([secret; 32]));
         stranger.is_called(identity, &[secret; 32]);
         stranger

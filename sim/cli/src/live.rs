@@ -7,9 +7,9 @@
 //! - `build`: the binaries
 //! - `process`, `tail`, `admin`, `line`: one process, its log, and its admin API
 //! - `guest`: nodes in mock TDX guests
-//! - `relay`: the network between all machines
+//! - `proxy`: the network between all machines
 //! - `reader`: the process that reads a deployment's broadcasts
-//! - `broadcast`, `discretion`, `key_scan`: what must hold beside the properties
+//! - `broadcast`, `log_leaks`, `key_scan`: what must hold beside the properties
 
 use core::pin::pin;
 use core::sync::atomic::{AtomicBool, Ordering};
@@ -21,10 +21,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use zipnet_core::id::PeerId;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Outcome as Fate, RequestId};
-use zipnet_core::params::RoundParams;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, VARIABLES};
 use zipnet_node::config::{Config, read_files};
 use zipnet_node::status::Status;
@@ -38,8 +38,8 @@ use zipnet_sim_engine as engine;
 use zipnet_sim_engine::site::cast::{self, Cast, Hint, NodeId, instance_of, list_text};
 use zipnet_sim_engine::site::wires::{self, Paths};
 use zipnet_sim_engine::site::{
-    Ailment, Breach, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired,
-    Site, Started, Stop, Submission, Told, Upgrade, named, round_params,
+    Breach, Ended, Foreseen, Heard, Judged, Later, NodeFault, Order, Outcome, PlatformChange, Refusal,
+    Retired, Site, Started, Stop, Submission, Told, Upgrade, named, round_params,
 };
 use zipnet_sim_world::chance::Chance;
 use zipnet_sim_world::random::Random;
@@ -49,14 +49,14 @@ use crate::stopwatch::{Stopwatch, sleep};
 mod admin;
 mod broadcast;
 mod build;
-mod discretion;
 mod guest;
 mod hardening;
 mod key_scan;
 mod line;
+mod log_leaks;
 pub(crate) mod process;
+mod proxy;
 mod reader;
-mod relay;
 mod tail;
 
 pub(crate) use build::{Binaries, build_command};
@@ -64,13 +64,13 @@ pub(crate) use build::{Binaries, build_command};
 use admin::Answer;
 use broadcast::Broadcasts;
 use build::Build;
-use discretion::Discretion;
 use guest::Guests;
 use key_scan::KeyScan;
 use line::Line;
+use log_leaks::LogLeakCheck;
 use process::Process;
+use proxy::NetworkProxy;
 use reader::Reader;
-use relay::Relay;
 use tail::Tail;
 
 /// The timeout of a status request.
@@ -174,12 +174,12 @@ struct Machines<'a> {
     binaries: Binaries,
     logs: PathBuf,
     /// The network between them.
-    relay: Relay,
+    proxy: NetworkProxy,
     /// By deployment.
     readers: Vec<Reader>,
     properties: Watch,
     broadcasts: Broadcasts,
-    discretion: Discretion,
+    log_leaks: LogLeakCheck,
     /// Events that were collected and not yet passed to the engine.
     heard: Vec<Heard>,
     /// Lines that were printed.
@@ -206,12 +206,13 @@ impl<'a> Machines<'a> {
     ) -> io::Result<Self> {
         let cast = Cast::new(scenario, random.fork("secrets"));
         // Readers take the network indices after all nodes.
-        let relay = Relay::start(cast.len() + scenario.deployments.len(), wires::model(scenario), random)?;
+        let proxy =
+            NetworkProxy::start(cast.len() + scenario.deployments.len(), wires::model(scenario), random)?;
         let mut readers = Vec::new();
         for (home, deployment) in scenario.deployments.iter().enumerate() {
             let name = if home == 0 { "reader".to_owned() } else { format!("{}-reader", deployment.name) };
             let (folder, env) = (binaries.folder(), build::settings(round_params(deployment)));
-            let (instance, listens) = (instance_of(deployment), relay.listens(cast.len() + home));
+            let (instance, listens) = (instance_of(deployment), proxy.listens(cast.len() + home));
             readers.push(Reader::new(&name, &instance, folder, env, listens, state, logs));
         }
         let machine = |(node, member): (NodeId, &cast::Member)| Machine {
@@ -248,11 +249,11 @@ impl<'a> Machines<'a> {
             cast,
             binaries: binaries.clone(),
             logs: logs.to_owned(),
-            relay,
+            proxy,
             readers,
             properties: Watch::new(named(scenario)),
             broadcasts: Broadcasts::new(scenario.deployments.iter().map(|it| it.params.layout).collect()),
-            discretion: Discretion::default(),
+            log_leaks: LogLeakCheck::default(),
             heard: Vec::new(),
             lines: 0,
             left_out: uncontrolled
@@ -301,7 +302,7 @@ impl<'a> Machines<'a> {
             self.leave_out("the deadline of a message".to_owned());
         }
         let payload = message.payload.as_slice();
-        self.discretion.keep_private(payload);
+        self.log_leaks.keep_private(payload);
         self.broadcasts.give(payload);
         match self.ask(node, "/publish", Some(payload)) {
             Some(Answer { status: 202, body }) => {
@@ -332,11 +333,11 @@ impl<'a> Machines<'a> {
         let lines = machine.log.lines(all).map_err(|reason| broken("read a node's log", &reason))?;
         for text in lines {
             self.lines += 1;
-            if let Some(what) = self.discretion.breach(&text) {
+            if let Some(what) = self.log_leaks.breach(&text) {
                 let node = machine.subject.name.clone();
                 return Err(Stop::Breach(Box::new(Breach {
-                    property: discretion::PROPERTY,
-                    sentence: discretion::SENTENCE,
+                    property: log_leaks::PROPERTY,
+                    sentence: log_leaks::SENTENCE,
                     detail: format!("{node} printed {what} into its log"),
                     node,
                     place: None,
@@ -395,7 +396,7 @@ impl<'a> Machines<'a> {
             let serving = [Role::Server, Role::Aggregator].into_iter();
             let mut nodes: Vec<_> = serving.flat_map(|role| self.cast.of_role(home, role)).collect();
             nodes.retain(|node| self.get(*node).process.is_some() && !self.cast.is_relay(*node));
-            let peers = self.cast.printed(&nodes, &|node| self.relay.advertises(node).to_string());
+            let peers = self.cast.printed(&nodes, &|node| self.proxy.advertises(node).to_string());
             let Some(reader) = self.readers.get_mut(home) else { continue };
             let lines = reader.look(now, &peers).map_err(|reason| broken("run a reader", &reason))?;
             for line in lines {
@@ -517,10 +518,10 @@ impl Site for Machines<'_> {
         if self.cast.reads(node) {
             return Err(self.uncontrolled("a reader among the nodes".to_owned()));
         }
-        let mut env = self.cast.variables(node, hint, &|node| self.relay.advertises(node).to_string());
+        let mut env = self.cast.variables(node, hint, &|node| self.proxy.advertises(node).to_string());
         self.cast.images.boot(node, &mut env);
-        env.insert("ZIPNET_LISTEN".to_owned(), self.relay.listens(node).to_string());
-        env.insert("ZIPNET_ADVERTISE".to_owned(), self.relay.advertises(node).to_string());
+        env.insert("ZIPNET_LISTEN".to_owned(), self.proxy.listens(node).to_string());
+        env.insert("ZIPNET_ADVERTISE".to_owned(), self.proxy.advertises(node).to_string());
         env.insert("ZIPNET_STATE_DIR".to_owned(), self.get(node).state.display().to_string());
         env.insert("ZIPNET_FORMAT".to_owned(), "json".to_owned());
         if role != Role::Client {
@@ -533,7 +534,7 @@ impl Site for Machines<'_> {
         env.extend(build::settings(params));
         let node_build = self.get(node).build.node(params);
         for (variable, text) in
-            self.cast.files(node, &env, params, &|node| self.relay.advertises(node).to_string())
+            self.cast.files(node, &env, params, &|node| self.proxy.advertises(node).to_string())
         {
             let path = self.put_file(node, variable, &text);
             let path =
@@ -553,7 +554,7 @@ impl Site for Machines<'_> {
         }
         let confidential = VARIABLES.iter().filter(|variable| variable.holds.is_confidential());
         for secret in confidential.filter_map(|variable| env.get(variable.name)) {
-            self.discretion.keep_secret(secret);
+            self.log_leaks.keep_secret(secret);
         }
         self.cast.begins(node, &env);
         self.starts += 1;
@@ -645,11 +646,11 @@ impl Site for Machines<'_> {
     }
 
     /// A slow disk is skipped too, but counts as injected, so that later random choices match those of a simulation.
-    fn afflict(&mut self, _: NodeId, ailment: Ailment) -> bool {
-        matches!(ailment, Ailment::SlowDisk(_))
+    fn afflict(&mut self, _: NodeId, node_fault: NodeFault) -> bool {
+        matches!(node_fault, NodeFault::SlowDisk(_))
     }
 
-    fn cure(&mut self, _: NodeId, _: Ailment) {}
+    fn cure(&mut self, _: NodeId, _: NodeFault) {}
 
     fn reset(&mut self, _: NodeId) -> bool {
         false
@@ -715,7 +716,7 @@ impl Site for Machines<'_> {
     }
 
     fn wire(&mut self, paths: Paths) {
-        self.relay.set(paths);
+        self.proxy.set(paths);
     }
 
     fn keep_history(&mut self, node: NodeId) {
@@ -743,9 +744,9 @@ impl Site for Machines<'_> {
     }
 
     fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId]) -> Later<Result<(), String>> {
-        let relay = &self.relay;
+        let proxy = &self.proxy;
         let statement =
-            self.cast.sign_statement(operator, servers, &|node| relay.advertises(node).to_string());
+            self.cast.sign_statement(operator, servers, &|node| proxy.advertises(node).to_string());
         let command = self.publish_command(operator, &statement);
         beside(
             move || command?.output(),
@@ -884,7 +885,7 @@ impl Site for Machines<'_> {
     }
 
     fn counted(&self) -> (Counts, BTreeMap<String, u64>) {
-        let carried = self.relay.carried();
+        let carried = self.proxy.carried();
         let counts = Counts {
             messages: carried.passed,
             drops: carried.dropped,

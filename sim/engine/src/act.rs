@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 use zipnet_reports_format::Verdict;
 use zipnet_scenarios_format::env::Env;

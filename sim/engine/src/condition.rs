@@ -1,9 +1,9 @@
 //! What is waited for.
 
-use zipnet_core::id::{PeerId, StoreId};
 use zipnet_core::machine::Outcome as Fate;
-use zipnet_core::time::Time;
-use zipnet_node::status::{Matter, Status};
+use zipnet_core::types::id::{PeerId, StoreId};
+use zipnet_core::types::time::Time;
+use zipnet_node::status::{Diagnostic, Status};
 use zipnet_reports_format::Verdict;
 use zipnet_reports_format::words::counted;
 use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
@@ -434,7 +434,7 @@ impl<S: Site> Run<'_, S> {
 }
 
 /// What a status says, in words.
-fn said(matters: &[Matter]) -> String {
+fn said(matters: &[Diagnostic]) -> String {
     matters.iter().map(|matter| matter.text.as_str()).collect::<Vec<_>>().join("; ")
 }
 
@@ -451,7 +451,7 @@ fn fits(name: &str, reason: Reason) -> bool {
 fn tells(status: &Status, cause: Cause, named: Option<&str>) -> bool {
     let names = cause.names();
     let led = status.leader.is_some();
-    let fits = |matter: &Matter| {
+    let fits = |matter: &Diagnostic| {
         names.contains(&&*matter.name)
             && named.is_none_or(|named| matter.peers.iter().any(|peer| peer == named))
             && !(led && cause == Cause::NoLeader)
@@ -489,7 +489,7 @@ mod tests {
 
     #[test]
     fn a_cause_is_told_by_its_name_and_whom_it_is_about() {
-        let about = |name: &'static str, peers: &[&str]| Matter {
+        let about = |name: &'static str, peers: &[&str]| Diagnostic {
             name: name.into(),
             peers: peers.iter().map(|peer| (*peer).to_owned()).collect(),
             text: String::new(),

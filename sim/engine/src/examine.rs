@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::PeerId;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
 use zipnet_reports_format::words::counted;
 use zipnet_scenarios_format::node::{Nodes, Role};
 use zipnet_scenarios_format::scenario::StepId;

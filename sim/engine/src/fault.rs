@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::{NodeRef, Which};
 use zipnet_scenarios_format::scenario::Fault;
@@ -15,8 +15,8 @@ use zipnet_sim_world::chance::{Chance, Occasion};
 use super::firing::{self, Firing};
 use super::{Going, Run};
 use crate::site::cast::NodeId;
-use crate::site::wires::Hindrance;
-use crate::site::{Ailment, Site};
+use crate::site::wires::LinkFault;
+use crate::site::{NodeFault, Site};
 
 /// How many disk operations a machine may still make after its power began to fail, at most.
 pub(super) const ARMED_MAX: u64 = 24;
@@ -46,11 +46,11 @@ pub(super) enum Trouble {
     /// It is down.
     Down,
     /// Its paths are cut or bad.
-    Hindered(Hindrance),
+    Hindered(LinkFault),
     /// It is frozen.
     Paused,
     /// It goes on, and something is the matter with it.
-    Ails(Ailment),
+    Ails(NodeFault),
 }
 
 impl Trouble {
@@ -82,9 +82,9 @@ impl Faults {
     }
 
     /// The nodes whose paths are cut or bad.
-    pub(super) fn hindered(&self) -> impl Iterator<Item = (NodeId, Hindrance)> {
+    pub(super) fn hindered(&self) -> impl Iterator<Item = (NodeId, LinkFault)> {
         self.active.iter().flat_map(|active| &active.holds).filter_map(|hold| match hold.trouble {
-            Trouble::Hindered(hindrance) => Some((hold.node, hindrance)),
+            Trouble::Hindered(link_fault) => Some((hold.node, link_fault)),
             Trouble::Dying { .. } | Trouble::Down | Trouble::Paused | Trouble::Ails(_) => None,
         })
     }
@@ -93,7 +93,7 @@ impl Faults {
     pub(super) fn suspends(&self, node: NodeId) -> bool {
         self.active.iter().flat_map(|active| &active.holds).any(|hold| {
             hold.node == node
-                && matches!(hold.trouble, Trouble::Paused | Trouble::Ails(Ailment::Drift(..1_000)))
+                && matches!(hold.trouble, Trouble::Paused | Trouble::Ails(NodeFault::Drift(..1_000)))
         })
     }
 
@@ -194,32 +194,32 @@ impl<S: Site> Run<'_, S> {
                 (ends.after(by.since(now)), Trouble::Dying { disk: *disk, by })
             }
             FaultDo::Partition { lasts, one_way, .. } => {
-                (lasting(lasts), Trouble::Hindered(Hindrance::CutOff { one_way: *one_way }))
+                (lasting(lasts), Trouble::Hindered(LinkFault::CutOff { one_way: *one_way }))
             }
             FaultDo::Slow { lasts, latency, .. } => {
-                (lasting(lasts), Trouble::Hindered(Hindrance::slow(latency)))
+                (lasting(lasts), Trouble::Hindered(LinkFault::slow(latency)))
             }
-            FaultDo::Lossy { lasts, loss, .. } => (lasting(lasts), Trouble::Hindered(Hindrance::lossy(loss))),
+            FaultDo::Lossy { lasts, loss, .. } => (lasting(lasts), Trouble::Hindered(LinkFault::lossy(loss))),
             FaultDo::Pause { lasts, .. } => {
                 let ends = lasting(lasts);
                 self.site.pause(node);
                 (ends, Trouble::Paused)
             }
             FaultDo::Narrow { lasts, kib, .. } => {
-                (lasting(lasts), Trouble::Hindered(Hindrance::Narrow(kib.get() * 1_024)))
+                (lasting(lasts), Trouble::Hindered(LinkFault::Narrow(kib.get() * 1_024)))
             }
             FaultDo::SlowDisk { lasts, takes, .. } => {
-                (lasting(lasts), Trouble::Ails(Ailment::SlowDisk(takes.duration())))
+                (lasting(lasts), Trouble::Ails(NodeFault::SlowDisk(takes.duration())))
             }
             FaultDo::SlowCpu { lasts, takes, .. } => {
-                (lasting(lasts), Trouble::Ails(Ailment::SlowCpu(takes.duration())))
+                (lasting(lasts), Trouble::Ails(NodeFault::SlowCpu(takes.duration())))
             }
             FaultDo::Drift { lasts, permille, .. } => {
-                (lasting(lasts), Trouble::Ails(Ailment::Drift(permille.get())))
+                (lasting(lasts), Trouble::Ails(NodeFault::Drift(permille.get())))
             }
-            FaultDo::Repeat { lasts, .. } => (lasting(lasts), Trouble::Ails(Ailment::Repeats)),
-            FaultDo::Forge { lasts, .. } => (lasting(lasts), Trouble::Ails(Ailment::Forges)),
-            FaultDo::Omit { lasts, .. } => (lasting(lasts), Trouble::Ails(Ailment::Omits)),
+            FaultDo::Repeat { lasts, .. } => (lasting(lasts), Trouble::Ails(NodeFault::Repeats)),
+            FaultDo::Forge { lasts, .. } => (lasting(lasts), Trouble::Ails(NodeFault::Forges)),
+            FaultDo::Omit { lasts, .. } => (lasting(lasts), Trouble::Ails(NodeFault::Omits)),
             FaultDo::Reset { .. } => {
                 if self.site.reset(node) {
                     self.fired(place, node);
@@ -235,8 +235,8 @@ impl<S: Site> Run<'_, S> {
                 return Ok(());
             }
         };
-        if let Trouble::Ails(ailment) = trouble
-            && !self.site.afflict(node, ailment)
+        if let Trouble::Ails(node_fault) = trouble
+            && !self.site.afflict(node, node_fault)
         {
             return Ok(());
         }
@@ -320,7 +320,7 @@ impl<S: Site> Run<'_, S> {
             Trouble::Down => self.start_again(hold.node)?,
             Trouble::Paused => self.site.resume(hold.node),
             Trouble::Dying { .. } => self.site.disarm(hold.node),
-            Trouble::Ails(ailment) => self.site.cure(hold.node, ailment),
+            Trouble::Ails(node_fault) => self.site.cure(hold.node, node_fault),
             Trouble::Hindered(_) => {}
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_scenarios_format::scenario::Fault;
 use zipnet_scenarios_format::words::Concern;
 use zipnet_sim_world::chance::{Chance, Next, Stream};

@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
 use zipnet_core::machine::RequestId;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 use zipnet_reports_format::delivery::Delivery;
 use zipnet_reports_format::{Class, Counts, Failure, Related, RunResult, Seconds, Step, Verdict};

@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_facts::{Variable, duration, variable};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Image;

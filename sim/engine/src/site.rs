@@ -15,10 +15,10 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
-use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Round};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::RequestId;
-use zipnet_core::params::RoundParams;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Round};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_node::status::Status;
 use zipnet_properties::{Named, Violation, sentence};
@@ -29,6 +29,8 @@ use zipnet_scenarios_format::scenario::{Deployment, Expectation, Image};
 use zipnet_scenarios_format::verbs::Always;
 use zipnet_scenarios_format::words::{self, Deviation, DiskFate, Hosting, Update};
 
+#[doc(hidden)]
+pub use self::NodeFault as Ailment;
 use self::cast::{Cast, Hint, NodeId};
 pub use self::images::Upgrade;
 use self::wires::Paths;
@@ -132,10 +134,10 @@ pub trait Site {
     fn resume(&mut self, node: NodeId);
 
     /// Injects a machine fault that persists across processes. Returns false if it is not supported here.
-    fn afflict(&mut self, node: NodeId, ailment: Ailment) -> bool;
+    fn afflict(&mut self, node: NodeId, node_fault: NodeFault) -> bool;
 
     /// Removes that fault.
-    fn cure(&mut self, node: NodeId, ailment: Ailment);
+    fn cure(&mut self, node: NodeId, node_fault: NodeFault);
 
     /// Resets the connections of a node. Returns whether that is supported.
     fn reset(&mut self, node: NodeId) -> bool;
@@ -328,7 +330,7 @@ pub trait Site {
 
 /// A fault that degrades a node without stopping it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ailment {
+pub enum NodeFault {
     /// Work with its disk takes up to this long.
     SlowDisk(Duration),
     /// It takes this long each time that a task wakes up.

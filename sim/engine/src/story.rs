@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_facts::{Refusal, variable};
-use zipnet_node::status::Matter;
+use zipnet_node::status::Diagnostic;
 use zipnet_reports_format::words::{counted, counted_len, shortened_at_word, with_names};
 use zipnet_reports_format::{Class, Seconds};
 use zipnet_scenarios_format::node::Role;
@@ -244,7 +244,10 @@ impl<S: Site> Run<'_, S> {
                     let notes = status.notes.into_iter().filter(|note| NOTES.contains(&&*note.name));
                     let causes =
                         status.causes.into_iter().filter(|cause| !UNSPECIFIC.contains(&&*cause.name));
-                    causes.chain(notes).map(|Matter { name, text, .. }| (name.into_owned(), text)).collect()
+                    causes
+                        .chain(notes)
+                        .map(|Diagnostic { name, text, .. }| (name.into_owned(), text))
+                        .collect()
                 }
             };
             matters.extend(self.witness.refusals(node).map(|(peer, reason)| {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{AGGREGATOR, ALLOWED_SERVERS, RELAY_OF, RELAYS, SERVERS};
 use zipnet_reports_format::words::counted;
 use zipnet_scenarios_format::node::Role;

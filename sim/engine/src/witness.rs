@@ -5,10 +5,10 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use litemap::LiteMap;
-use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Round, StoreId};
 use zipnet_core::machine::{Outcome, RequestId};
-use zipnet_core::refused::Refused;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Round, StoreId};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Farewell, Level, Refusal, RoundEnd};
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_world::util::count;

@@ -15,7 +15,7 @@ use std::time::UNIX_EPOCH;
 
 use clap::error::ErrorKind;
 use clap::{Parser, Subcommand};
-use zipnet_core::id::Role;
+use zipnet_core::types::id::Role;
 use zipnet_node::attestation::{Platform, Quoting};
 use zipnet_prod::{flags, process};
 use zipnet_tdx::date::Date;

@@ -11,10 +11,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use zipnet_core::checks::{Check, Checks, Mixed};
-use zipnet_core::coded::{Code, Decoded, LotRange};
-use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::key::{PublicKey, Signature};
-use zipnet_core::message::Header;
+use zipnet_core::crypto::key::{PublicKey, Signature};
+use zipnet_core::layout::coded::{Code, Decoded, LotRange};
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::wire::message::Header;
 use zipnet_properties::Seen;
 use zipnet_properties::remembered::Remembering;
 use zipnet_sim_world::chain::{NodeIndex, Tamper};
@@ -25,6 +25,8 @@ use zipnet_sim_world::util::lock;
 mod historic;
 mod leak;
 
+#[doc(hidden)]
+pub use self::PropertyProbe as Onlooker;
 use self::historic::Historic;
 use self::leak::LEAKS;
 pub use self::leak::{Leak, Leaking};
@@ -174,17 +176,17 @@ pub struct Defects {
     at_will: Switch,
     announced: Announced,
     openings: Openings,
-    onlooker: Onlooker,
+    probe: PropertyProbe,
 }
 
 /// Who is shown the vectors that a keyring mixes and the keys that it draws.
 #[derive(Clone, Default)]
-pub struct Onlooker(Option<Arc<Look>>);
+pub struct PropertyProbe(Option<Arc<Look>>);
 
 /// Is called for each vector and each key.
 type Look = dyn Fn(Seen<'_>) + Send + Sync;
 
-impl Onlooker {
+impl PropertyProbe {
     /// Calls this for each vector and each key.
     pub fn new(look: impl Fn(Seen<'_>) + Send + Sync + 'static) -> Self {
         Self(Some(Arc::new(look)))
@@ -198,9 +200,9 @@ impl Onlooker {
     }
 }
 
-impl fmt::Debug for Onlooker {
+impl fmt::Debug for PropertyProbe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Onlooker({})", self.0.is_some())
+        write!(f, "PropertyProbe({})", self.0.is_some())
     }
 }
 
@@ -304,8 +306,8 @@ impl Defects {
 
     /// The same, watched.
     #[must_use]
-    pub fn watched_by(self, onlooker: Onlooker) -> Self {
-        Self { onlooker, ..self }
+    pub fn watched_by(self, probe: PropertyProbe) -> Self {
+        Self { probe, ..self }
     }
 }
 
@@ -313,16 +315,16 @@ impl Checks for Defects {
     const OBSERVES: bool = true;
 
     fn mixed(&self, mixed: &Mixed<'_>) {
-        self.onlooker.show(Seen::Mixed(mixed));
+        self.probe.show(Seen::Mixed(mixed));
     }
 
     fn signed(&self, record: &Digest) {
-        self.onlooker.show(Seen::Signed(record));
+        self.probe.show(Seen::Signed(record));
     }
 
     fn announced(&self, own: PublicKey) -> PublicKey {
         let announced = self.announced.instead_of(own);
-        self.onlooker.show(Seen::Drawn(&own));
+        self.probe.show(Seen::Drawn(&own));
         announced
     }
 

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::util::lock;

@@ -8,10 +8,10 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use zipnet_core::archive::{Entry, File, HEADER, file_of};
-use zipnet_core::id::LogId;
-use zipnet_core::message::Record;
-use zipnet_core::params::RoundParams;
-use zipnet_core::time::Time;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::LogId;
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Record;
 use zipnet_node::world::Disk as _;
 use zipnet_properties::remembered::Remembering;
 use zipnet_reader::layout::{PARTIAL, SEALED, file_name, parse_log};

@@ -10,14 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use zipnet_core::committee::Transition;
-use zipnet_core::id::{Digest, GroupId, PeerId};
-use zipnet_core::key::PublicKey;
+use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::machine::Report;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, GroupId, PeerId};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_node::event::Event;
-use zipnet_node::members::ServerState;
 use zipnet_node::metrics::{BuildInfo, Metrics};
+use zipnet_node::server::members::ServerState;
 use zipnet_node::status;
 use zipnet_properties::history::History;
 use zipnet_properties::{self as properties, Named, Seen, Subject, Watch};
@@ -45,7 +45,7 @@ struct Known {
     group: Option<GroupId>,
     metrics: Option<Metrics>,
     /// The faults that currently affect it.
-    hindrances: BTreeSet<String>,
+    link_faults: BTreeSet<String>,
     remains: Remains,
     /// The two newest records that its process has finalized.
     newest: Vec<Digest>,
@@ -101,7 +101,7 @@ impl Collector {
             subject,
             group: None,
             metrics: None,
-            hindrances: BTreeSet::new(),
+            link_faults: BTreeSet::new(),
             remains,
             newest: Vec::new(),
         });
@@ -157,11 +157,11 @@ impl Collector {
         let mut state = self.state();
         let Some(known) = state.nodes.get_mut(node) else { return };
         if over {
-            known.hindrances.remove(what);
+            known.link_faults.remove(what);
         } else {
-            known.hindrances.insert(what.to_owned());
+            known.link_faults.insert(what.to_owned());
         }
-        let over = known.hindrances.is_empty();
+        let over = known.link_faults.is_empty();
         state.judge(node, now, Seen::Hindered { over });
     }
 

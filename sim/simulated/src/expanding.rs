@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use zipnet_core::compact;
-use zipnet_core::id::PeerId;
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::wire::compact;
 use zipnet_node::world::Channel;
 use zipnet_sim_world::network::Tap;
 

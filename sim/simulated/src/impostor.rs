@@ -6,13 +6,13 @@
 use std::sync::Arc;
 
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::id::{Epoch, Role, UniqueId};
-use zipnet_core::key::NodeSecret;
+use zipnet_core::crypto::key::NodeSecret;
 use zipnet_core::keyring::Keyring;
+use zipnet_core::layout::slot::Payload;
 use zipnet_core::machine::{Done, Job};
-use zipnet_core::slot::Payload;
+use zipnet_core::types::id::{Epoch, Role, UniqueId};
 use zipnet_properties::{Seen, slots};
-use zipnet_sim_node::defect::{Announced, Defects, Onlooker};
+use zipnet_sim_node::defect::{Announced, Defects, PropertyProbe};
 use zipnet_sim_world::random::Random;
 
 /// The impostor of one process.
@@ -20,28 +20,28 @@ pub(super) struct Impostor {
     keyring: Keyring<Defects>,
     random: Random,
     epoch: Epoch,
-    onlooker: Onlooker,
+    probe: PropertyProbe,
 }
 
 impl Impostor {
-    /// Creates one with the client's defects and the keys in `announces`. Its guesses go to `onlooker`.
+    /// Creates one with the client's defects and the keys in `announces`. Its guesses go to `probe`.
     pub(super) fn new(
         defects: Defects,
         announces: Announced,
         (secret, instance): (&NodeSecret, UniqueId),
         mut random: Random,
-        onlooker: Onlooker,
+        probe: PropertyProbe,
     ) -> Self {
-        let (copied, shown) = (Announced::default(), onlooker.clone());
+        let (copied, shown) = (Announced::default(), probe.clone());
         copied.copy(Some(announces));
-        let checks = defects.announcing(copied).watched_by(Onlooker::new(move |seen| {
+        let checks = defects.announcing(copied).watched_by(PropertyProbe::new(move |seen| {
             if let Seen::Mixed(guess) = seen {
                 shown.show(Seen::PadsGuessed(guess));
             }
         }));
         let keyring =
             Keyring::with_checks(checks, secret, Role::Client, instance, None, None, random.bytes());
-        Self { keyring, random, epoch: Epoch(0), onlooker }
+        Self { keyring, random, epoch: Epoch(0), probe }
     }
 
     /// Does what the keyring of the client has just done.
@@ -71,6 +71,6 @@ impl Impostor {
             Done::SealedCoded { envelope, entry } => (envelope, slots::section(entry)),
             _ => return,
         };
-        self.onlooker.show(Seen::SlotGuessed { header: envelope.header, slot });
+        self.probe.show(Seen::SlotGuessed { header: envelope.header, slot });
     }
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use zipnet_core::id::PeerId;
-use zipnet_core::message::{Command, Message};
+use zipnet_core::types::id::PeerId;
 use zipnet_core::wire;
+use zipnet_core::wire::message::{Command, Message};
 use zipnet_node::consensus::codec::{Frame, Reply, Request, decode_frame};
 use zipnet_node::world::Channel;
 use zipnet_properties::Seen;

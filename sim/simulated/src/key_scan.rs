@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::key::{PublicKey, RoundSecret};
-use zipnet_core::random::Random as CoreRandom;
+use zipnet_core::crypto::key::{PublicKey, RoundSecret};
+use zipnet_core::crypto::random::Random as CoreRandom;
 use zipnet_sim_world::Host;
 
 /// At most so many times a process draws randomness between its keyring's and that of a round key, or between those of

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::broadcast::{Contents, Status};
 use zipnet_core::committee::Transition;
-use zipnet_core::id::Digest;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::slot::trimmed;
 use zipnet_core::machine::{Outcome, Report, RequestId};
-use zipnet_core::message::Record;
-use zipnet_core::params::RoundParams;
-use zipnet_core::slot::trimmed;
+use zipnet_core::types::id::Digest;
+use zipnet_core::wire::broadcast::{Contents, Status};
+use zipnet_core::wire::message::Record;
 use zipnet_reports_format::delivery::{Delivery, Verdicts};
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::util::count;
@@ -174,7 +174,7 @@ impl Ledger {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Round;
+    use zipnet_core::types::id::Round;
 
     use super::*;
 

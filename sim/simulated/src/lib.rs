@@ -9,7 +9,7 @@
 //! - `ledger`: the verdicts of coded rounds, and the fate of messages
 //! - `platforms`: attestation evidence and its verification
 //! - `paths`: network partitions and degraded paths
-//! - `ailments`: faults that degrade a running node
+//! - `node_faults`: faults that degrade a running node
 //! - `impostor`: what can be guessed without the memory of a client
 //! - `inspector`, `remains`: what a server acknowledges as durable, and what is on its disk
 //! - `key_scan`: round keys that can be recovered from a disk
@@ -35,13 +35,13 @@ use futures_util::future::{Either, join_all, select};
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::Check;
 use zipnet_core::committee::{self, MACHINE_VERSION};
-use zipnet_core::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::machine::RequestId;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::time::Time;
 use zipnet_core::wire::WIRE_VERSION;
 use zipnet_node::config::Build;
 use zipnet_node::node::{Exit, Handle};
-use zipnet_node::plan::{Plan, Step};
+use zipnet_node::server::plan::{Plan, Step};
 use zipnet_node::status::{self, Status};
 use zipnet_node::tuning::Tuning;
 use zipnet_node::world::Address;
@@ -53,26 +53,25 @@ use zipnet_scenarios_format::scenario::{Deployment, Resolved};
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::verbs::{Always, Do, FaultDo};
 use zipnet_scenarios_format::words::{self, Apply, Deviation, DiskFate, Metric, Word as _};
-use zipnet_sim_adversary::{self as adversary, Hearsay, Liar, Overheard, Ring, Shown};
+use zipnet_sim_adversary::{self as adversary, Liar, Overheard, PublicRoundData, Ring, Shown};
 use zipnet_sim_engine as engine;
 use zipnet_sim_engine::site::cast::{Cast, Hint, NodeId, instance_of};
 use zipnet_sim_engine::site::platforms::Platforms;
 use zipnet_sim_engine::site::tuning;
 use zipnet_sim_engine::site::wires::{self, Paths};
 use zipnet_sim_engine::site::{
-    Ailment, Ended, Foreseen, Heard, Judged, Later, Order, Outcome, PlatformChange, Refusal, Retired, Site,
+    Ended, Foreseen, Heard, Judged, Later, NodeFault, Order, Outcome, PlatformChange, Refusal, Retired, Site,
     Started, Stop, Submission, Told, Upgrade, named, round_params,
 };
 use zipnet_sim_node::defect::{Defect, Defects, Planted};
 use zipnet_sim_world::chain::{Log, NodeIndex, Recorder, View};
 use zipnet_sim_world::chance::Chance;
-use zipnet_sim_world::disk::{Crash, Platter, Trouble};
+use zipnet_sim_world::disk::{Crash, DiskImage, Trouble};
 use zipnet_sim_world::network::NetworkConfig;
 use zipnet_sim_world::random::{Branch, Random, enter_branch};
 use zipnet_sim_world::runtime::{SimRuntime, now};
 use zipnet_sim_world::{Host, Process, Simulation, WALL_CLOCK_START, decodings, heap, panics, simulate};
 
-mod ailments;
 mod answers;
 mod archive;
 mod checkpoints;
@@ -84,6 +83,7 @@ mod key_scan;
 mod ledger;
 mod migration;
 mod monitoring;
+mod node_faults;
 mod paths;
 mod platforms;
 mod readers;
@@ -360,7 +360,7 @@ impl Machines {
             .collect();
         let remembers = scenario.faults.iter().any(|fault| matches!(fault.act, FaultDo::Repeat { .. }));
         // Shared among unregistered peers.
-        let hearsay = Hearsay::default();
+        let public_data = PublicRoundData::default();
         let ring = Ring::default();
         let borrows = |one: &Deviation| matches!(one, Deviation::ReplayEvidence | Deviation::ReflectEvidence);
         let replays = deviations.iter().any(borrows);
@@ -389,7 +389,7 @@ impl Machines {
                 exit: None,
                 refused: BTreeSet::new(),
                 told_to_stop: false,
-                liar: Liar::new(heard, hearsay.clone(), shown.clone(), ring.clone(), remembers),
+                liar: Liar::new(heard, public_data.clone(), shown.clone(), ring.clone(), remembers),
                 archive: cast.is_archive(node).then(Archive::default),
                 progress: Arc::default(),
             });
@@ -668,13 +668,13 @@ impl Site for Machines {
         self.get_mut(node).host.resume();
     }
 
-    fn afflict(&mut self, node: NodeId, ailment: Ailment) -> bool {
-        self.ail(node, ailment, true);
+    fn afflict(&mut self, node: NodeId, node_fault: NodeFault) -> bool {
+        self.ail(node, node_fault, true);
         true
     }
 
-    fn cure(&mut self, node: NodeId, ailment: Ailment) {
-        self.ail(node, ailment, false);
+    fn cure(&mut self, node: NodeId, node_fault: NodeFault) {
+        self.ail(node, node_fault, false);
     }
 
     fn reset(&mut self, node: NodeId) -> bool {
@@ -996,7 +996,7 @@ impl Site for Machines {
         let counts = Counts {
             syncs: disks().map(|disk| disk.counts().syncs).sum(),
             written_bytes: disks().map(|disk| disk.counts().bytes).sum(),
-            kept_bytes: disks().map(Platter::kept_bytes).sum(),
+            kept_bytes: disks().map(DiskImage::kept_bytes).sum(),
             sent_bytes: network.sent_bytes,
             dials: network.connected + network.unreachable,
             messages: network.delivered,

@@ -11,16 +11,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use redb::{Database, ReadableTable as _, TableDefinition, WriteTransaction};
 use zipnet_core::checks::Strict;
 use zipnet_core::committee::{self, Committee};
-use zipnet_core::id::PeerId;
-use zipnet_core::message::Standing;
+use zipnet_core::types::id::PeerId;
 use zipnet_core::wire;
+use zipnet_core::wire::message::AnnouncedState;
 use zipnet_node::consensus::types::Payload;
 use zipnet_node::consensus::{Command, LOG_FILE, MACHINE_FILE, Members, codec};
-use zipnet_node::founding::{self, Former, Inherited};
-use zipnet_node::migration::{self, Contents, NODE_FILE};
+use zipnet_node::server::founding::{self, Former, Inherited};
+use zipnet_node::server::migration::{self, Contents, NODE_FILE};
 use zipnet_node::world::Disk;
 use zipnet_node::{integrity, remembered};
-use zipnet_sim_world::disk::Platter;
+use zipnet_sim_world::disk::DiskImage;
 
 use self::format_1::Encoder;
 use crate::remains::{LOG, META};
@@ -31,7 +31,7 @@ type Result<T> = core::result::Result<T, Box<dyn Error>>;
 
 /// Leaves only the address book and, for a server of this committee, what the next log inherits.
 pub(super) fn migrate(
-    platter: &Platter,
+    platter: &DiskImage,
     committee: Option<committee::Config>,
     secrets: &BTreeMap<PeerId, String>,
 ) -> Result<()> {
@@ -69,7 +69,7 @@ fn read_as_format_1(
         Contents::Empty | Contents::Current if state.servers().is_empty() => return Ok(None),
         Contents::Empty | Contents::Current => return Err("format 1 is not recognized".into()),
     };
-    let leaving = state.servers().iter().filter(|(_, server)| server.standing == Standing::Leaving);
+    let leaving = state.servers().iter().filter(|(_, server)| server.standing == AnnouncedState::Leaving);
     let retired: BTreeSet<_> = leaving.map(|(peer, _)| peer).chain(state.retired()).copied().collect();
     let expected = Inherited { retired, aggregator: state.aggregator().map(|bundle| bundle.peer) };
     let former = legacy.former(group, None);

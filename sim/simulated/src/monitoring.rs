@@ -3,14 +3,14 @@
 use core::time::Duration;
 
 use openraft_rt::AsyncRuntime as _;
-use zipnet_core::digest::chain_digest;
-use zipnet_core::id::{PeerId, Round};
+use zipnet_core::crypto::digest::chain_digest;
+use zipnet_core::types::id::{PeerId, Round};
 use zipnet_node::descriptor::{STATEMENTS_FILE, parse_statement};
 use zipnet_node::node::Handle;
 use zipnet_properties::Seen;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
-use zipnet_sim_world::disk::Platter;
+use zipnet_sim_world::disk::DiskImage;
 use zipnet_sim_world::runtime::{SimRuntime, now};
 
 use crate::Machines;
@@ -61,7 +61,7 @@ impl Machines {
 }
 
 /// `zipnet descriptor publish` relies on this answer to say that a statement has arrived.
-async fn flaw_in_statements(handle: &Handle, platter: &Platter) -> Option<&'static str> {
+async fn flaw_in_statements(handle: &Handle, platter: &DiskImage) -> Option<&'static str> {
     let in_force = handle.statements().await?.operators;
     let stored: Vec<_> = platter.text(STATEMENTS_FILE)?.lines().flat_map(parse_statement).collect();
     let is_stored = in_force.statements().all(|used| {

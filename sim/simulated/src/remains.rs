@@ -1,13 +1,13 @@
 //! What a power failure would leave of a server's log, read without the code that wrote it.
 
 use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition};
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::Fact;
 use zipnet_node::consensus::{LOG_FILE, MACHINE_FILE, codec};
-use zipnet_node::founding::{self, Former};
+use zipnet_node::server::founding::{self, Former};
 use zipnet_properties::Seen;
 use zipnet_properties::model::Stored;
-use zipnet_sim_world::disk::Platter;
+use zipnet_sim_world::disk::DiskImage;
 
 pub(super) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
@@ -18,14 +18,14 @@ const WORTH_A_LOOK: u32 = 64;
 /// The disk of a node.
 #[derive(Debug)]
 pub(super) struct Remains {
-    platter: Platter,
+    platter: DiskImage,
     worth: u32,
     /// The last term that it has acknowledged.
     term: u64,
 }
 
 impl Remains {
-    pub(super) const fn new(platter: Platter) -> Self {
+    pub(super) const fn new(platter: DiskImage) -> Self {
         Self { platter, worth: 0, term: 0 }
     }
 

@@ -18,7 +18,7 @@ use zipnet_properties::Seen;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::Started;
 use zipnet_sim_engine::site::cast::{Hint, NodeId};
-use zipnet_sim_node::defect::{Defect, Leaking, Onlooker};
+use zipnet_sim_node::defect::{Defect, Leaking, PropertyProbe};
 use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::runtime::now;
 use zipnet_sim_world::util::lock;
@@ -98,7 +98,7 @@ impl Machines {
             self.show_settings(node, config, deadline);
         }
         let tap = self.tap(node, leaking.clone());
-        let checks = self.checks(node).watched_by(self.onlooker(node, config, leaking.clone()));
+        let checks = self.checks(node).watched_by(self.probe(node, config, leaking.clone()));
         let attestation = self.attestation(node, gates_clients);
         if exempts_readers {
             self.collector.look(node, now, Seen::ExemptsReaders);
@@ -197,9 +197,9 @@ impl Machines {
     }
 
     /// The keyring observer for a new process. All clients run the same code, so one impostor is enough.
-    fn onlooker(&self, node: NodeId, config: Option<&Config>, leaking: Option<Arc<Leaking>>) -> Onlooker {
+    fn probe(&self, node: NodeId, config: Option<&Config>, leaking: Option<Arc<Leaking>>) -> PropertyProbe {
         let collector = self.collector.clone();
-        let judges = Onlooker::new(move |seen| collector.look(node, now(), seen));
+        let judges = PropertyProbe::new(move |seen| collector.look(node, now(), seen));
         let first = config.filter(|_| self.cast.of_role(0, Role::Client).next() == Some(node));
         let impostor = first.and_then(|config| {
             let (stolen, announces) =
@@ -207,7 +207,7 @@ impl Machines {
             let random = self.simulation.random(&format!("impostor {}", self.starts));
             Some(Mutex::new(Impostor::new(self.checks(node), announces, stolen, random, judges.clone())))
         });
-        Onlooker::new(move |seen| {
+        PropertyProbe::new(move |seen| {
             judges.show(seen);
             if let Some(impostor) = &impostor {
                 lock(impostor).follow(seen);

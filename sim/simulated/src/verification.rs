@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use zipnet_core::archive::Link;
-use zipnet_core::descriptor::Pins;
-use zipnet_core::id::{LogId, PeerId};
-use zipnet_core::params::RoundParams;
-use zipnet_core::time::Time;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::descriptor::Pins;
+use zipnet_core::types::id::{LogId, PeerId};
+use zipnet_core::types::time::Time;
 use zipnet_properties::remembered::Remembering;
 use zipnet_reader::layout::INDEX;
 use zipnet_reader::{Catalog, CatchUp, Feed, FetchError, Io, Item, Limits, Positions, Settings, Store as _};

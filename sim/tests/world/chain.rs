@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft_rt::AsyncRuntime;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_node::world::{Channel, Connection, Disk, Link, World};
 use zipnet_sim::chain::{BLOCK, Kind, Log, NodeIndex, Recorder, Tamper, first_difference};
 use zipnet_sim::disk::Crash;

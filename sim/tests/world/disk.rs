@@ -3,15 +3,15 @@ use std::io::ErrorKind;
 use redb::{Database, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
 use zipnet_node::world::Disk;
 use zipnet_sim::chain::{Log, NodeIndex, Recorder};
-use zipnet_sim::disk::{Crash, Platter, SimBackend, Trouble};
+use zipnet_sim::disk::{Crash, DiskImage, SimBackend, Trouble};
 use zipnet_sim::random::Random;
 
 use super::{host, run, sleep};
 
 const TABLE: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("entries");
 
-fn platter(seed: u64) -> Platter {
-    Platter::new(NodeIndex(0), "node-0", Recorder::new(Log::Off), &seed.into())
+fn platter(seed: u64) -> DiskImage {
+    DiskImage::new(NodeIndex(0), "node-0", Recorder::new(Log::Off), &seed.into())
 }
 
 fn open(backend: SimBackend) -> Result<Database, redb::DatabaseError> {

@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_node::world::World;
 use zipnet_sim::disk::Crash;
 use zipnet_sim::world::{Skew, WALL_CLOCK_START, WallClock};

@@ -3,8 +3,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft_rt::AsyncRuntime;
-use zipnet_core::id::PeerId;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, World};
 use zipnet_sim::chain::{Kind, NodeIndex};
 use zipnet_sim::disk::Crash;

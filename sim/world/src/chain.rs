@@ -17,7 +17,7 @@ use std::io::Write;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_reports_format::words::with_names;
 
 use crate::random::{self, Branch};

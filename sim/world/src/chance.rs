@@ -35,13 +35,13 @@ struct State {
     listed: Option<BTreeMap<Name, BTreeMap<u64, Choice>>>,
     /// Where each stream is in `streams`.
     places: BTreeMap<Name, usize>,
-    streams: Vec<Standing>,
+    streams: Vec<StreamState>,
     /// The non-default choices so far, if they are recorded.
     made: Option<Vec<Choice>>,
 }
 
 #[derive(Debug)]
-struct Standing {
+struct StreamState {
     name: Name,
     random: Random,
     /// Of the next occasion.
@@ -102,7 +102,7 @@ impl Chance {
         let place = *places.entry((concern, subject.to_owned())).or_insert_with_key(|name| {
             let random = Random::new(self.seed).fork(&format!("{concern} {subject}"));
             let listed = listed.as_mut().and_then(|listed| listed.remove(name)).unwrap_or_default();
-            streams.push(Standing { name: name.clone(), random, index: 0, listed });
+            streams.push(StreamState { name: name.clone(), random, index: 0, listed });
             streams.len() - 1
         });
         Stream { chance: self.clone(), place }

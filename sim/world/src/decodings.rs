@@ -7,8 +7,8 @@ use core::cell::RefCell;
 use std::collections::BTreeMap;
 
 use zipnet_core::checks::Checks as _;
-use zipnet_core::coded::{Code, Decoded, LotRange};
-use zipnet_core::id::Digest;
+use zipnet_core::layout::coded::{Code, Decoded, LotRange};
+use zipnet_core::types::id::Digest;
 use zipnet_properties::remembered::Remembering;
 
 thread_local! {

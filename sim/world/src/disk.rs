@@ -1,6 +1,6 @@
 //! A disk that keeps only what was synced.
 //!
-//! A [`Platter`] is the disk of a machine; it survives restarts. [`Platter::mount`] gives it to one incarnation of the
+//! A [`DiskImage`] is the disk of a machine; it survives restarts. [`DiskImage::mount`] gives it to one incarnation of the
 //! node as a [`SimDisk`]; an earlier mount is dead from then on. Writes go to a cache that reads see at once. At a power
 //! failure, [`Crash`] decides which cached operations had become durable.
 
@@ -20,6 +20,8 @@ use crate::util::lock;
 mod file;
 mod pages;
 
+#[doc(hidden)]
+pub use self::DiskImage as Platter;
 use file::File;
 
 /// How long work with a healthy disk takes at most.
@@ -82,9 +84,9 @@ pub struct DiskCounts {
 
 /// The disk of a machine. Clones are the same disk.
 #[derive(Clone, Debug)]
-pub struct Platter(Arc<Mutex<State>>);
+pub struct DiskImage(Arc<Mutex<State>>);
 
-impl Platter {
+impl DiskImage {
     /// An empty disk of the machine with this name.
     #[must_use]
     pub fn new(node: NodeIndex, name: &str, recorder: Recorder, chance: &Chance) -> Self {
@@ -117,12 +119,12 @@ impl Platter {
         SimDisk { platter: self.clone(), generation }
     }
 
-    /// Switches the power off: every operation fails until [`Platter::crash`].
+    /// Switches the power off: every operation fails until [`DiskImage::crash`].
     pub fn power_off(&self) {
         self.state().off = true;
     }
 
-    /// Whether the power is off, be it by [`Platter::power_off`] or by [`Platter::arm`].
+    /// Whether the power is off, be it by [`DiskImage::power_off`] or by [`DiskImage::arm`].
     #[must_use]
     pub fn is_off(&self) -> bool {
         self.state().off
@@ -139,12 +141,12 @@ impl Platter {
         state.fails_at = Some(state.counts.writes + state.counts.syncs + operations);
     }
 
-    /// Takes [`Platter::arm`] back. A power failure that has happened stays.
+    /// Takes [`DiskImage::arm`] back. A power failure that has happened stays.
     pub fn disarm(&self) {
         self.state().fails_at = None;
     }
 
-    /// Decides what survived and switches the power on. Old handles stay dead; [`Platter::mount`] makes a new one.
+    /// Decides what survived and switches the power on. Old handles stay dead; [`DiskImage::mount`] makes a new one.
     pub fn crash(&self, crash: Crash) {
         self.state().crash(crash);
     }
@@ -195,12 +197,12 @@ impl Platter {
         state.recorder.note(crate::runtime::now(), state.node, Kind::DiskCrash, text);
     }
 
-    /// From now on every byte written is kept for [`Platter::held`], whatever happens to the files.
+    /// From now on every byte written is kept for [`DiskImage::held`], whatever happens to the files.
     pub fn keep_history(&self) {
         self.state().history.get_or_insert_default();
     }
 
-    /// Whether these bytes were ever written in one piece since [`Platter::keep_history`].
+    /// Whether these bytes were ever written in one piece since [`DiskImage::keep_history`].
     #[must_use]
     pub fn held(&self, wanted: &[u8]) -> bool {
         let state = self.state();
@@ -266,7 +268,7 @@ impl Platter {
 /// The state folder of one incarnation of a node.
 #[derive(Clone, Debug)]
 pub struct SimDisk {
-    platter: Platter,
+    platter: DiskImage,
     generation: u64,
 }
 
@@ -508,7 +510,7 @@ impl State {
         }
     }
 
-    /// Fails from the operation on that [`Platter::arm`] named.
+    /// Fails from the operation on that [`DiskImage::arm`] named.
     fn power(&mut self) -> io::Result<()> {
         if self.fails_at.is_some_and(|at| self.counts.writes + self.counts.syncs >= at) {
             self.off = true;

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 use zipnet_core::committee::Transition;
-use zipnet_core::id::Digest;
 use zipnet_core::machine::{Report, RequestId};
+use zipnet_core::types::id::Digest;
 use zipnet_facts::Fact;
 use zipnet_node::consensus;
 use zipnet_node::event::Event;

@@ -11,15 +11,15 @@ use core::task::{Context, Poll};
 use std::sync::{Arc, Mutex};
 
 use openraft_rt::AsyncRuntime;
-use zipnet_core::id::PeerId;
 use zipnet_core::step::Step;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::world::{Address, World};
 
 use self::chain::{Kind, NodeIndex, Recorder};
 use self::chance::Chance;
-use self::disk::{Crash, Platter, SimDisk};
+use self::disk::{Crash, DiskImage, SimDisk};
 use self::network::{Network, NetworkConfig, SimLink, Tap};
 use self::processor::Processor;
 use self::random::Random;
@@ -92,7 +92,7 @@ impl Simulation {
         let random = self.random.fork(&format!("host {name}"));
         self.network.name(index, name);
         self.recorder.name(index, name);
-        let platter = Platter::new(index, name, self.recorder.clone(), &self.chance);
+        let platter = DiskImage::new(index, name, self.recorder.clone(), &self.chance);
         let id = madsim::runtime::Handle::current().create_node().name(name).build().id();
         let processor = Processor::default();
         let local = Local {
@@ -173,7 +173,7 @@ pub struct Host {
     name: String,
     address: Address,
     peer: PeerId,
-    platter: Platter,
+    platter: DiskImage,
     processor: Processor,
     clock: WallClock,
     entropy: Arc<Mutex<Entropy>>,
@@ -303,7 +303,7 @@ impl Host {
         self.running.as_ref().is_some_and(|life| *lock(life) == Life::Running)
     }
 
-    /// Whether the power of the disk failed under the process ([`Platter::arm`]): it waits to be killed.
+    /// Whether the power of the disk failed under the process ([`DiskImage::arm`]): it waits to be killed.
     #[must_use]
     pub fn is_frozen(&self) -> bool {
         self.platter.is_off()
@@ -356,7 +356,7 @@ impl Host {
 
     /// The disk.
     #[must_use]
-    pub const fn platter(&self) -> &Platter {
+    pub const fn platter(&self) -> &DiskImage {
         &self.platter
     }
 

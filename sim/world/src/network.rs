@@ -22,8 +22,8 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use bytes::Bytes;
 use openraft_rt::AsyncRuntime;
-use zipnet_core::id::PeerId;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
 use zipnet_node::world::{Address, Channel};
 
 use crate::chain::{NodeIndex, Recorder};

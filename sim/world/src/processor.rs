@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures_util::FutureExt as _;
 use madsim::time::{Sleep, TimeHandle};
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 use crate::util::lock;
 

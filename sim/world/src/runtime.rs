@@ -14,10 +14,10 @@ use madsim::runtime::Runtime;
 use madsim::time::TimeHandle;
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot};
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 use crate::chain::{Kind, NodeIndex, Recorder};
-use crate::disk::Platter;
+use crate::disk::DiskImage;
 use crate::panics;
 use crate::processor::Processor;
 use crate::random::Random;
@@ -59,7 +59,7 @@ pub struct Local {
     /// The random number generator for openraft.
     pub random: Random,
     /// Where its blocking work happens.
-    pub platter: Platter,
+    pub platter: DiskImage,
     /// What its tasks run on.
     pub processor: Processor,
 }
@@ -182,11 +182,11 @@ impl AsyncRuntime for SimRuntime {
         let delay = with_local(|local| local.platter.delay());
         Sleep::by(None, delay.unwrap_or_default()).await;
         let disk = with_local(|local| local.platter.clone());
-        if disk.as_ref().is_some_and(Platter::is_off) {
+        if disk.as_ref().is_some_and(DiskImage::is_off) {
             pending::<()>().await;
         }
         let result = function();
-        if disk.as_ref().is_some_and(Platter::is_off) {
+        if disk.as_ref().is_some_and(DiskImage::is_off) {
             pending::<()>().await;
         }
         Ok(result)

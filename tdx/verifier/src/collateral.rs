@@ -14,6 +14,8 @@ use crate::refused::{Reason, Refused};
 mod selection;
 mod verified;
 
+#[doc(hidden)]
+pub use self::Validity as Standing;
 pub use selection::Selection;
 pub use verified::Verified;
 
@@ -68,7 +70,7 @@ pub struct Part {
 /// How much time a part has left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "UPPERCASE")]
-pub enum Standing {
+pub enum Validity {
     /// Enough.
     Ok,
     /// Half of its time is over, and less than 30 days are left: what fetches it does not work as it should.
@@ -77,7 +79,7 @@ pub enum Standing {
     Expired,
 }
 
-impl Standing {
+impl Validity {
     /// As it is printed.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -92,12 +94,12 @@ impl Standing {
 impl Part {
     /// How it stands at a time.
     #[must_use]
-    pub fn standing(&self, now: Date) -> Standing {
+    pub fn standing(&self, now: Date) -> Validity {
         if now < self.issued || now >= self.until {
-            return Standing::Expired;
+            return Validity::Expired;
         }
         let left = now.until(self.until);
-        if left < SOON.min(self.issued.until(self.until) / 2) { Standing::Soon } else { Standing::Ok }
+        if left < SOON.min(self.issued.until(self.until) / 2) { Validity::Soon } else { Validity::Ok }
     }
 }
 
@@ -179,8 +181,8 @@ impl Collateral {
 
     /// How the part stands that stands worst.
     #[must_use]
-    pub fn standing(&self, now: Date) -> Standing {
-        self.parts.iter().map(|part| part.standing(now)).max().unwrap_or(Standing::Expired)
+    pub fn standing(&self, now: Date) -> Validity {
+        self.parts.iter().map(|part| part.standing(now)).max().unwrap_or(Validity::Expired)
     }
 
     /// How many recoveries Intel has taken into account: the lower number of its two parts.
@@ -214,7 +216,7 @@ impl Collateral {
 
     /// Like [`Self::version`], but what is valid at `now` ranks above what is not.
     pub(crate) fn rank(&self, now: Date) -> (bool, (Vec<Date>, u32)) {
-        (self.standing(now) != Standing::Expired, self.version())
+        (self.standing(now) != Validity::Expired, self.version())
     }
 
     pub(crate) const fn inner(&self) -> &QuoteCollateralV3 {
@@ -272,17 +274,17 @@ mod tests {
         let month = Part { name: "", issued: Date(100 * DAY), until: Date(130 * DAY) };
         let year = Part { name: "", issued: Date(100 * DAY), until: Date(465 * DAY) };
         for (part, day, standing) in [
-            (&month, 99, Standing::Expired),
-            (&month, 100, Standing::Ok),
-            (&month, 115, Standing::Ok),
-            (&month, 116, Standing::Soon),
-            (&month, 129, Standing::Soon),
-            (&month, 130, Standing::Expired),
-            (&year, 400, Standing::Ok),
-            (&year, 436, Standing::Soon),
+            (&month, 99, Validity::Expired),
+            (&month, 100, Validity::Ok),
+            (&month, 115, Validity::Ok),
+            (&month, 116, Validity::Soon),
+            (&month, 129, Validity::Soon),
+            (&month, 130, Validity::Expired),
+            (&year, 400, Validity::Ok),
+            (&year, 436, Validity::Soon),
         ] {
             assert_eq!(part.standing(Date(day * DAY)), standing, "{part:?} on day {day}");
         }
-        assert_eq!(month.standing(Date(130 * DAY - 1)), Standing::Soon);
+        assert_eq!(month.standing(Date(130 * DAY - 1)), Validity::Soon);
     }
 }

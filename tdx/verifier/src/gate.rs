@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::attestation::{Clearance, Clock, Edition, Gate, Rejection};
+use zipnet_core::signatures::attestation::{Clearance, Clock, Edition, Gate, Rejection};
 
 use crate::collateral::{Collateral, PckCa, Verified};
 use crate::date::Date;

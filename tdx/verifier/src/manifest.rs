@@ -9,8 +9,8 @@ use core::str::FromStr;
 
 use ed25519_dalek::{Signature, Signer as _, SigningKey, VerifyingKey};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use zipnet_core::digest::{Context, Fields};
-use zipnet_core::id::Digest;
+use zipnet_core::crypto::digest::{Context, Fields};
+use zipnet_core::types::id::Digest;
 
 use crate::date::Date;
 use crate::measurement::{Measurement, Platform};

@@ -4,8 +4,8 @@ use core::fmt;
 use core::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use zipnet_core::attestation::report_data;
-use zipnet_core::id::{PeerId, UniqueId};
+use zipnet_core::signatures::attestation::report_data;
+use zipnet_core::types::id::{PeerId, UniqueId};
 
 /// Defines a value of so many bytes whose text is its hexadecimal digits.
 macro_rules! digits {

@@ -1,7 +1,7 @@
 //! A quote as it is written. Nothing here is proven: whoever made the bytes chose them.
 
 use dcap_qvl::intel::parse_pck_extension;
-pub use zipnet_core::attestation::QUOTE_BYTES_MAX;
+pub use zipnet_core::signatures::attestation::QUOTE_BYTES_MAX;
 
 use crate::certificate;
 use crate::measurement::{Fmspc, Measurement, Platform, ReportData};

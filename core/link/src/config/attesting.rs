@@ -1,6 +1,6 @@
 //! The attestation settings and their consistency checks.
 
-use zipnet_core::id::Role;
+use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     ATTESTATION, COLLATERAL, GATED_CLIENTS, GATED_READERS, MANIFEST, RELEASE_KEY, REQUIRE_COUNTERSIGNATURES,
@@ -9,7 +9,7 @@ use zipnet_facts::variable::{
 use super::mistake::ConfigError;
 use super::reader::Reader;
 use super::value::parse_key;
-use crate::attestation::{Attestation, Shows};
+use crate::connection::attestation::{Attestation, Shows};
 
 /// What the caller must supply before the node can start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

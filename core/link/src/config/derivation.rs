@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zipnet_core::key::{CommitteeSecret, NodeSecret};
+use zipnet_core::crypto::key::{CommitteeSecret, NodeSecret};
 
 /// How a text secret is derived.
 #[derive(Clone, Debug, Default)]

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::id::{PeerId, Role, UniqueId};
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::{PeerId, Role, UniqueId};
 use zipnet_facts::variable::{
     COLLATERAL, DESCRIPTOR, INSTANCE, MANIFEST, MIN_PARTICIPANTS, MIN_SERVERS, RELEASE_KEY,
     REQUIRE_COUNTERSIGNATURES, UNIVERSE,
@@ -13,7 +13,7 @@ use super::files::content;
 use super::mistake::ConfigError;
 use super::parameters::{PARAMETER_VARIABLES, parameter_settings};
 use super::value::parse_key;
-use crate::descriptor::Descriptor;
+use crate::config::descriptor::Descriptor;
 
 /// Reads the descriptor, if one is set, and writes its values into the variables.
 ///
@@ -100,13 +100,13 @@ impl Variables<'_> {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::coded::Code;
+    use zipnet_core::layout::coded::Code;
     use zipnet_facts::variable::{LAYOUT, NUM_SLOTS, ROW_BYTES};
 
     use super::*;
+    use crate::config::descriptor::Required;
+    use crate::config::descriptor::tests::descriptor;
     use crate::config::{Build, ClientPart, Config, Part, read_files};
-    use crate::descriptor::Required;
-    use crate::descriptor::tests::descriptor;
     use crate::sample::peer;
 
     fn client(descriptor: &Descriptor, local: &[(&str, &str)]) -> Result<(Config, ClientPart), String> {

@@ -3,12 +3,12 @@
 use core::fmt;
 use core::time::Duration;
 
-use zipnet_core::id::Role;
+use zipnet_core::types::id::Role;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR, INSTANCE, MESSAGE, SERVERS};
 use zipnet_facts::{VARIABLES, Variable};
 
 use super::plain::{is_harmless, is_path, is_plain_name, is_plain_value};
-use crate::transport::Address;
+use crate::connection::transport::Address;
 
 /// Shorter durations cause a warning.
 pub(super) const TIME_USUAL: Duration = Duration::from_millis(50);
@@ -271,7 +271,7 @@ fn is_public_file(variable: &str, path: &str) -> bool {
 
 /// The variable whose name is closest to what was written.
 pub(super) fn nearest(written: &str) -> &'static str {
-    let nearest = VARIABLES.iter().min_by_key(|variable| distance(variable.name, written));
+    let nearest = VARIABLES.iter().min_by_key(|variable| strsim::levenshtein(variable.name, written));
     nearest.map_or(INSTANCE, |variable| variable.name)
 }
 
@@ -281,23 +281,4 @@ const fn role_with_article(role: Role) -> &'static str {
         Role::Aggregator => "the aggregator",
         Role::Client => "a client",
     }
-}
-
-/// The Levenshtein distance between two texts.
-fn distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, left) in a.bytes().enumerate() {
-        let mut diagonal = i;
-        let mut before = i + 1;
-        for (cell, right) in row.iter_mut().skip(1).zip(b.bytes()) {
-            let above = *cell;
-            *cell = (before + 1).min(above + 1).min(diagonal + usize::from(left != right));
-            diagonal = above;
-            before = *cell;
-        }
-        if let Some(first) = row.first_mut() {
-            *first = i + 1;
-        }
-    }
-    row.last().copied().unwrap_or_default()
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::num::IntErrorKind;
 
-use zipnet_core::coded::{Code, CodeError, PIECES_MAX, ROW_BYTES_MAX, TAG_BYTES};
-use zipnet_core::params::{Layout, ParamsError, RoundParams, VECTOR_BYTES_MAX};
+use zipnet_core::layout::coded::{Code, CodeError, PIECES_MAX, ROW_BYTES_MAX, TAG_BYTES};
+use zipnet_core::layout::params::{Layout, ParamsError, RoundParams, VECTOR_BYTES_MAX};
 use zipnet_facts::variable::{LAYOUT, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN};
 
 use super::mistake::ConfigError;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
 
 use super::files::content;

@@ -4,11 +4,11 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use zipnet_core::id::Role;
-use zipnet_core::instance::Instance;
-use zipnet_core::key::{CommitteeSecret, NodeSecret};
-use zipnet_core::message::Floors;
-use zipnet_core::params::RoundParams;
+use zipnet_core::crypto::key::{CommitteeSecret, NodeSecret};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::Role;
+use zipnet_core::types::instance::Instance;
+use zipnet_core::wire::message::Floors;
 use zipnet_facts::variable::{
     AGGREGATOR, BOOTSTRAP, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION, COMMITTEE_SECRET_FILE,
     DESCRIPTOR, FIRST_VOTERS, Holds, KEY_LIFETIME, MESSAGE, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG, RELAYS,
@@ -21,8 +21,8 @@ use super::value::{
     PeerAddress, is_service_link, list_entries, parse_address, parse_duration, parse_peer_address,
 };
 use super::{ClientPart, Derivation, Derivations, ServerPart};
-use crate::transport::Address;
-use crate::tuning::{KEY_LIFETIME_MIN, Tuning};
+use crate::config::tuning::{KEY_LIFETIME_MIN, Tuning};
+use crate::connection::transport::Address;
 
 /// The longest time that can be set.
 const TIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);

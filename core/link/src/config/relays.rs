@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{RELAY_OF, RELAYS};
 
 use super::reader::Reader;

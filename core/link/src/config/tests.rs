@@ -1,6 +1,6 @@
 use core::fmt;
 
-use zipnet_core::id::UNIVERSE;
+use zipnet_core::types::id::UNIVERSE;
 use zipnet_facts::variable::{
     self, AGGREGATOR, ALLOWED_SERVERS, ATTESTATION, COLLATERAL, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE,
     FIRST_VOTERS, GATED_CLIENTS, GATED_READERS, MANIFEST, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG, RELAY_OF,
@@ -8,7 +8,7 @@ use zipnet_facts::variable::{
 };
 
 use super::*;
-use crate::attestation::Shows;
+use crate::connection::attestation::Shows;
 
 const HEX: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 

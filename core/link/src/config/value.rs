@@ -2,9 +2,9 @@
 
 use core::time::Duration;
 
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 
-use crate::transport::{ADDRESS_LEN_MAX, Address};
+use crate::connection::transport::{ADDRESS_LEN_MAX, Address};
 
 /// A peer, and where it is reached if that was said.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

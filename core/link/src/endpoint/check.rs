@@ -1,6 +1,6 @@
 //! The invariants of an endpoint between two events. A node that breaks one exits rather than mislead its peers.
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 use super::{Endpoint, HOUSEKEEPING};
 use crate::host::Host;
@@ -25,7 +25,7 @@ impl<H: Host> Endpoint<H> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use zipnet_core::id::Role;
+    use zipnet_core::types::id::Role;
 
     use super::*;
     use crate::config::{Build, Config};

@@ -1,16 +1,16 @@
 //! Fetches and verifies the quotes of the nodes that share pads with this one.
 
-use zipnet_core::attestation::Rejection;
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::pad::End;
-use zipnet_core::time::Time;
+use zipnet_core::crypto::pad::PadParty;
+use zipnet_core::signatures::attestation::Rejection;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
 
 use super::Endpoint;
-use crate::admit::ConnectionId;
-use crate::admit::evidence::{Flaw, Judged, Question, Subject};
-use crate::driver::Driver;
+use crate::connection::admit::ConnectionId;
+use crate::connection::admit::evidence::{Flaw, Judged, Question, Subject};
+use crate::connection::frame::Frame;
+use crate::endpoint::driver::Driver;
 use crate::event::Event;
-use crate::frame::Frame;
 use crate::host::Host;
 
 impl<H: Host> Endpoint<H> {
@@ -97,14 +97,14 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    fn reject_counterpart(&mut self, driver: &mut dyn Driver<H>, end: End, rejection: Rejection) {
+    fn reject_counterpart(&mut self, driver: &mut dyn Driver<H>, end: PadParty, rejection: Rejection) {
         let is_client = driver.counterpart_role() == Role::Client;
         let rejection = if is_client { rejection.of_client() } else { rejection };
         self.host.observe(Event::EvidenceRejected { peer: end.peer, rejection });
         self.give_verdict(driver, end, false);
     }
 
-    fn give_verdict(&mut self, driver: &mut dyn Driver<H>, end: End, admitted: bool) {
+    fn give_verdict(&mut self, driver: &mut dyn Driver<H>, end: PadParty, admitted: bool) {
         self.run_effects(driver);
         driver.judged(self, end, admitted);
     }

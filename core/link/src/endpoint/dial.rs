@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 /// The wait after a first failure; doubles up to [`BACKOFF_MAX`].
 const BACKOFF_MIN: Duration = Duration::from_millis(500);

@@ -6,25 +6,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft_rt::AsyncRuntime;
-use zipnet_core::attestation::{
+use zipnet_core::checks::{Check, Checks};
+use zipnet_core::signatures::attestation::{
     BootKey, Clearance, Clock, Edition, Gate, Prover, QUOTE_BYTES_MAX, Rejection,
 };
-use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 
 use super::Endpoint;
 use super::inbox::LoopEvent;
 use super::written::Written;
-use crate::admit::evidence::{Flaw, Judged, Question, Subject, VerificationQueue, examine, process};
-use crate::admit::{ConnectionId, Heard, Own, edition};
-use crate::attestation::{Platform, Shows};
 use crate::config::Config;
+use crate::connection::admit::evidence::{
+    Flaw, Judged, Question, Subject, VerificationQueue, examine, process,
+};
+use crate::connection::admit::{ConnectionId, Heard, Own, edition};
+use crate::connection::attestation::{Platform, Shows};
+use crate::connection::frame::Refusal;
 use crate::control::{Exit, NotTaken};
-use crate::driver::Driver;
+use crate::endpoint::driver::Driver;
 use crate::event::Event;
-use crate::frame::Refusal;
 use crate::host::{Files, Host, with_files};
 
 /// How long startup waits for the first quote before connecting to peers. Platforms take about a second.

@@ -5,21 +5,21 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_channel::mpsc;
 use futures_util::SinkExt;
-use zipnet_core::id::{PeerId, RaftId, Role};
 use zipnet_core::machine::Input;
+use zipnet_core::types::id::{PeerId, RaftId, Role};
 
 use super::Endpoint;
 use super::inbox::LoopEvent;
 use super::links::Entry;
 use super::readers::{is_readers_frame, is_readers_message};
-use crate::admit::ConnectionId;
-use crate::driver::Driver;
+use crate::connection::admit::ConnectionId;
+use crate::connection::frame::{Frame, Refusal, Stage};
+use crate::connection::gossip;
+use crate::connection::rate_limit::{Rate, RequestKind};
+use crate::connection::transport::{Channel, Connection};
+use crate::endpoint::driver::Driver;
 use crate::event::Event;
-use crate::frame::{Frame, Refusal, Stage};
-use crate::gossip;
 use crate::host::Host;
-use crate::rate_limit::{Rate, RequestKind};
-use crate::transport::{Channel, Connection};
 
 /// The limit for a peer's pings. Each second process with this node's identity causes one.
 const PINGS: Rate = Rate { most: 16, every: Duration::from_millis(250) };

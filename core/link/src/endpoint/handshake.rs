@@ -5,26 +5,26 @@ use std::time::Duration;
 
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::Input;
-use zipnet_core::params::RoundParams;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
 
 use super::Endpoint;
 use super::dial::BACKOFF_MAX;
 use super::frames::read;
-use crate::admit::admission::REFUSAL_GRACE;
-use crate::admit::evidence::Judged;
-use crate::admit::{Arrival, ConnectionId, Heard, Order, Present, Verdict, admit, hear};
 use crate::config::{Derivation, parameter_differences};
+use crate::connection::admit::admission::REFUSAL_GRACE;
+use crate::connection::admit::evidence::Judged;
+use crate::connection::admit::{Arrival, ConnectionId, Heard, Order, Present, Verdict, admit, hear};
+use crate::connection::frame::{Farewell, Frame, Hello, Refusal, Stage};
+use crate::connection::gossip;
+use crate::connection::limits::ConnectionClass;
+use crate::connection::transport::{Address, Connection};
 use crate::control::Exit;
-use crate::driver::Driver;
+use crate::endpoint::driver::Driver;
 use crate::event::Event;
-use crate::frame::{Farewell, Frame, Hello, Refusal, Stage};
-use crate::gossip;
 use crate::host::{Conn, Host};
-use crate::limits::Standing;
-use crate::transport::{Address, Connection};
 
 /// How often the warning about one set of other round parameters is repeated.
 const MISMATCH_PAUSE: Duration = Duration::from_secs(60);
@@ -118,9 +118,9 @@ impl<H: Host> Endpoint<H> {
     }
 
     /// The connection quota of a peer whose hello was accepted.
-    pub(super) fn standing(&self, driver: &dyn Driver<H>, peer: &PeerId, role: Role) -> Standing {
+    pub(super) fn standing(&self, driver: &dyn Driver<H>, peer: &PeerId, role: Role) -> ConnectionClass {
         let known = standing(driver, &self.members, peer);
-        if self.is_proven(role) { known.min(Standing::Newcomer) } else { known }
+        if self.is_proven(role) { known.min(ConnectionClass::Newcomer) } else { known }
     }
 
     /// Continues the handshake after the hello and the attestation evidence have passed.
@@ -353,12 +353,12 @@ impl<H: Host> Endpoint<H> {
 }
 
 /// The connection quota of a peer before its hello.
-fn standing<H: Host>(driver: &dyn Driver<H>, members: &BTreeSet<PeerId>, peer: &PeerId) -> Standing {
+fn standing<H: Host>(driver: &dyn Driver<H>, members: &BTreeSet<PeerId>, peer: &PeerId) -> ConnectionClass {
     if members.contains(peer) {
-        Standing::Member
+        ConnectionClass::Member
     } else if driver.is_registered(peer) {
-        Standing::Client
+        ConnectionClass::Client
     } else {
-        Standing::Stranger
+        ConnectionClass::Stranger
     }
 }

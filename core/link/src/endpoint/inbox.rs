@@ -13,9 +13,9 @@ use openraft_rt::AsyncRuntime;
 use zipnet_core::machine::Done;
 
 use super::evidence::News;
-use crate::admit::ConnectionId;
+use crate::connection::admit::ConnectionId;
+use crate::connection::transport::{Address, Channel, LinkError};
 use crate::host::{Conn, Host, lock};
-use crate::transport::{Address, Channel, LinkError};
 
 /// What the event loop waits for.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl<H: Host, E: Send + 'static> Mailbox<H, E> {
         Self { events: Arc::default(), wake: inbox.sender.clone() }
     }
 
-    /// Queues an event. The loop calls [`Driver::mail`](crate::driver::Driver::mail) once for each, unless it has ended.
+    /// Queues an event. The loop calls [`Driver::mail`](crate::endpoint::driver::Driver::mail) once for each, unless it has ended.
     pub fn send(&self, event: E) {
         lock(&self.events).push_back(event);
         drop(self.wake.unbounded_send(LoopEvent::Mail));

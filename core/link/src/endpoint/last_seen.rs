@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::id::PeerId;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
 
 use super::written::Written;
-use crate::transport::Address;
+use crate::connection::transport::Address;
 
 /// How many addresses are kept after their entries have expired.
 const SEEN_MAX: usize = 16;

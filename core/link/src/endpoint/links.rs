@@ -1,7 +1,7 @@
 //! The connection table of a node.
 //!
 //! A connection becomes a *link* once each end has accepted the other's hello, chosen this connection for the peer
-//! ([`crate::admit::Duplicates`]), and sent a welcome. There is at most one link per peer.
+//! ([`crate::connection::admit::Duplicates`]), and sent a welcome. There is at most one link per peer.
 
 use core::mem;
 use std::collections::BTreeMap;
@@ -9,15 +9,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use zipnet_core::id::{LogId, PeerId, Role};
-use zipnet_core::params::RoundParams;
-use zipnet_core::time::Time;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::{LogId, PeerId, Role};
+use zipnet_core::types::time::Time;
 
-use crate::admit::evidence::{Judged, Question};
-use crate::admit::{Admitted, ConnectionId, Heard};
-use crate::frame::{Farewell, Frame, Hello, Lists, Stage};
-use crate::limits::ConnectionLimits;
-use crate::transport::{Channel, Connection, LinkVersion};
+use crate::connection::admit::evidence::{Judged, Question};
+use crate::connection::admit::{Admitted, ConnectionId, Heard};
+use crate::connection::frame::{Farewell, Frame, Hello, Lists, Stage};
+use crate::connection::limits::ConnectionLimits;
+use crate::connection::transport::{Channel, Connection, LinkVersion};
 
 /// The time limit for the exchange of hellos.
 pub(super) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
@@ -386,12 +386,12 @@ impl<N: Connection> Links<N> {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use zipnet_core::countersign::{Exchange, Kind, Topic};
-    use zipnet_core::id::Round;
+    use zipnet_core::signatures::countersign::{Exchange, Kind, Topic};
+    use zipnet_core::types::id::Round;
 
     use super::*;
+    use crate::connection::transport::{Address, LinkError};
     use crate::sample::{A, broken};
-    use crate::transport::{Address, LinkError};
 
     /// A connection that counts the messages sent on it.
     #[derive(Clone)]

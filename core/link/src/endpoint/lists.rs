@@ -1,14 +1,14 @@
 //! Which allow-lists this node and its peers have. One node without a list undoes the lists of the others.
 
-use zipnet_core::id::Role;
+use zipnet_core::types::id::Role;
 
 use super::Endpoint;
-use crate::admit::ConnectionId;
 use crate::config::Part;
-use crate::frame::{Frame, Lists, Refusal};
+use crate::connection::admit::ConnectionId;
+use crate::connection::frame::{Frame, Lists, Refusal};
+use crate::connection::transport::{Connection as _, LinkVersion};
 use crate::host::Host;
 use crate::status::View;
-use crate::transport::{Connection as _, LinkVersion};
 
 impl<H: Host> Endpoint<H> {
     /// Whether a server refuses this one because it is not on that server's list.

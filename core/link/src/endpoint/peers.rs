@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use zipnet_core::checks::{Check, Checks as _};
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
 
 use super::dial::{BACKOFF_MAX, Dial};
 use super::inbox::LoopEvent;
 use super::{Endpoint, HOUSEKEEPING};
-use crate::driver::{Driver, Peers};
+use crate::connection::frame::{FRAME_BYTES_MAX, Frame};
+use crate::connection::gossip::book::{DIGEST_LEN_MAX, ENTRIES_LEN_MAX, EntryRefused, PeerEntry, Source};
+use crate::connection::rate_limit::{Rate, RequestKind};
+use crate::connection::transport::{ADDRESS_LEN_MAX, Address, Channel, Connection, Link, LinkError};
+use crate::endpoint::driver::{Driver, Peers};
 use crate::event::Event;
-use crate::frame::{FRAME_BYTES_MAX, Frame};
-use crate::gossip::book::{DIGEST_LEN_MAX, ENTRIES_LEN_MAX, EntryRefused, PeerEntry, Source};
 use crate::host::{Conn, Host};
-use crate::rate_limit::{Rate, RequestKind};
 use crate::status::CONNECT_TIMEOUT;
-use crate::transport::{ADDRESS_LEN_MAX, Address, Channel, Connection, Link, LinkError};
-use crate::{gossip, remembered};
+use crate::{connection::gossip, state_files::remembered};
 
 /// The longest interval between checks for address changes to save.
 const SAVE_INTERVAL: Duration = Duration::from_secs(2);

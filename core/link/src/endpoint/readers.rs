@@ -3,15 +3,15 @@
 //! A reader has the client role on the wire. So a client that presents no evidence is admitted as a reader, and is refused
 //! as soon as it acts as a client.
 
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::message::Message;
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::wire;
+use zipnet_core::wire::message::Message;
 
 use super::Endpoint;
-use crate::admit::evidence::{Asks, Flaw};
-use crate::admit::{Admitted, ConnectionId};
-use crate::driver::Driver;
-use crate::frame::Frame;
+use crate::connection::admit::evidence::{Asks, Flaw};
+use crate::connection::admit::{Admitted, ConnectionId};
+use crate::connection::frame::Frame;
+use crate::endpoint::driver::Driver;
 use crate::host::Host;
 
 /// Whether a reader may send this protocol message.

@@ -1,16 +1,16 @@
-//! Sends protocol messages, and uses [compact records](zipnet_core::compact) on the links that have asked for them.
+//! Sends protocol messages, and uses [compact records](zipnet_core::wire::compact) on the links that have asked for them.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use zipnet_core::compact;
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::wire::compact;
 
 use super::Endpoint;
-use crate::admit::ConnectionId;
-use crate::frame::Frame;
+use crate::connection::admit::ConnectionId;
+use crate::connection::frame::Frame;
+use crate::connection::transport::{Channel, Connection, LinkVersion};
 use crate::host::{Conn, Host};
-use crate::transport::{Channel, Connection, LinkVersion};
 
 /// The last record and its shortest form. A record goes to all clients in a row, so it is compressed once.
 #[derive(Debug, Default)]

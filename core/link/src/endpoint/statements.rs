@@ -7,19 +7,19 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use zipnet_core::descriptor::{Invalid, Operators, Statement};
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::signatures::descriptor::{Invalid, Operators, Statement};
+use zipnet_core::types::id::{PeerId, Role};
 
 use super::Endpoint;
 use super::inbox::LoopEvent;
-use super::statement_store::Statements;
 use crate::config::Part;
+use crate::config::descriptor::{STATEMENTS_FILE, address_hints};
+use crate::connection::frame::Frame;
 use crate::control::Distribution;
-use crate::descriptor::{STATEMENTS_FILE, address_hints};
-use crate::driver::Driver;
+use crate::endpoint::driver::Driver;
 use crate::event::Event;
-use crate::frame::Frame;
 use crate::host::{Files, Host};
+use crate::state_files::statement_store::Statements;
 
 /// How long a reader with an outdated descriptor ignores records while it fetches newer statements. It asks for them again.
 const CATCH_UP: Duration = Duration::from_secs(2);

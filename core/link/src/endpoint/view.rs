@@ -1,14 +1,14 @@
 //! The part of the status page that all roles share, and the log lines about stalled rounds.
 
-use zipnet_core::id::Role;
 use zipnet_core::server::LATE;
+use zipnet_core::types::id::Role;
 
 use super::Endpoint;
 use super::evidence::NOTHING_SHOWN;
-use crate::attestation::Shows;
-use crate::driver::Status;
+use crate::connection::attestation::Shows;
+use crate::connection::frame::Refusal;
+use crate::endpoint::driver::Status;
 use crate::event::Event;
-use crate::frame::Refusal;
 use crate::host::Host;
 use crate::status::{Cause, View, causes};
 

@@ -1,7 +1,7 @@
 //! Test helpers that `zipnet-node` includes as well.
 
 use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 
 pub(crate) fn peer(number: u8) -> PeerId {
     PeerId([number; 32])

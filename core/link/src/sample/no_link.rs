@@ -3,8 +3,8 @@
 use std::future::pending;
 
 use bytes::Bytes;
-use zipnet_core::id::PeerId;
-use zipnet_link::transport::{Address, Channel, Connection, Link, LinkError};
+use zipnet_core::types::id::PeerId;
+use zipnet_link::connection::transport::{Address, Channel, Connection, Link, LinkError};
 
 /// Every dial fails, and no connection arrives.
 #[derive(Clone, Debug, Default)]

@@ -5,16 +5,16 @@
 use core::fmt;
 use std::collections::BTreeMap;
 
-use zipnet_core::id::{PeerId, Role, Round};
-use zipnet_core::message::Turnout;
-use zipnet_core::refused::Refused;
 use zipnet_core::server::LATE;
+use zipnet_core::types::id::{PeerId, Role, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::message::Turnout;
 
 use super::evidence::attribute_to_evidence;
 use super::notes::{count, names};
 use super::{Awaits, CONNECT_TIMEOUT, OpenRound, View, connect_timeout};
-use crate::founding::{MAJORITY_LOST, Step, explain};
-use crate::members::{ServerState, majority};
+use crate::committee::founding::{MAJORITY_LOST, Step, explain};
+use crate::committee::members::{ServerState, majority};
 
 /// Why a node is not ready. Displayed as a sentence that names the cause and, where it is not plain, the next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -946,7 +946,7 @@ fn and_missing(missing: &[PeerId]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Digest;
+    use zipnet_core::types::id::Digest;
 
     use super::*;
     use crate::sample::peer;

@@ -1,6 +1,6 @@
 //! Tells a peer that is down from one that is not linked because attestation has failed.
 
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::types::id::{PeerId, Role};
 
 use super::{Cause, View};
 

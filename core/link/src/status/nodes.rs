@@ -3,12 +3,12 @@
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::fact::Name;
 
 use super::View;
-use crate::frame::Vitals;
-use crate::transport::Address;
+use crate::connection::frame::Vitals;
+use crate::connection::transport::Address;
 
 /// The table. Field names are an interface for scripts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::id::PeerId;
-use zipnet_core::refused::Refused;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::refused::Refused;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
 
 use super::cause::decline_hint;
-use super::{Awaits, Matter, OpenRound, View};
+use super::{Awaits, Diagnostic, OpenRound, View};
+use crate::committee::members::ServerState;
 use crate::config::Warning;
-use crate::members::ServerState;
 
-pub(super) fn notes(view: &View) -> Vec<Matter> {
+pub(super) fn notes(view: &View) -> Vec<Diagnostic> {
     let mut notes: Vec<_> =
-        view.warnings.iter().map(|warning| Matter::new("warning", &[], warning.as_str())).collect();
-    let mut note = |name, peers: &[PeerId], text: String| notes.push(Matter::new(name, peers, text));
+        view.warnings.iter().map(|warning| Diagnostic::new("warning", &[], warning.as_str())).collect();
+    let mut note = |name, peers: &[PeerId], text: String| notes.push(Diagnostic::new(name, peers, text));
     if view.reads && !view.linked.is_empty() {
         match view.aggregator {
             None => note(

@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use zipnet_core::id::Role;
+use zipnet_core::types::id::Role;
 
 use super::{EvidenceStatus, Status};
 

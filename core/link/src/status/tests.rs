@@ -1,9 +1,9 @@
-use zipnet_core::id::{Digest, Role, Round};
-use zipnet_core::message::Turnout;
-use zipnet_core::refused::Refused;
+use zipnet_core::types::id::{Digest, Role, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::message::Turnout;
 
 use super::*;
-use crate::members::cut_links;
+use crate::committee::members::cut_links;
 use crate::sample::peer;
 
 /// A last round that is so old that rounds count as stalled.
@@ -605,6 +605,6 @@ fn data_for_scripts_is_stable() {
     assert_eq!(json["parameters"]["num_slots"], 64);
     let names: Vec<_> = json.as_object().unwrap().keys().map(String::as_str).collect();
     assert_eq!(names.len(), 26, "{names:?}");
-    let cause = serde_json::to_value(Matter::of(&Cause::Election { far: Vec::new() })).unwrap();
+    let cause = serde_json::to_value(Diagnostic::of(&Cause::Election { far: Vec::new() })).unwrap();
     assert_eq!((&cause["name"], &cause["peers"]), (&"election".into(), &serde_json::json!([])));
 }

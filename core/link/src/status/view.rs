@@ -3,16 +3,16 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::attestation::{Clearance, Rejection};
-use zipnet_core::broadcast;
-use zipnet_core::id::{Digest, GroupId, LogId, PeerId, Role, Round};
-use zipnet_core::message::{Record, Turnout};
-use zipnet_core::params::RoundParams;
-use zipnet_core::refused::Refused;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::attestation::{Clearance, Rejection};
+use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Role, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::broadcast;
+use zipnet_core::wire::message::{Record, Turnout};
 
-use crate::founding::{Step, is_majority_lost};
-use crate::members::{Removal, ServerState};
-use crate::own_rounds::series_status;
+use crate::committee::founding::{Step, is_majority_lost};
+use crate::committee::members::{Removal, ServerState};
+use crate::status::own_rounds::series_status;
 
 /// What a node knows of itself and the others.
 #[derive(Clone, Debug)]
@@ -398,7 +398,7 @@ impl View {
         self.answers(voter) && !self.old_disks.contains(voter)
     }
 
-    /// The input for [`crate::members::may_retire`].
+    /// The input for [`crate::committee::members::may_retire`].
     #[must_use]
     pub fn removal(&self, target: PeerId, dead: bool) -> Removal {
         let asked = self.voters.iter().chain([&target]);

@@ -5,8 +5,8 @@
 use std::io;
 
 use redb::{Database, ReadableDatabase, TableDefinition};
-use zipnet_core::aggregator::Believed;
-use zipnet_core::id::{PeerId, UniqueId};
+use zipnet_core::aggregator::TrustedServers;
+use zipnet_core::types::id::{PeerId, UniqueId};
 
 use crate::consensus::Fault;
 use crate::event::{Event, Observer};
@@ -40,7 +40,7 @@ pub(super) enum StoreError {
 }
 
 /// Loads the saved servers. Empty if the file is missing or unreadable.
-pub(super) async fn load<W: Observer>(world: &W, instance: UniqueId) -> Believed {
+pub(super) async fn load<W: Observer>(world: &W, instance: UniqueId) -> TrustedServers {
     let read = on_disk::<W, _>(world.disk().clone(), move |disk| read(disk, instance)).await;
     read.unwrap_or_else(|error| Err(error.into())).unwrap_or_else(|reason| {
         let text = format!(
@@ -48,26 +48,26 @@ pub(super) async fn load<W: Observer>(world: &W, instance: UniqueId) -> Believed
              first start"
         );
         world.observe(Event::FileFailed(text));
-        Believed::default()
+        TrustedServers::default()
     })
 }
 
 pub(super) async fn save<W: World>(
     disk: W::Disk,
     instance: UniqueId,
-    trusted: Believed,
+    trusted: TrustedServers,
 ) -> Result<(), StoreError> {
     on_disk::<W, _>(disk, move |disk| write(disk, instance, &trusted)).await?
 }
 
-fn read(disk: &impl Disk, instance: UniqueId) -> Result<Believed, StoreError> {
+fn read(disk: &impl Disk, instance: UniqueId) -> Result<TrustedServers, StoreError> {
     if !disk.exists(FILE)? {
-        return Ok(Believed::default());
+        return Ok(TrustedServers::default());
     }
     let database = open(disk)?;
     let reading = database.begin_read().map_err(failed)?;
     let Some(lists) = existing_table(&reading, LISTS).map_err(failed)? else {
-        return Ok(Believed::default());
+        return Ok(TrustedServers::default());
     };
     let list = |name: &'static str| -> Result<Vec<[u8; 32]>, StoreError> {
         let value = lists.get(name).map_err(failed)?;
@@ -75,13 +75,13 @@ fn read(disk: &impl Disk, instance: UniqueId) -> Result<Believed, StoreError> {
         if rest.is_empty() { Ok(list.to_vec()) } else { Err(StoreError::Truncated(name)) }
     };
     if list(INSTANCE)? != [instance.0] {
-        return Ok(Believed::default());
+        return Ok(TrustedServers::default());
     }
     let peers = |name| list(name).map(|list| list.into_iter().map(PeerId).collect());
-    Ok(Believed { servers: peers(SERVERS)?, named: peers(NAMED)?, left_out: peers(LEFT_OUT)? })
+    Ok(TrustedServers { servers: peers(SERVERS)?, named: peers(NAMED)?, left_out: peers(LEFT_OUT)? })
 }
 
-fn write(disk: &impl Disk, instance: UniqueId, trusted: &Believed) -> Result<(), StoreError> {
+fn write(disk: &impl Disk, instance: UniqueId, trusted: &TrustedServers) -> Result<(), StoreError> {
     let database = open(disk)?;
     let writing = database.begin_write().map_err(failed)?;
     {
@@ -118,15 +118,15 @@ mod tests {
     #[test]
     fn what_was_kept_is_read_by_the_same_instance_only() {
         let (folder, instance) = (Folder::default(), UniqueId::from_text("an instance"));
-        assert_eq!(read(&folder, instance).unwrap(), Believed::default());
+        assert_eq!(read(&folder, instance).unwrap(), TrustedServers::default());
         assert!(folder.names().is_empty(), "reading makes no file");
         for servers in [1..=3, 2..=250, 9..=9] {
             let servers: Vec<PeerId> = servers.map(peer).collect();
             let believed =
-                Believed { named: servers[..1].to_vec(), left_out: servers[1..].to_vec(), servers };
+                TrustedServers { named: servers[..1].to_vec(), left_out: servers[1..].to_vec(), servers };
             write(&folder, instance, &believed).unwrap();
             assert_eq!(read(&folder, instance).unwrap(), believed);
-            assert_eq!(read(&folder, UniqueId::from_text("another")).unwrap(), Believed::default());
+            assert_eq!(read(&folder, UniqueId::from_text("another")).unwrap(), TrustedServers::default());
         }
     }
 
@@ -136,7 +136,7 @@ mod tests {
         folder.overwrite(FILE, &[7; 5000]);
         let refused = read(&folder, UniqueId::from_text("an instance")).unwrap_err().to_string();
         assert!(refused.contains(FILE), "{refused}");
-        write(&folder, UniqueId::from_text("an instance"), &Believed::default())
+        write(&folder, UniqueId::from_text("an instance"), &TrustedServers::default())
             .expect("it is out of the way");
     }
 }

@@ -10,10 +10,10 @@ use std::fmt;
 use bytes::Bytes;
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use zipnet_core::id::RaftId;
-use zipnet_core::params::VECTOR_BYTES_MAX;
+use zipnet_core::layout::params::VECTOR_BYTES_MAX;
+use zipnet_core::types::id::RaftId;
 use zipnet_core::wire::{SERVERS_MAX, append, is_canonical};
-pub use zipnet_link::consensus::{FORMAT, MEMBERS_MAX, Malformed};
+pub use zipnet_link::committee::consensus::{FORMAT, MEMBERS_MAX, Malformed};
 
 use super::types::{
     Command, Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote, term,

@@ -10,7 +10,7 @@ use redb::{
     Durability, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, TableHandle,
     WriteTransaction,
 };
-use zipnet_core::id::RaftId;
+use zipnet_core::types::id::RaftId;
 
 use super::codec::{self, FORMAT, Malformed};
 use super::types::Entry;

@@ -31,8 +31,8 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::id::{PeerId, RaftId};
-pub use zipnet_link::consensus::Refusal;
+use zipnet_core::types::id::{PeerId, RaftId};
+pub use zipnet_link::committee::consensus::Refusal;
 
 use super::codec::{COUNTER_END, Reply, Request};
 use super::types::{Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote, term};
@@ -47,7 +47,7 @@ const _: () = assert!(TERM_AHEAD_MAX < COUNTER_MAX, "no peer brings a node to th
 
 /// Whom this node believes beside the voters in its own log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Believed {
+pub struct AcceptedSenders {
     /// Servers that its operator pointed it to.
     pub pointed: BTreeSet<RaftId>,
     /// Voters that a linked voter, or a linked server of `pointed`, has named.
@@ -61,14 +61,14 @@ pub struct Believed {
 
 /// What the sender of a request must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Office {
+pub enum SenderRole {
     /// It leads: entries, snapshots, and the wish to hand over.
     Leader,
     /// It stands for election.
     Candidate,
 }
 
-impl Office {
+impl SenderRole {
     /// What the sender of this request must be.
     pub const fn of(request: &Request) -> Self {
         match request {
@@ -88,7 +88,7 @@ pub struct Known<'a> {
     /// The last one that is committed. Differs while a change is under way.
     pub committed: &'a Membership,
     /// Whom it believes beside these.
-    pub believed: &'a Believed,
+    pub believed: &'a AcceptedSenders,
 }
 
 impl Known<'_> {
@@ -113,7 +113,7 @@ impl Known<'_> {
 ///
 /// # Errors
 /// Why not.
-pub fn may_send(office: Office, from: RaftId, known: Known<'_>) -> Result<(), Refusal> {
+pub fn may_send(role: SenderRole, from: RaftId, known: Known<'_>) -> Result<(), Refusal> {
     if from.peer == known.me.peer && from.store == known.me.store {
         return Err(Refusal::Impersonation);
     }
@@ -121,9 +121,9 @@ pub fn may_send(office: Office, from: RaftId, known: Known<'_>) -> Result<(), Re
         return Err(Refusal::Retired);
     }
     let may = known.believes(from)
-        || match office {
-            Office::Leader => false,
-            Office::Candidate => known.is_learner(from),
+        || match role {
+            SenderRole::Leader => false,
+            SenderRole::Candidate => known.is_learner(from),
         };
     if may { Ok(()) } else { Err(Refusal::NotMember) }
 }
@@ -279,7 +279,7 @@ pub(super) fn one_leader(stored: Option<&Vote>, vote: &Vote) -> Result<(), Refus
 }
 
 /// What this node has, as far as a leader's message can contradict it.
-pub(super) struct Standing<'a> {
+pub(super) struct LocalLog<'a> {
     /// The last entry that is known to be committed.
     pub(super) committed: Option<LogId>,
     /// The last entry of the log.
@@ -294,7 +294,7 @@ pub(super) struct Standing<'a> {
     pub(super) effective: &'a StoredMembership,
 }
 
-impl Standing<'_> {
+impl LocalLog<'_> {
     fn is_committed(&self, index: u64) -> bool {
         self.committed.is_some_and(|committed| index <= committed.index)
     }
@@ -319,7 +319,7 @@ impl Standing<'_> {
 /// Whether entries of the leader of this term fit what this node has. Says what of the leader's word about commitment to hand on: an entry that this
 /// node has for sure once the request is through, or nothing.
 pub(super) fn judge_append(
-    standing: &Standing<'_>,
+    standing: &LocalLog<'_>,
     leads: u64,
     prev: Option<&LogId>,
     entries: &[Entry],
@@ -366,7 +366,7 @@ pub(super) fn judge_append(
 }
 
 fn judge_commit(
-    standing: &Standing<'_>,
+    standing: &LocalLog<'_>,
     prev: Option<&LogId>,
     entries: &[Entry],
     commit: Option<&LogId>,
@@ -401,7 +401,7 @@ pub(super) enum Installation {
 
 /// Whether a snapshot fits what this node has.
 pub(super) fn judge_snapshot(
-    standing: &Standing<'_>,
+    standing: &LocalLog<'_>,
     vote: &Vote,
     meta: &SnapshotMeta,
 ) -> Result<Installation, Refusal> {
@@ -460,7 +460,7 @@ mod tests {
     fn who_may_send_what() {
         // 1 is this node; 2 and 3 have votes; 4 gets one and 3 loses its own in a change under way; 5 and 6 learn.
         let (committed, effective) = (members(&[&[1, 2, 3]], &[5]), members(&[&[1, 2, 3], &[1, 2, 4]], &[6]));
-        let believed = Believed {
+        let believed = AcceptedSenders {
             pointed: [id(7), id(9)].into(),
             named: [id(8), id(10)].into(),
             retired: [peer(9), peer(10), peer(11)].into(),
@@ -484,14 +484,14 @@ mod tests {
             (old_disk, Err(Refusal::NotMember), Err(Refusal::NotMember)),
         ];
         for (from, leads, stands) in table {
-            assert_eq!(may_send(Office::Leader, from, known), leads, "{from}");
-            assert_eq!(may_send(Office::Candidate, from, known), stands, "{from}");
+            assert_eq!(may_send(SenderRole::Leader, from, known), leads, "{from}");
+            assert_eq!(may_send(SenderRole::Candidate, from, known), stands, "{from}");
         }
         let none = Membership::default();
-        let nobody = Believed::default();
+        let nobody = AcceptedSenders::default();
         let fresh = Known { me: id(1), effective: &none, committed: &none, believed: &nobody };
-        assert_eq!(may_send(Office::Leader, id(2), fresh), Err(Refusal::NotMember));
-        assert_eq!(may_send(Office::Candidate, id(2), fresh), Err(Refusal::NotMember));
+        assert_eq!(may_send(SenderRole::Leader, id(2), fresh), Err(Refusal::NotMember));
+        assert_eq!(may_send(SenderRole::Candidate, id(2), fresh), Err(Refusal::NotMember));
         let transfer =
             Request::Transfer { from: Vote::new_committed(1, NodeId(id(2))), to: id(1), last: None };
         assert_eq!(check_transfer(&transfer, known), Ok(()));
@@ -508,10 +508,10 @@ mod tests {
             Request::Snapshot(vote, meta, Bytes::new()),
             Request::Transfer { from: vote, to: id(1), last: None },
         ] {
-            assert_eq!(Office::of(&request), Office::Leader, "{request:?}");
+            assert_eq!(SenderRole::of(&request), SenderRole::Leader, "{request:?}");
         }
         for request in [Request::Vote(ballot), Request::PreVote(ballot)] {
-            assert_eq!(Office::of(&request), Office::Candidate, "{request:?}");
+            assert_eq!(SenderRole::of(&request), SenderRole::Candidate, "{request:?}");
         }
     }
 
@@ -564,7 +564,7 @@ mod tests {
     }
 
     /// Entries 10 to 29: to 19 of term 3, then of term 4; 24 is committed, and the membership of 22 is the last but one.
-    fn judge<T>(taken: Option<LogId>, of: impl Fn(&Standing<'_>) -> T) -> T {
+    fn judge<T>(taken: Option<LogId>, of: impl Fn(&LocalLog<'_>) -> T) -> T {
         let entry = |index| match index {
             10..=19 => Some(place(3, index)),
             20..=29 => Some(place(4, index)),
@@ -572,7 +572,7 @@ mod tests {
         };
         let settled = StoredMembership::new(Some(place(4, 22)), members(&[&[1, 2]], &[]));
         let effective = StoredMembership::new(Some(place(4, 27)), members(&[&[1, 2, 3]], &[]));
-        of(&Standing {
+        of(&LocalLog {
             committed: Some(place(4, 24)),
             last: Some(place(4, 29)),
             taken,

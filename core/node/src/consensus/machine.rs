@@ -13,7 +13,7 @@ use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft_rt::AsyncRuntime;
 use redb::{ReadTransaction, TableDefinition, WriteTransaction};
-use zipnet_core::id::{Digest, RaftId};
+use zipnet_core::types::id::{Digest, RaftId};
 
 use super::codec::{self, Malformed};
 use super::database::{Database, META, meta};

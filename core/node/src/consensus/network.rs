@@ -19,12 +19,12 @@ use openraft::raft::{
 };
 use openraft_rt::{AsyncRuntime, Instant as _, Select2, WatchReceiver};
 use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::RaftId;
+use zipnet_core::types::id::RaftId;
 
 use super::codec::{self, Ballot, Frame, Reply, Request};
 use super::guard::{
-    Believed, Bounds, Empty, Installation, Known, Office, Refusal, Standing, check_numbers, check_reply,
-    check_sender, check_transfer, judge_append, judge_snapshot, may_send, one_leader,
+    AcceptedSenders, Bounds, Empty, Installation, Known, LocalLog, Refusal, SenderRole, check_numbers,
+    check_reply, check_sender, check_transfer, judge_append, judge_snapshot, may_send, one_leader,
 };
 use super::machine::{Machine, MachineStore};
 use super::pace::{self, Pace};
@@ -89,7 +89,7 @@ struct State {
     /// How many requests of whom are worked on.
     serving: BTreeMap<RaftId, usize>,
     /// Whom this node believes beside the voters in its log.
-    believed: Believed,
+    believed: AcceptedSenders,
     round_trips: BTreeMap<RaftId, RoundTrip>,
     /// The last entry that each peer has acknowledged under this node's vote.
     acknowledged: Option<(Vote, BTreeMap<RaftId, LogId>)>,
@@ -143,7 +143,7 @@ impl<T: Transport> Calls<T> {
             stood: 0,
             replications: 0,
             serving: BTreeMap::new(),
-            believed: Believed::default(),
+            believed: AcceptedSenders::default(),
             round_trips: BTreeMap::new(),
             acknowledged: None,
         };
@@ -162,7 +162,7 @@ impl<T: Transport> Calls<T> {
     }
 
     /// Says whom to believe from here on, beside the voters in the log.
-    pub(super) fn believe(&self, believed: Believed) {
+    pub(super) fn believe(&self, believed: AcceptedSenders) {
         lock(&self.0.state).believed = believed;
     }
 
@@ -272,7 +272,7 @@ impl<T: Transport> Calls<T> {
             committed: metrics.committed_membership_config.membership(),
             believed: &state.believed,
         };
-        match may_send(Office::of(&request), from, known) {
+        match may_send(SenderRole::of(&request), from, known) {
             Err(Refusal::NotMember) if !self.0.knows_leaders => {}
             judged => judged?,
         }
@@ -570,7 +570,7 @@ async fn follow<W: World, M: Machine, Said: Send + 'static, T: Send + 'static>(
     vote: Vote,
     taken: Option<LogId>,
     said: Said,
-    judge: impl Fn(&Standing<'_>, &Said) -> Result<T, Refusal> + Copy + Send + 'static,
+    judge: impl Fn(&LocalLog<'_>, &Said) -> Result<T, Refusal> + Copy + Send + 'static,
 ) -> Result<(Said, Result<T, Refusal>), Reply> {
     let mut said = said;
     for first in [true, false] {
@@ -578,7 +578,7 @@ async fn follow<W: World, M: Machine, Said: Send + 'static, T: Send + 'static>(
             let followed = *state.vote_ref();
             let is_first = followed.leader_id.term == 0;
             let verdict = if followed == vote || is_first {
-                let standing = Standing {
+                let standing = LocalLog {
                     committed: state.local_committed().copied(),
                     last: state.log_ids.last().copied(),
                     taken,

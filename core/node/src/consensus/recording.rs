@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use redb::{ReadOnlyDatabase, ReadTransaction, ReadableDatabase};
-use zipnet_core::id::RaftId;
+use zipnet_core::types::id::RaftId;
 
 use super::OpenError;
 use super::codec;

@@ -17,7 +17,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft_rt::AsyncRuntime;
 use redb::{ReadableTable, TableDefinition, WriteTransaction};
 use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::RaftId;
+use zipnet_core::types::id::RaftId;
 
 use super::codec;
 use super::database::{Database, META, meta, stored_entry};

@@ -1,10 +1,10 @@
-//! Access to the files of consensus while it is not running, for [`crate::migration`].
+//! Access to the files of consensus while it is not running, for [`crate::server::migration`].
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use redb::{Database, ReadableDatabase};
-use zipnet_core::id::RaftId;
+use zipnet_core::types::id::RaftId;
 
 use super::database::{META, check, is_kind, open_file, stored_entry};
 use super::machine::{FOLLOWED, newest, write_snapshot};

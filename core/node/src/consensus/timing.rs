@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use openraft_rt::{AsyncRuntime, Instant, WatchReceiver};
-use zipnet_core::random::Random;
+use zipnet_core::crypto::random::Random;
 
 use super::machine::Machine;
 use super::network::{Calls, Raft};

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use zipnet_core::checks::Checks;
-use zipnet_core::id::PeerId;
 use zipnet_core::server::Input;
+use zipnet_core::types::id::PeerId;
 use zipnet_link::host::lock;
 
 use super::ServerDriver;

@@ -5,14 +5,14 @@ use std::io;
 
 use redb::{Database, ReadableDatabase, TableDefinition};
 use zipnet_core::committee::first_snapshot;
-use zipnet_core::id::{GroupId, PeerId, RaftId, StoreId};
+use zipnet_core::types::id::{GroupId, PeerId, RaftId, StoreId};
 use zipnet_facts::ExitCode;
 
 use crate::consensus::recording::{self, Voters};
 use crate::consensus::{Fault, LOG_FILE, MACHINE_FILE, OpenError, stored};
-use crate::founding::{self, Former, Inherited};
 use crate::integrity::{self, existing_table};
-use crate::kept::{Kept, OF_A_LOG, Reason};
+use crate::server::founding::{self, Former, Inherited};
+use crate::server::kept::{Kept, OF_A_LOG, Reason};
 use crate::world::{Disk, World, on_disk};
 use zipnet_link::control::Exit;
 
@@ -82,7 +82,7 @@ pub(super) struct Settled {
 const MEMBER_FILES: [&str; 4] = [founding::FILE, FILE, LOG_FILE, MACHINE_FILE];
 
 /// Reads the folder's store id, or creates one from `entropy`. Before that, it sets another group's log aside and restores
-/// a log that was [kept](crate::kept) for this group. `new_log` means that [`replace`] was just called.
+/// a log that was [kept](crate::server::kept) for this group. `new_log` means that [`replace`] was just called.
 pub(super) async fn settle<W: World>(
     world: &W,
     me: PeerId,

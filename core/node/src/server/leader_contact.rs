@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use zipnet_core::server::LATE;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 /// Four heartbeats.
 const SILENCE: Duration = Duration::from_secs(2);

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::{PeerId, RaftId, Role};
-use zipnet_core::message::Bundle;
-use zipnet_core::pad::End;
+use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::server::Input;
-use zipnet_core::time::Time;
-use zipnet_link::driver::{Counterparts, DialTargets, Handshake, Peers};
+use zipnet_core::types::id::{PeerId, RaftId, Role};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Bundle;
+use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Handshake, Peers};
 use zipnet_link::endpoint::{Entry, Gone, Linked};
 use zipnet_link::host::{Conn, Host, lock};
 
@@ -24,7 +24,7 @@ use crate::consensus::Transport;
 use crate::event::{Event, Observer};
 use crate::frame::{Frame, Hello, Refusal};
 use crate::host::{Node, NodeHost};
-use crate::quotes;
+use crate::services::quotes;
 use crate::world::{Channel, Connection, LinkError};
 
 /// After this much uptime, a server has learned the address of every other server that has one.
@@ -271,11 +271,11 @@ impl<W: Observer, C: Checks> Counterparts<NodeHost<W, C>> for ServerDriver<W, C>
         let report_data = |client: &Bundle| {
             Some(process(&node.own.instance, &client.peer, client.boot_key()?, &node.host.checks))
         };
-        let ends = registry.bundles().iter().map(|client| (End::from(client), || report_data(client)));
+        let ends = registry.bundles().iter().map(|client| (PadParty::from(client), || report_data(client)));
         node.counterparts.follow(now, registry.set().root, ends)
     }
 
-    fn unjudged(&self) -> Vec<End> {
+    fn unjudged(&self) -> Vec<PadParty> {
         lock(&self.member).server.unjudged()
     }
 
@@ -285,7 +285,7 @@ impl<W: Observer, C: Checks> Counterparts<NodeHost<W, C>> for ServerDriver<W, C>
         aggregators.chain(self.servers.keys().copied()).collect()
     }
 
-    fn judged(&mut self, _: &mut Node<W, C>, client: End, admitted: bool) {
+    fn judged(&mut self, _: &mut Node<W, C>, client: PadParty, admitted: bool) {
         lock(&self.member).handle(Input::ClientJudged { client, admitted });
     }
 }

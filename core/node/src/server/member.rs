@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee::{BadSnapshot, Transition};
-use zipnet_core::id::{PeerId, Round};
 use zipnet_core::machine::{Effect, Outbox, Report};
-use zipnet_core::message::Header;
 use zipnet_core::server::{Input, Server};
 use zipnet_core::step::Step;
+use zipnet_core::types::id::{PeerId, Round};
+use zipnet_core::wire::message::Header;
+use zipnet_link::drivers::machine::Machine as _;
 use zipnet_link::endpoint::Mailbox;
 use zipnet_link::host::Host;
-use zipnet_link::machine::Machine as _;
 
 use super::ServerEvent;
 use crate::consensus::{CorruptSnapshot, Machine, Members, Source};

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::{LogId, PeerId, RaftId, Role, StoreId};
 use zipnet_core::server;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{LogId, PeerId, RaftId, Role, StoreId};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Change;
 use zipnet_link::control::NoTransfer;
 use zipnet_link::endpoint::HOUSEKEEPING;
@@ -16,13 +16,13 @@ use zipnet_link::host::{Host, lock};
 use super::leader_contact::LeaderContact;
 use super::{ServerDriver, ServerEvent, view};
 use crate::admit::ConnectionId;
-use crate::believed::{Pointers, named};
 use crate::config::PeerAddress;
-use crate::consensus::{self, Believed, State};
+use crate::consensus::{self, AcceptedSenders, State};
 use crate::event::{Event, Observer};
 use crate::frame::Frame;
 use crate::host::Node;
-use crate::members::{Membership, membership_plan};
+use crate::server::accepted_senders::{Pointers, named};
+use crate::server::members::{Membership, membership_plan};
 
 /// A leader that has not heard from a majority for this long reports no leader, because the others may have elected a new
 /// one.
@@ -174,7 +174,12 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         } else {
             BTreeSet::new()
         };
-        self.raft.believe(Believed { pointed, named, retired, holds_vote: is_fresh && self.holds_vote() });
+        self.raft.believe(AcceptedSenders {
+            pointed,
+            named,
+            retired,
+            holds_vote: is_fresh && self.holds_vote(),
+        });
     }
 
     /// Passes the state of consensus to the machine. The leader also changes the membership.

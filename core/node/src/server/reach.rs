@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use zipnet_core::checks::Checks;
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
+use zipnet_link::connection::transport::IDLE_TIMEOUT;
 use zipnet_link::endpoint::BACKOFF_MAX;
 use zipnet_link::host::Host;
-use zipnet_link::transport::IDLE_TIMEOUT;
 
 use super::ServerDriver;
 use crate::consensus;
 use crate::event::{Event, Observer};
 use crate::frame::{FRAME_BYTES_MAX, Frame, VOTERS_LEN_MAX};
 use crate::host::Node;
-use crate::members::{CAUGHT_UP_LAG, cut_links, farther_reaching};
+use crate::server::members::{CAUGHT_UP_LAG, cut_links, farther_reaching};
 
 /// Leadership is transferred to a server that has reached more voters than the leader for this long.
 const TRANSFER_AFTER: Duration = Duration::from_secs(5);

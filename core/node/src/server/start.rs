@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee;
-use zipnet_core::id::{GroupId, PeerId, RaftId};
 use zipnet_core::server::{self, Server};
 use zipnet_core::step::Step;
+use zipnet_core::types::id::{GroupId, PeerId, RaftId};
 use zipnet_link::control::Exit;
 use zipnet_link::endpoint::{Mailbox, RESEND, Startup};
 use zipnet_link::host::{Host, lock};
@@ -27,8 +27,8 @@ use crate::consensus::{self, Consensus, Fault};
 use crate::event::{Event, Observer};
 use crate::gossip::Gossip;
 use crate::host::{Node, NodeHost};
-use crate::members::majority;
-use crate::survey::Survey;
+use crate::server::members::majority;
+use crate::services::survey::Survey;
 
 /// How long an orderly stop may take.
 const STOP_BUDGET: Duration = Duration::from_secs(4);

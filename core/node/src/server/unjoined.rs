@@ -4,19 +4,19 @@ use core::mem::{self, Discriminant};
 use std::collections::BTreeSet;
 
 use zipnet_core::checks::Checks;
-use zipnet_core::id::{PeerId, RaftId};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, RaftId};
+use zipnet_core::types::time::Time;
 use zipnet_link::endpoint::BACKOFF_MAX;
 use zipnet_link::host::Host;
 
 use super::{Restart, ServerDriver, ServerEvent};
 use crate::event::{Event, Observer};
-use crate::founding::{PATIENCE, Sight, Step, explain, step};
 use crate::host::Node;
+use crate::server::founding::{PATIENCE, Sight, Step, explain, step};
 
 const _: () = assert!(BACKOFF_MAX.as_secs() < PATIENCE.as_secs(), "a redial comes before the warning");
 
-/// The state of founding a log with other servers; see [`crate::founding`].
+/// The state of founding a log with other servers; see [`crate::server::founding`].
 #[derive(Debug, Default)]
 pub(super) struct Founding {
     /// The founders, including this server. Empty if it had no vote in the log that was set aside.
@@ -100,7 +100,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
     }
 
     /// Whether this server withholds its vote and accepts only a log until it has written a first entry itself. See
-    /// [`Believed::holds_vote`](crate::consensus::Believed::holds_vote).
+    /// [`AcceptedSenders::holds_vote`](crate::consensus::AcceptedSenders::holds_vote).
     pub(super) fn holds_vote(&self) -> bool {
         !self.founding.voters.is_empty()
             && !matches!(self.founding.next, Some(Step::Follow(_) | Step::MajorityLost(_)))

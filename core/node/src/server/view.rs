@@ -4,19 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee;
-use zipnet_core::id::{PeerId, RaftId, StoreId};
 use zipnet_core::machine::Abandonment;
-use zipnet_core::message::{Standing, Turnout};
 use zipnet_core::server::Server;
-use zipnet_core::time::Time;
-use zipnet_link::driver::Status;
+use zipnet_core::types::id::{PeerId, RaftId, StoreId};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{AnnouncedState, Turnout};
+use zipnet_link::endpoint::driver::Status;
 use zipnet_link::host::lock;
-use zipnet_link::own_rounds::series_status;
+use zipnet_link::status::own_rounds::series_status;
 
 use super::ServerDriver;
 use crate::event::Observer;
 use crate::host::{Node, NodeHost};
-use crate::members::ServerState;
+use crate::server::members::ServerState;
 use crate::status::{Awaits, Finalized, OpenRound, RecordView, View};
 
 impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
@@ -199,9 +199,9 @@ fn old_disks(voters: &BTreeSet<RaftId>, present: impl Iterator<Item = RaftId>) -
 /// The state of every server that the committee knows.
 pub(super) fn server_states<C: Checks>(committee: &committee::Committee<C>) -> BTreeMap<PeerId, ServerState> {
     let standing = |entry: &committee::Server| match entry.standing {
-        Standing::Registered => ServerState::Registered,
-        Standing::Departed => ServerState::Departed,
-        Standing::Leaving => ServerState::Leaving,
+        AnnouncedState::Registered => ServerState::Registered,
+        AnnouncedState::Departed => ServerState::Departed,
+        AnnouncedState::Leaving => ServerState::Leaving,
     };
     let known = committee.servers().iter().map(|(peer, entry)| (*peer, standing(entry)));
     let retired = committee.retired().iter().map(|peer| (*peer, ServerState::Retired));

@@ -14,7 +14,7 @@ use zipnet_node::consensus::guard::{COUNTER_MAX, TERM_AHEAD_MAX};
 use zipnet_node::consensus::types::{
     Entry, LogId, Membership, Payload, SnapshotMeta, StoredMembership, Vote,
 };
-use zipnet_node::consensus::{Believed, ChangeError, Command, Event, NodeId, Refusal, Role};
+use zipnet_node::consensus::{AcceptedSenders, ChangeError, Command, Event, NodeId, Refusal, Role};
 
 use super::{FOLLOW, Group, Node, block_on, change, eventually, heartbeat, id, send, send_reply};
 
@@ -34,7 +34,9 @@ fn whoever_is_no_member_is_refused_and_changes_nothing() {
         ];
         for number in 1..=3 {
             // Whatever points to it is no excuse for the first server, which was pointed to itself.
-            group.node(number).believe(Believed { pointed: [id(1)].into(), ..Believed::default() });
+            group
+                .node(number)
+                .believe(AcceptedSenders { pointed: [id(1)].into(), ..AcceptedSenders::default() });
             let before = group.node(number).state();
             for request in &requests {
                 let sent = send(&group.node(number), 9, request.clone());
@@ -60,8 +62,8 @@ fn whoever_is_about_to_found_a_group_gives_no_vote_before() {
         let group = Group::default();
         group.open(1).await;
         let voters: BTreeSet<_> = (1..=3).map(id).collect();
-        let named = || Believed { named: voters.clone(), ..Believed::default() };
-        group.node(1).believe(Believed { holds_vote: true, ..named() });
+        let named = || AcceptedSenders { named: voters.clone(), ..AcceptedSenders::default() };
+        group.node(1).believe(AcceptedSenders { holds_vote: true, ..named() });
         let first = ballot(1, 2, None, false);
         for request in [Request::Vote(first), Request::PreVote(first)] {
             assert_eq!(send(&group.node(1), 2, request), Err(Refusal::Busy));
@@ -116,7 +118,11 @@ fn what_is_refused_leaves_no_vote_behind_in_whoever_is_about_to_found_a_group() 
             let group = Group::default();
             group.open(1).await;
             let node = group.node(1);
-            node.believe(Believed { named: voters.clone(), holds_vote: true, ..Believed::default() });
+            node.believe(AcceptedSenders {
+                named: voters.clone(),
+                holds_vote: true,
+                ..AcceptedSenders::default()
+            });
             if send(&node, 2, request.clone()).is_ok() {
                 eventually("it is refused", || !group.refused(1).is_empty()).await;
             }
@@ -131,7 +137,7 @@ fn what_is_refused_leaves_no_vote_behind_in_whoever_is_about_to_found_a_group() 
 fn a_retired_voter_is_not_heard() {
     block_on(async {
         let group = Group::start(3).await;
-        let retired = Believed { retired: [id(2).peer].into(), ..Believed::default() };
+        let retired = AcceptedSenders { retired: [id(2).peer].into(), ..AcceptedSenders::default() };
         group.node(1).believe(retired);
         let vote = leader_vote(9, 2);
         let append = heartbeat(vote);
@@ -147,7 +153,7 @@ fn a_joiner_is_added_by_a_leader_that_its_pointer_names() {
         group.propose(0..10).await;
         group.open(4).await;
         let joiner = group.node(4);
-        joiner.believe(Believed { pointed: [id(2)].into(), ..Believed::default() });
+        joiner.believe(AcceptedSenders { pointed: [id(2)].into(), ..AcceptedSenders::default() });
         let leader = group.node(1);
         assert!(leader.is_leader());
         change(async || leader.add_learner(id(4)).await).await;
@@ -158,10 +164,14 @@ fn a_joiner_is_added_by_a_leader_that_its_pointer_names() {
         // What the server that it was pointed to says of the voters, the node passes on.
         let (_, voters) = group.node(2).voters();
         assert_eq!(voters, (1..=3).map(id).collect());
-        joiner.believe(Believed { pointed: [id(2)].into(), named: voters, ..Believed::default() });
+        joiner.believe(AcceptedSenders {
+            pointed: [id(2)].into(),
+            named: voters,
+            ..AcceptedSenders::default()
+        });
         group.settle(&[4], 10).await;
         // From here on its own log says who votes.
-        joiner.believe(Believed::default());
+        joiner.believe(AcceptedSenders::default());
         change(async || leader.change_voters((1..=4).map(id).collect(), false).await).await;
         group.propose(10..20).await;
         group.settle(&[1, 2, 3, 4], 20).await;
@@ -175,7 +185,7 @@ fn a_learner_may_stand_but_not_lead() {
         group.puppet(2);
         change(async || group.node(1).add_learner(id(2)).await).await;
         let node = group.node(1);
-        node.believe(Believed::default());
+        node.believe(AcceptedSenders::default());
         let term = node.state().term;
         let ballot = ballot(term + 1, 2, None, true);
         assert_eq!(send(&node, 2, Request::PreVote(ballot)), Ok(()));
@@ -366,7 +376,7 @@ fn no_message_of_a_member_stops_a_follower() {
         block_on(async {
             let (group, node) = followed_puppet().await;
             // Whatever memberships they make up: both are heard to the end.
-            node.believe(Believed { pointed: [id(1), id(3)].into(), ..Believed::default() });
+            node.believe(AcceptedSenders { pointed: [id(1), id(3)].into(), ..AcceptedSenders::default() });
             let mut random = Random(seed);
             let mut ids: BTreeMap<u64, LogId> = [(0, at(5, 0))].into();
             for turn in 0..700 {
@@ -583,7 +593,7 @@ async fn followed_puppet() -> (Group, Node) {
     let reply = ask(&group, &node, Request::Append { vote, prev: None, entries, commit }).await;
     assert_eq!(reply, Reply::Appended);
     eventually("it is applied", || node.state().applied == Some(0)).await;
-    node.believe(Believed::default());
+    node.believe(AcceptedSenders::default());
     (group, node)
 }
 
@@ -610,7 +620,7 @@ async fn led_by_puppets() -> Group {
         }
     };
     select(pin!(changing), pin!(answering)).await;
-    node.believe(Believed::default());
+    node.believe(AcceptedSenders::default());
     group
 }
 

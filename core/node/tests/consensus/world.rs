@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use openraft_rt_tokio::TokioRuntime;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_node::world::World;
 
 use crate::memory::Folder;

@@ -2,8 +2,8 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use crate::id::PeerId;
-use crate::time::Time;
+use crate::types::id::PeerId;
+use crate::types::time::Time;
 
 #[derive(Debug, Default)]
 pub(super) struct Absences {

@@ -8,8 +8,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::LiveRound;
 use crate::checks::{Check, Checks};
-use crate::id::PeerId;
 use crate::machine::{Outbox, Report};
+use crate::types::id::PeerId;
 
 /// How many first rounds a client is left out of after it has missed a repeat.
 pub const ROUNDS_LEFT_OUT: u32 = 16;

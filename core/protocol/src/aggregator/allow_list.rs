@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 use super::Aggregator;
 use super::delegating::refuse_bundle;
 use crate::checks::Checks;
-use crate::id::{Epoch, PeerId};
 use crate::machine::Outbox;
-use crate::refused::Refused;
-use crate::registry::ClientRegistry;
+use crate::types::id::{Epoch, PeerId};
+use crate::types::refused::Refused;
+use crate::wire::registry::ClientRegistry;
 
 #[derive(Debug, Default)]
 pub(super) struct AllowList {

@@ -8,12 +8,12 @@ use alloc::vec::Vec;
 
 use super::{Aggregator, HEADERS_KEPT};
 use crate::checks::Checks;
-use crate::countersign::{Countersignatures, Exchange, Topic};
-use crate::id::PeerId;
-use crate::key::Signature;
+use crate::crypto::key::Signature;
 use crate::machine::{Handled, Outbox};
-use crate::refused::Refused;
-use crate::time::Time;
+use crate::signatures::countersign::{Countersignatures, Exchange, Topic};
+use crate::types::id::PeerId;
+use crate::types::refused::Refused;
+use crate::types::time::Time;
 use crate::wire::SERVERS_MAX;
 
 /// How many countersignatures of each server are kept: two per round.

@@ -10,16 +10,16 @@ use alloc::vec::Vec;
 
 use super::paths::Paths;
 use super::{Aggregator, Client, LiveRound};
-use crate::bitmap::{Bitmap, index};
 use crate::checks::{Check, Checks};
-use crate::delegation::{Delegation, ROUNDS_MAX};
-use crate::id::{PeerId, Round};
 use crate::machine::{Deadline, Effect, Handled, Job, Outbox, Report};
-use crate::message::{Bundle, LiveHeader, Message};
-use crate::refused::Refused;
-use crate::registry::{CLIENTS_MAX, ClientRegistry};
-use crate::time::Time;
+use crate::signatures::delegation::{Delegation, ROUNDS_MAX};
+use crate::types::bitmap::{Bitmap, index};
+use crate::types::id::{PeerId, Round};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
 use crate::wire;
+use crate::wire::message::{Bundle, LiveHeader, Message};
+use crate::wire::registry::{CLIENTS_MAX, ClientRegistry};
 use crate::wire::relay::{Assignment, RegistryChange, RelayMessage, Sum};
 
 /// How many assignments for one round a relay may be sent per resend interval, while its clients keep arriving.

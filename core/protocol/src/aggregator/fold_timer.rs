@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use crate::time::Time;
+use crate::types::time::Time;
 
 /// The longest extension, in fold deadlines. With the defaults, that leaves 7 s of the round deadline to the servers.
 const EXTENSION_MAX: u32 = 3;

@@ -5,12 +5,12 @@ use alloc::vec::Vec;
 
 use super::{Aggregator, HEADERS_KEPT, Known, LiveRound, reason};
 use crate::checks::Checks;
-use crate::countersign::{Kind, Topic};
-use crate::id::{Digest, PeerId};
+use crate::machine::retry::Retry;
 use crate::machine::{Handled, Outbox};
-use crate::message::{Envelope, Header, LiveHeader, Message, Turnout};
-use crate::refused::Refused;
-use crate::retry::Retry;
+use crate::signatures::countersign::{Kind, Topic};
+use crate::types::id::{Digest, PeerId};
+use crate::types::refused::Refused;
+use crate::wire::message::{Envelope, Header, LiveHeader, Message, Turnout};
 
 impl<C: Checks> Aggregator<C> {
     /// A server says that a round is live.

@@ -11,21 +11,21 @@ use super::absentees::are_few;
 use super::fold_timer::FoldTimer;
 use super::participants::Participants;
 use super::{TURNOUT_PACE, Waiting};
-use crate::bitmap::{Bitmap, index};
 use crate::checks::{Check, Checks};
-use crate::fold::Fold;
-use crate::id::{Digest, PeerId, Round};
+use crate::layout::fold::Fold;
+use crate::machine::retry::Retry;
 use crate::machine::{Deadline, Effect, Job, Outbox, Report};
-use crate::message::{Aggregate, Envelope, Header, LiveHeader, Message, Turnout};
-use crate::refused::Refused;
-use crate::registry::ClientRegistry;
-use crate::retry::Retry;
-use crate::signed::is_majority;
-use crate::time::Time;
+use crate::signatures::signed::is_majority;
+use crate::types::bitmap::{Bitmap, index};
+use crate::types::id::{Digest, PeerId, Round};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
+use crate::wire::message::{Aggregate, Envelope, Header, LiveHeader, Message, Turnout};
+use crate::wire::registry::ClientRegistry;
 use crate::wire::{self, ShownHeader};
 
 #[derive(Debug)]
-pub(super) struct LiveRound {
+pub(crate) struct LiveRound {
     header: Header,
     /// The header with its signatures, encoded for clients.
     shown: ShownHeader,
@@ -65,7 +65,7 @@ enum Stage {
 
 impl LiveRound {
     /// Starts the fold under a verified header, in place of the `previous` round.
-    pub(super) fn new(
+    pub(crate) fn new(
         live: LiveHeader,
         digest: Digest,
         refused: Bitmap,
@@ -99,19 +99,19 @@ impl LiveRound {
         }
     }
 
-    pub(super) fn header(&self) -> &Header {
+    pub(crate) fn header(&self) -> &Header {
         &self.header
     }
 
-    pub(super) fn digest(&self) -> Digest {
+    pub(crate) fn digest(&self) -> Digest {
         self.digest
     }
 
-    pub(super) fn participants(&self) -> &Participants {
+    pub(crate) fn participants(&self) -> &Participants {
         &self.participants
     }
 
-    pub(super) fn eligible(&self) -> usize {
+    pub(crate) fn eligible(&self) -> usize {
         self.eligible
     }
 
@@ -119,17 +119,17 @@ impl LiveRound {
         matches!(self.stage, Stage::Folding(_))
     }
 
-    pub(super) fn is_pinned(&self) -> bool {
+    pub(crate) fn is_pinned(&self) -> bool {
         self.clients.is_some()
     }
 
     /// Supplies the registry that the header pins. Until then, no envelope is accepted.
-    pub(super) fn pin(&mut self, clients: ClientRegistry) {
+    pub(crate) fn pin(&mut self, clients: ClientRegistry) {
         self.clients = Some(clients);
     }
 
     /// Leaves these clients out of a pinned round, unless they are too many or the others cannot reach the floor.
-    pub(super) fn leave_out(
+    pub(crate) fn leave_out(
         &mut self,
         mut absentees: BTreeSet<PeerId>,
         checks: &impl Checks,
@@ -149,7 +149,7 @@ impl LiveRound {
 
     /// Makes a repeat wait for exactly the participants of the previous round of its series. If this process has not folded
     /// that round, the repeat takes no envelope, and its turnout counts every client as absent.
-    pub(super) fn continue_series(&mut self, previous: Option<Self>, checks: &impl Checks) {
+    pub(crate) fn continue_series(&mut self, previous: Option<Self>, checks: &impl Checks) {
         let first = |round: &Self| round.header.repeat.map_or(round.digest, |repeat| repeat.first);
         let previous = previous.filter(|previous| {
             first(previous) == first(self)
@@ -175,7 +175,7 @@ impl LiveRound {
 
     /// The clients that have not answered a repeat by the fold deadline. One that declines is not among them, because a server
     /// can give it a reason to.
-    pub(super) fn absentees(&self) -> impl Iterator<Item = PeerId> {
+    pub(crate) fn absentees(&self) -> impl Iterator<Item = PeerId> {
         let is_late = self.header.repeat.is_some() && self.is_folding() && self.told.is_some();
         let clients = self.clients.iter().filter(move |_| is_late).flat_map(ClientRegistry::iter);
         let is_missing = |place: u32| !self.refused.get(place) && !self.participants.has_answered(place);
@@ -183,13 +183,13 @@ impl LiveRound {
     }
 
     /// Admits and returns the clients that were left out, if the fold deadline has passed below the floor.
-    pub(super) fn recall(&mut self, now: Time, checks: &impl Checks) -> Vec<PeerId> {
+    pub(crate) fn recall(&mut self, now: Time, checks: &impl Checks) -> Vec<PeerId> {
         let is_needed = !self.left_out.is_empty() && self.timer.ends_at() <= now && !self.has_enough(checks);
         if is_needed { core::mem::take(&mut self.left_out).into_iter().collect() } else { Vec::new() }
     }
 
     /// Sends a client the header with its place, unless the fold is over.
-    pub(super) fn show(&self, client: PeerId, out: &mut Outbox) {
+    pub(crate) fn show(&self, client: PeerId, out: &mut Outbox) {
         if let (Stage::Folding(_), Some(clients)) = (&self.stage, &self.clients)
             && !self.is_orphan()
             && !self.left_out.contains(&client)
@@ -199,7 +199,7 @@ impl LiveRound {
     }
 
     /// Folds an envelope. Its signature is not checked, because the link authenticates the sender.
-    pub(super) fn add(
+    pub(crate) fn add(
         &mut self,
         from: PeerId,
         envelope: &Envelope<&[u8]>,
@@ -242,7 +242,7 @@ impl LiveRound {
     }
 
     /// Notes why a client takes no part.
-    pub(super) fn decline(&mut self, client: &PeerId, reason: Refused) {
+    pub(crate) fn decline(&mut self, client: &PeerId, reason: Refused) {
         let place = self.place_of(client);
         // A repeat does not depend on clients outside its series.
         if let Some(place) = place.filter(|place| self.header.repeat.is_none() || !self.refused.get(*place)) {
@@ -251,7 +251,7 @@ impl LiveRound {
     }
 
     /// See [`Aggregator::turnout`](super::Aggregator::turnout).
-    pub(super) fn turnout(&self, is_linked: impl Fn(&PeerId) -> bool) -> Option<Turnout> {
+    pub(crate) fn turnout(&self, is_linked: impl Fn(&PeerId) -> bool) -> Option<Turnout> {
         match &self.stage {
             Stage::Folding(_) if self.told.is_some() && self.tell_at == Time::NEVER => self.told.clone(),
             Stage::Folding(_) if self.told.is_some() => self.count_turnout(is_linked),
@@ -281,7 +281,7 @@ impl LiveRound {
 
     /// The turnout to send to the servers now, if the fold is late. It tells them that the round waits for clients and not
     /// for the aggregator.
-    pub(super) fn due_turnout(
+    pub(crate) fn due_turnout(
         &mut self,
         now: Time,
         resend: Duration,
@@ -307,7 +307,7 @@ impl LiveRound {
     }
 
     /// Ends the fold once all eligible clients are in, or its time is up and enough are in.
-    pub(super) fn finish(&mut self, now: Time, checks: &impl Checks, out: &mut Outbox) {
+    pub(crate) fn finish(&mut self, now: Time, checks: &impl Checks, out: &mut Outbox) {
         let count = self.participants.count();
         let expected = self.eligible.saturating_sub(self.left_out.len());
         if !self.is_folding() || !self.has_enough(checks) {
@@ -336,7 +336,7 @@ impl LiveRound {
     }
 
     /// Takes the signed aggregate from the keyring.
-    pub(super) fn signed(&mut self, aggregate: Aggregate, now: Time, out: &mut Outbox) {
+    pub(crate) fn signed(&mut self, aggregate: Aggregate, now: Time, out: &mut Outbox) {
         if matches!(self.stage, Stage::Signing) {
             let (round, participants) = (aggregate.round, aggregate.participants.count_ones());
             let (message, retry) = (wire::encode(&Message::Aggregate(aggregate)), Retry::at(now));
@@ -346,12 +346,12 @@ impl LiveRound {
     }
 
     /// The encoded aggregate, from its signature until a majority has applied it.
-    pub(super) fn unapplied_aggregate(&self) -> Option<&Arc<[u8]>> {
+    pub(crate) fn unapplied_aggregate(&self) -> Option<&Arc<[u8]>> {
         if let Stage::Forwarding { message, .. } = &self.stage { Some(message) } else { None }
     }
 
     /// Sends the aggregate, with backoff, to those of `servers` that have not applied it.
-    pub(super) fn forward<'a>(
+    pub(crate) fn forward<'a>(
         &mut self,
         now: Time,
         resend: Duration,
@@ -369,7 +369,7 @@ impl LiveRound {
     }
 
     /// A server has the aggregate in its log. A majority of the roster ends the round.
-    pub(super) fn applied_by(&mut self, server: PeerId, round: Round) {
+    pub(crate) fn applied_by(&mut self, server: PeerId, round: Round) {
         if let Stage::Forwarding { applied, .. } = &mut self.stage
             && round == self.header.round
         {
@@ -381,11 +381,11 @@ impl LiveRound {
         }
     }
 
-    pub(super) fn end(&mut self) {
+    pub(crate) fn end(&mut self) {
         self.stage = Stage::Over;
     }
 
-    pub(super) fn waiting(&self) -> Option<Waiting<'_>> {
+    pub(crate) fn waiting(&self) -> Option<Waiting<'_>> {
         let header = &self.header;
         let (since, missing) = match &self.stage {
             Stage::Folding(_) | Stage::Signing => (self.since, None),
@@ -399,7 +399,7 @@ impl LiveRound {
     }
 
     /// The earlier of `deadline` and this round's next timer.
-    pub(super) fn deadline(&self, deadline: Deadline, now: Time, checks: &impl Checks) -> Deadline {
+    pub(crate) fn deadline(&self, deadline: Deadline, now: Time, checks: &impl Checks) -> Deadline {
         let missing = || (!self.has_enough(checks)).then_some("more envelopes");
         match &self.stage {
             Stage::Folding(_) => deadline
@@ -410,12 +410,12 @@ impl LiveRound {
         }
     }
 
-    pub(super) fn check(&self) {
+    pub(crate) fn check(&self) {
         assert!(self.participants.count() <= self.eligible, "no more take part than may");
     }
 
     #[cfg(test)]
-    pub(super) fn parts_mut(&mut self) -> (&mut Header, &mut Participants) {
+    pub(crate) fn parts_mut(&mut self) -> (&mut Header, &mut Participants) {
         (&mut self.header, &mut self.participants)
     }
 }

@@ -3,17 +3,17 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::bitmap::{Bitmap, index};
 use crate::checks::Checks;
-use crate::id::{Digest, PeerId};
-use crate::key::Signature;
-use crate::message::Envelope;
-use crate::refused::Refused;
-use crate::signed::Signed;
+use crate::crypto::key::Signature;
+use crate::signatures::signed::Signed;
+use crate::types::bitmap::{Bitmap, index};
+use crate::types::id::{Digest, PeerId};
+use crate::types::refused::Refused;
+use crate::wire::message::Envelope;
 
 /// Clients by their place in the header's client set.
 #[derive(Clone, Debug)]
-pub(super) struct Participants {
+pub(crate) struct Participants {
     /// The keys of `folded`, and the clients in relays' sums.
     bitmap: Bitmap,
     /// The signature of each folded envelope. Its digest is computed only on a resend, which is rare.
@@ -43,7 +43,7 @@ impl Participants {
     }
 
     /// Constant time, unlike counting the bitmap.
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.folded.len().saturating_add(self.summed)
     }
 

@@ -5,10 +5,10 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::bitmap::Bitmap;
 use crate::checks::{Check, Checks};
-use crate::id::{Digest, PeerId};
-use crate::message::Header;
+use crate::types::bitmap::Bitmap;
+use crate::types::id::{Digest, PeerId};
+use crate::wire::message::Header;
 
 /// Clients are named by their places in the series' client set.
 #[derive(Debug, Default)]
@@ -52,9 +52,9 @@ impl Paths {
 mod tests {
     use super::*;
     use crate::checks::Strict;
-    use crate::coded::LotRange;
     use crate::committee::tests::cast::{Stage, Step};
-    use crate::series::Repeat;
+    use crate::layout::coded::LotRange;
+    use crate::wire::series::Repeat;
 
     #[test]
     fn a_path_holds_for_a_whole_series() {

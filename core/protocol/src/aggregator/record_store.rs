@@ -5,19 +5,19 @@ use core::time::Duration;
 
 use super::{RECORD_BYTES_KEPT, RECORD_PATIENCE, RECORDS_KEPT, RECORDS_PER_ANSWER};
 use crate::checks::Checks;
-use crate::id::{Digest, PeerId, Round};
 use crate::machine::Outbox;
-use crate::message::{Message, Record, RecordSignature};
-use crate::refused::Refused;
-use crate::retry::Retry;
-use crate::signed::SignedRecord;
-use crate::time::Time;
+use crate::machine::retry::Retry;
+use crate::signatures::signed::SignedRecord;
+use crate::types::id::{Digest, PeerId, Round};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
+use crate::wire::message::{Message, Record, RecordSignature};
 
 /// How often the missing signatures of a record are asked for although a later round is live.
 const EARLIER_ATTEMPTS: u32 = 3;
 
 #[derive(Debug, Default)]
-pub(super) struct RecordStore {
+pub(crate) struct RecordStore {
     records: BTreeMap<Round, Kept>,
     /// A record that clients may wait for and that is absent or unconfirmed.
     missing: Option<(Round, Retry)>,
@@ -33,15 +33,15 @@ struct Kept {
 
 impl RecordStore {
     /// Oldest first, each with its digest and whether it is confirmed.
-    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = (&Record, Digest, bool)> {
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (&Record, Digest, bool)> {
         self.records.values().map(|kept| (&*kept.signed.record, kept.signed.digest, kept.confirmed))
     }
 
-    pub(super) fn digest_of(&self, round: Round) -> Option<Digest> {
+    pub(crate) fn digest_of(&self, round: Round) -> Option<Digest> {
         self.records.get(&round).map(|kept| kept.signed.digest)
     }
 
-    pub(super) fn roster_of(&self, round: Round) -> Option<&[PeerId]> {
+    pub(crate) fn roster_of(&self, round: Round) -> Option<&[PeerId]> {
         self.records.get(&round).map(|kept| &kept.signed.record.servers[..])
     }
 
@@ -50,7 +50,7 @@ impl RecordStore {
     }
 
     /// Stores a record, and evicts the oldest ones beyond the limits.
-    pub(super) fn insert(&mut self, signed: SignedRecord) {
+    pub(crate) fn insert(&mut self, signed: SignedRecord) {
         self.records.insert(signed.record.round, Kept { signed, forwarded: false, confirmed: false });
         while self.records.len() > 1
             && (self.records.len() > RECORDS_KEPT || self.bytes() > RECORD_BYTES_KEPT)
@@ -64,7 +64,7 @@ impl RecordStore {
     }
 
     /// Ignores signatures of a record that is not stored: that is requested as a whole.
-    pub(super) fn add_signatures(
+    pub(crate) fn add_signatures(
         &mut self,
         signatures: &[RecordSignature],
         checks: &impl Checks,
@@ -75,7 +75,7 @@ impl RecordStore {
     }
 
     /// Sends each record to the clients once when it has a majority, and once when it has all signatures.
-    pub(super) fn forward<'a>(
+    pub(crate) fn forward<'a>(
         &mut self,
         clients: impl Iterator<Item = &'a PeerId> + Clone,
         out: &mut Outbox,
@@ -97,7 +97,7 @@ impl RecordStore {
     }
 
     /// Answers a request for the records from a round on.
-    pub(super) fn answer(&self, to: PeerId, from: Round, out: &mut Outbox) {
+    pub(crate) fn answer(&self, to: PeerId, from: Round, out: &mut Outbox) {
         for (_, kept) in self.records.range(from..).take(RECORDS_PER_ANSWER) {
             out.send(to, &kept.signed.message());
         }
@@ -107,7 +107,7 @@ impl RecordStore {
     ///
     /// An open request for the signatures of an earlier record is repeated instead. Short rounds would otherwise replace
     /// it before its first retry, and its answer includes the later records.
-    pub(super) fn expect(&mut self, previous: Round, now: Time) {
+    pub(crate) fn expect(&mut self, previous: Round, now: Time) {
         self.missing = match self.missing {
             Some((round, retry))
                 if round < previous
@@ -122,12 +122,12 @@ impl RecordStore {
         };
     }
 
-    pub(super) fn request_due(&self) -> Time {
+    pub(crate) fn request_due(&self) -> Time {
         self.missing.map_or(Time::NEVER, |(_, retry)| retry.due)
     }
 
     /// The round to request now, if any, and the number of earlier attempts.
-    pub(super) fn next_request(&mut self, now: Time, resend: Duration) -> Option<(Round, u32)> {
+    pub(crate) fn next_request(&mut self, now: Time, resend: Duration) -> Option<(Round, u32)> {
         let (round, mut retry) = self.missing.take_if(|(_, retry)| retry.due <= now)?;
         let attempts = Some(retry.attempts).filter(|attempts| *attempts < RECORD_PATIENCE)?;
         retry.again(now, resend);
@@ -135,12 +135,12 @@ impl RecordStore {
         Some((round, attempts))
     }
 
-    pub(super) fn check(&self) {
+    pub(crate) fn check(&self) {
         assert!(self.records.len() <= RECORDS_KEPT, "old records are forgotten");
     }
 
     #[cfg(test)]
-    pub(super) fn overfill(&mut self, signed: SignedRecord) {
+    pub(crate) fn overfill(&mut self, signed: SignedRecord) {
         let kept = Kept { signed, forwarded: true, confirmed: false };
         self.records.extend((0..100).map(|round| (Round(round), kept.clone())));
     }

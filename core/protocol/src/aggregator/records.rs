@@ -4,11 +4,11 @@ use alloc::sync::Arc;
 
 use super::{Aggregator, DISCLAIMED_PER_ANSWER, Known, listeners};
 use crate::checks::{Check, Checks};
-use crate::id::{PeerId, Round};
 use crate::machine::{Handled, Outbox};
-use crate::message::{Disclaimer, Record, RecordSignature};
-use crate::refused::Refused;
-use crate::signed::{Attributed, SignedRecord};
+use crate::signatures::signed::{Attributed, SignedRecord};
+use crate::types::id::{PeerId, Round};
+use crate::types::refused::Refused;
+use crate::wire::message::{Disclaimer, Record, RecordSignature};
 
 impl<C: Checks> Aggregator<C> {
     /// A server sent a finalized round.

@@ -6,14 +6,14 @@ use alloc::vec::Vec;
 use super::delegating::refuse_bundle;
 use super::{Aggregator, BATCH_PATIENCE, Batch, CLIENT_PENALTY};
 use crate::checks::Checks;
-use crate::id::{Counter, Epoch, LogId, PeerId, RegistryVersion, Role};
+use crate::machine::retry::Retry;
 use crate::machine::{Effect, Handled, Job, Outbox, Report};
-use crate::message::{Bundle, ClientBatch, ClientSet, Message};
-use crate::refused::Refused;
-use crate::registry::ClientRegistry;
-use crate::retry::Retry;
-use crate::signed::{Attributed, Signed, is_majority};
-use crate::time::Time;
+use crate::signatures::signed::{Attributed, Signed, is_majority};
+use crate::types::id::{Counter, Epoch, LogId, PeerId, RegistryVersion, Role};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
+use crate::wire::message::{Bundle, ClientBatch, ClientSet, Message};
+use crate::wire::registry::ClientRegistry;
 
 impl<C: Checks> Aggregator<C> {
     /// A client introduces itself.

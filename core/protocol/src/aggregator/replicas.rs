@@ -4,10 +4,10 @@ use alloc::collections::{BTreeSet, VecDeque};
 use core::time::Duration;
 
 use super::{CHANGE_PAUSE, REPLICAS_KEPT};
-use crate::id::{PeerId, RegistryVersion};
-use crate::message::ClientSet;
-use crate::registry::ClientRegistry;
-use crate::time::Time;
+use crate::types::id::{PeerId, RegistryVersion};
+use crate::types::time::Time;
+use crate::wire::message::ClientSet;
+use crate::wire::registry::ClientRegistry;
 
 #[derive(Debug, Default)]
 pub(super) struct Replicas {

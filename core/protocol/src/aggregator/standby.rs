@@ -7,10 +7,10 @@ use alloc::collections::BTreeSet;
 
 use super::{Absences, Aggregator, Replicas, listeners};
 use crate::checks::Checks;
-use crate::id::PeerId;
 use crate::machine::Outbox;
-use crate::message::Bundle;
-use crate::refused::Refused;
+use crate::types::id::PeerId;
+use crate::types::refused::Refused;
+use crate::wire::message::Bundle;
 
 /// The reason in *bundle refused* that tells a listed aggregator to stand by. Servers refuse no other bundle with it, and
 /// earlier releases can decode it.

@@ -7,7 +7,7 @@ use super::participants::Participants;
 use super::*;
 use crate::checks::Strict;
 use crate::committee::tests::cast::{Cast, LOG, OTHER_LOG, Stage as Committee, Step, complaint};
-use crate::key::Signature;
+use crate::crypto::key::Signature;
 
 /// An aggregator that folds a live round.
 fn folding() -> (Aggregator<Strict>, Committee) {
@@ -20,7 +20,7 @@ fn folding() -> (Aggregator<Strict>, Committee) {
         params: Cast::config().params,
         pins: vec![],
         bootstrap: vec![],
-        believed: Believed::default(),
+        believed: TrustedServers::default(),
         fold_deadline: Duration::from_secs(2),
         resend: Duration::from_secs(1),
         expire_after: Duration::from_secs(60),
@@ -69,7 +69,7 @@ fn every_flaw_of_an_aggregator_is_noticed() {
             it.headers.extend(core::iter::repeat_n(known, HEADERS_KEPT));
         }),
         ("old farewells are forgotten", |it, committee| {
-            let said = committee.cast.servers[1].announce(9, Standing::Leaving);
+            let said = committee.cast.servers[1].announce(9, AnnouncedState::Leaving);
             let said = said.verified(&Strict).unwrap().cloned();
             it.farewells.extend((0..100).map(|number| (PeerId([number; 32]), said)));
         }),

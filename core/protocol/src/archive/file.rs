@@ -8,16 +8,16 @@ use miniz_oxide::deflate::compress_to_vec;
 use miniz_oxide::inflate::decompress_to_vec_with_limit;
 
 use super::{Flaw, HEADER, Link, ROUNDS_PER_FILE, file_of};
-use crate::bitmap::index;
-use crate::broadcast::{fits, matches_tree};
-use crate::checkpoint::Note;
 use crate::checks::Checks;
-use crate::descriptor::Pins;
-use crate::id::{Digest, LogId, PeerId, Round};
-use crate::message::{Message, Record, RecordSignature};
-use crate::params::RoundParams;
-use crate::signed::SignedRecord;
+use crate::layout::params::RoundParams;
+use crate::signatures::checkpoint::Note;
+use crate::signatures::descriptor::Pins;
+use crate::signatures::signed::SignedRecord;
+use crate::types::bitmap::index;
+use crate::types::id::{Digest, LogId, PeerId, Round};
 use crate::wire;
+use crate::wire::broadcast::{fits, matches_tree};
+use crate::wire::message::{Message, Record, RecordSignature};
 
 /// Room beside the vector for the largest bitmap, and for the largest roster with its signatures.
 const OVERHEAD_MAX: usize = 128 << 10;

@@ -6,8 +6,8 @@ use core::fmt;
 use core::ops::RangeInclusive;
 
 use super::{Flaw, HEADER};
-use crate::id::{LogId, decode_hex};
-use crate::instance::Instance;
+use crate::types::id::{LogId, decode_hex};
+use crate::types::instance::Instance;
 
 /// What an archive claims to hold. It is not signed.
 #[derive(Clone, Debug, PartialEq, Eq)]

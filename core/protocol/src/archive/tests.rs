@@ -6,15 +6,15 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::*;
-use crate::bitmap::Bitmap;
 use crate::checks::Strict;
-use crate::descriptor::Pins;
-use crate::id::{Digest, LogId};
-use crate::key::{Identity, NodeSecret};
-use crate::message::Record;
-use crate::params::RoundParams;
-use crate::signed::SignedRecord;
-use crate::slot::{message_tree, write_slot};
+use crate::crypto::key::{Identity, NodeSecret};
+use crate::layout::params::RoundParams;
+use crate::layout::slot::{message_tree, write_slot};
+use crate::signatures::descriptor::Pins;
+use crate::signatures::signed::SignedRecord;
+use crate::types::bitmap::Bitmap;
+use crate::types::id::{Digest, LogId};
+use crate::wire::message::Record;
 
 const LOG: LogId = LogId([7; 32]);
 const PARAMS: &RoundParams = &RoundParams::DEFAULT;

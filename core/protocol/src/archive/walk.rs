@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 
 use super::{Entry, File, Flaw};
-use crate::id::{Digest, Round};
+use crate::types::id::{Digest, Round};
 
 /// Names a record that is known to be authentic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

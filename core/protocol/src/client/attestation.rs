@@ -3,9 +3,9 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::id::Digest;
-use crate::message::{Header, RosterServer};
-use crate::pad::End;
+use crate::crypto::pad::PadParty;
+use crate::types::id::Digest;
+use crate::wire::message::{Header, RosterServer};
 
 /// Results are kept for two rosters, so that rosters shown in between do not evict those of the last sealed round.
 #[derive(Default)]
@@ -16,7 +16,7 @@ pub(super) struct Attestations {
     sealed: Vec<RosterServer>,
     /// The headers that introduced `shown` and `sealed`.
     headers: [Digest; 2],
-    admitted: BTreeMap<End, bool>,
+    admitted: BTreeMap<PadParty, bool>,
 }
 
 impl Attestations {
@@ -26,16 +26,16 @@ impl Attestations {
         self.shown.iter().chain(self.sealed.iter().filter(move |server| !listed(server)))
     }
 
-    pub(super) fn unverified(&self) -> Vec<End> {
-        self.servers().map(End::from).filter(|server| !self.admitted.contains_key(server)).collect()
+    pub(super) fn unverified(&self) -> Vec<PadParty> {
+        self.servers().map(PadParty::from).filter(|server| !self.admitted.contains_key(server)).collect()
     }
 
     pub(super) const fn headers(&self) -> [Digest; 2] {
         self.headers
     }
 
-    pub(super) fn verified(&mut self, server: End, admitted: bool) {
-        if self.servers().any(|listed| End::from(listed) == server) {
+    pub(super) fn verified(&mut self, server: PadParty, admitted: bool) {
+        if self.servers().any(|listed| PadParty::from(listed) == server) {
             self.admitted.insert(server, admitted);
         }
     }
@@ -48,7 +48,7 @@ impl Attestations {
             header
                 .servers
                 .iter()
-                .any(|listed| End::from(listed) == End::from(known) && key(listed) != key(known))
+                .any(|listed| PadParty::from(listed) == PadParty::from(known) && key(listed) != key(known))
         };
         self.shown.iter().chain(&self.sealed).any(conflicts)
     }
@@ -59,7 +59,7 @@ impl Attestations {
             (self.shown, self.headers[0]) = (header.servers.clone(), digest);
             self.prune();
         }
-        let mut results = self.shown.iter().map(|server| self.admitted.get(&End::from(server)).copied());
+        let mut results = self.shown.iter().map(|server| self.admitted.get(&PadParty::from(server)).copied());
         if results.clone().any(|result| result == Some(false)) {
             return Some(false);
         }
@@ -74,7 +74,7 @@ impl Attestations {
     }
 
     fn prune(&mut self) {
-        let wanted: BTreeSet<End> = self.servers().map(End::from).collect();
+        let wanted: BTreeSet<PadParty> = self.servers().map(PadParty::from).collect();
         self.admitted.retain(|server, _| wanted.contains(server));
     }
 

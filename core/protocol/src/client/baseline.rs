@@ -4,10 +4,10 @@ use alloc::collections::BTreeSet;
 
 use super::FAREWELLS_MAX;
 use crate::checks::Checks;
-use crate::id::{LogId, PeerId};
-use crate::message::{Announcement, Header, Standing};
-use crate::refused::Refused;
-use crate::signed::Attributed;
+use crate::signatures::signed::Attributed;
+use crate::types::id::{LogId, PeerId};
+use crate::types::refused::Refused;
+use crate::wire::message::{AnnouncedState, Announcement, Header};
 
 /// The largest accepted roster. It shrinks only by retirement notices that the servers have signed.
 #[derive(Default)]
@@ -42,7 +42,7 @@ impl Baseline {
         if self.retired.contains(&key) {
             return Ok(());
         }
-        if notice.standing != Standing::Leaving {
+        if notice.standing != AnnouncedState::Leaving {
             return Err(Refused::Malformed);
         }
         notice.verified(checks)?;

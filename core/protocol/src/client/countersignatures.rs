@@ -9,14 +9,14 @@ use alloc::vec::Vec;
 
 use super::Client;
 use crate::checks::{Check, Checks};
-use crate::countersign::{Countersignatures, Exchange, Kind, Topic};
-use crate::id::{Digest, PeerId, Round};
+use crate::machine::retry::Retry;
 use crate::machine::{Handled, Outbox};
-use crate::message::{Disclaimer, Header, LiveHeader, Record, RosterServer};
-use crate::refused::Refused;
-use crate::retry::Retry;
-use crate::signed::Signed;
-use crate::time::Time;
+use crate::signatures::countersign::{Countersignatures, Exchange, Kind, Topic};
+use crate::signatures::signed::Signed;
+use crate::types::id::{Digest, PeerId, Round};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
+use crate::wire::message::{Disclaimer, Header, LiveHeader, Record, RosterServer};
 
 /// How many received sets are kept. They use another channel than what they cover, and usually arrive first.
 const RECENT_MAX: usize = 8;

@@ -5,12 +5,12 @@ use alloc::sync::Arc;
 
 use super::{Client, Current, LOGS_MAX, Untrusted};
 use crate::aggregator::reason;
-use crate::bitmap::{Bitmap, index};
 use crate::checks::{Check, Checks};
-use crate::id::{Digest, Epoch, LogId, PeerId};
 use crate::machine::{Effect, Handled, Job, Outbox, Report};
-use crate::message::{Header, LiveHeader, Message, Proof};
-use crate::refused::Refused;
+use crate::types::bitmap::{Bitmap, index};
+use crate::types::id::{Digest, Epoch, LogId, PeerId};
+use crate::types::refused::Refused;
+use crate::wire::message::{Header, LiveHeader, Message, Proof};
 
 impl<C: Checks> Client<C> {
     pub(super) fn floor_in(&self, log: LogId) -> usize {

@@ -4,13 +4,13 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 
 use super::{Client, Kept, RECORD_PATIENCE, ROUNDS_KEPT};
-use crate::broadcast;
 use crate::checks::{Check, Checks};
-use crate::id::{PeerId, Round};
 use crate::machine::{Handled, Outbox, Report};
-use crate::message::{Record, RecordSignature};
-use crate::refused::Refused;
-use crate::signed::SignedRecord;
+use crate::signatures::signed::SignedRecord;
+use crate::types::id::{PeerId, Round};
+use crate::types::refused::Refused;
+use crate::wire::broadcast;
+use crate::wire::message::{Record, RecordSignature};
 
 impl<C: Checks> Client<C> {
     /// A finalized round.

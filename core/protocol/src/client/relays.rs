@@ -7,15 +7,15 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::Client;
 use crate::checks::{Check, Checks};
-use crate::countersign::Exchange;
-use crate::delegation::Delegation;
-use crate::id::{PeerId, Round};
 use crate::machine::{Handled, Outbox};
-use crate::message::Header;
-use crate::refused::Refused;
-use crate::signed::{Attributed, Verified};
-use crate::time::Time;
+use crate::signatures::countersign::Exchange;
+use crate::signatures::delegation::Delegation;
+use crate::signatures::signed::{Attributed, Verified};
+use crate::types::id::{PeerId, Round};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
 use crate::wire::DecodeError;
+use crate::wire::message::Header;
 use crate::wire::relay::RelayMessage;
 
 #[derive(Debug, Default)]

@@ -6,14 +6,14 @@ use core::hint::black_box;
 
 use super::{Awaited, Client, DISCLAIM_PATIENCE, ROUNDS_KEPT};
 use crate::checks::{Check, Checks};
-use crate::coded::Entry;
-use crate::id::{Digest, PeerId, Round};
+use crate::layout::coded::Entry;
+use crate::layout::slot::{Payload, SlotLayout};
 use crate::machine::{Effect, Handled, Outbox, Outcome, Report, RequestId};
-use crate::message::{Disclaimer, Envelope, Message, Record};
-use crate::refused::Refused;
-use crate::signed::Attributed;
-use crate::slot::{Payload, SlotLayout};
+use crate::signatures::signed::Attributed;
+use crate::types::id::{Digest, PeerId, Round};
+use crate::types::refused::Refused;
 use crate::wire;
+use crate::wire::message::{Disclaimer, Envelope, Message, Record};
 
 impl<C: Checks> Client<C> {
     pub(super) fn publish(&mut self, request: RequestId, payload: &[u8], out: &mut Outbox) {

@@ -6,9 +6,9 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::ATTEMPTS_MAX;
-use crate::id::Round;
+use crate::layout::slot::Payload;
 use crate::machine::{Outbox, Outcome, Report, RequestId};
-use crate::slot::Payload;
+use crate::types::id::Round;
 
 /// Messages whose outcome is not known, by sequence number. A retry keeps its position.
 #[derive(Default)]

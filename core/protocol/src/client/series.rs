@@ -9,14 +9,14 @@ use alloc::sync::Arc;
 use core::hint::black_box;
 
 use super::{Awaited, Client};
-use crate::broadcast::Contents;
 use crate::checks::{Check, Checks};
-use crate::coded::Entry;
-use crate::id::{Digest, Epoch, Round};
+use crate::layout::coded::Entry;
+use crate::layout::slot::Payload;
 use crate::machine::{Job, Outbox, Outcome, RequestId};
-use crate::message::{Header, Record};
-use crate::slot::Payload;
-use crate::time::Time;
+use crate::types::id::{Digest, Epoch, Round};
+use crate::types::time::Time;
+use crate::wire::broadcast::Contents;
+use crate::wire::message::{Header, Record};
 
 /// A client leaves a series if no repeat follows its last record within this many resend intervals.
 pub const SERIES_PATIENCE: u32 = 60;

@@ -7,10 +7,10 @@ use alloc::collections::BTreeSet;
 
 use super::Client;
 use crate::checks::Checks;
-use crate::id::PeerId;
 use crate::machine::Outbox;
-use crate::message::Message;
-use crate::time::Time;
+use crate::types::id::PeerId;
+use crate::types::time::Time;
+use crate::wire::message::Message;
 
 /// How many resend intervals may pass without a trusted header.
 const SILENCE: u32 = 10;

@@ -6,16 +6,16 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::{Applied, Committee, OpenRound, State};
-use crate::bitmap::Bitmap;
-use crate::broadcast;
 use crate::checks::{Check, Checks};
-use crate::coded::Code;
-use crate::id::Digest;
-use crate::message::{Header, RosterServer};
-use crate::params::RoundParams;
-use crate::refused::Refused;
-use crate::registry::ClientRegistry;
-use crate::series::{Repeat, Schedule};
+use crate::layout::coded::Code;
+use crate::layout::params::RoundParams;
+use crate::types::bitmap::Bitmap;
+use crate::types::id::Digest;
+use crate::types::refused::Refused;
+use crate::wire::broadcast;
+use crate::wire::message::{Header, RosterServer};
+use crate::wire::registry::ClientRegistry;
+use crate::wire::series::{Repeat, Schedule};
 
 /// A series with undelivered lots.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -13,11 +13,11 @@ use serde::Serialize;
 
 use super::{CANDIDATES_MAX, Committee, FAREWELLS_KEPT, OpenRound, RECORDS_KEPT, Series, Server, State};
 use crate::checks::{Check, Checks};
-use crate::id::{LogId, PeerId, Role, Round};
-use crate::message::Standing;
-use crate::params::RoundParams;
-use crate::signed::{Attributed, SignedRecord};
+use crate::layout::params::RoundParams;
+use crate::signatures::signed::{Attributed, SignedRecord};
+use crate::types::id::{LogId, PeerId, Role, Round};
 use crate::wire::is_canonical;
+use crate::wire::message::AnnouncedState;
 
 /// Numbers that only rise are refused from here on: whatever counts on from a snapshot must not come to the end of its
 /// range.
@@ -244,7 +244,7 @@ impl State {
             ("a server that is barred", !self.servers.keys().any(barred)),
             (
                 "a farewell of somebody who stays, or to another log",
-                self.farewells.iter().all(|word| word.standing == Standing::Leaving && word.log == log),
+                self.farewells.iter().all(|word| word.standing == AnnouncedState::Leaving && word.log == log),
             ),
             (
                 "an aggregator of another role",

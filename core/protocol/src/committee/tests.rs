@@ -8,9 +8,9 @@ use std::format;
 
 use super::*;
 use crate::checks::Strict;
-use crate::id::{Epoch, RegistryVersion};
-use crate::key::{PublicKey, Signature};
-use crate::message::Floors;
+use crate::crypto::key::{PublicKey, Signature};
+use crate::types::id::{Epoch, RegistryVersion};
+use crate::wire::message::Floors;
 
 mod aggregators;
 pub(crate) mod cast;

@@ -3,10 +3,11 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::bitmap::Bitmap;
-use crate::id::{Digest, Epoch, LogId, PeerId, RegistryVersion, Round};
-use crate::machine::Abandonment;
-use crate::message::{Header, Record};
+use serde::{Deserialize, Serialize};
+
+use crate::types::bitmap::Bitmap;
+use crate::types::id::{Digest, Epoch, LogId, PeerId, RegistryVersion, Round};
+use crate::wire::message::{Header, Record};
 
 /// A change of the replicated state, as every server sees it.
 #[derive(Clone, Debug)]
@@ -153,4 +154,35 @@ pub enum Transition {
         /// Whom.
         client: PeerId,
     },
+}
+
+/// Why a round was abandoned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Abandonment {
+    /// Some rostered server did not sign the header in time.
+    Unsigned,
+    /// No valid aggregate came in time.
+    NoAggregate,
+    /// The same, and the aggregator has said that too few envelopes had come.
+    TooFewEnvelopes,
+    /// Some rostered server gave no partial in time, left or took a new key.
+    MissingPartial,
+}
+
+impl Abandonment {
+    /// All of them, in declaration order.
+    pub const ALL: [Self; 4] =
+        [Self::Unsigned, Self::NoAggregate, Self::TooFewEnvelopes, Self::MissingPartial];
+
+    /// The stable name.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Unsigned => "unsigned",
+            Self::NoAggregate => "no-aggregate",
+            Self::TooFewEnvelopes => "too-few-envelopes",
+            Self::MissingPartial => "missing-partial",
+        }
+    }
 }

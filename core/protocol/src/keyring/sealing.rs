@@ -5,15 +5,15 @@ use alloc::vec::Vec;
 
 use super::{Heads, Keyring, end};
 use crate::checks::{Check, Checks, Mixed, Mixture};
-use crate::coded::{Entry, LotRange};
-use crate::id::{Digest, Epoch};
-use crate::key::Signature;
+use crate::crypto::key::Signature;
+use crate::crypto::pad::{PadParty, PairKey, pair_key};
+use crate::layout::coded::{Entry, LotRange};
+use crate::layout::seal::{seal, seal_coded};
+use crate::layout::slot::Payload;
 use crate::machine::Done;
-use crate::message::{Envelope, Header};
-use crate::pad::{End, PairKey, pair_key};
-use crate::seal::{seal, seal_coded};
-use crate::signed::Signed;
-use crate::slot::Payload;
+use crate::signatures::signed::Signed;
+use crate::types::id::{Digest, Epoch};
+use crate::wire::message::{Envelope, Header};
 
 impl<C: Checks> Keyring<C> {
     pub(super) fn seal(&mut self, header: &Header, epoch: Epoch, payload: &Payload, cover: bool) -> Done {
@@ -62,8 +62,8 @@ impl<C: Checks> Keyring<C> {
         let me = self.peer();
         let round = self.round.as_mut().filter(|keys| keys.announced_by(epoch))?;
         let (checks, group) = (&self.checks, header.group);
-        let own = end(checks, End { peer: me, round_key: round.public });
-        let servers = header.servers.iter().map(|server| end(checks, End::from(server)));
+        let own = end(checks, PadParty { peer: me, round_key: round.public });
+        let servers = header.servers.iter().map(|server| end(checks, PadParty::from(server)));
         round
             .pairs
             .with(&round.secret, group, servers, |shared, server| pair_key(shared, &own, server, &group))

@@ -8,12 +8,16 @@ use alloc::vec::Vec;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::bitmap::{Bitmap, PLACES_MAX, index};
-use crate::digest::{Context, Fields};
-use crate::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
-use crate::key::{PublicKey, Signature, verify};
-use crate::message::{Announcement, ClientRefusal, ClientSet, Floors, Previous, Standing, Testimony};
-use crate::params::RoundParams;
+use crate::crypto::digest::{Context, Fields};
+use crate::crypto::key::{PublicKey, Signature, verify};
+use crate::layout::params::RoundParams;
+use crate::types::bitmap::{Bitmap, PLACES_MAX, index};
+use crate::types::id::{
+    Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId,
+};
+use crate::wire::message::{
+    AnnouncedState, Announcement, ClientRefusal, ClientSet, Floors, Previous, Testimony,
+};
 
 /// The first byte of every command.
 const WIRE_VERSION: u8 = 1;
@@ -176,7 +180,7 @@ pub struct Record {
     pub participants: Participants,
     /// The roster.
     pub servers: Vec<PeerId>,
-    /// The slots, which [`crate::slot::read_slots`] reads.
+    /// The slots, which [`crate::layout::slot::read_slots`] reads.
     #[serde(with = "serde_bytes")]
     pub broadcast: Vec<u8>,
     /// The digest of the previous record; zero for the first.
@@ -294,7 +298,7 @@ impl Command {
 pub(super) struct Server {
     pub(super) bundle: Bundle,
     pub(super) counter: Counter,
-    pub(super) standing: Standing,
+    pub(super) standing: AnnouncedState,
     pub(super) testimonies: BTreeSet<PeerId>,
     pub(super) _refusal_counter: Counter,
 }

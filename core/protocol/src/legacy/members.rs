@@ -4,9 +4,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::format::{Approval, Bundle, Candidate, Command, Server, State};
 use crate::checks::Strict;
-use crate::id::{Counter, PeerId, Role};
-use crate::message::{Announcement, Standing, Testimony};
-use crate::signed::{Attributed, is_majority};
+use crate::signatures::signed::{Attributed, is_majority};
+use crate::types::id::{Counter, PeerId, Role};
+use crate::wire::message::{AnnouncedState, Announcement, Testimony};
 
 /// How many candidates for aggregator were remembered at a time.
 const CANDIDATES_MAX: usize = 8;
@@ -37,7 +37,7 @@ impl Members {
     }
 
     pub(super) fn retired(&self) -> BTreeSet<PeerId> {
-        let leaving = self.servers.iter().filter(|(_, server)| server.standing == Standing::Leaving);
+        let leaving = self.servers.iter().filter(|(_, server)| server.standing == AnnouncedState::Leaving);
         leaving.map(|(peer, _)| peer).chain(&self.retired).copied().collect()
     }
 
@@ -48,8 +48,8 @@ impl Members {
     pub(super) fn apply(&mut self, command: &Command) {
         match command {
             Command::RegisterServer { bundle, announcement } => self.register(bundle, announcement),
-            Command::DepartServer(announcement) => self.announce(announcement, Standing::Departed),
-            Command::RetireServer(announcement) => self.announce(announcement, Standing::Leaving),
+            Command::DepartServer(announcement) => self.announce(announcement, AnnouncedState::Departed),
+            Command::RetireServer(announcement) => self.announce(announcement, AnnouncedState::Leaving),
             Command::TestifyDead(testimony) => self.testify(testimony),
             Command::ApproveAggregator(approval) => self.approve(approval),
             Command::StartLog { .. }
@@ -66,9 +66,9 @@ impl Members {
     fn register(&mut self, bundle: &Bundle, announcement: &Announcement) {
         let Announcement { server, epoch, counter, standing, .. } = *announcement;
         let is_newer = |known: &Server| {
-            epoch > known.bundle.epoch && counter > known.counter && known.standing != Standing::Leaving
+            epoch > known.bundle.epoch && counter > known.counter && known.standing != AnnouncedState::Leaving
         };
-        if (server, epoch, standing) == (bundle.peer, bundle.epoch, Standing::Registered)
+        if (server, epoch, standing) == (bundle.peer, bundle.epoch, AnnouncedState::Registered)
             && self.voters.contains(&server)
             && !self.retired.contains(&server)
             && self.servers.get(&server).is_none_or(is_newer)
@@ -81,7 +81,7 @@ impl Members {
         }
     }
 
-    fn announce(&mut self, announcement: &Announcement, standing: Standing) {
+    fn announce(&mut self, announcement: &Announcement, standing: AnnouncedState) {
         let Some(server) = self.servers.get_mut(&announcement.server) else { return };
         if announcement.standing != standing
             || server.standing == standing
@@ -91,7 +91,7 @@ impl Members {
         {
             return;
         }
-        if server.standing == Standing::Registered {
+        if server.standing == AnnouncedState::Registered {
             (server.counter, server.standing) = (announcement.counter, standing);
         } else {
             // It has now announced both its retirement and its departure.

@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 
 use super::StoredRecord;
 use super::format::{Applied, Command, Header, Partial, Record, State};
-use crate::fold::xor_into;
-use crate::id::{Digest, PeerId};
+use crate::layout::fold::xor_into;
+use crate::types::id::{Digest, PeerId};
 
 #[derive(Debug, Default)]
 pub(super) struct Rounds {

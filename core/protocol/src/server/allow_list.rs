@@ -10,10 +10,10 @@ use alloc::vec::Vec;
 
 use super::{Server, Want};
 use crate::checks::Checks;
-use crate::id::{PeerId, Role};
-use crate::message::Bundle;
-use crate::registry::ClientRegistry;
-use crate::signed::Attributed;
+use crate::signatures::signed::Attributed;
+use crate::types::id::{PeerId, Role};
+use crate::wire::message::Bundle;
+use crate::wire::registry::ClientRegistry;
 
 #[derive(Debug)]
 pub(super) struct AllowList {

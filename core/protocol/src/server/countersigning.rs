@@ -4,13 +4,13 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
 use super::Server;
-use crate::bitmap::Bitmap;
 use crate::checks::Checks;
-use crate::countersign::{Countersignatures, Exchange, Request};
-use crate::id::{Digest, PeerId};
 use crate::machine::{Effect, Job, Outbox};
-use crate::message::Record;
-use crate::refused::Refused;
+use crate::signatures::countersign::{Countersignatures, Exchange, Request};
+use crate::types::bitmap::Bitmap;
+use crate::types::id::{Digest, PeerId};
+use crate::types::refused::Refused;
+use crate::wire::message::Record;
 
 /// How many countersignatures are kept for resending: two per round, for as many rounds as a client waits.
 const KEPT: usize = 32;

@@ -5,8 +5,8 @@
 
 use crate::checks::Checks;
 use crate::committee::Committee;
-use crate::id::{Digest, PeerId, Round};
-use crate::message::{Header, Record};
+use crate::types::id::{Digest, PeerId, Round};
+use crate::wire::message::{Header, Record};
 
 /// How many openings must contradict this server's state. A single one may be the leader's own mistake.
 const CONTRADICTIONS_MIN: u32 = 2;

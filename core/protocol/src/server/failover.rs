@@ -17,11 +17,11 @@ use core::time::Duration;
 use super::{RequestKind, Server, Want};
 use crate::aggregator::STAND_BY;
 use crate::checks::Checks;
-use crate::id::PeerId;
 use crate::machine::{Abandonment, Outbox};
-use crate::message::{Bundle, Message};
-use crate::signed::Verified;
-use crate::time::Time;
+use crate::signatures::signed::Verified;
+use crate::types::id::PeerId;
+use crate::types::time::Time;
+use crate::wire::message::{Bundle, Message};
 
 /// How long the aggregator may be silent while a standby keeps answering.
 const SILENCE: Duration = Duration::from_secs(4);

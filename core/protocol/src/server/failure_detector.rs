@@ -3,8 +3,8 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::{PROBES_MIN, REPORTED_DEAD_MIN};
-use crate::id::PeerId;
-use crate::time::Time;
+use crate::types::id::PeerId;
+use crate::types::time::Time;
 
 #[derive(Debug, Default)]
 pub(super) struct FailureDetector {

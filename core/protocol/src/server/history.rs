@@ -5,13 +5,13 @@ use alloc::vec::Vec;
 use super::{Abandoned, LATE, Server, Want, kind};
 use crate::checks::{Check, Checks};
 use crate::committee::Transition;
-use crate::countersign::Request;
-use crate::id::{Digest, PeerId, Round};
 use crate::machine::{Abandonment, Outbox, Report};
-use crate::message::{Command, Message};
-use crate::refused::Refused;
-use crate::time::Time;
+use crate::signatures::countersign::Request;
+use crate::types::id::{Digest, PeerId, Round};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
 use crate::wire;
+use crate::wire::message::{Command, Message};
 
 impl<C: Checks> Server<C> {
     /// Whether committed openings keep contradicting this server's state, and the round that the first of them named.

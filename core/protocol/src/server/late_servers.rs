@@ -3,8 +3,8 @@
 use alloc::collections::BTreeMap;
 
 use super::SILENCE_MAX;
-use crate::id::PeerId;
-use crate::message::Header;
+use crate::types::id::PeerId;
+use crate::wire::message::Header;
 
 #[derive(Debug, Default)]
 pub(super) struct LateServers(BTreeMap<PeerId, Backoff>);

@@ -6,13 +6,13 @@ use alloc::vec::Vec;
 use super::{Server, Stopping, Want};
 use crate::checks::{Check, Checks};
 use crate::committee::{self, Committee, OpenRound};
-use crate::id::{Epoch, LogId, PeerId, Role};
+use crate::crypto::pad::PadParty;
 use crate::machine::{Effect, Job, Outbox};
-use crate::message::{Announcement, Command, Message, Standing};
-use crate::pad::End;
-use crate::registry::ClientRegistry;
-use crate::signed::Attributed;
-use crate::time::Time;
+use crate::signatures::signed::Attributed;
+use crate::types::id::{Epoch, LogId, PeerId, Role};
+use crate::types::time::Time;
+use crate::wire::message::{AnnouncedState, Announcement, Command, Message};
+use crate::wire::registry::ClientRegistry;
 
 impl<C: Checks> Server<C> {
     /// Keeps what a server says of its own leaving until the log has it: whoever says so may be gone before anybody leads.
@@ -21,9 +21,9 @@ impl<C: Checks> Server<C> {
             return;
         };
         let fits = match announcement.standing {
-            Standing::Registered => false,
-            Standing::Departed => matches!(command, Command::DepartServer(_)),
-            Standing::Leaving => matches!(command, Command::RetireServer(_)),
+            AnnouncedState::Registered => false,
+            AnnouncedState::Departed => matches!(command, Command::DepartServer(_)),
+            AnnouncedState::Leaving => matches!(command, Command::RetireServer(_)),
         };
         let is_own = announcement.server == from;
         if fits
@@ -63,7 +63,7 @@ impl<C: Checks> Server<C> {
         let unreachable = self.detector.is_unreachable(server) || (!known.takes_part() && !linked);
         let declared = self.detector.is_suspected(server, self.now);
         // Who leaves and has lost its vote gets no more entries, even if it is linked, and does not get the vote back.
-        let left = known.standing == Standing::Leaving
+        let left = known.standing == AnnouncedState::Leaving
             && (!linked && unreachable || !self.committee.voters().contains(server));
         left || (declared && (unreachable || !self.checks.enforce(Check::ProbedDead)))
     }
@@ -87,7 +87,7 @@ impl<C: Checks> Server<C> {
     }
 
     /// What came of a client's evidence. Whoever is judged after it has gone, or has taken another key, is judged for nothing.
-    pub(super) fn client_judged(&mut self, client: End, admitted: bool) {
+    pub(super) fn client_judged(&mut self, client: PadParty, admitted: bool) {
         if !is_registered(self.committee.clients(), &client) {
             return;
         }
@@ -103,13 +103,13 @@ impl<C: Checks> Server<C> {
     pub(super) fn forget_clients(&mut self) {
         let (clients, open) = (self.committee.clients(), self.committee.open());
         // The open round is over those who were there when it was opened.
-        let is_open = |client: &End| open.is_some_and(|open| is_registered(&open.clients, client));
+        let is_open = |client: &PadParty| open.is_some_and(|open| is_registered(&open.clients, client));
         self.judged.retain(|client, _| is_registered(clients, client) || is_open(client));
     }
 
     /// The registered clients whose evidence was not judged yet, if it is asked for.
     #[must_use]
-    pub fn unjudged(&self) -> Vec<End> {
+    pub fn unjudged(&self) -> Vec<PadParty> {
         self.judged_as(self.committee.clients(), |verdict| verdict.is_none())
     }
 
@@ -119,7 +119,7 @@ impl<C: Checks> Server<C> {
         let last = entry.map(|entry| entry.bundle.epoch).unwrap_or_default();
         match &self.bundle {
             Some(bundle) if bundle.epoch > last && !self.bundle_wanted => {
-                let (epoch, standing) = (bundle.epoch, Standing::Registered);
+                let (epoch, standing) = (bundle.epoch, AnnouncedState::Registered);
                 let counter = entry.map(|entry| entry.counter).unwrap_or_default().next();
                 out.push(Effect::Work(Job::Announce { log, epoch, counter, standing }));
             }
@@ -130,7 +130,7 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    pub(super) fn announce(&self, log: LogId, standing: Standing, out: &mut Outbox) {
+    pub(super) fn announce(&self, log: LogId, standing: AnnouncedState, out: &mut Outbox) {
         if let Some(entry) = self.committee.servers().get(&self.config.me) {
             let (epoch, counter): (Epoch, _) = (entry.bundle.epoch, entry.counter.next());
             out.push(Effect::Work(Job::Announce { log, epoch, counter, standing }));
@@ -191,8 +191,8 @@ impl<C: Checks> Server<C> {
 }
 
 /// Whether a client is registered with this round key.
-fn is_registered(clients: &ClientRegistry, client: &End) -> bool {
-    clients.get(&client.peer).is_some_and(|bundle| End::from(bundle) == *client)
+fn is_registered(clients: &ClientRegistry, client: &PadParty) -> bool {
+    clients.get(&client.peer).is_some_and(|bundle| PadParty::from(bundle) == *client)
 }
 
 /// Whether an announcement could be applied and is not.

@@ -1,9 +1,9 @@
 //! Separates what this process takes part in from the history that it only replays.
 
 use crate::committee::Transition;
-use crate::id::Round;
-use crate::message::Record;
-use crate::time::Time;
+use crate::types::id::Round;
+use crate::types::time::Time;
+use crate::wire::message::Record;
 
 #[derive(Debug, Default)]
 pub(super) struct Presence {

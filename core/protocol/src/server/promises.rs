@@ -8,12 +8,12 @@ use alloc::vec::Vec;
 use super::{DISCLAIMERS_KEPT, RECORDS_SIGNED};
 use crate::checks::{Check, Checks};
 use crate::committee::{Committee, OpenRound};
-use crate::id::{Digest, Epoch, LogId, PeerId, Round};
+use crate::crypto::pad::PadParty;
 use crate::machine::{Effect, Job, Outbox, Report};
-use crate::message::{Command, Disclaimer, Header, HeaderSignature, Message, Partial};
-use crate::pad::End;
-use crate::refused::Refused;
-use crate::signed::SignedRecord;
+use crate::signatures::signed::SignedRecord;
+use crate::types::id::{Digest, Epoch, LogId, PeerId, Round};
+use crate::types::refused::Refused;
+use crate::wire::message::{Command, Disclaimer, Header, HeaderSignature, Message, Partial};
 
 #[derive(Debug, Default)]
 pub(super) struct Promises {
@@ -124,8 +124,9 @@ impl Promises {
                 let disclaimed = self.disclaimers.iter().any(|kept| kept.header == open.digest);
                 assert!(!disclaimed, "no partial is made under a disclaimed header");
                 let participants = applied.participants.iter_ones();
-                let clients: Arc<[End]> =
-                    participants.filter_map(|index| Some(End::from(open.clients.at(index)?.1))).collect();
+                let clients: Arc<[PadParty]> = participants
+                    .filter_map(|index| Some(PadParty::from(open.clients.at(index)?.1)))
+                    .collect();
                 let (header, aggregate) = (Arc::clone(&open.header), applied.digest);
                 let (key_epoch, registry) = (promise.key_epoch, open.clients.clone());
                 self.making.insert(open.digest, applied.participants.count_ones());

@@ -6,11 +6,11 @@ use alloc::vec::Vec;
 use super::{PendingAggregate, RequestKind, SIGNATURES, Server};
 use crate::checks::Checks;
 use crate::committee::OpenRound;
-use crate::id::{PeerId, Role, Round};
 use crate::machine::{Outbox, Report};
-use crate::message::{Aggregate, Bundle, Command, Message, Turnout};
-use crate::refused::Refused;
-use crate::signed::{Attributed, SignedRecord};
+use crate::signatures::signed::{Attributed, SignedRecord};
+use crate::types::id::{PeerId, Role, Round};
+use crate::types::refused::Refused;
+use crate::wire::message::{Aggregate, Bundle, Command, Message, Turnout};
 
 impl<C: Checks> Server<C> {
     /// Whether a change of the registry lists clients that may not register. It would be refused as a whole, so the

@@ -3,8 +3,8 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
 
-use crate::id::PeerId;
-use crate::time::Time;
+use crate::types::id::PeerId;
+use crate::types::time::Time;
 
 /// One fixed window per peer and kind of request, from its first request on. Reconnecting does not reset it.
 #[derive(Debug, Default)]

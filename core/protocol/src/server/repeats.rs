@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use super::Server;
 use crate::checks::{Check, Checks};
 use crate::committee::{OpenRound, Series};
-use crate::message::Header;
-use crate::time::Time;
+use crate::types::time::Time;
+use crate::wire::message::Header;
 
 impl<C: Checks> Server<C> {
     /// All repeats of a series share one round deadline. A new leader restarts it, as it does that of a round.

@@ -2,11 +2,11 @@
 
 use super::{RequestKind, Server};
 use crate::checks::{Check, Checks};
-use crate::id::{PeerId, Role};
 use crate::machine::{Effect, Outbox};
-use crate::message::{Aggregate, Command, Message, Partial};
-use crate::refused::Refused;
+use crate::types::id::{PeerId, Role};
+use crate::types::refused::Refused;
 use crate::wire;
+use crate::wire::message::{Aggregate, Command, Message, Partial};
 
 impl<C: Checks> Server<C> {
     pub(super) fn received(&mut self, from: PeerId, bytes: &[u8], out: &mut Outbox) {

@@ -5,18 +5,18 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{PendingAggregate, Server, Want};
-use crate::bitmap::Bitmap;
 use crate::checks::{Check, Checks};
 use crate::committee::{self, OpenRound};
-use crate::countersign::Request;
-use crate::id::{Digest, LogId, PeerId, Round};
+use crate::crypto::pad::PadParty;
 use crate::machine::{Effect, Job, Outbox};
-use crate::message::{Command, Header, RosterServer};
-use crate::pad::End;
-use crate::refused::Refused;
-use crate::registry::ClientRegistry;
-use crate::signed::SignedRecord;
-use crate::time::Time;
+use crate::signatures::countersign::Request;
+use crate::signatures::signed::SignedRecord;
+use crate::types::bitmap::Bitmap;
+use crate::types::id::{Digest, LogId, PeerId, Round};
+use crate::types::refused::Refused;
+use crate::types::time::Time;
+use crate::wire::message::{Command, Header, RosterServer};
+use crate::wire::registry::ClientRegistry;
 
 /// A signed round is stuck if the aggregator has not answered for this long, which is four default fold deadlines. The
 /// aggregator may have rejected its roster as too small.
@@ -149,21 +149,25 @@ impl<C: Checks> Server<C> {
     }
 
     /// The clients of a registry that have not shown this server that they run what they have to.
-    pub(super) fn unfit(&self, clients: &ClientRegistry) -> Vec<End> {
+    pub(super) fn unfit(&self, clients: &ClientRegistry) -> Vec<PadParty> {
         self.judged_as(clients, |verdict| verdict != Some(true))
     }
 
     /// The clients of a registry with such a verdict, if clients have to show anything.
-    pub(super) fn judged_as(&self, clients: &ClientRegistry, is: impl Fn(Option<bool>) -> bool) -> Vec<End> {
+    pub(super) fn judged_as(
+        &self,
+        clients: &ClientRegistry,
+        is: impl Fn(Option<bool>) -> bool,
+    ) -> Vec<PadParty> {
         if !self.gates_clients() {
             return Vec::new();
         }
         let mut judged = self.judged.iter().peekable();
-        let mut verdict = |client: &End| {
+        let mut verdict = |client: &PadParty| {
             while judged.next_if(|(known, _)| *known < client).is_some() {}
             judged.next_if(|(known, _)| *known == client).map(|(_, admitted)| *admitted)
         };
-        clients.bundles().iter().map(End::from).filter(|client| is(verdict(client))).collect()
+        clients.bundles().iter().map(PadParty::from).filter(|client| is(verdict(client))).collect()
     }
 
     pub(super) fn attempt_sign_header(&mut self, log: LogId, header: Digest, out: &mut Outbox) {
@@ -205,12 +209,12 @@ impl<C: Checks> Server<C> {
         if known == Some(clients) {
             return;
         }
-        let mut before = known.into_iter().flat_map(ClientRegistry::bundles).map(End::from).peekable();
-        let is_new = |client: &End| {
+        let mut before = known.into_iter().flat_map(ClientRegistry::bundles).map(PadParty::from).peekable();
+        let is_new = |client: &PadParty| {
             while before.next_if(|known| known.peer < client.peer).is_some() {}
             before.peek() != Some(client)
         };
-        let fresh: Arc<[End]> = clients.bundles().iter().map(End::from).filter(is_new).collect();
+        let fresh: Arc<[PadParty]> = clients.bundles().iter().map(PadParty::from).filter(is_new).collect();
         self.agreed = Some((key_epoch, clients.clone()));
         if !fresh.is_empty() {
             out.push(Effect::Work(Job::Agree { key_epoch, clients: fresh }));

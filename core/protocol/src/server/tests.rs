@@ -11,18 +11,18 @@ use proptest::prelude::*;
 
 use super::promises::Promise;
 use super::*;
-use crate::bitmap::Bitmap;
 use crate::checks::Strict;
 use crate::committee::tests::cast::{Cast, LOG, OTHER_LOG, Step, Without, changed, complaint};
 use crate::committee::{BadSnapshot, Transition};
-use crate::id::{Counter, GroupId};
-use crate::key::PublicKey;
+use crate::crypto::key::PublicKey;
+use crate::crypto::pad::PadParty;
 use crate::machine::{Abandonment, Report};
-use crate::message::{self, Disclaimer, Header, HeaderSignature, Partial, Previous};
-use crate::pad::End;
-use crate::refused::Refused;
-use crate::signed::Attributed;
+use crate::signatures::signed::Attributed;
+use crate::types::bitmap::Bitmap;
+use crate::types::id::{Counter, GroupId};
+use crate::types::refused::Refused;
 use crate::wire;
+use crate::wire::message::{self, Disclaimer, Header, HeaderSignature, Partial, Previous};
 
 const PERIOD: Duration = Duration::from_secs(10);
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -188,7 +188,7 @@ impl<C: Checks> Play<C> {
     }
 
     fn depart(&mut self, server: usize) {
-        let departure = self.cast.servers[server].announce(2, Standing::Departed);
+        let departure = self.cast.servers[server].announce(2, AnnouncedState::Departed);
         self.commit(&Command::DepartServer(departure));
     }
 
@@ -559,7 +559,7 @@ fn a_round_that_this_process_did_not_promise_is_not_disclaimed() {
     assert!(play.server.promises.disclaimers().is_empty());
     // Without this server.
     let mut play = Play::at(Step::Enrolled);
-    let departed = play.cast.servers[0].announce(2, Standing::Departed);
+    let departed = play.cast.servers[0].announce(2, AnnouncedState::Departed);
     play.commit(&Command::DepartServer(departed));
     let mut header = play.header();
     header.servers.retain(|server| server.peer != play.cast.server(0));
@@ -1114,7 +1114,7 @@ fn every_flaw_of_a_server_is_noticed() {
         play.server.promises.round_mut().0
     }
     fn disclaimer(header: Digest) -> Disclaimer {
-        let signature = crate::key::Signature::default();
+        let signature = crate::crypto::key::Signature::default();
         Disclaimer { log: LOG, round: Round(1), header, server: PeerId([9; 32]), signature }
     }
     fn pending(play: &mut Play) -> &mut PendingAggregate {
@@ -1154,7 +1154,7 @@ fn every_flaw_of_a_server_is_noticed() {
             play.server.offer = Some(bundle.cloned());
         }),
         ("a server is taken at its own word about its leaving", |play| {
-            let said = play.cast.servers[1].announce(9, Standing::Departed);
+            let said = play.cast.servers[1].announce(9, AnnouncedState::Departed);
             let said = said.verified(&Strict).unwrap().cloned();
             play.server.entrusted.insert(play.cast.server(2), said);
         }),

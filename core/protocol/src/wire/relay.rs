@@ -1,6 +1,6 @@
 //! The messages that only relays, their aggregators and their clients exchange.
 //!
-//! They share the protocol channel and the encoding of [`Message`](crate::message::Message), with kinds of their own. A node
+//! They share the protocol channel and the encoding of [`Message`](crate::wire::message::Message), with kinds of their own. A node
 //! sends them only to a peer that has announced support with a frame.
 
 use alloc::boxed::Box;
@@ -10,12 +10,12 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::{DecodeError, WIRE_VERSION, at_most, check_live, check_vector, fields, to_bytes, value};
-use crate::bitmap::{Bitmap, index};
-use crate::delegation::Delegation;
-use crate::id::{Digest, Epoch, PeerId};
-use crate::message::{Bundle, ClientBatch, LiveHeader};
-use crate::refused::Refused;
-use crate::registry::CLIENTS_MAX;
+use crate::crypto::key::Signature;
+use crate::types::bitmap::{Bitmap, index};
+use crate::types::id::{Digest, Epoch, LogId, PeerId, Round};
+use crate::types::refused::Refused;
+use crate::wire::message::{Bundle, ClientBatch, LiveHeader};
+use crate::wire::registry::CLIENTS_MAX;
 
 const ACCEPTED: u8 = 64;
 const CLIENTS: u8 = 65;
@@ -39,7 +39,7 @@ pub enum RelayMessage {
         /// Clients that no longer are.
         left: Vec<PeerId>,
     },
-    /// Aggregator to relay: a [`BundleRefused`](crate::message::Message::BundleRefused) to pass on.
+    /// Aggregator to relay: a [`BundleRefused`](crate::wire::message::Message::BundleRefused) to pass on.
     ClientRefused {
         /// The receiver.
         client: PeerId,
@@ -163,4 +163,21 @@ impl RelayMessage {
             Self::Accepted | Self::ClientRefused { .. } | Self::Delegation(_) => Ok(()),
         }
     }
+}
+
+/// A relay may collect envelopes for an aggregator in a range of rounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delegation {
+    /// The log.
+    pub log: LogId,
+    /// The signer.
+    pub aggregator: PeerId,
+    /// The relay.
+    pub relay: PeerId,
+    /// The first round covered.
+    pub first: Round,
+    /// The last round covered.
+    pub last: Round,
+    /// By the aggregator, over all of the above.
+    pub signature: Signature,
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use zipnet_core::aggregator::Aggregator;
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
-use zipnet_core::id::{RegistryVersion, Round};
 use zipnet_core::machine::Effect;
-use zipnet_core::message::{ClientBatch, Command, LiveHeader, Message, Record, Standing};
-use zipnet_core::refused::Refused;
-use zipnet_core::time::Time;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{RegistryVersion, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{AnnouncedState, ClientBatch, Command, LiveHeader, Message, Record};
 
 use super::runner;
 use super::words::{common_input, effects, index, list, number, signed_record, waits};
@@ -114,7 +114,7 @@ impl Stage {
             }
             "retired" => {
                 let server = list(words, "server", &[])[0];
-                Message::Retired { announcements: vec![cast.announce(server, Standing::Leaving)] }
+                Message::Retired { announcements: vec![cast.announce(server, AnnouncedState::Leaving)] }
             }
             _ => panic!("`{what}` is no message"),
         }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use zipnet_core::checks::Strict;
 use zipnet_core::client::{Client, Input};
-use zipnet_core::id::Role;
 use zipnet_core::machine::{self, Effect, RequestId};
-use zipnet_core::message::{LiveHeader, Message, Record, Standing};
-use zipnet_core::refused::Refused;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::Role;
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{AnnouncedState, LiveHeader, Message, Record};
 
 use super::runner;
 use super::words::{common_input, effects, list, number, option, signed_record, waits};
@@ -113,7 +113,7 @@ impl Stage {
             }
             "retired" => {
                 let server = list(words, "server", &[])[0];
-                Message::Retired { announcements: vec![cast.announce(server, Standing::Leaving)] }
+                Message::Retired { announcements: vec![cast.announce(server, AnnouncedState::Leaving)] }
             }
             _ => panic!("`{what}` is no message"),
         }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use zipnet_core::checks::Strict;
-use zipnet_core::id::{LogId, Round};
 use zipnet_core::machine::Effect;
-use zipnet_core::message::{Message, Record};
 use zipnet_core::reader::Reader;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{LogId, Round};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{Message, Record};
 
 use super::runner;
 use super::words::{common_input, effects, list, number, option, signed_record, waits};

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 /// What the lines of a role's conversations mean.
 pub(crate) trait Stage {

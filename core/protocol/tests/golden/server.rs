@@ -3,16 +3,16 @@
 
 use std::collections::VecDeque;
 
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
 use zipnet_core::committee::Transition;
-use zipnet_core::id::{Counter, GroupId, PeerId};
+use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::machine::{Done, Effect, Job, Report};
-use zipnet_core::message::{Command, Header, Message, Standing};
-use zipnet_core::pad::End;
 use zipnet_core::server::{Input, Server, kind};
-use zipnet_core::time::Time;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Counter, GroupId, PeerId};
+use zipnet_core::types::time::Time;
 use zipnet_core::wire;
+use zipnet_core::wire::message::{AnnouncedState, Command, Header, Message};
 
 use super::runner;
 use super::words::{common_input, effects, index, list, names, number, waits};
@@ -128,7 +128,7 @@ impl Stage {
                 let member = &mut cast.servers[server.unwrap()];
                 member.bundle = member.make_bundle(number(words, "epoch", 1), true);
                 let (epoch, counter) = (member.bundle.epoch, Counter(number(words, "counter", 1)));
-                let job = Job::Announce { log: LOG, epoch, counter, standing: Standing::Registered };
+                let job = Job::Announce { log: LOG, epoch, counter, standing: AnnouncedState::Registered };
                 let announcement = done!(member, job, Announced);
                 return Command::RegisterServer { bundle: member.bundle.clone(), announcement };
             }
@@ -136,7 +136,7 @@ impl Stage {
                 log: LOG,
                 epoch: cast.servers[server.unwrap()].bundle.epoch,
                 counter: Counter(number(words, "counter", 2)),
-                standing: Standing::Departed,
+                standing: AnnouncedState::Departed,
             },
             "testify" => {
                 let dead = cast.server(list(words, "dead", &[2])[0]);
@@ -169,7 +169,7 @@ impl Stage {
             "partial" => {
                 let open = open.expect("a round is open");
                 let applied = open.aggregate.as_ref().expect("the aggregate is in");
-                let end = |place| End::from(open.clients.at(place).unwrap().1);
+                let end = |place| PadParty::from(open.clients.at(place).unwrap().1);
                 let clients = applied.participants.iter_ones().map(end).collect();
                 let key_epoch = cast.servers[server.unwrap()].bundle.epoch;
                 let (header, aggregate) = (open.header.clone(), applied.digest);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use zipnet_core::id::{PeerId, Round};
 use zipnet_core::machine::{Deadline, Effect, Input, Job, Report};
-use zipnet_core::message::{Command, Message, Record, Turnout};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{PeerId, Round};
+use zipnet_core::types::time::Time;
 use zipnet_core::wire;
+use zipnet_core::wire::message::{Command, Message, Record, Turnout};
 
 use crate::roles::cast::Cast;
 

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use aes::cipher::{KeyIvInit, StreamCipher};
 use proptest::prelude::*;
-use zipnet_core::fold::{Fold, WrongLength, xor_into};
-use zipnet_core::id::{Digest, GroupId, PeerId};
-use zipnet_core::key::{PublicKey, RoundSecret};
-use zipnet_core::pad::{End, PairKey, pad_key, pair_key, xor_pad};
-use zipnet_core::params::RoundParams;
-use zipnet_core::partial::{finalise, partial_body};
-use zipnet_core::seal::seal;
-use zipnet_core::slot::{SlotContent, read_slots};
+use zipnet_core::crypto::key::{PublicKey, RoundSecret};
+use zipnet_core::crypto::pad::{PadParty, PairKey, pad_key, pair_key, xor_pad};
+use zipnet_core::layout::fold::{Fold, WrongLength, xor_into};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::partial::{finalise, partial_body};
+use zipnet_core::layout::seal::seal;
+use zipnet_core::layout::slot::{SlotContent, read_slots};
+use zipnet_core::types::id::{Digest, GroupId, PeerId};
 
 const GROUP: GroupId = GroupId([0x77; 32]);
 
@@ -23,11 +23,11 @@ fn round_secret(role: u8, number: usize) -> RoundSecret {
 }
 
 /// The end of a pad with a peer of its own for each round key.
-fn end(kind: u8, secret: &RoundSecret) -> End {
+fn end(kind: u8, secret: &RoundSecret) -> PadParty {
     let round_key = secret.public();
     let mut peer = round_key.0;
     peer[0] = kind;
-    End { peer: PeerId(peer), round_key }
+    PadParty { peer: PeerId(peer), round_key }
 }
 
 /// Seals as a client does that writes this message, or nothing.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::digest::{Context, Fields};
+use zipnet_core::crypto::digest::{Context, Fields};
+use zipnet_core::types::bitmap::Bitmap;
 
 fn encode(bitmap: &Bitmap) -> Vec<u8> {
     postcard::to_allocvec(bitmap).expect("a bitmap is encoded")

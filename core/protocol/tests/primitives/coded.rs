@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
-use zipnet_core::coded::{
+use zipnet_core::layout::coded::{
     Code, DIRECTORY_BYTES, Decoded, ENTRIES_MAX, Entry, LotRange, PIECES_MAX, ROWS, TAG_BYTES, decode, write,
 };
-use zipnet_core::id::Digest;
+use zipnet_core::types::id::Digest;
 
 pub(crate) const HEADER: Digest = Digest([6; 32]);
 const CODE: Code = Code::DEFAULT;

@@ -1,11 +1,11 @@
 //! Compact records: lossless, canonical, and as long as their occupied slots.
 
 use proptest::prelude::*;
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::coded::Code;
-use zipnet_core::compact::{compress, expand, is_compact, is_record};
-use zipnet_core::message::Message;
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::coded::Code;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::wire::compact::{compress, expand, is_compact, is_record};
+use zipnet_core::wire::message::Message;
 use zipnet_core::wire::{DecodeError, encode};
 
 use super::sample;

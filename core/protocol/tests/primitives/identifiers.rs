@@ -1,9 +1,10 @@
 //! Identifiers come from texts by published rules.
 
-use zipnet_core::id::{UNIVERSE, UniqueId};
-use zipnet_core::instance::{Instance, InstanceError, machine_signature};
-use zipnet_core::key::{CommitteeSecret, NodeSecret, SECRET_CHARS_MIN};
-use zipnet_core::params::RoundParams;
+use zipnet_core::crypto::key::{CommitteeSecret, NodeSecret, SECRET_CHARS_MIN};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::params::machine_signature;
+use zipnet_core::types::id::{UNIVERSE, UniqueId};
+use zipnet_core::types::instance::{Instance, InstanceError};
 use zipnet_core::wire::WIRE_VERSION;
 
 const DIGITS: &str = "00112233445566778899AABBCCDDEEFF00112233445566778899aabbccddeeff";

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::checkpoint::{Checkpoint, Note, Origin};
 use zipnet_core::checks::Strict;
-use zipnet_core::evidence::Contradiction;
-use zipnet_core::id::{Digest, LogId, PeerId, Round};
-use zipnet_core::inclusion::{InclusionProof, NoProof};
-use zipnet_core::message::RecordSignature;
-use zipnet_core::refused::Refused;
-use zipnet_core::signed::SignedRecord;
-use zipnet_core::tree::{Tree, paths};
+use zipnet_core::crypto::tree::{Tree, paths};
+use zipnet_core::signatures::checkpoint::{Checkpoint, Note, Origin};
+use zipnet_core::signatures::evidence::Contradiction;
+use zipnet_core::signatures::inclusion::{InclusionProof, NoProof};
+use zipnet_core::signatures::signed::SignedRecord;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::message::RecordSignature;
 
 use super::sample::{self, identity};
 

@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
-use zipnet_core::fold::{Fold, xor_into};
-use zipnet_core::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
-use zipnet_core::key::{PublicKey, RoundSecret};
+use zipnet_core::crypto::key::{PublicKey, RoundSecret};
+use zipnet_core::crypto::pad::PadParty;
+use zipnet_core::crypto::tree::Tree;
 use zipnet_core::keyring::{Begun, Keyring, Share};
+use zipnet_core::layout::fold::{Fold, xor_into};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::partial::finalise;
+use zipnet_core::layout::slot::{Payload, SlotContent, read_slots};
 use zipnet_core::machine::{Done, Job};
-use zipnet_core::message::{Bundle, Envelope, Floors, Header, Partial, RosterServer, Standing};
-use zipnet_core::pad::End;
-use zipnet_core::params::RoundParams;
-use zipnet_core::partial::finalise;
-use zipnet_core::registry::ClientRegistry;
-use zipnet_core::slot::{Payload, SlotContent, read_slots};
-use zipnet_core::tree::Tree;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
+use zipnet_core::wire::message::{AnnouncedState, Bundle, Envelope, Floors, Header, Partial, RosterServer};
+use zipnet_core::wire::registry::ClientRegistry;
 
 use super::sample::{self, LOG, ROUND, changed};
 use super::signatures::{is_signed, is_signed_by};
@@ -80,8 +80,8 @@ fn withheld(header: &Header) -> Done {
     Done::Withheld { round: header.round, header: header.digest() }
 }
 
-fn ends(registry: &ClientRegistry) -> Arc<[End]> {
-    registry.iter().map(|(_, bundle)| End::from(bundle)).collect()
+fn ends(registry: &ClientRegistry) -> Arc<[PadParty]> {
+    registry.iter().map(|(_, bundle)| PadParty::from(bundle)).collect()
 }
 
 fn promise(keyring: &mut Keyring, key_epoch: u64, header: &Header) -> Done {
@@ -96,11 +96,11 @@ fn promised(keyring: &mut Keyring, key_epoch: u64, header: &Header) {
     assert!(matches!(done, Done::HeaderSigned(_)), "{done:?}");
 }
 
-fn partial(keyring: &mut Keyring, key_epoch: u64, header: &Arc<Header>, clients: &Arc<[End]>) -> Done {
+fn partial(keyring: &mut Keyring, key_epoch: u64, header: &Arc<Header>, clients: &Arc<[PadParty]>) -> Done {
     keyring.perform(&partial_job(key_epoch, header, clients), || [0x5a; 32])
 }
 
-fn partial_job(key_epoch: u64, header: &Arc<Header>, clients: &Arc<[End]>) -> Job {
+fn partial_job(key_epoch: u64, header: &Arc<Header>, clients: &Arc<[PadParty]>) -> Job {
     let (key_epoch, aggregate) = (Epoch(key_epoch), Digest([1; 32]));
     Job::MakePartial {
         key_epoch,
@@ -112,7 +112,7 @@ fn partial_job(key_epoch: u64, header: &Arc<Header>, clients: &Arc<[End]>) -> Jo
 }
 
 /// Signs `header` with the key of epoch 1, and makes the partial for it.
-fn signed_partial(server: &mut Keyring, header: &Arc<Header>, clients: &Arc<[End]>) -> Partial {
+fn signed_partial(server: &mut Keyring, header: &Arc<Header>, clients: &Arc<[PadParty]>) -> Partial {
     promised(server, 1, header);
     match partial(server, 1, header, clients) {
         Done::PartialMade(partial) => Partial::clone(&partial),
@@ -190,7 +190,7 @@ fn a_server_that_took_a_new_key_makes_no_partial_of_the_old_round() {
 fn a_round_key_keeps_its_promises() {
     let Story { mut servers, registry, header, .. } = story();
     let clients = ends(&registry);
-    let fewer: Arc<[End]> = clients[1..].into();
+    let fewer: Arc<[PadParty]> = clients[1..].into();
     let server = &mut servers[0];
     assert_eq!(partial(server, 1, &header, &clients), withheld(&header), "nothing was promised");
     assert_eq!(disclaim(server, 1, &header), withheld(&header), "nor is there anything to disclaim");
@@ -253,8 +253,8 @@ fn pads_of_equal_round_keys_do_not_cancel() {
     let Story { mut servers, mut clients, header, .. } = story();
     let copied = Arc::new(changed(&*header, |it| it.servers[1].round_key = it.servers[0].round_key));
     let (envelope, _) = sealed(&mut clients[0], &copied, Some(vec![0x42; 24]));
-    let all: Arc<[End]> =
-        [End { peer: clients[0].peer(), round_key: clients[0].round_key().expect("drawn") }].into();
+    let all: Arc<[PadParty]> =
+        [PadParty { peer: clients[0].peer(), round_key: clients[0].round_key().expect("drawn") }].into();
     let mut opened = envelope.body;
     // Without the two whose keys are equal: their pads are still on.
     xor_into(&mut opened, &signed_partial(&mut servers[2], &copied, &all).body);
@@ -319,7 +319,7 @@ fn a_peer_key_that_agrees_on_nothing_gets_nothing() {
     let weak = Arc::new(changed(&*header, |it| it.servers[1].round_key = PublicKey([0; 32])));
     assert_eq!(seal(&mut clients[0], &weak, 1, None), withheld(&weak));
     promised(&mut servers[0], 1, &header);
-    let nobody = End { peer: clients[0].peer(), round_key: PublicKey([0; 32]) };
+    let nobody = PadParty { peer: clients[0].peer(), round_key: PublicKey([0; 32]) };
     assert_eq!(partial(&mut servers[0], 1, &header, &[nobody].into()), withheld(&header));
 }
 
@@ -361,7 +361,7 @@ fn everything_it_signs_verifies() {
         Job::SignHeader { key_epoch: Epoch(7), log, round, header, refused: Bitmap::new(3) },
         Job::SignRecord { log, round, record: header, messages: Tree::default() },
         Job::Disclaim { key_epoch: Epoch(7), log, round, header },
-        Job::Announce { log, epoch: Epoch(7), counter: Counter(1), standing: Standing::Registered },
+        Job::Announce { log, epoch: Epoch(7), counter: Counter(1), standing: AnnouncedState::Registered },
         Job::Testify { log, server: client, epoch: Epoch(1) },
         Job::Approve { log, bundle: candidate },
         Job::Refuse { log, counter: Counter(1), client, epoch: Epoch(1), refuse: true },
@@ -394,12 +394,12 @@ fn begun(keyring: &mut Keyring, job: &Job, threads: usize) -> Vec<Share<Strict>>
 }
 
 /// A server with its promise, and so many clients in order.
-fn crowd(number: usize) -> (Keyring, Arc<Header>, Arc<[End]>) {
+fn crowd(number: usize) -> (Keyring, Arc<Header>, Arc<[PadParty]>) {
     let Story { mut servers, header, .. } = story();
     let mut server = servers.remove(0);
     promised(&mut server, 1, &header);
     let seed = |number: usize| *blake3::hash(&number.to_le_bytes()).as_bytes();
-    let end = |number| End {
+    let end = |number| PadParty {
         peer: PeerId(seed(number)),
         round_key: RoundSecret::from_seed(&seed(number)).public(),
     };
@@ -437,7 +437,7 @@ fn keys_that_were_agreed_on_ahead_are_not_agreed_on_in_a_round() {
         assert!(matches!(done, Done::Agreed | Done::PartialMade(_)), "{done:?}");
         missing
     };
-    let agree = |clients: &[End]| Job::Agree { key_epoch: Epoch(1), clients: clients.into() };
+    let agree = |clients: &[PadParty]| Job::Agree { key_epoch: Epoch(1), clients: clients.into() };
     assert_eq!(missing(&mut server, &agree(&clients[..200])), 200);
     assert_eq!(missing(&mut server, &agree(&clients[100..250])), 50, "the others are known");
     assert_eq!(missing(&mut server, &partial_job(1, &header, &clients)), 50, "so are these");
@@ -448,7 +448,7 @@ fn keys_that_were_agreed_on_ahead_are_not_agreed_on_in_a_round() {
     turned.reverse();
     assert_eq!(missing(&mut server, &agree(&turned)), 0, "in whatever order");
     // One that shares no key with anybody keeps nobody else from agreeing.
-    let weak = End { round_key: PublicKey([0; 32]), ..clients[0] };
+    let weak = PadParty { round_key: PublicKey([0; 32]), ..clients[0] };
     assert_eq!(missing(&mut server, &agree(&[weak, clients[1]])), 1);
 }
 
@@ -489,7 +489,7 @@ fn no_partial_includes_a_client_that_the_header_signature_excluded() {
     let sign =
         Job::SignHeader { key_epoch, log: header.log, round: header.round, header: header.digest(), refused };
     assert!(matches!(server.perform(&sign, || [0; 32]), Done::HeaderSigned(_)));
-    let mut partial = |clients: &[End], registry: &ClientRegistry| {
+    let mut partial = |clients: &[PadParty], registry: &ClientRegistry| {
         let (header, clients, registry) = (Arc::clone(&header), clients.into(), registry.clone());
         let job = Job::MakePartial { key_epoch, header, aggregate: Digest([1; 32]), clients, registry };
         server.perform(&job, || [0; 32])

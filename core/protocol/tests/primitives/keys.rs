@@ -1,9 +1,11 @@
 //! Keys agree, prove and verify; and nothing from a peer makes them panic.
 
 use proptest::prelude::*;
-use zipnet_core::id::{Digest, GroupId, PeerId, Role, UniqueId};
-use zipnet_core::key::{CommitteeSecret, Identity, NodeSecret, PublicKey, RoundSecret, Signature, verify};
-use zipnet_core::pad::{End, pair_key};
+use zipnet_core::crypto::key::{
+    CommitteeSecret, Identity, NodeSecret, PublicKey, RoundSecret, Signature, verify,
+};
+use zipnet_core::crypto::pad::{PadParty, pair_key};
+use zipnet_core::types::id::{Digest, GroupId, PeerId, Role, UniqueId};
 
 fn identity(name: &str) -> Identity {
     Identity::from_secret(&NodeSecret::from_bytes(UniqueId::from_text(name).0))
@@ -45,8 +47,8 @@ fn identity_and_state_key_are_independent_of_each_other() {
     );
 }
 
-fn end(peer: u8, round_key: PublicKey) -> End {
-    End { peer: PeerId([peer; 32]), round_key }
+fn end(peer: u8, round_key: PublicKey) -> PadParty {
+    PadParty { peer: PeerId([peer; 32]), round_key }
 }
 
 #[test]

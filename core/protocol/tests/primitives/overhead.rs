@@ -1,8 +1,8 @@
 //! What the wire adds to a vector, in bytes: asserted exactly, because a byte more is a decision.
 
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::message::{Command, Message};
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::wire::message::{Command, Message};
 use zipnet_core::wire::{encode, encode_command};
 
 use super::sample;

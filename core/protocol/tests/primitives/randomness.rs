@@ -1,7 +1,7 @@
 //! The generator repeats by seed, forks by label, forgets, and is not biased.
 
 use proptest::prelude::*;
-use zipnet_core::random::Random;
+use zipnet_core::crypto::random::Random;
 
 #[test]
 fn the_same_seed_draws_the_same_and_another_does_not() {

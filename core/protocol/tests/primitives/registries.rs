@@ -1,9 +1,9 @@
 //! The client registry: its order, its versions, its root and the proofs under it.
 
 use proptest::prelude::*;
-use zipnet_core::id::{Counter, Epoch, RegistryVersion, Role};
-use zipnet_core::message::Bundle;
-use zipnet_core::registry::{ClientRegistry, Disordered};
+use zipnet_core::types::id::{Counter, Epoch, RegistryVersion, Role};
+use zipnet_core::wire::message::Bundle;
+use zipnet_core::wire::registry::{ClientRegistry, Disordered};
 
 use super::sample::{bundle, changed, identities, registry};
 
@@ -49,7 +49,7 @@ fn a_proof_of_anything_else_is_refused() {
         for count in (0..30).filter(|count| *count != set.count) {
             // Some other counts give the same path; then the root is the only thing that ties the count, and the
             // header's digest covers both.
-            let other = zipnet_core::message::ClientSet { count, ..set };
+            let other = zipnet_core::wire::message::ClientSet { count, ..set };
             if proof.verify(&other) {
                 assert!(count > proof.index);
             }

@@ -1,20 +1,20 @@
 //! One of everything, small enough to try every prefix and every bit.
 
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::id::{
+use zipnet_core::crypto::key::{Identity, NodeSecret, RoundSecret, Signature};
+use zipnet_core::crypto::tree::Tree;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::signed::Signed;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{
     Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId,
 };
-use zipnet_core::key::{Identity, NodeSecret, RoundSecret, Signature};
-use zipnet_core::message::{
-    Aggregate, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, ClientSet, Command, Disclaimer,
-    Envelope, Floors, Header, HeaderSignature, LiveHeader, Message, Partial, Previous, Record,
-    RecordSignature, RosterServer, Standing, Testimony, Turnout,
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::message::{
+    Aggregate, AnnouncedState, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, ClientSet,
+    Command, Disclaimer, Envelope, Floors, Header, HeaderSignature, LiveHeader, Message, Partial, Previous,
+    Record, RecordSignature, RosterServer, Testimony, Turnout,
 };
-use zipnet_core::params::RoundParams;
-use zipnet_core::refused::Refused;
-use zipnet_core::registry::ClientRegistry;
-use zipnet_core::signed::Signed;
-use zipnet_core::tree::Tree;
+use zipnet_core::wire::registry::ClientRegistry;
 
 pub(crate) const LOG: LogId = LogId([0x10; 32]);
 pub(crate) const ROUND: Round = Round(300);
@@ -132,7 +132,7 @@ pub(crate) fn record(servers: &[Identity], participants: Bitmap, broadcast: Vec<
     }
 }
 
-pub(crate) fn announcement(server: &Identity, standing: Standing) -> Announcement {
+pub(crate) fn announcement(server: &Identity, standing: AnnouncedState) -> Announcement {
     let mut announcement = Announcement {
         log: LOG,
         server: server.peer(),
@@ -278,10 +278,10 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::SignRecord(record_signature(&servers[0], &record)),
         Command::RegisterServer {
             bundle: bundle(&servers[0], Role::Server, 2),
-            announcement: announcement(&servers[0], Standing::Registered),
+            announcement: announcement(&servers[0], AnnouncedState::Registered),
         },
-        Command::DepartServer(announcement(&servers[0], Standing::Departed)),
-        Command::RetireServer(announcement(&servers[0], Standing::Leaving)),
+        Command::DepartServer(announcement(&servers[0], AnnouncedState::Departed)),
+        Command::RetireServer(announcement(&servers[0], AnnouncedState::Leaving)),
         Command::TestifyDead(testimony(&servers[0], &servers[1])),
         Command::ApproveAggregator(approval(&servers[0], &aggregator)),
         Command::ChangeClients(batch(&aggregator, vec![newcomer.clone()], vec![(client.peer(), Epoch(1))])),
@@ -317,7 +317,7 @@ pub(crate) fn messages() -> Vec<Message> {
         Message::RecordSigned { signatures },
         Message::RecordsWanted { from: ROUND },
         Message::TestifyWanted { server: servers[0].peer() },
-        Message::Retired { announcements: vec![announcement(&servers[0], Standing::Leaving)] },
+        Message::Retired { announcements: vec![announcement(&servers[0], AnnouncedState::Leaving)] },
         Message::Disclaimed { disclaimers: servers.iter().map(disclaimer).collect() },
         Message::Declined { round: ROUND, header: Digest([0x60; 32]), reason: Refused::RosterTooSmall },
         Message::Turnout(Turnout {

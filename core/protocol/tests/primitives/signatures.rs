@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::attestation::BootKey;
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
-use zipnet_core::digest::{Context, Fields};
-use zipnet_core::id::{Epoch, PeerId, Role, UniqueId};
-use zipnet_core::key::PublicKey;
-use zipnet_core::message::{Bundle, Command, Disclaimer, Floors, LiveHeader, Message, RecordSignature};
-use zipnet_core::signed::{Attributed, Signed};
-use zipnet_core::signing::Invalid;
-use zipnet_core::tree::Tree;
+use zipnet_core::crypto::digest::{Context, Fields};
+use zipnet_core::crypto::key::PublicKey;
+use zipnet_core::crypto::tree::Tree;
+use zipnet_core::signatures::attestation::BootKey;
+use zipnet_core::signatures::signed::{Attributed, Signed};
+use zipnet_core::signatures::signing::Invalid;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Epoch, PeerId, Role, UniqueId};
+use zipnet_core::wire::message::{Bundle, Command, Disclaimer, Floors, LiveHeader, Message, RecordSignature};
 use zipnet_core::wire::{decode, decode_command, encode, encode_command};
 
 use super::sample::{self, bundle, changed, header_signature, identity, live};
@@ -202,12 +202,12 @@ fn a_header_digest_depends_on_every_field() {
     let (_, _, live) = live(2, 3);
     let base = live.header;
     let mut all = BTreeSet::from([base.digest()]);
-    let changes: [fn(&mut zipnet_core::message::Header); 14] = [
+    let changes: [fn(&mut zipnet_core::wire::message::Header); 14] = [
         |header| header.log.0[0] ^= 1,
         |header| header.round = header.round.next(),
         |header| header.nonce[31] ^= 1,
         |header| header.group.0[0] ^= 1,
-        |header| header.params = zipnet_core::params::RoundParams::DEFAULT,
+        |header| header.params = zipnet_core::layout::params::RoundParams::DEFAULT,
         |header| header.previous.round = header.round,
         |header| header.previous.record.0[0] ^= 1,
         |header| header.previous.state.0[0] ^= 1,
@@ -227,7 +227,7 @@ fn a_record_digest_depends_on_every_field() {
     let servers = sample::identities("server", 2);
     let base = sample::record(&servers, Bitmap::new(9), vec![0; 16]);
     let mut all = BTreeSet::from([base.digest()]);
-    let changes: [fn(&mut zipnet_core::message::Record); 8] = [
+    let changes: [fn(&mut zipnet_core::wire::message::Record); 8] = [
         |record| record.log.0[0] ^= 1,
         |record| record.round = record.round.next(),
         |record| record.header.0[0] ^= 1,

@@ -1,8 +1,8 @@
 //! Slots are found where they were written, and nowhere else.
 
-use zipnet_core::id::Digest;
-use zipnet_core::params::RoundParams;
-use zipnet_core::slot::{PayloadTooLong, SlotContent, pad_payload, read_slots, write_slot};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::slot::{PayloadTooLong, SlotContent, pad_payload, read_slots, write_slot};
+use zipnet_core::types::id::Digest;
 
 const HEADER: Digest = Digest([6; 32]);
 

@@ -1,9 +1,9 @@
 //! Bytes from a peer are one message exactly, or refused.
 
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::id::{Digest, Epoch, Round};
-use zipnet_core::message::{ClientBatch, Command, Envelope, Message, Turnout};
-use zipnet_core::refused::Refused;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Digest, Epoch, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::message::{ClientBatch, Command, Envelope, Message, Turnout};
 use zipnet_core::wire::{
     DecodeError, MESSAGE_BYTES_MAX, SERVERS_MAX, ShownHeader, WIRE_VERSION, command_kind, decode,
     decode_command, decode_envelope, encode, encode_command, kind,

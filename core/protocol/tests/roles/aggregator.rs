@@ -1,16 +1,16 @@
 use std::time::Duration;
 
-use zipnet_core::aggregator::{Aggregator, Believed, Config, STAND_BY};
+use zipnet_core::aggregator::{Aggregator, Config, STAND_BY, TrustedServers};
 use zipnet_core::checks::{Check, Checks, Strict};
-use zipnet_core::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round};
-use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::machine::{Done, Effect, Input, Job, Report};
-use zipnet_core::message::{
-    Aggregate, Announcement, Bundle, ClientBatch, Command, Disclaimer, Envelope, LiveHeader, Message, Record,
-    Standing, Turnout,
+use zipnet_core::signatures::signed::Signed as _;
+use zipnet_core::types::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::message::{
+    Aggregate, AnnouncedState, Announcement, Bundle, ClientBatch, Command, Disclaimer, Envelope, LiveHeader,
+    Message, Record, Turnout,
 };
-use zipnet_core::refused::Refused;
-use zipnet_core::signed::Signed as _;
 
 use super::cast::{Cast, LOG, Machine, Plan, Play, RESEND, Without, receivers, sent};
 use crate::primitives::sample::changed;
@@ -408,7 +408,7 @@ fn stopped_aggregator_does_nothing_more() {
     play.feed(Input::Stop);
     let live = play.cast.live(&Plan::round(1));
     assert!(from_server(&mut play, &Message::Live(live)).is_empty());
-    assert_eq!(play.machine.deadline().at, zipnet_core::time::Time::NEVER);
+    assert_eq!(play.machine.deadline().at, zipnet_core::types::time::Time::NEVER);
 }
 
 #[test]
@@ -418,7 +418,7 @@ fn late_results_of_jobs_change_nothing() {
         log: LOG,
         round: Round(1),
         header: live.header.digest(),
-        participants: zipnet_core::bitmap::Bitmap::new(3),
+        participants: zipnet_core::types::bitmap::Bitmap::new(3),
         body: vec![0; 192],
     };
     let done = play.cast.aggregator.keyring.perform(&job, || [0x5a; 32]);
@@ -626,7 +626,10 @@ fn stranger(play: &mut Play<Aggregator<Strict>>, number: u8) -> PeerId {
 fn header_of_a_stranger_changes_nothing() {
     let (mut play, _) = in_first_round(Strict);
     let believed = play.machine.believed();
-    assert_eq!(believed, Believed { servers: peers(&play.cast, &[0, 1, 2]), ..Believed::default() });
+    assert_eq!(
+        believed,
+        TrustedServers { servers: peers(&play.cast, &[0, 1, 2]), ..TrustedServers::default() }
+    );
 
     // The fourth server of the cast is none of this committee.
     let (stranger, insider) = (link_server(&mut play, 3), play.cast.server(2));
@@ -742,7 +745,10 @@ fn bootstrap_server_overrides_what_strangers_said_first() {
     play.hear(false_server, &message);
     assert_eq!(offer(&mut play, false_server, &far_round(&[0])), []);
     assert!(play.machine.knows_server());
-    assert_eq!(play.machine.believed(), Believed { servers: vec![false_server], ..Believed::default() });
+    assert_eq!(
+        play.machine.believed(),
+        TrustedServers { servers: vec![false_server], ..TrustedServers::default() }
+    );
 
     play.feed(Input::Linked { peer: genuine, role: Role::Server });
     assert_eq!((play.machine.log(), play.machine.round()), (None, None));
@@ -753,7 +759,7 @@ fn bootstrap_server_overrides_what_strangers_said_first() {
     let named = vec![genuine];
     assert_eq!(
         play.machine.believed(),
-        Believed { servers: peers(&play.cast, &[1, 2, 3]), named, left_out: vec![] }
+        TrustedServers { servers: peers(&play.cast, &[1, 2, 3]), named, left_out: vec![] }
     );
     play.feed(Input::Unlinked { peer: genuine });
     for index in [1, 2] {
@@ -784,7 +790,7 @@ fn farewells_let_the_committee_shrink_faster_than_half() {
     let effects = from_server(&mut play, &Message::Live(alone.clone()));
     assert_eq!(refusals(&effects), [("live", Refused::WrongRoster)]);
     for index in [1, 2] {
-        let announcements = vec![play.cast.announce(index, Standing::Leaving)];
+        let announcements = vec![play.cast.announce(index, AnnouncedState::Leaving)];
         assert_eq!(refusals(&from_server(&mut play, &Message::Retired { announcements })), []);
     }
     assert_eq!(refusals(&from_server(&mut play, &Message::Live(alone))), []);
@@ -807,7 +813,7 @@ fn registry_that_does_not_fit_the_first_header_is_forgotten() {
 fn header_of_other_parameters_is_refused() {
     let mut play = registered(Strict);
     let mut header = play.cast.live(&Plan::round(1)).header;
-    header.params = zipnet_core::params::RoundParams::new(1 << 13, 1 << 13, 16).unwrap();
+    header.params = zipnet_core::layout::params::RoundParams::new(1 << 13, 1 << 13, 16).unwrap();
     let other = play.cast.sign_header(header, &[0, 1, 2], &[]);
     let effects = from_server(&mut play, &Message::Live(other));
     assert_eq!(refusals(&effects), [("live", Refused::ParamsMismatch)]);
@@ -1013,7 +1019,7 @@ fn a_lying_server_keeps_no_farewell_from_clients() {
     let (mut play, _) = in_first_round(Strict);
     let (liar, honest, client) = (play.cast.server(0), play.cast.server(1), PeerId([7; 32]));
     play.feed(Input::Linked { peer: client, role: Role::Client });
-    let farewell = play.cast.announce(2, Standing::Leaving);
+    let farewell = play.cast.announce(2, AnnouncedState::Leaving);
     let tells = |effects: Vec<Effect>| {
         sent(&effects).iter().any(
             |(_, told)| matches!(told, Message::Retired { announcements } if announcements.contains(&farewell)),

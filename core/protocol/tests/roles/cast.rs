@@ -5,29 +5,29 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use zipnet_core::aggregator::{self, Aggregator};
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::client::{self, Client};
 use zipnet_core::committee;
-use zipnet_core::fold::{Fold, xor_into};
-use zipnet_core::id::{
+use zipnet_core::crypto::pad::PadParty;
+use zipnet_core::keyring::Keyring;
+use zipnet_core::layout::fold::{Fold, xor_into};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::slot::{Payload, message_tree};
+use zipnet_core::machine::{Deadline, Done, Effect, Input, Job, Outbox, Report};
+use zipnet_core::reader::{self, Reader};
+use zipnet_core::server::{self, Server};
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{
     Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId,
 };
-use zipnet_core::keyring::Keyring;
-use zipnet_core::machine::{Deadline, Done, Effect, Input, Job, Outbox, Report};
-use zipnet_core::message::{
-    Announcement, Bundle, Disclaimer, Envelope, Floors, Header, LiveHeader, Message, Previous, Record,
-    RecordSignature, RosterServer, Standing,
-};
-use zipnet_core::pad::End;
-use zipnet_core::params::RoundParams;
-use zipnet_core::reader::{self, Reader};
-use zipnet_core::refused::Refused;
-use zipnet_core::registry::ClientRegistry;
-use zipnet_core::server::{self, Server};
-use zipnet_core::slot::{Payload, message_tree};
-use zipnet_core::time::Time;
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
 use zipnet_core::wire;
+use zipnet_core::wire::message::{
+    AnnouncedState, Announcement, Bundle, Disclaimer, Envelope, Floors, Header, LiveHeader, Message,
+    Previous, Record, RecordSignature, RosterServer,
+};
+use zipnet_core::wire::registry::ClientRegistry;
 
 use crate::primitives::sample::secret;
 
@@ -260,7 +260,7 @@ impl Cast {
             participants.set(registry.index_of(&self.client(*client)).unwrap());
         }
         let clients =
-            participants.iter_ones().map(|place| End::from(registry.at(place).unwrap().1)).collect();
+            participants.iter_ones().map(|place| PadParty::from(registry.at(place).unwrap().1)).collect();
         let header = live.header.clone().into();
         let job =
             Job::MakePartial { key_epoch: Epoch(1), header, aggregate: Digest::default(), clients, registry };
@@ -305,7 +305,7 @@ impl Cast {
         servers.iter().map(|index| done!(self.servers[*index], job, Disclaimed)).collect()
     }
 
-    pub(crate) fn announce(&mut self, server: usize, standing: Standing) -> Announcement {
+    pub(crate) fn announce(&mut self, server: usize, standing: AnnouncedState) -> Announcement {
         let job = Job::Announce { log: LOG, epoch: Epoch(1), counter: Counter(2), standing };
         done!(self.servers[server], job, Announced)
     }
@@ -342,7 +342,7 @@ impl Cast {
             params: self.params,
             pins: vec![],
             bootstrap: vec![],
-            believed: aggregator::Believed::default(),
+            believed: aggregator::TrustedServers::default(),
             fold_deadline: Duration::from_secs(2),
             resend: RESEND,
             expire_after: Duration::from_secs(60),

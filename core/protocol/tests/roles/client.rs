@@ -1,18 +1,20 @@
 use std::time::{Duration, Instant};
 
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::{Check, Checks, Strict};
 use zipnet_core::client::{Client, Config, DISCLAIM_PATIENCE, Input, PublishError};
-use zipnet_core::descriptor::Pins;
-use zipnet_core::id::{Digest, Epoch, LogId, PeerId, Role, Round};
-use zipnet_core::key::PublicKey;
+use zipnet_core::crypto::key::PublicKey;
+use zipnet_core::crypto::pad::PadParty;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{self, Done, Effect, Job, Outbox, Outcome, Report, RequestId};
-use zipnet_core::message::{Disclaimer, LiveHeader, Message, Proof, Record, RecordSignature, Standing};
-use zipnet_core::pad::End;
-use zipnet_core::params::RoundParams;
-use zipnet_core::refused::Refused;
-use zipnet_core::time::Time;
+use zipnet_core::signatures::descriptor::Pins;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Digest, Epoch, LogId, PeerId, Role, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
 use zipnet_core::wire;
+use zipnet_core::wire::message::{
+    AnnouncedState, Disclaimer, LiveHeader, Message, Proof, Record, RecordSignature,
+};
 
 use super::cast::{Cast, Plan, Play, RESEND, Without, aggregator, done, receivers, refusals, sent};
 use crate::primitives::sample::changed;
@@ -113,12 +115,12 @@ fn a_client_that_asks_servers_what_they_run_seals_for_no_others() {
     let (live, effects) = join(&mut play, &Plan::round(1));
     let nothing = |effects: &[Effect]| bodies(effects).is_empty() && untrusted(effects).is_empty();
     assert!(nothing(&effects), "nobody is judged yet");
-    let servers: Vec<End> = live.header.servers.iter().map(End::from).collect();
+    let servers: Vec<PadParty> = live.header.servers.iter().map(PadParty::from).collect();
     assert!(play.machine.to_be_judged().eq(&live.header.servers));
-    let judge = |play: &mut Play<Client<Strict>>, server: End, admitted| {
+    let judge = |play: &mut Play<Client<Strict>>, server: PadParty, admitted| {
         play.feed(Input::ServerJudged { server, admitted })
     };
-    let other = End { round_key: PublicKey([9; 32]), ..servers[0] };
+    let other = PadParty { round_key: PublicKey([9; 32]), ..servers[0] };
     assert!(nothing(&judge(&mut play, other, true)), "that is another process");
     for server in &servers[1..] {
         assert!(nothing(&judge(&mut play, *server, true)));
@@ -139,7 +141,7 @@ fn a_client_that_asks_servers_what_they_run_seals_for_no_others() {
     let plan = Plan { roster: vec![1, 2, 3], ..Plan::round(5) };
     let (live, _) = join(&mut play, &plan);
     let rosters = play.machine.rosters();
-    let last = End::from(live.header.servers.last().expect("three servers"));
+    let last = PadParty::from(live.header.servers.last().expect("three servers"));
     assert_eq!(bodies(&judge(&mut play, last, true)).len(), 1);
     assert_eq!(play.machine.to_be_judged().count(), 3);
     assert_ne!(play.machine.rosters(), rosters, "who is gone has to be judged anew if it comes back");
@@ -310,9 +312,9 @@ fn farewell_counts_once_and_only_for_a_server_of_the_roster() {
     join(&mut play, &Plan { roster: vec![0, 1, 2], ..Plan::round(1) });
     assert_eq!(play.machine.roster_floor(), 3);
     // Not of the roster, not leaving, not signed by the server itself.
-    let stranger = play.cast.announce(3, Standing::Leaving);
-    let departed = play.cast.announce(2, Standing::Departed);
-    let mut forged = play.cast.announce(1, Standing::Leaving);
+    let stranger = play.cast.announce(3, AnnouncedState::Leaving);
+    let departed = play.cast.announce(2, AnnouncedState::Departed);
+    let mut forged = play.cast.announce(1, AnnouncedState::Leaving);
     forged.server = play.cast.server(2);
     for (announcement, refused) in
         [(stranger, vec![]), (departed, vec![Refused::Malformed]), (forged, vec![Refused::BadSignature])]
@@ -321,7 +323,7 @@ fn farewell_counts_once_and_only_for_a_server_of_the_roster() {
         assert_eq!(refusals(&effects), refused);
         assert_eq!(play.machine.roster_floor(), 3);
     }
-    let farewell = play.cast.announce(2, Standing::Leaving);
+    let farewell = play.cast.announce(2, AnnouncedState::Leaving);
     for _ in 0..2 {
         hear(&mut play, &Message::Retired { announcements: vec![farewell] });
         assert_eq!(play.machine.roster_floor(), 2);
@@ -847,7 +849,7 @@ fn a_record_takes_no_longer_for_whoever_has_written() {
 fn farewells_to_made_up_logs_leave_room_for_a_true_one() {
     let mut play = plain();
     join(&mut play, &Plan { roster: vec![0, 1, 2], ..Plan::round(1) });
-    let farewell = play.cast.announce(2, Standing::Leaving);
+    let farewell = play.cast.announce(2, AnnouncedState::Leaving);
     for number in 100..200 {
         let (epoch, counter, standing) = (farewell.epoch, farewell.counter, farewell.standing);
         let job = Job::Announce { log: LogId([number; 32]), epoch, counter, standing };

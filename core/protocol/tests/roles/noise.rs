@@ -4,12 +4,12 @@ use proptest::prelude::*;
 use zipnet_core::aggregator::Aggregator;
 use zipnet_core::checks::Strict;
 use zipnet_core::client::{self, Client};
-use zipnet_core::id::Round;
 use zipnet_core::machine::{self, RequestId};
-use zipnet_core::message::{Message, Standing};
 use zipnet_core::reader::{Config, Reader};
-use zipnet_core::refused::Refused;
+use zipnet_core::types::id::Round;
+use zipnet_core::types::refused::Refused;
 use zipnet_core::wire;
+use zipnet_core::wire::message::{AnnouncedState, Message};
 
 use super::cast::{Cast, LOG, Machine, Plan, Play};
 
@@ -35,7 +35,7 @@ fn valid(cast: &mut Cast) -> Vec<Vec<u8>> {
     {
         messages.push(cast.registry_message(LOG, version, &clients));
     }
-    messages.push(Message::Retired { announcements: vec![cast.announce(2, Standing::Leaving)] });
+    messages.push(Message::Retired { announcements: vec![cast.announce(2, AnnouncedState::Leaving)] });
     messages.extend(cast.clients.iter().map(|client| Message::Bundle(client.bundle.clone())));
     let last = Some(cast.clients[0].bundle.clone());
     messages.push(Message::BundleRefused { reason: Refused::StaleEpoch, last });

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
-use zipnet_core::descriptor::Pins;
-use zipnet_core::evidence::{Contradiction, NoEvidence};
-use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Effect, Input, Report};
-use zipnet_core::message::{Message, Record, RecordSignature};
-use zipnet_core::params::RoundParams;
 use zipnet_core::reader::{CONFIRM_PATIENCE, Config, GAP_PATIENCE, Reader, START_PATIENCE};
-use zipnet_core::refused::Refused;
+use zipnet_core::signatures::descriptor::Pins;
+use zipnet_core::signatures::evidence::{Contradiction, NoEvidence};
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::types::refused::Refused;
 use zipnet_core::wire;
+use zipnet_core::wire::message::{Message, Record, RecordSignature};
 
 use super::cast::{Cast, LOG, Plan, Play, RESEND, aggregator, refusals, sent};
 use crate::primitives::sample::changed;

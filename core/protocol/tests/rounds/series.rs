@@ -1,16 +1,16 @@
 //! The same nodes in a coded instance whose vector holds two messages. A test of a rule also runs without it.
 
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::broadcast::{Status, Verdict};
-use zipnet_core::coded::{Code, LotRange};
 use zipnet_core::committee::{BadSnapshot, Committee};
-use zipnet_core::key::{Identity, Signature};
+use zipnet_core::crypto::key::{Identity, Signature};
+use zipnet_core::crypto::pad::PadParty;
+use zipnet_core::layout::coded::{Code, LotRange};
 use zipnet_core::machine::Done;
-use zipnet_core::message::{Header, HeaderSignature, LiveHeader};
-use zipnet_core::pad::End;
-use zipnet_core::refused::Refused;
-use zipnet_core::series::Repeat;
-use zipnet_core::signed::Signed;
+use zipnet_core::signatures::signed::Signed;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::broadcast::{Status, Verdict};
+use zipnet_core::wire::message::{Header, HeaderSignature, LiveHeader};
+use zipnet_core::wire::series::Repeat;
 
 use super::*;
 
@@ -184,7 +184,7 @@ fn a_keyring_unblinds_a_repeat_only_for_the_clients_of_the_first_round() {
         let mut world = World::coded(without, CLIENTS, HALF);
         let header = world.hold_repeat();
         let registry = world.server(0).committee().clients().clone();
-        let clients = registry.bundles()[left_out..].iter().map(End::from).collect();
+        let clients = registry.bundles()[left_out..].iter().map(PadParty::from).collect();
         let key_epoch = world.server(0).committee().servers()[&world.peer(0)].bundle.epoch;
         let job = Job::MakePartial {
             key_epoch,

@@ -1,7 +1,7 @@
 //! Test vectors of the coded layout: at least one for each line of the table of verdicts.
 
 use serde_json::{Value, json};
-use zipnet_core::coded::{Code, DIRECTORY_BYTES, Decoded, Entry, LotRange, decode};
+use zipnet_core::layout::coded::{Code, DIRECTORY_BYTES, Decoded, Entry, LotRange, decode};
 
 use super::{check, hex};
 use crate::primitives::coded::{HEADER, Messages, dependent, message, messages, rows, sum};

@@ -1,7 +1,7 @@
 //! The vector of a compact record.
 
 use serde_json::json;
-use zipnet_core::compact::compress;
+use zipnet_core::wire::compact::compress;
 
 use super::{check, hex};
 use crate::primitives::compact::{record_message, small};

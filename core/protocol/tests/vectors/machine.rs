@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
 use zipnet_core::committee::{BARRED_ROUNDS, Committee, Config};
-use zipnet_core::fold::Fold;
-use zipnet_core::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
-use zipnet_core::instance::Instance;
-use zipnet_core::key::{NodeSecret, PublicKey, Signature};
+use zipnet_core::crypto::key::{NodeSecret, PublicKey, Signature};
+use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::keyring::Keyring;
+use zipnet_core::layout::fold::Fold;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::slot::Payload;
 use zipnet_core::machine::{Done, Job};
-use zipnet_core::message::{Aggregate, Bundle, Command, Floors, Header, Previous, Standing};
-use zipnet_core::pad::End;
-use zipnet_core::params::RoundParams;
-use zipnet_core::refused::Refused;
-use zipnet_core::slot::Payload;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
+use zipnet_core::types::instance::Instance;
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::message::{Aggregate, AnnouncedState, Bundle, Command, Floors, Header, Previous};
 use zipnet_core::wire::{decode_command, encode, encode_command};
 
 use super::{GROUP, LOG, check, hex, sample};
@@ -53,13 +53,15 @@ impl Actor {
         self.bundle = done!(self, job, BundleMade);
     }
 
-    fn announce(&mut self, counter: u64, standing: Standing) -> Command {
+    fn announce(&mut self, counter: u64, standing: AnnouncedState) -> Command {
         let job = Job::Announce { log: LOG, epoch: self.bundle.epoch, counter: Counter(counter), standing };
         let announcement = done!(self, job, Announced);
         match standing {
-            Standing::Registered => Command::RegisterServer { bundle: self.bundle.clone(), announcement },
-            Standing::Departed => Command::DepartServer(announcement),
-            Standing::Leaving => Command::RetireServer(announcement),
+            AnnouncedState::Registered => {
+                Command::RegisterServer { bundle: self.bundle.clone(), announcement }
+            }
+            AnnouncedState::Departed => Command::DepartServer(announcement),
+            AnnouncedState::Leaving => Command::RetireServer(announcement),
         }
     }
 
@@ -213,11 +215,11 @@ impl Story {
                 Done::Sealed { envelope, .. } => fold.add(&envelope.body).expect("the length fits"),
                 other => panic!("{other:?}"),
             }
-            ends.push(End::from(bundle));
+            ends.push(PadParty::from(bundle));
         }
         let aggregate = self.aggregate(aggregator, places, fold.into_body());
         self.enter(&Command::SubmitAggregate(aggregate.clone()));
-        let clients: Arc<[End]> = ends.into();
+        let clients: Arc<[PadParty]> = ends.into();
         for server in servers {
             let job = Job::MakePartial {
                 key_epoch: server.bundle.epoch,
@@ -314,7 +316,7 @@ impl Story {
                     &[
                         (Refused::WrongRole, |(bundle, _)| bundle.role = Role::Client),
                         (Refused::WrongRole, |(bundle, _)| bundle.floors = None),
-                        (Refused::WrongRole, |(_, word)| word.standing = Standing::Leaving),
+                        (Refused::WrongRole, |(_, word)| word.standing = AnnouncedState::Leaving),
                         (Refused::Malformed, |(_, word)| word.epoch = Epoch(2)),
                         (Refused::NotVoter, |(bundle, word)| {
                             (bundle.peer, word.server) = Default::default();
@@ -329,7 +331,7 @@ impl Story {
                 Command::DepartServer,
                 it,
                 &[
-                    (Refused::Malformed, |it| it.standing = Standing::Leaving),
+                    (Refused::Malformed, |it| it.standing = AnnouncedState::Leaving),
                     (Refused::NotRegistered, |it| it.server = PeerId::default()),
                     (Refused::StaleEpoch, |it| it.epoch = Epoch(2)),
                     (Refused::StaleCounter, |it| it.counter = Counter(1)),
@@ -391,7 +393,7 @@ fn machine() {
 
     story.enter(&Command::StartLog { log: LOG });
     for server in &mut servers {
-        story.enter(&server.announce(1, Standing::Registered));
+        story.enter(&server.announce(1, AnnouncedState::Registered));
     }
     let batch = first.change(1, &bundles[..3], &[]);
     story.refuse(&batch, Refused::NotAggregator);
@@ -422,24 +424,24 @@ fn machine() {
     story.enter(&Command::OpenRound(Header { previous: Previous::default(), ..story.header() }));
     let aggregate = Command::SubmitAggregate(story.aggregate(&mut first, &[0, 1], Vec::new()));
     story.refuse(&aggregate, Refused::NotLive);
-    story.enter(&servers[2].announce(2, Standing::Departed));
+    story.enter(&servers[2].announce(2, AnnouncedState::Departed));
     story.refuse(&aggregate, Refused::NoRound);
     story.refuse(&servers[2].refuse(2, &bundles[0], true), Refused::NotRegistered);
     servers[2].renew();
-    story.refuse(&servers[2].announce(2, Standing::Registered), Refused::StaleCounter);
-    story.enter(&servers[2].announce(3, Standing::Registered));
+    story.refuse(&servers[2].announce(2, AnnouncedState::Registered), Refused::StaleCounter);
+    story.enter(&servers[2].announce(3, AnnouncedState::Registered));
     story.refuse(&testimony, Refused::StaleEpoch);
     story.refuse(&servers[2].refuse(1, &bundles[0], true), Refused::StaleCounter);
 
     // Another one takes new keys during a round.
     story.open();
     servers[0].renew();
-    story.enter(&servers[0].announce(2, Standing::Registered));
+    story.enter(&servers[0].announce(2, AnnouncedState::Registered));
 
     // One departs and then says farewell; another one is dead, by the word of two of the other three.
     let mut gone = servers.remove(3);
-    story.enter(&gone.announce(2, Standing::Departed));
-    story.enter(&gone.announce(3, Standing::Leaving));
+    story.enter(&gone.announce(2, AnnouncedState::Departed));
+    story.enter(&gone.announce(3, AnnouncedState::Leaving));
     story.refuse(&gone.testify(&servers[3].bundle), Refused::NotVoter);
     story.open();
     let dead = servers.remove(3);
@@ -469,16 +471,16 @@ fn machine() {
     story.enter(&servers[2].approve(&second.bundle));
 
     // One that has said farewell serves until it departs.
-    story.enter(&servers[1].announce(2, Standing::Leaving));
+    story.enter(&servers[1].announce(2, AnnouncedState::Leaving));
     story.open();
     story.sign(&mut servers, &[]);
     story.mix(&mut clients, &[1, 0], &mut second, &mut servers);
     story.confirm(&mut servers);
     story.open();
     let mut gone = servers.remove(1);
-    let departure = gone.announce(3, Standing::Departed);
+    let departure = gone.announce(3, AnnouncedState::Departed);
     gone.renew();
-    let back = gone.announce(4, Standing::Registered);
+    let back = gone.announce(4, AnnouncedState::Registered);
     story.refuse(&back, Refused::Retired);
     story.enter(&departure);
     story.refuse(&back, Refused::Retired);

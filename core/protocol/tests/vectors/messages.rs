@@ -1,10 +1,10 @@
 //! One of every message and command, what has to be refused, and the paths of the registry's tree.
 
 use serde_json::{Value, json};
-use zipnet_core::id::Digest;
-use zipnet_core::message::{Approval, Bundle, ClientBatch, Command, LiveHeader, Message};
-use zipnet_core::refused::Refused;
-use zipnet_core::signed::Signed;
+use zipnet_core::signatures::signed::Signed;
+use zipnet_core::types::id::Digest;
+use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::message::{Approval, Bundle, ClientBatch, Command, LiveHeader, Message};
 use zipnet_core::wire::{decode, decode_command, encode, encode_command, kind, name};
 
 use super::{check, hex, sample};

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use zipnet_core::archive::{Link, Progress, Span, Start, Walk, file_of};
 use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::{LogId, PeerId, Round};
-use zipnet_core::params::RoundParams;
-use zipnet_core::signed::SignedRecord;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::signed::SignedRecord;
+use zipnet_core::types::id::{LogId, PeerId, Round};
 
 use super::{CatchUp, after, follows};
 use crate::archives::Fetched;

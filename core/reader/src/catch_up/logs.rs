@@ -5,7 +5,7 @@
 
 use zipnet_core::archive::{Index, ROUNDS_PER_FILE, Start};
 use zipnet_core::checks::{Check, Checks};
-use zipnet_core::id::{LogId, Round};
+use zipnet_core::types::id::{LogId, Round};
 
 use super::{CatchUp, Cursor, after};
 use crate::trust::Trust;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::io;
 
 use zipnet_core::archive::{Entry, File, Index};
-use zipnet_core::id::LogId;
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::LogId;
 
 use super::Store;
 use crate::layout::{

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::Fact;
 
 /// How long the same line is held back.

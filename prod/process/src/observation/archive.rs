@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use axum::Router;
 use axum::extract::{RawQuery, State};
 use axum::routing::get;
-use zipnet_core::id::Round;
+use zipnet_core::types::id::Round;
 use zipnet_node::node::Handle;
-use zipnet_node::status::{Matter, Status};
+use zipnet_node::status::{Diagnostic, Status};
 
 use super::{gone, readiness_of, status_of, with_usage};
 use crate::usage;
@@ -43,7 +43,7 @@ struct Archive {
 impl Archive {
     async fn status(&self) -> Option<Status> {
         let mut status = Status::of(&self.handle.view().await?);
-        let matter = |name: &'static str, text: &str| Matter {
+        let matter = |name: &'static str, text: &str| Diagnostic {
             name: name.into(),
             peers: Vec::new(),
             text: text.to_owned(),

@@ -1,8 +1,8 @@
 //! The status page for browsers: read-only, without scripts, and made of the same data as `/status` and `/nodes`.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use zipnet_core::id::Role;
-use zipnet_node::status::{Matter, NodeStatus, Nodes, Status, View};
+use zipnet_core::types::id::Role;
+use zipnet_node::status::{Diagnostic, NodeStatus, Nodes, Status, View};
 
 /// The page loads nothing, and text that a peer has chosen could not make it.
 pub(super) const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
@@ -43,7 +43,7 @@ pub(super) fn render(view: &View, status: &Status, nodes: &Nodes) -> String {
     page.into_string()
 }
 
-fn matters(class: &str, matters: &[Matter]) -> Markup {
+fn matters(class: &str, matters: &[Diagnostic]) -> Markup {
     html! {
         @for matter in matters { p .matter.(class) { strong { (matter.name) } (matter.text) } }
     }

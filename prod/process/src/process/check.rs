@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use nix::unistd::{AccessFlags, access};
-use zipnet_core::id::{PeerId, Role};
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::ExitCode;
 use zipnet_node::config::{Config, Part};
-use zipnet_node::kept::{self, Kept, Reason};
+use zipnet_node::server::kept::{self, Kept, Reason};
 use zipnet_node::status::Status;
 use zipnet_node::world::Address;
 use zipnet_world::attestation::Trust;

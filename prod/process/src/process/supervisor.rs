@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use sd_notify::NotifyState;
 use tokio::signal::unix::{SignalKind, signal};
-use zipnet_core::id::Role;
+use zipnet_core::types::id::Role;
 use zipnet_facts::ExitCode;
 use zipnet_node::event::Event;
 use zipnet_node::node::Handle;

@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::time::Instant;
 
 use tokio::sync::mpsc;
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 use zipnet_reader::{FetchError, Io, Item, Limits};
 use zipnet_transport::archive::Source;

@@ -7,15 +7,15 @@ use std::sync::Mutex;
 
 use zipnet::{Digest, LogId, NodeSecret, Position};
 use zipnet_core::archive::{Entry, File};
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
-use zipnet_core::descriptor::{Declaration, Operators};
-use zipnet_core::instance::Instance;
-use zipnet_core::key::Identity;
-use zipnet_core::message::Record;
-use zipnet_core::signed::SignedRecord;
-use zipnet_core::slot::{message_tree, pad_payload, write_slot};
-use zipnet_link::descriptor::Descriptor;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::layout::slot::{message_tree, pad_payload, write_slot};
+use zipnet_core::signatures::descriptor::{Declaration, Operators};
+use zipnet_core::signatures::signed::SignedRecord;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::instance::Instance;
+use zipnet_core::wire::message::Record;
+use zipnet_link::config::descriptor::Descriptor;
 use zipnet_transport::archive::{Retention, Source, Writer};
 
 use super::*;

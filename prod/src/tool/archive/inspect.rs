@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use zipnet::{Config, LogId, Position, Reader, Round};
 use zipnet_core::archive::Index;
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_reader::layout::INDEX;
 use zipnet_reader::{Catalog, Delivered, Limits};
 use zipnet_transport::archive::{Folder, Source};

@@ -145,7 +145,7 @@ impl fmt::Display for Cost {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::params::RoundParams;
+    use zipnet_core::layout::params::RoundParams;
 
     use super::*;
 

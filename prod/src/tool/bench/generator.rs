@@ -8,16 +8,16 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
-use zipnet_core::id::Role;
-use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::crypto::key::{Identity, NodeSecret};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Report, RequestId};
-use zipnet_core::params::RoundParams;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::Role;
+use zipnet_core::types::time::Time;
 use zipnet_link::config::{Build, Config, Part};
+use zipnet_link::connection::limits::STRANGERS_MAX;
 use zipnet_link::control::{Fate, Handle, control};
 use zipnet_link::event::Event;
 use zipnet_link::host::Host;
-use zipnet_link::limits::STRANGERS_MAX;
 use zipnet_reports::remembered::Remembering;
 use zipnet_transport::folder::StateFolder;
 use zipnet_transport::network::{Limits, QuicLink};
@@ -110,7 +110,8 @@ impl Generator {
         let (handle, mut controls) = control();
         drop(tokio::spawn(async move {
             let Part::Client(part) = &config.part else { unreachable!("it was read for a client") };
-            let running = zipnet_link::client::run(&host, &config, part, &mut controls, Box::new(|_| {}));
+            let running =
+                zipnet_link::drivers::client::run(&host, &config, part, &mut controls, Box::new(|_| {}));
             let (Ok(exit) | Err(exit)) = running.await;
             host.shared.exit.get_or_init(|| format!("client {number} exited: {}", exit.reason));
         }));

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use clap::ArgMatches;
 use serde_json::Value;
 use tokio::time::timeout;
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::variable::{KEY_LIFETIME, RELAY_OF, RELAYS};
 use zipnet_link::config::parameter_settings;
-use zipnet_link::tuning::ROUND_DEADLINE;
+use zipnet_link::config::tuning::ROUND_DEADLINE;
 
 use super::Shape;
 use super::cost::AGGREGATOR;

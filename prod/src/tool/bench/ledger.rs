@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::broadcast::Contents;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Outcome, RequestId};
-use zipnet_core::message::Record;
-use zipnet_core::params::RoundParams;
+use zipnet_core::wire::broadcast::Contents;
+use zipnet_core::wire::message::Record;
 
 /// The number of random bytes that identify a message. It begins with them.
 pub(super) const MESSAGE: usize = 32;

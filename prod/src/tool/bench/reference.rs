@@ -17,8 +17,8 @@ use quinn::{ClientConfig, Endpoint, EndpointConfig, Incoming, ServerConfig, Toki
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
-use zipnet_core::fold::Fold;
-use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::crypto::key::{Identity, NodeSecret};
+use zipnet_core::layout::fold::Fold;
 use zipnet_transport::network::{bind_socket, tls};
 use zipnet_transport::system::random;
 
@@ -158,7 +158,7 @@ pub(super) fn command() -> Command {
         .about("Run the reference server for bench load")
         .hide(true)
         .arg(number("clients", u16::MAX.into()))
-        .arg(number("vector-bytes", zipnet_core::params::VECTOR_BYTES_MAX))
+        .arg(number("vector-bytes", zipnet_core::layout::params::VECTOR_BYTES_MAX))
 }
 
 /// Runs the server, and prints its address.

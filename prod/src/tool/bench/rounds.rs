@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use hdrhistogram::Histogram;
 use serde::Deserialize as _;
 use serde_json::Value;
-use zipnet_core::id::Round;
+use zipnet_core::types::id::Round;
 use zipnet_facts::{Account, Fact};
 
 /// What a log line reports about a round.
@@ -96,8 +96,8 @@ impl Rounds {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::{Digest, LogId, PeerId};
     use zipnet_core::machine::Abandonment;
+    use zipnet_core::types::id::{Digest, LogId, PeerId};
     use zipnet_facts::RoundEnd;
 
     use super::*;

@@ -8,7 +8,7 @@ use clap::{ArgMatches, Command};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::io::AsyncReadExt as _;
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_link::config::parameter_settings;
 use zipnet_reports::chart::{self, Axis, Chart, Curve, Point};
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgMatches, Command};
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::MANIFEST;
 use zipnet_node::config::{PeerAddress, parse_peer};
 use zipnet_node::descriptor::Descriptor;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
 
-use zipnet_core::descriptor::Operators;
-use zipnet_core::id::PeerId;
+use zipnet_core::signatures::descriptor::Operators;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{ADVERTISE, DESCRIPTOR};
 use zipnet_node::config::PeerAddress;
 use zipnet_node::descriptor::Descriptor;

@@ -7,9 +7,9 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgAction, ArgMatches, Command};
-use zipnet_core::descriptor::{Declaration, ENTRIES_MAX, Statement};
-use zipnet_core::instance::Instance;
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX, Statement};
+use zipnet_core::types::instance::Instance;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, COMMITTEE_SECRET_FILE, KEY_LIFETIME,
     MIN_PARTICIPANTS,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, RELAY_OF, RELAYS, SERVERS,
 };

@@ -2,9 +2,9 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use zipnet_core::id::{PeerId, Role};
-use zipnet_core::instance::Instance;
-use zipnet_core::key::{Identity, NodeSecret};
+use zipnet_core::crypto::key::{Identity, NodeSecret};
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::instance::Instance;
 use zipnet_facts::variable::{MIN_PARTICIPANTS, SECRET, SECRET_FILE};
 use zipnet_node::config::{PeerAddress, parse_peer, parse_peer_address, parse_peer_addresses};
 

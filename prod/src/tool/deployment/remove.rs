@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use clap::{ArgMatches, Command};
-use zipnet_core::descriptor::Declaration;
-use zipnet_core::id::PeerId;
+use zipnet_core::signatures::descriptor::Declaration;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::MIN_SERVERS;
 use zipnet_node::descriptor::Descriptor;
 

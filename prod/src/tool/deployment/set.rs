@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::variable::{KEY_LIFETIME, MANIFEST, MIN_PARTICIPANTS};
-use zipnet_link::tuning::{KEY_LIFETIME_MIN, Tuning};
+use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
 use zipnet_node::config::{PARAMETER_VARIABLES, parse_duration};
 use zipnet_node::descriptor::Descriptor;
 

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches};
-use zipnet_core::descriptor::{Declaration, Statement};
-use zipnet_core::id::PeerId;
-use zipnet_core::key::Identity;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::signatures::descriptor::{Declaration, Statement};
+use zipnet_core::types::id::PeerId;
 use zipnet_node::descriptor::{parse_statement, statement_text};
 
 use super::folder::Deployment;

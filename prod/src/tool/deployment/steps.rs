@@ -1,6 +1,6 @@
 //! The steps that remain after each change, in an order that keeps rounds running.
 
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::COMMITTEE_SECRET_FILE;
 
 use super::folder::Deployment;

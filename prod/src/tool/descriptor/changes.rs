@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use clap::{Arg, ArgMatches};
-use zipnet_core::descriptor::Operators;
-use zipnet_core::id::PeerId;
+use zipnet_core::signatures::descriptor::Operators;
+use zipnet_core::types::id::PeerId;
 use zipnet_node::config::parameter_settings;
 use zipnet_node::descriptor::Descriptor;
 use zipnet_transport::http::redacted;

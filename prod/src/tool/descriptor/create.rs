@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::checks::Strict;
-use zipnet_core::descriptor::{Operators, Statement};
-use zipnet_core::instance::Instance;
-use zipnet_core::params::RoundParams;
-use zipnet_core::registry::CLIENTS_MAX;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::types::instance::Instance;
+use zipnet_core::wire::registry::CLIENTS_MAX;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::UNIVERSE;
 use zipnet_node::config::parse_peer;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, ArgMatches, Command};
 use serde_json::{Value, json};
-use zipnet_core::descriptor::{Declaration, Statement};
-use zipnet_core::id::{Digest, PeerId};
+use zipnet_core::signatures::descriptor::{Declaration, Statement};
+use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{Descriptor, parse_statement, statement_text};
 

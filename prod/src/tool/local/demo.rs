@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
 
 use crate::admin::{self, PENDING, Published};
 use crate::tool::node::order_with;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use std::{fmt, fs, io};
 
 use zipnet_core::archive::{File, Index};
-use zipnet_core::id::LogId;
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::LogId;
 use zipnet_reader::layout::{INDEX, PARTIAL, SEALED, file_name};
 use zipnet_reader::{FetchError, Limits};
 

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use zipnet_core::archive::Entry;
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_reader::{Catalog, Retention};
 
 use super::Folder;

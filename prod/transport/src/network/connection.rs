@@ -8,9 +8,9 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use quinn::{ConnectionError, SendDatagramError, VarInt};
 use tokio::time::timeout;
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_core::wire::MESSAGE_BYTES_MAX;
-use zipnet_link::transport::{Address, Channel, Connection, LinkError, LinkVersion, Origin};
+use zipnet_link::connection::transport::{Address, Channel, Connection, LinkError, LinkVersion, Origin};
 
 use super::inbound::{Inbound, PeerState};
 use super::outbound::Outbound;

@@ -11,7 +11,7 @@
 //! ```
 
 use bytes::{Buf, Bytes};
-use zipnet_link::transport::{Channel, Violation};
+use zipnet_link::connection::transport::{Channel, Violation};
 
 /// The size of the length prefix.
 const HEADER: usize = 4;

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, Sleep, sleep_until};
 use zipnet_core::wire::MESSAGE_BYTES_MAX;
-use zipnet_link::frame::FRAME_BYTES_MAX;
-use zipnet_link::transport::{Channel, Violation};
+use zipnet_link::connection::frame::FRAME_BYTES_MAX;
+use zipnet_link::connection::transport::{Channel, Violation};
 
 use super::Limits;
 use super::framing::Deframer;

@@ -10,7 +10,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use quinn::SendStream;
 use tokio::task::JoinHandle;
-use zipnet_link::transport::{Channel, LinkError};
+use zipnet_link::connection::transport::{Channel, LinkError};
 
 use super::framing::{channel_byte, header};
 

@@ -15,9 +15,9 @@ use rustls::sign::CertifiedKey;
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible, SignatureScheme,
 };
-use zipnet_core::id::PeerId;
-use zipnet_core::key::Identity;
-use zipnet_link::transport::LinkVersion;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::types::id::PeerId;
+use zipnet_link::connection::transport::LinkVersion;
 
 /// A placeholder for the server name that TLS requires. Peers are identified by their keys.
 pub const SERVER_NAME: &str = "zipnet";
@@ -213,7 +213,7 @@ impl ClientCertVerifier for AnyKey {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::key::NodeSecret;
+    use zipnet_core::crypto::key::NodeSecret;
 
     use super::*;
 

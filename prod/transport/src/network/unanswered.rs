@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 use zipnet_link::config::PeerAddress;
+use zipnet_link::connection::transport::Address;
 use zipnet_link::event::Event;
-use zipnet_link::transport::Address;
 
 use super::QuicLink;
 

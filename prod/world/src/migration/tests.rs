@@ -5,11 +5,11 @@ use std::process::Command;
 use redb::{ReadableTable, Table, TableDefinition};
 use serde_json::Value;
 use tempfile::TempDir;
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::id::{Digest, LogId, Role, Round};
-use zipnet_core::key::{Identity, Signature};
-use zipnet_core::message::{self, HeaderSignature};
+use zipnet_core::crypto::key::{Identity, Signature};
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Digest, LogId, Role, Round};
 use zipnet_core::wire;
+use zipnet_core::wire::message::{self, HeaderSignature};
 use zipnet_node::config::{Build, parse_peer};
 use zipnet_node::consensus::{codec, types};
 

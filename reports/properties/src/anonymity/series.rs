@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::client::Input as ClientInput;
-use zipnet_core::coded::Entry;
-use zipnet_core::id::{Digest, Round};
+use zipnet_core::layout::coded::Entry;
 use zipnet_core::machine::{Effect, Job, Outcome, Report, RequestId};
 use zipnet_core::step::{Input, Step};
+use zipnet_core::types::id::{Digest, Round};
 use zipnet_facts::Fact;
 
 use crate::{Seen, hash};
@@ -150,10 +150,10 @@ impl Writer {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Epoch;
+    use zipnet_core::layout::slot::Payload;
     use zipnet_core::machine::Outbox;
-    use zipnet_core::message::Header;
-    use zipnet_core::slot::Payload;
+    use zipnet_core::types::id::Epoch;
+    use zipnet_core::wire::message::Header;
 
     use super::super::Anonymity;
     use super::*;

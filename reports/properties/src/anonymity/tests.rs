@@ -1,8 +1,8 @@
-use zipnet_core::id::{Epoch, GroupId, LogId, RegistryVersion, Role};
-use zipnet_core::key::PublicKey;
+use zipnet_core::crypto::key::PublicKey;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Abandonment, Outcome};
-use zipnet_core::message::{ClientSet, Header, Previous, RosterServer};
-use zipnet_core::params::RoundParams;
+use zipnet_core::types::id::{Epoch, GroupId, LogId, RegistryVersion, Role};
+use zipnet_core::wire::message::{ClientSet, Header, Previous, RosterServer};
 use zipnet_facts::RoundEnd;
 
 use super::super::sample::{lines_lost, peer, started};

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use litemap::LiteMap;
-use zipnet_core::id::Digest;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::Digest;
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_facts::fact::Name;
 

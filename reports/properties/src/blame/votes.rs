@@ -1,7 +1,7 @@
 //! Whether a log has lost the disks of so many voters that it cannot continue.
 
 use litemap::LiteMap;
-use zipnet_core::id::{PeerId, StoreId};
+use zipnet_core::types::id::{PeerId, StoreId};
 use zipnet_facts::Fact;
 
 #[derive(Debug, Default)]

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::step::Step;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::types::time::Time;
 
 use super::{Processes, WITHIN};
 use crate::model::common_input;

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
 use zipnet_core::aggregator::{Config, STAND_BY};
-use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::machine::{Done, Input, Job};
-use zipnet_core::message::{Bundle, Envelope, Header, LiveHeader, Message, Record, RecordSignature};
-use zipnet_core::refused::Refused;
-use zipnet_core::registry::ClientRegistry;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{Bundle, Envelope, Header, LiveHeader, Message, Record, RecordSignature};
+use zipnet_core::wire::registry::ClientRegistry;
 
 use self::extension::Extension;
 use self::relays::Relays;

@@ -6,20 +6,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use zipnet_core::broadcast;
 use zipnet_core::client::{Config, Input};
-use zipnet_core::countersign::{Exchange, Kind};
-use zipnet_core::delegation::Delegation;
-use zipnet_core::descriptor::Pins;
-use zipnet_core::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::crypto::pad::PadParty;
+use zipnet_core::layout::slot::{SlotContent, read_slots, trimmed};
 use zipnet_core::machine::{self, Done, Job, Outcome, Report, RequestId};
-use zipnet_core::message::{Bundle, Disclaimer, Header, LiveHeader, Message, Proof, Record};
-use zipnet_core::pad::End;
-use zipnet_core::refused::Refused;
-use zipnet_core::signed::Signed;
-use zipnet_core::slot::{SlotContent, read_slots, trimmed};
+use zipnet_core::signatures::countersign::{Exchange, Kind};
+use zipnet_core::signatures::delegation::Delegation;
+use zipnet_core::signatures::descriptor::Pins;
+use zipnet_core::signatures::signed::Signed;
 use zipnet_core::step;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::broadcast;
+use zipnet_core::wire::message::{Bundle, Disclaimer, Header, LiveHeader, Message, Proof, Record};
 use zipnet_core::wire::relay::RelayMessage;
 
 use self::series::Series;
@@ -60,7 +60,7 @@ struct Told {
     /// Who showed the header that is held or considered.
     shown_by: PeerId,
     farewells: BTreeSet<(LogId, PeerId)>,
-    verdicts: LiteMap<End, bool>,
+    verdicts: LiteMap<PadParty, bool>,
     signatures: Shown,
     /// Set if it requires countersignatures.
     required: Option<Required>,
@@ -394,7 +394,7 @@ impl Client {
             || turn.says(
                 |sent| matches!(sent, Message::Declined { reason, .. } if *reason != Refused::UnfitServer),
             );
-        let is_admitted = |server| self.told.verdicts.get(&End::from(server)) == Some(&true);
+        let is_admitted = |server| self.told.verdicts.get(&PadParty::from(server)) == Some(&true);
         !self.config.gates_servers || goes_on && header.servers.iter().all(is_admitted)
     }
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::countersign::{Countersignatures, Kind, Topic};
-use zipnet_core::id::Digest;
-use zipnet_core::message::{Disclaimer, Header};
-use zipnet_core::signed::Signed;
+use zipnet_core::signatures::countersign::{Countersignatures, Kind, Topic};
+use zipnet_core::signatures::signed::Signed;
+use zipnet_core::types::id::Digest;
+use zipnet_core::wire::message::{Disclaimer, Header};
 
 use super::signatures::is_countersigned;
 

@@ -4,9 +4,9 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use zipnet_core::id::{Digest, PeerId, UniqueId};
 use zipnet_core::step::Step;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, PeerId, UniqueId};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::turn::{Verdict, need};

@@ -6,13 +6,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::committee::{Config, Transition};
-use zipnet_core::id::{Counter, Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::machine::Report;
-use zipnet_core::message::{Announcement, Approval, Bundle, Command, Header, Record, RosterServer, Standing};
-use zipnet_core::registry::ClientRegistry;
 use zipnet_core::server::kind;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Counter, Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
+use zipnet_core::wire::message::{
+    AnnouncedState, Announcement, Approval, Bundle, Command, Header, Record, RosterServer,
+};
+use zipnet_core::wire::registry::ClientRegistry;
 
 use self::series::Series;
 use super::signatures::{is_signed, is_signed_by};
@@ -227,19 +229,19 @@ impl Log {
                 self.is(said.log)?;
                 need(
                     (said.server, said.epoch, said.standing)
-                        == (bundle.peer, bundle.epoch, Standing::Registered),
+                        == (bundle.peer, bundle.epoch, AnnouncedState::Registered),
                     "its announcement does not match",
                 )?;
                 need(self.electorate().contains(&bundle.peer), "that server has no vote")?;
                 if let Some(Member { said: last, .. }) = self.servers.get(&bundle.peer) {
                     need(last.epoch < said.epoch && last.counter < said.counter, "it is stale")?;
-                    need(last.standing != Standing::Leaving, "that server is leaving")?;
+                    need(last.standing != AnnouncedState::Leaving, "that server is leaving")?;
                 }
                 sound(config.instance, bundle, Role::Server)?;
                 signed(is_signed(said))
             }
-            Command::DepartServer(said) => self.allows_word(said, Standing::Departed),
-            Command::RetireServer(said) => self.allows_word(said, Standing::Leaving),
+            Command::DepartServer(said) => self.allows_word(said, AnnouncedState::Departed),
+            Command::RetireServer(said) => self.allows_word(said, AnnouncedState::Leaving),
             Command::TestifyDead(one) => {
                 let accused = self.member(one.log, &one.server)?;
                 need(
@@ -272,7 +274,7 @@ impl Log {
             Command::RefuseClient(one) => {
                 let member = self.member(one.log, &one.server)?;
                 need(
-                    member.said.standing != Standing::Departed && member.refusals < one.counter,
+                    member.said.standing != AnnouncedState::Departed && member.refusals < one.counter,
                     "it is stale",
                 )?;
                 if one.refuse {
@@ -318,7 +320,7 @@ impl Log {
     }
 
     /// Why a server's word about its leaving does not count, if it does not.
-    pub(super) fn allows_word(&self, said: &Announcement, standing: Standing) -> Verdict {
+    pub(super) fn allows_word(&self, said: &Announcement, standing: AnnouncedState) -> Verdict {
         let last = self.member(said.log, &said.server)?.said;
         need(said.standing == standing, "its announcement does not match")?;
         need(
@@ -404,17 +406,20 @@ impl Log {
             (Command::DepartServer(said) | Command::RetireServer(said), _) => {
                 let last = core::mem::replace(&mut self.known(&said.server).said, *said);
                 match said.standing {
-                    Standing::Leaving => self.farewell = Some(*said),
-                    Standing::Departed | Standing::Registered => changes.extend(self.lose(&said.server)),
+                    AnnouncedState::Leaving => self.farewell = Some(*said),
+                    AnnouncedState::Departed | AnnouncedState::Registered => {
+                        changes.extend(self.lose(&said.server))
+                    }
                 }
-                changes
-                    .extend((last.standing != Standing::Registered).then(|| self.retire(said.server, false)));
+                changes.extend(
+                    (last.standing != AnnouncedState::Registered).then(|| self.retire(said.server, false)),
+                );
             }
             (Command::TestifyDead(one), _) => {
                 let others = &self.electorate() - &[one.server].into();
                 let accused = self.known(&one.server);
                 accused.witnesses.insert(one.witness);
-                let forced = accused.said.standing != Standing::Leaving;
+                let forced = accused.said.standing != AnnouncedState::Leaving;
                 if are_most(accused.witnesses.intersection(&others).count(), others.len()) {
                     changes.extend(self.lose(&one.server));
                     changes.push(self.retire(one.server, forced));
@@ -533,7 +538,7 @@ impl Log {
     pub(super) fn present(&self) -> impl Iterator<Item = &Bundle> {
         self.servers
             .values()
-            .filter(|member| member.said.standing != Standing::Departed)
+            .filter(|member| member.said.standing != AnnouncedState::Departed)
             .map(|member| &member.bundle)
     }
 

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::descriptor::{Pins, Statement};
-use zipnet_core::id::PeerId;
+use zipnet_core::signatures::descriptor::{Pins, Statement};
 use zipnet_core::step::Step;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::Fact;
 
 use super::turn::{Verdict, need};
@@ -113,9 +113,9 @@ impl Process {
 #[cfg(test)]
 mod tests {
     use zipnet_core::checks::Strict;
-    use zipnet_core::descriptor::{Declaration, Operators};
-    use zipnet_core::instance::Instance;
-    use zipnet_core::key::{Identity, NodeSecret};
+    use zipnet_core::crypto::key::{Identity, NodeSecret};
+    use zipnet_core::signatures::descriptor::{Declaration, Operators};
+    use zipnet_core::types::instance::Instance;
 
     use super::*;
     use crate::Start;

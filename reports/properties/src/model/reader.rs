@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use zipnet_core::broadcast::{Contents, Delivered};
-use zipnet_core::checkpoint::Note;
-use zipnet_core::descriptor::Pins;
-use zipnet_core::id::{Digest, LogId, PeerId, Round};
-use zipnet_core::inclusion::InclusionProof;
 use zipnet_core::machine::Report;
-use zipnet_core::message::{Message, Record, RecordSignature};
 use zipnet_core::reader::Config;
+use zipnet_core::signatures::checkpoint::Note;
+use zipnet_core::signatures::descriptor::Pins;
+use zipnet_core::signatures::inclusion::InclusionProof;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::wire::broadcast::{Contents, Delivered};
+use zipnet_core::wire::message::{Message, Record, RecordSignature};
 
 use super::turn::{Turn, Verdict, need};
 use super::words::{Shown, are_most, is_roster, signers};

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::aggregator::relay::Config;
-use zipnet_core::countersign::Exchange;
-use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::machine::Input;
-use zipnet_core::message::{Envelope, Header, Message};
-use zipnet_core::time::Time;
+use zipnet_core::relay::Config;
+use zipnet_core::signatures::countersign::Exchange;
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{Envelope, Header, Message};
 use zipnet_core::wire::relay::{Assignment, RelayMessage, Sum};
 
 use super::signatures::is_in_set;

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use litemap::LiteMap;
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::id::{Digest, PeerId, Role, Round};
+use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::machine::{self, Done, Effect, Job, Report};
-use zipnet_core::message::{
-    Announcement, Bundle, Command, Header, Message, Previous, RosterServer, Standing,
-};
-use zipnet_core::pad::End;
-use zipnet_core::refused::Refused;
-use zipnet_core::registry::ClientRegistry;
 use zipnet_core::server::{Config, Input};
 use zipnet_core::step::{self, Step};
-use zipnet_core::time::Time;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Digest, PeerId, Role, Round};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
 use zipnet_core::wire;
+use zipnet_core::wire::message::{
+    AnnouncedState, Announcement, Bundle, Command, Header, Message, Previous, RosterServer,
+};
+use zipnet_core::wire::registry::ClientRegistry;
 
 use super::log::{Change, Log};
 use super::turn::{Broken, Turn, Verdict, exactly, need};
@@ -58,7 +58,7 @@ struct Told {
     stop: Option<Time>,
     unwanted: BTreeSet<PeerId>,
     allowed: Option<BTreeSet<PeerId>>,
-    verdicts: LiteMap<End, bool>,
+    verdicts: LiteMap<PadParty, bool>,
     /// Whom its operator calls dead, and whom other servers do, since when.
     dead: BTreeSet<PeerId>,
     reported: LiteMap<PeerId, Time>,
@@ -233,7 +233,7 @@ impl Server {
             Input::RetireDead { server } => _ = told.dead.insert(*server),
             Input::Approve { aggregator } => self.name_aggregator(*aggregator),
             Input::ClientJudged { client, admitted }
-                if self.log.clients.get(&client.peer).map(End::from) == Some(*client) =>
+                if self.log.clients.get(&client.peer).map(PadParty::from) == Some(*client) =>
             {
                 told.verdicts.insert(*client, *admitted);
             }
@@ -475,8 +475,9 @@ impl Server {
 
     fn judge_key(&mut self, turn: &Turn<'_>) -> Verdict {
         let Some((_, made)) = self.own.key else { return Ok(()) };
-        let is_idle =
-            self.log.open.is_none() && !self.is_in_series() && self.standing() != Some(Standing::Leaving);
+        let is_idle = self.log.open.is_none()
+            && !self.is_in_series()
+            && self.standing() != Some(AnnouncedState::Leaving);
         let end = made.after(if is_idle { self.config.rekey_after } else { self.config.key_age_max });
         if end <= turn.now {
             (self.own.key, self.own.promise) = (None, None);
@@ -500,8 +501,9 @@ impl Server {
             (Job::MakePartial { aggregate, clients, .. }, Some(open)) => {
                 let (digest, participants) =
                     open.aggregate.as_ref().ok_or("unblinds without an aggregate")?;
-                let ends =
-                    participants.iter_ones().filter_map(|place| Some(End::from(open.clients.at(place)?.1)));
+                let ends = participants
+                    .iter_ones()
+                    .filter_map(|place| Some(PadParty::from(open.clients.at(place)?.1)));
                 need(
                     digest == aggregate && ends.eq(clients.iter().copied()),
                     "unblinds a set of clients that differs from the participants",
@@ -547,7 +549,7 @@ impl Server {
             need(!is_unlisted, "admits a client that is not on its allow-list")?;
             need(!(is_unwanted && has_room), "admits a client that its operator refuses")?;
             need(
-                !gates || told.verdicts.get(&End::from(client)) == Some(&true),
+                !gates || told.verdicts.get(&PadParty::from(client)) == Some(&true),
                 "admits a client without attestation evidence",
             )
         })
@@ -624,12 +626,12 @@ impl Server {
         self.log.aggregator.filter(|peer| self.told.links.contains_key(peer))
     }
 
-    fn standing(&self) -> Option<Standing> {
+    fn standing(&self) -> Option<AnnouncedState> {
         self.log.servers.get(&self.config.me).map(|own| own.said.standing)
     }
 
     fn takes_part(&self) -> bool {
-        self.standing().is_some_and(|standing| standing != Standing::Departed)
+        self.standing().is_some_and(|standing| standing != AnnouncedState::Departed)
     }
 
     fn is_registered(&self) -> bool {

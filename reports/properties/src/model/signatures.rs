@@ -3,11 +3,11 @@
 //! Only the digests of messages and the Ed25519 primitive are shared. Test vectors cover these.
 
 use zipnet_core::checks::Checks as _;
-use zipnet_core::countersign::{Countersignatures, Kind};
-use zipnet_core::digest::{Context, Fields};
-use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::message::{ClientSet, Proof, RecordSignature, RosterServer};
-use zipnet_core::signed::{Attributed, Signed};
+use zipnet_core::crypto::digest::{Context, Fields};
+use zipnet_core::signatures::countersign::{Countersignatures, Kind};
+use zipnet_core::signatures::signed::{Attributed, Signed};
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::wire::message::{ClientSet, Proof, RecordSignature, RosterServer};
 
 use crate::remembered::Remembering;
 

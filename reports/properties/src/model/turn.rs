@@ -5,12 +5,12 @@ use core::panic::Location;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use zipnet_core::id::PeerId;
 use zipnet_core::machine::{self, Effect, Job, Outbox, Report};
-use zipnet_core::message::Message;
-use zipnet_core::refused::Refused;
 use zipnet_core::step::Input;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Message;
 use zipnet_core::wire::relay::RelayMessage;
 use zipnet_core::{client, server, wire};
 

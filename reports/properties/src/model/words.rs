@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::broadcast;
-use zipnet_core::delegation::Delegation;
-use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::message::{
-    Announcement, Disclaimer, Header, LiveHeader, Message, Record, RecordSignature, Standing,
+use zipnet_core::signatures::delegation::Delegation;
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::wire::broadcast;
+use zipnet_core::wire::message::{
+    AnnouncedState, Announcement, Disclaimer, Header, LiveHeader, Message, Record, RecordSignature,
 };
 
 use super::signatures::{is_record_signed, is_signed, is_signed_by};
@@ -42,7 +42,7 @@ pub(super) fn is_live(LiveHeader { header, signatures }: &LiveHeader, digest: Di
 }
 
 pub(super) fn is_farewell(said: &Announcement) -> bool {
-    said.standing == Standing::Leaving && is_signed(said)
+    said.standing == AnnouncedState::Leaving && is_signed(said)
 }
 
 /// Whether the header's aggregator has signed that this relay may collect its envelopes.

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::id::{Digest, PeerId};
-use zipnet_core::message::Aggregate;
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::wire::message::Aggregate;
 
 /// The first bytes of a vector or a pad.
 type Head = [u8; Mixed::HEAD];

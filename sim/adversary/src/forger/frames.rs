@@ -1,9 +1,9 @@
 //! Forgeries of the signed objects that travel in frames: statements and countersignatures.
 
-use zipnet_core::countersign::{Countersignatures, Exchange, Kind};
-use zipnet_core::descriptor::Statement;
-use zipnet_core::id::Digest;
-use zipnet_core::key::Identity;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::signatures::countersign::{Countersignatures, Exchange, Kind};
+use zipnet_core::signatures::descriptor::Statement;
+use zipnet_core::types::id::Digest;
 use zipnet_node::frame::Frame;
 
 use super::{FORGED_PERMILLE, Forger};

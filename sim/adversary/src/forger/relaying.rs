@@ -1,9 +1,9 @@
 //! Forgeries of the messages between relays, their aggregator and their clients.
 
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::delegation::Delegation;
-use zipnet_core::key::Identity;
-use zipnet_core::signed::Signed as _;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::signatures::delegation::Delegation;
+use zipnet_core::signatures::signed::Signed as _;
+use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::wire::relay::{RelayMessage, Sum};
 
 use super::{FORGED_PERMILLE, Forger};

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
-use zipnet_core::id::{LogId, Round};
+use zipnet_core::layout::slot::trimmed;
 use zipnet_core::machine::RequestId;
-use zipnet_core::slot::trimmed;
+use zipnet_core::types::id::{LogId, Round};
 use zipnet_reports::properties::Violation;
 use zipnet_scenarios_format::words::Layout;
 use zipnet_sim_engine::site::Breach;

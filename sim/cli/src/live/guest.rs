@@ -5,7 +5,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::{Cast, NodeId};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::{fs, io};
 
-use zipnet_core::descriptor::Statement;
+use zipnet_core::signatures::descriptor::Statement;
 use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR};
 use zipnet_node::descriptor::statement_text;
 use zipnet_scenarios_format::node::Role;
@@ -46,11 +46,11 @@ impl Machines<'_> {
         command.env_clear().args(["descriptor", "publish"]);
         command.arg(self.put_file(operator, "statement", &statement_text(statement))?);
         command.arg("--descriptor").arg(self.get(operator).state.with_extension(DESCRIPTOR.to_lowercase()));
-        // The relay carries only the nodes' traffic, so the command dials them where they listen.
+        // The proxy carries only the nodes' traffic, so the command dials them where they listen.
         let home = self.cast.get(operator).home;
         let nodes =
             [Role::Server, Role::Aggregator].into_iter().flat_map(|role| self.cast.of_role(home, role));
-        let peers = self.cast.printed(&Vec::from_iter(nodes), &|node| self.relay.listens(node).to_string());
+        let peers = self.cast.printed(&Vec::from_iter(nodes), &|node| self.proxy.listens(node).to_string());
         command.arg("--bootstrap").arg(peers);
         // A scenario may publish a statement that stops rounds. Release 07d5a64b has no such guard, and no such flag.
         let help = Command::new(command.get_program()).args(["descriptor", "publish", "--help"]).output()?;

@@ -8,10 +8,10 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use zipnet_core::id::PeerId;
-use zipnet_core::key::{PublicKey, RoundSecret};
-use zipnet_core::message::Command;
+use zipnet_core::crypto::key::{PublicKey, RoundSecret};
+use zipnet_core::types::id::PeerId;
 use zipnet_core::wire;
+use zipnet_core::wire::message::Command;
 use zipnet_node::consensus::recording::Recorded;
 
 use crate::inspect::conform;

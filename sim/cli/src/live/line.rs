@@ -32,7 +32,7 @@ impl Line {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::id::Round;
+    use zipnet_core::types::id::Round;
 
     use super::*;
 

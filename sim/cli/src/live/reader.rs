@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 use super::process::Process;
 use super::tail::Tail;

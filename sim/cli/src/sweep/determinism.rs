@@ -5,7 +5,7 @@
 
 use core::ops::Range;
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 use zipnet_reports::events::{Event, Events};
 use zipnet_reports::words::shortened;
 use zipnet_reports::{Class, Failure, RunResult, Seconds, Verdict};

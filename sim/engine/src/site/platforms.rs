@@ -10,8 +10,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use litemap::LiteMap;
-use zipnet_core::attestation::Gate;
-use zipnet_core::time::Time;
+use zipnet_core::signatures::attestation::Gate;
+use zipnet_core::types::time::Time;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::scenario::Image;
 use zipnet_scenarios_format::words::{self, Update};

@@ -12,7 +12,7 @@ use crate::site::cast::NodeId;
 
 /// What a fault does to the paths of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Hindrance {
+pub(crate) enum LinkFault {
     /// Nothing passes between it and others.
     CutOff {
         /// Only what it sends is lost.
@@ -26,7 +26,7 @@ pub(crate) enum Hindrance {
     Narrow(u64),
 }
 
-impl Hindrance {
+impl LinkFault {
     /// Messages take this long.
     pub(crate) fn slow(latency: &Latency) -> Self {
         Self::Slow(quantiles(latency))
@@ -83,9 +83,9 @@ impl Wires {
     }
 
     /// The resulting paths when these faults are also applied.
-    pub(crate) fn paths(&self, hindered: impl Iterator<Item = (NodeId, Hindrance)>) -> Paths {
+    pub(crate) fn paths(&self, hindered: impl Iterator<Item = (NodeId, LinkFault)>) -> Paths {
         let mut paths = Paths { cut: self.partitions.clone(), models: BTreeMap::new() };
-        for (node, hindrance) in hindered {
+        for (node, link_fault) in hindered {
             for other in (0..self.nodes).filter(|other| *other != node) {
                 let both = [(node, other), (other, node)];
                 let mut change = |change: &dyn Fn(&mut Model)| {
@@ -93,12 +93,12 @@ impl Wires {
                         change(paths.models.entry(path).or_insert(self.base));
                     }
                 };
-                match hindrance {
-                    Hindrance::CutOff { one_way } => {
+                match link_fault {
+                    LinkFault::CutOff { one_way } => {
                         paths.cut.extend(both.into_iter().take(if one_way { 1 } else { 2 }));
                     }
-                    Hindrance::Slow(latency) => change(&|model| model.latency = latency),
-                    Hindrance::Narrow(bytes) => {
+                    LinkFault::Slow(latency) => change(&|model| model.latency = latency),
+                    LinkFault::Narrow(bytes) => {
                         for (path, bottleneck) in
                             both.into_iter().zip([Bottleneck::Sender, Bottleneck::Receiver])
                         {
@@ -106,7 +106,7 @@ impl Wires {
                             (model.bandwidth, model.bottleneck) = (Some(bytes), bottleneck);
                         }
                     }
-                    Hindrance::Lossy(loss) => {
+                    LinkFault::Lossy(loss) => {
                         change(&|model| model.loss_permille = (model.loss_permille + loss).min(1_000));
                     }
                 }

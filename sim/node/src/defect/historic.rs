@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_node::consensus::codec::{Frame, Reply, Request, decode_frame, encode_frame};
 use zipnet_node::consensus::types::{LogId, Membership, Payload, StoredMembership};
 use zipnet_node::world::Channel;

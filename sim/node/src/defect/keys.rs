@@ -3,21 +3,21 @@
 use std::sync::{Arc, Mutex};
 
 use zipnet_core::checks::Check;
-use zipnet_core::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
-use zipnet_core::key::NodeSecret;
+use zipnet_core::crypto::key::NodeSecret;
+use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::keyring::Keyring;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::slot::Payload;
 use zipnet_core::machine::{Abandonment, Done, Job, RequestId};
-use zipnet_core::message::{Bundle, ClientSet, Floors, Header, Previous, RosterServer};
-use zipnet_core::pad::End;
-use zipnet_core::params::RoundParams;
-use zipnet_core::slot::Payload;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{Bundle, ClientSet, Floors, Header, Previous, RosterServer};
 use zipnet_facts::Fact;
 use zipnet_properties::anonymity::Anonymity;
 use zipnet_properties::{Property as _, Seen, Subject};
 use zipnet_sim_world::util::lock;
 
-use super::{Announced, Defects, Onlooker};
+use super::{Announced, Defects, PropertyProbe};
 
 const GROUP: GroupId = GroupId([2; 32]);
 
@@ -70,7 +70,7 @@ fn member(
             see(&own, &subject(name, mixed.peer, liar), seen);
         }
     };
-    let defects = Defects::default().announcing(announced.clone()).watched_by(Onlooker::new(look));
+    let defects = Defects::default().announcing(announced.clone()).watched_by(PropertyProbe::new(look));
     let defects = without.into_iter().fold(defects, Defects::without);
     let server = role == Role::Server;
     let mut keyring = Keyring::with_checks(
@@ -137,7 +137,7 @@ impl Play {
             log: header.log,
             round: header.round,
             header: header.digest(),
-            refused: zipnet_core::bitmap::Bitmap::new(3),
+            refused: zipnet_core::types::bitmap::Bitmap::new(3),
         };
         assert!(matches!(self.servers[0].keyring.perform(&job, || [7; 32]), Done::HeaderSigned(_)));
     }
@@ -148,8 +148,8 @@ impl Play {
             key_epoch: Epoch(1),
             header: self.header(round),
             aggregate: Digest::default(),
-            clients: clients.iter().map(|client| End::from(&self.clients[*client].bundle)).collect(),
-            registry: zipnet_core::registry::ClientRegistry::new(),
+            clients: clients.iter().map(|client| PadParty::from(&self.clients[*client].bundle)).collect(),
+            registry: zipnet_core::wire::registry::ClientRegistry::new(),
         };
         matches!(self.servers[0].keyring.perform(&job, || [7; 32]), Done::PartialMade(_))
     }

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::id::{PeerId, Round};
-use zipnet_core::message::Message;
+use zipnet_core::types::id::{PeerId, Round};
 use zipnet_core::wire;
+use zipnet_core::wire::message::Message;
 use zipnet_node::event::{Event, Holds, Observer as _};
 use zipnet_node::world::Channel;
 use zipnet_properties::Seen;

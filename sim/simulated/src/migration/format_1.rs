@@ -5,14 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use zipnet_core::bitmap::Bitmap;
 use zipnet_core::checks::Strict;
 use zipnet_core::committee::Committee;
-use zipnet_core::digest::{Context, Fields};
-use zipnet_core::id::{Digest, LogId, PeerId, Round};
-use zipnet_core::key::Signature;
-use zipnet_core::message::{Bundle, Command, Floors, Header, Record, RecordSignature};
+use zipnet_core::crypto::digest::{Context, Fields};
+use zipnet_core::crypto::key::Signature;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::wire;
+use zipnet_core::wire::message::{Bundle, Command, Floors, Header, Record, RecordSignature};
 use zipnet_sim_world::util::identity_of;
 
 /// An empty list or map, or an absent value. It stands for the parts of a snapshot that a migration skips.

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::message::Message;
+use zipnet_core::wire::message::Message;
 use zipnet_core::wire::relay::RelayMessage;
-use zipnet_core::{compact, wire};
+use zipnet_core::{wire, wire::compact};
 use zipnet_node::consensus::codec;
 use zipnet_node::frame::Frame;
 use zipnet_node::world::{Channel, LinkVersion};
@@ -88,7 +88,7 @@ pub(super) fn fields(message: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::message::Message;
+    use zipnet_core::wire::message::Message;
     use zipnet_node::consensus::codec::Reply;
 
     use super::*;

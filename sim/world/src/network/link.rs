@@ -6,7 +6,7 @@ use core::task::Poll;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use zipnet_core::id::PeerId;
+use zipnet_core::types::id::PeerId;
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, LinkVersion};
 
 use super::Network;

@@ -6,9 +6,9 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use bytes::Bytes;
-use zipnet_core::compact;
-use zipnet_core::id::PeerId;
-use zipnet_core::time::Time;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::compact;
 use zipnet_node::world::{Address, Channel, LinkError};
 use zipnet_scenarios_values::words::{Aspect, Concern};
 

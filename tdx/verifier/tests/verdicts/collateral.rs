@@ -1,7 +1,7 @@
 //! Collateral is verified when it is loaded, and the newest valid file for a platform is used.
 
 use serde_json::Value;
-use zipnet_core::attestation::{Clock, Gate as _};
+use zipnet_core::signatures::attestation::{Clock, Gate as _};
 use zipnet_tdx::collateral::{Collateral, PckCa, Selection};
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::gate::TdxGate;

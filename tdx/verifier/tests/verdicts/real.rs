@@ -1,6 +1,6 @@
 //! Quotes of real machines, under Intel's root. Their licence lies beside them.
 
-use zipnet_tdx::collateral::{Collateral, Standing};
+use zipnet_tdx::collateral::{Collateral, Validity};
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::manifest::{Manifest, Release, ReleaseSecret};
 use zipnet_tdx::measurement::ReportData;
@@ -97,10 +97,10 @@ fn a_real_quote_is_refused_at_another_time() {
     ] {
         let refused = judge(&Verifier::intel(), V4, date.parse().unwrap()).unwrap_err();
         assert_eq!(refused.reason(), reason, "{date}: {refused}");
-        assert_eq!(v4_collateral().standing(date.parse().unwrap()), Standing::Expired);
+        assert_eq!(v4_collateral().standing(date.parse().unwrap()), Validity::Expired);
     }
-    assert_eq!(v4_collateral().standing(V4_TIME), Standing::Ok);
-    assert_eq!(v4_collateral().standing(V4_TIME.after(20 * DAY)), Standing::Soon);
+    assert_eq!(v4_collateral().standing(V4_TIME), Validity::Ok);
+    assert_eq!(v4_collateral().standing(V4_TIME.after(20 * DAY)), Validity::Soon);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A machine, a guest on it, and what it is judged by. As it begins, nothing is wrong with it.
 
-use zipnet_core::id::{PeerId, UniqueId};
+use zipnet_core::types::id::{PeerId, UniqueId};
 use zipnet_tdx::collateral::Collateral;
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::manifest::{Manifest, Release, ReleaseKey, ReleaseSecret, SignedManifest};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use sha2::{Digest as _, Sha256};
-use zipnet_core::id::{PeerId, UniqueId};
+use zipnet_core::types::id::{PeerId, UniqueId};
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::manifest::ReleaseSecret;
 use zipnet_tdx::measurement::{Fmspc, Measurement, Platform, ReportData};

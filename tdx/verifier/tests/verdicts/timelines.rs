@@ -1,6 +1,6 @@
 //! The same machine over time, judged with what it would have fetched.
 
-use zipnet_tdx::collateral::{Collateral, Standing};
+use zipnet_tdx::collateral::{Collateral, Validity};
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::refused::Reason;
 use zipnet_tdx_mock::platform::FMSPC;
@@ -65,12 +65,12 @@ fn who_stops_fetching_is_warned_a_week_before_the_first_refusal() {
     let timeline = Timeline::quiet(FMSPC, SINCE);
     let last = collateral(&timeline, day(10));
     let first = |condition: &dyn Fn(Date) -> bool| (10..100).find(|number| condition(day(*number))).unwrap();
-    let warned = first(&|now| last.standing(now) != Standing::Ok);
+    let warned = first(&|now| last.standing(now) != Validity::Ok);
     let refused = first(&|now| verdict(&timeline, Update::Standard, day(10), now).is_err());
     assert_eq!((warned, refused), (26, 40));
     assert!(warned + 7 <= refused);
     // Who fetches every day is never warned.
-    assert!((10..300).all(|number| collateral(&timeline, day(number)).standing(day(number)) == Standing::Ok));
+    assert!((10..300).all(|number| collateral(&timeline, day(number)).standing(day(number)) == Validity::Ok));
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn a_list_that_comes_late_refuses_nobody_before_the_old_one_is_over() {
     let on = |number| collateral(&timeline, day(number)).standing(day(number));
     assert_eq!(
         (on(15), on(16), on(29), on(30), on(37)),
-        (Standing::Ok, Standing::Soon, Standing::Soon, Standing::Expired, Standing::Ok)
+        (Validity::Ok, Validity::Soon, Validity::Soon, Validity::Expired, Validity::Ok)
     );
 }
 

@@ -1,6 +1,6 @@
 //! Every kind of value: there and back, cut short, and with something behind it; and what peers must not get through.
 
-use zipnet_core::id::{PeerId, StoreId};
+use zipnet_core::types::id::{PeerId, StoreId};
 
 use super::*;
 

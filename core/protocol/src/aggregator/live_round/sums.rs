@@ -3,37 +3,37 @@
 use core::time::Duration;
 
 use super::{LiveRound, Stage};
-use crate::bitmap::{Bitmap, index};
-use crate::id::PeerId;
-use crate::refused::Refused;
-use crate::registry::ClientRegistry;
-use crate::time::Time;
+use crate::types::bitmap::{Bitmap, index};
+use crate::types::id::PeerId;
+use crate::types::refused::Refused;
+use crate::types::time::Time;
+use crate::wire::registry::ClientRegistry;
 use crate::wire::relay::Sum;
 
 impl LiveRound {
     /// The registry that the header pins, while envelopes are accepted.
-    pub(in crate::aggregator) fn open_registry(&self) -> Option<&ClientRegistry> {
+    pub(crate) fn open_registry(&self) -> Option<&ClientRegistry> {
         self.clients.as_ref().filter(|_| self.is_folding() && !self.is_orphan())
     }
 
     /// A client's place in the pinned registry. It is known after the fold too, because envelopes are still resent then.
-    pub(in crate::aggregator) fn place_of(&self, client: &PeerId) -> Option<u32> {
+    pub(crate) fn place_of(&self, client: &PeerId) -> Option<u32> {
         self.clients.as_ref()?.index_of(client)
     }
 
     /// The time left until the fold ends.
-    pub(in crate::aggregator) fn remaining(&self, now: Time) -> Duration {
+    pub(crate) fn remaining(&self, now: Time) -> Duration {
         self.timer.ends_at().since(now)
     }
 
     /// Whether the client at this place may take part.
-    pub(in crate::aggregator) fn admits(&self, place: u32) -> bool {
+    pub(crate) fn admits(&self, place: u32) -> bool {
         let client = self.clients.as_ref().and_then(|clients| clients.at(place));
         client.is_some_and(|(client, _)| !self.refused.get(place) && !self.left_out.contains(client))
     }
 
     /// On a relay: admits only these clients, and those that are already folded.
-    pub(in crate::aggregator) fn restrict_to(&mut self, clients: &Bitmap) {
+    pub(crate) fn restrict_to(&mut self, clients: &Bitmap) {
         let (folded, count) = (self.participants.bitmap(), self.header.clients.count);
         self.refused = Bitmap::new(count);
         for place in (0..count).filter(|place| !clients.get(*place) && !folded.get(*place)) {
@@ -43,12 +43,12 @@ impl LiveRound {
     }
 
     /// On a relay: whether every admitted client is folded.
-    pub(in crate::aggregator) fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.participants.count() == self.eligible
     }
 
     /// On a relay: everything that is folded so far, unless the round is over.
-    pub(in crate::aggregator) fn sum(&self) -> Option<Sum> {
+    pub(crate) fn sum(&self) -> Option<Sum> {
         let Stage::Folding(fold) = &self.stage else { return None };
         Some(Sum {
             header: self.digest,
@@ -59,11 +59,7 @@ impl LiveRound {
     }
 
     /// On the aggregator: folds a relay's sum in place of its `previous` one. Returns the number of new participants.
-    pub(in crate::aggregator) fn add_sum(
-        &mut self,
-        sum: &Sum,
-        previous: Option<&Sum>,
-    ) -> Result<u32, Refused> {
+    pub(crate) fn add_sum(&mut self, sum: &Sum, previous: Option<&Sum>) -> Result<u32, Refused> {
         if sum.participants.len() != self.header.clients.count {
             return Err(Refused::WrongLength);
         }
@@ -82,7 +78,7 @@ impl LiveRound {
     }
 
     /// On the aggregator: notes why the client at this place takes no part.
-    pub(in crate::aggregator) fn decline_at(&mut self, place: u32, reason: Refused) {
+    pub(crate) fn decline_at(&mut self, place: u32, reason: Refused) {
         if self.admits(place) {
             self.participants.decline(place, reason);
         }

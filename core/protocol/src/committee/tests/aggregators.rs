@@ -6,8 +6,8 @@ use super::*;
 fn retired_voters_have_no_word_in_approvals_and_testimonies() {
     let mut stage = Stage::at(Step::Registered);
     let gone = stage.cast.server(2);
-    stage.announce(2, 2, Standing::Leaving);
-    stage.announce(2, 3, Standing::Departed);
+    stage.announce(2, 2, AnnouncedState::Leaving);
+    stage.announce(2, 3, AnnouncedState::Departed);
     assert!(stage.machine.retired().contains(&gone) && stage.machine.voters().contains(&gone));
     let bundle = stage.cast.aggregator.bundle.clone();
     let approval = stage.cast.servers[2].approve(&bundle);

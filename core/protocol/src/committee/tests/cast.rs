@@ -4,14 +4,14 @@ use std::string::String;
 
 use super::*;
 use crate::checks::Strict;
-use crate::fold::Fold;
-use crate::id::UniqueId;
-use crate::key::NodeSecret;
+use crate::crypto::key::NodeSecret;
+use crate::crypto::pad::PadParty;
 use crate::keyring::Keyring;
+use crate::layout::fold::Fold;
+use crate::layout::slot::Payload;
 use crate::machine::{Done, Job};
-use crate::message::Floors;
-use crate::pad::End;
-use crate::slot::Payload;
+use crate::types::id::UniqueId;
+use crate::wire::message::Floors;
 
 pub(crate) const LOG: LogId = LogId([0x10; 32]);
 pub(crate) const OTHER_LOG: LogId = LogId([0x11; 32]);
@@ -99,13 +99,13 @@ impl Member {
         self.bundle.clone()
     }
 
-    pub(crate) fn announce(&mut self, counter: u64, standing: Standing) -> Announcement {
+    pub(crate) fn announce(&mut self, counter: u64, standing: AnnouncedState) -> Announcement {
         let (epoch, counter) = (self.bundle.epoch, Counter(counter));
         done!(self, Job::Announce { log: LOG, epoch, counter, standing }, Announced)
     }
 
     pub(crate) fn register(&mut self, counter: u64) -> Command {
-        let announcement = self.announce(counter, Standing::Registered);
+        let announcement = self.announce(counter, AnnouncedState::Registered);
         Command::RegisterServer { bundle: self.bundle.clone(), announcement }
     }
 
@@ -152,7 +152,7 @@ impl Member {
     pub(crate) fn partial(&mut self, open: &OpenRound) -> Partial {
         let applied = open.aggregate.as_ref().expect("the aggregate is in");
         let places = applied.participants.iter_ones();
-        let clients = places.map(|place| End::from(open.clients.at(place).unwrap().1)).collect();
+        let clients = places.map(|place| PadParty::from(open.clients.at(place).unwrap().1)).collect();
         let (header, aggregate, key_epoch) = (Arc::clone(&open.header), applied.digest, self.bundle.epoch);
         let registry = open.clients.clone();
         *done!(self, Job::MakePartial { key_epoch, header, aggregate, clients, registry }, PartialMade)
@@ -278,7 +278,7 @@ impl Cast {
         let mut fold = Fold::new(params.vector_bytes());
         let mut participants = Bitmap::new(open.header.clients.count);
         for (place, client) in clients.iter().enumerate() {
-            let payload = (place == 0).then(|| crate::slot::pad_payload(payload, &params).unwrap());
+            let payload = (place == 0).then(|| crate::layout::slot::pad_payload(payload, &params).unwrap());
             let member = &mut self.clients[*client];
             participants.set(open.clients.index_of(&member.peer()).unwrap());
             fold.add(&member.seal(&open.header, payload)).unwrap();
@@ -452,9 +452,14 @@ impl<C: Checks> Stage<C> {
     }
 
     /// A server departs or retires.
-    pub(crate) fn announce(&mut self, server: usize, counter: u64, standing: Standing) -> Vec<Transition> {
+    pub(crate) fn announce(
+        &mut self,
+        server: usize,
+        counter: u64,
+        standing: AnnouncedState,
+    ) -> Vec<Transition> {
         let command =
-            if standing == Standing::Leaving { Command::RetireServer } else { Command::DepartServer };
+            if standing == AnnouncedState::Leaving { Command::RetireServer } else { Command::DepartServer };
         let announcement = self.cast.servers[server].announce(counter, standing);
         self.accepts(&command(announcement))
     }

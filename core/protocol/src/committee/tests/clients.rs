@@ -66,7 +66,7 @@ fn a_full_registry_takes_nobody() {
         peer[..4].copy_from_slice(&number.to_be_bytes());
         Bundle { peer: PeerId(peer), ..bundle.clone() }
     };
-    let all = (0..crate::registry::CLIENTS_MAX).map(numbered).collect();
+    let all = (0..crate::wire::registry::CLIENTS_MAX).map(numbered).collect();
     stage.machine.state.clients =
         ClientRegistry::from_parts(RegistryVersion(1), Counter(0), all).expect("so many are allowed");
     let batch = Command::ChangeClients(stage.cast.aggregator.batch(1, vec![bundle], vec![]));
@@ -118,7 +118,7 @@ fn a_refusal_holds_until_its_server_withdraws_renews_or_leaves() {
             Command::RefuseClient(stage.cast.servers[0].refuse(2, &client, false))
         },
         |stage| stage.cast.servers[0].register_anew(2, 2),
-        |stage| Command::DepartServer(stage.cast.servers[0].announce(2, Standing::Departed)),
+        |stage| Command::DepartServer(stage.cast.servers[0].announce(2, AnnouncedState::Departed)),
     ];
     for end in ends {
         let mut stage = Stage::at(Step::Enrolled);
@@ -135,7 +135,7 @@ fn a_refusal_holds_until_its_server_withdraws_renews_or_leaves() {
 #[test]
 fn a_departed_server_refuses_nobody() {
     let mut stage = Stage::at(Step::Enrolled);
-    stage.announce(0, 2, Standing::Departed);
+    stage.announce(0, 2, AnnouncedState::Departed);
     let client = stage.cast.clients[0].bundle.clone();
     let refusal = stage.cast.servers[0].refuse(1, &client, true);
     stage.refuses("departed", Refused::NotRegistered, &Command::RefuseClient(refusal));

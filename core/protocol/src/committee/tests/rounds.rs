@@ -52,7 +52,7 @@ fn a_header_that_does_not_fit_opens_no_round() {
 fn a_departed_server_is_in_no_roster() {
     let mut stage = Stage::at(Step::Enrolled);
     let before = stage.cast.header(&stage.machine);
-    stage.announce(1, 2, Standing::Departed);
+    stage.announce(1, 2, AnnouncedState::Departed);
     stage.refuses("the roster of before", Refused::WrongRoster, &Command::OpenRound(before));
     let header = stage.cast.header(&stage.machine);
     assert_eq!(header.servers.len(), 2);
@@ -325,13 +325,13 @@ fn a_log_goes_from_its_start_to_a_confirmed_record() {
 /// The messages of a record, without their zeros.
 fn written(kept: &SignedRecord) -> Vec<Vec<u8>> {
     let params = Cast::config().params;
-    let slots = crate::slot::read_slots(&params, &kept.record.header, &kept.record.broadcast);
+    let slots = crate::layout::slot::read_slots(&params, &kept.record.header, &kept.record.broadcast);
     let text = |payload: &[u8]| payload.iter().copied().take_while(|byte| *byte != 0).collect();
     slots
         .filter_map(|content| match content {
-            crate::slot::SlotContent::Message(payload) => Some(text(payload)),
-            crate::slot::SlotContent::Empty => None,
-            crate::slot::SlotContent::Garbled => panic!("nobody else writes"),
+            crate::layout::slot::SlotContent::Message(payload) => Some(text(payload)),
+            crate::layout::slot::SlotContent::Empty => None,
+            crate::layout::slot::SlotContent::Garbled => panic!("nobody else writes"),
         })
         .collect()
 }
@@ -401,7 +401,7 @@ fn an_opening_abandons_the_open_round_and_says_what_was_missing() {
 fn who_leaves_or_renews_before_its_partial_ends_the_round() {
     let ends: [fn(&mut Stage, usize) -> Vec<Command>; 3] = [
         |stage, server| {
-            vec![Command::DepartServer(stage.cast.servers[server].announce(2, Standing::Departed))]
+            vec![Command::DepartServer(stage.cast.servers[server].announce(2, AnnouncedState::Departed))]
         },
         |stage, server| vec![stage.cast.servers[server].register_anew(2, 2)],
         |stage, server| {

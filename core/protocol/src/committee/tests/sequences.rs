@@ -17,7 +17,7 @@ static STORY: LazyLock<Vec<Command>> = LazyLock::new(|| {
     let batch = stage.cast.aggregator.batch(2, register, vec![(stage.cast.client(1), Epoch(1))]);
     stage.go(Step::Live);
     stage.accepts(&Command::ChangeClients(batch));
-    stage.announce(1, 2, Standing::Departed);
+    stage.announce(1, 2, AnnouncedState::Departed);
     let back = stage.cast.servers[1].register_anew(2, 3);
     stage.accepts(&back);
     let rival = stage.cast.rival.bundle.clone();
@@ -31,8 +31,8 @@ static STORY: LazyLock<Vec<Command>> = LazyLock::new(|| {
     for witness in [0, 1] {
         stage.testify(witness, dead);
     }
-    stage.announce(0, 2, Standing::Leaving);
-    stage.announce(0, 3, Standing::Departed);
+    stage.announce(0, 2, AnnouncedState::Leaving);
+    stage.announce(0, 3, AnnouncedState::Departed);
     stage.applied
 });
 

@@ -12,15 +12,15 @@ fn registration((bundle, announcement): Registration) -> Command {
 fn a_server_registers_with_fresh_keys_by_its_own_word() {
     let mut stage = Stage::at(Step::Registered);
     let bundle = stage.cast.servers[0].renew(2);
-    let stale = stage.cast.servers[0].announce(1, Standing::Registered);
-    let announcement = stage.cast.servers[0].announce(2, Standing::Registered);
+    let stale = stage.cast.servers[0].announce(1, AnnouncedState::Registered);
+    let announcement = stage.cast.servers[0].announce(2, AnnouncedState::Registered);
     let old_counter = registration((bundle.clone(), stale));
     stage.refuses("an old counter", Refused::StaleCounter, &old_counter);
     let wrong: &[Wrong<Registration>] = &[
         ("another log", Refused::WrongLog, |it| it.1.log = OTHER_LOG),
         ("a client", Refused::WrongRole, |it| it.0.role = Role::Client),
         ("no floors", Refused::WrongRole, |it| it.0.floors = None),
-        ("a farewell", Refused::WrongRole, |it| it.1.standing = Standing::Departed),
+        ("a farewell", Refused::WrongRole, |it| it.1.standing = AnnouncedState::Departed),
         ("another's word", Refused::Malformed, |it| it.1.server = PeerId([9; 32])),
         ("a word about other keys", Refused::Malformed, |it| it.1.epoch = Epoch(3)),
         ("another instance", Refused::WrongInstance, |it| it.0.instance = UniqueId([9; 32])),
@@ -43,11 +43,11 @@ fn a_server_registers_with_fresh_keys_by_its_own_word() {
 #[test]
 fn who_leaves_for_good_does_not_register_again() {
     let mut stage = Stage::at(Step::Registered);
-    stage.announce(0, 2, Standing::Leaving);
+    stage.announce(0, 2, AnnouncedState::Leaving);
     let again = stage.cast.servers[0].register_anew(2, 3);
     stage.refuses("while leaving", Refused::Retired, &again);
     stage.cast.servers[0].bundle.epoch = Epoch(1);
-    stage.announce(0, 3, Standing::Departed);
+    stage.announce(0, 3, AnnouncedState::Departed);
     let again = stage.cast.servers[0].register_anew(3, 4);
     stage.refuses("after that", Refused::Retired, &again);
 }
@@ -55,7 +55,7 @@ fn who_leaves_for_good_does_not_register_again() {
 /// What every announcement of a registered server is refused for, but for its own kind's reasons.
 const WRONG_WORDS: &[Wrong<Announcement>] = &[
     ("another log", Refused::WrongLog, |word| word.log = OTHER_LOG),
-    ("a registration", Refused::Malformed, |word| word.standing = Standing::Registered),
+    ("a registration", Refused::Malformed, |word| word.standing = AnnouncedState::Registered),
     ("a stranger", Refused::NotRegistered, |word| word.server = PeerId([9; 32])),
     ("other keys", Refused::StaleEpoch, |word| word.epoch = Epoch(2)),
     ("an old counter", Refused::StaleCounter, |word| word.counter = Counter(1)),
@@ -66,11 +66,11 @@ const WRONG_WORDS: &[Wrong<Announcement>] = &[
 #[test]
 fn a_server_departs_by_its_own_word() {
     let mut stage = Stage::at(Step::Registered);
-    let word = stage.cast.servers[0].announce(2, Standing::Departed);
-    let leaving = stage.cast.servers[0].announce(2, Standing::Leaving);
+    let word = stage.cast.servers[0].announce(2, AnnouncedState::Departed);
+    let leaving = stage.cast.servers[0].announce(2, AnnouncedState::Leaving);
     stage.refuses("another word", Refused::Malformed, &Command::DepartServer(leaving));
     only_right(&mut stage, &word, Command::DepartServer, WRONG_WORDS);
-    let again = stage.cast.servers[0].announce(3, Standing::Departed);
+    let again = stage.cast.servers[0].announce(3, AnnouncedState::Departed);
     stage.refuses("again", Refused::Duplicate, &Command::DepartServer(again));
     assert!(!stage.machine.servers()[&stage.cast.server(0)].takes_part());
     let back = stage.cast.servers[0].register_anew(2, 3);
@@ -81,15 +81,15 @@ fn a_server_departs_by_its_own_word() {
 #[test]
 fn a_server_retires_by_its_own_word() {
     let mut stage = Stage::at(Step::Registered);
-    let word = stage.cast.servers[0].announce(2, Standing::Leaving);
-    let departed = stage.cast.servers[0].announce(2, Standing::Departed);
+    let word = stage.cast.servers[0].announce(2, AnnouncedState::Leaving);
+    let departed = stage.cast.servers[0].announce(2, AnnouncedState::Departed);
     stage.refuses("another word", Refused::Malformed, &Command::RetireServer(departed));
     only_right(&mut stage, &word, Command::RetireServer, WRONG_WORDS);
-    let again = stage.cast.servers[0].announce(3, Standing::Leaving);
+    let again = stage.cast.servers[0].announce(3, AnnouncedState::Leaving);
     stage.refuses("again", Refused::Duplicate, &Command::RetireServer(again));
     assert_eq!(stage.machine.roster().len(), 3, "a leaving server serves on until it departs");
     assert_eq!(stage.machine.farewells().iter().collect::<Vec<_>>(), [&word]);
-    let reports = stage.announce(0, 3, Standing::Departed);
+    let reports = stage.announce(0, 3, AnnouncedState::Departed);
     let [Transition::ServerDeparted { .. }, Transition::ServerRetired { server, forced: false }] =
         reports[..]
     else {
@@ -102,8 +102,8 @@ fn a_server_retires_by_its_own_word() {
 #[test]
 fn a_departed_server_may_still_retire() {
     let mut stage = Stage::at(Step::Registered);
-    stage.announce(0, 2, Standing::Departed);
-    let reports = stage.announce(0, 3, Standing::Leaving);
+    stage.announce(0, 2, AnnouncedState::Departed);
+    let reports = stage.announce(0, 3, AnnouncedState::Leaving);
     assert!(matches!(reports[..], [Transition::ServerRetired { forced: false, .. }]));
 }
 

@@ -175,7 +175,7 @@ fn every_flaw_of_a_state_is_noticed() {
             state.retired.insert(server);
         }),
         ("a farewell of somebody who stays, or to another log", |state| {
-            state.farewells.back_mut().unwrap().standing = Standing::Departed;
+            state.farewells.back_mut().unwrap().standing = AnnouncedState::Departed;
         }),
         ("an aggregator of another role", |state| state.aggregator.as_mut().unwrap().role = Role::Server),
         ("an open round that is not the last one opened", |state| state.opened = Round(1_000)),
@@ -209,7 +209,7 @@ fn every_flaw_of_a_state_is_noticed() {
     for step in [Step::Opened, Step::Live, Step::Aggregated] {
         stage.take(step);
     }
-    let leaving = stage.cast.servers[2].announce(9, Standing::Leaving);
+    let leaving = stage.cast.servers[2].announce(9, AnnouncedState::Leaving);
     stage.machine.state.farewells.push_back(leaving);
     stage.machine.check();
     for (flaw, change) in changes {

@@ -4,8 +4,8 @@ use core::sync::atomic::{AtomicUsize, Ordering};
 
 use super::refusing::{left_out, registry};
 use super::*;
-use crate::id::{RegistryVersion, UniqueId};
-use crate::key::Signature;
+use crate::crypto::key::Signature;
+use crate::types::id::{RegistryVersion, UniqueId};
 
 fn allow<C: Checks>(play: &mut Play<C>, clients: &[usize]) -> Vec<Effect> {
     let clients = clients.iter().map(|client| play.cast.client(*client)).collect();

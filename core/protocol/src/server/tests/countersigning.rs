@@ -1,12 +1,12 @@
 //! A server countersigns only what its own process has produced.
 
 use super::*;
-use crate::attestation::BootKey;
-use crate::countersign::{Countersignatures, Exchange, Kind, Request, Topic};
-use crate::id::UniqueId;
-use crate::key::{Identity, NodeSecret};
-use crate::message::Record;
-use crate::signed::Signed;
+use crate::crypto::key::{Identity, NodeSecret};
+use crate::signatures::attestation::BootKey;
+use crate::signatures::countersign::{Countersignatures, Exchange, Kind, Request, Topic};
+use crate::signatures::signed::Signed;
+use crate::types::id::UniqueId;
+use crate::wire::message::Record;
 
 fn attested() -> Play {
     let mut play = Play::new();

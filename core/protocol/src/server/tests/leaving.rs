@@ -125,7 +125,7 @@ fn what_a_server_said_when_it_left_is_brought_into_the_log_once_it_is_gone() {
     let mut play = Play::at(Step::Enrolled);
     play.feed(Input::Led { leader: None });
     let [other, gone] = [1, 2].map(|server| play.cast.server(server));
-    let departure = Command::DepartServer(play.cast.servers[2].announce(2, Standing::Departed));
+    let departure = Command::DepartServer(play.cast.servers[2].announce(2, AnnouncedState::Departed));
     let Command::DepartServer(mut forged) = departure.clone() else { unreachable!("as just made") };
     forged.counter = forged.counter.next();
     play.hear(other, &Message::Propose(departure.clone()));
@@ -155,7 +155,7 @@ fn what_a_server_said_before_it_registered_anew_is_void() {
     let mut play = Play::at(Step::Enrolled);
     play.feed(Input::Led { leader: None });
     let gone = play.cast.server(2);
-    let departure = play.cast.servers[2].announce(2, Standing::Departed);
+    let departure = play.cast.servers[2].announce(2, AnnouncedState::Departed);
     play.hear(gone, &Message::Propose(Command::DepartServer(departure)));
     let registers = play.cast.servers[2].register_anew(2, 2);
     play.commit(&registers);
@@ -246,7 +246,7 @@ fn a_server_that_announced_its_leave_and_is_out_of_reach_is_retired_without_an_o
     for vote_ended in [false, true] {
         let mut play = Play::at(Step::Live);
         let left = play.cast.server(2);
-        let farewell = play.cast.servers[2].announce(2, Standing::Leaving);
+        let farewell = play.cast.servers[2].announce(2, AnnouncedState::Leaving);
         play.commit(&Command::RetireServer(farewell));
         for failures in [0, PROBES_MIN] {
             play.feed(Input::ProbesFailed { peer: left, failures });

@@ -4,10 +4,10 @@
 use super::*;
 use crate::committee::BadSnapshot;
 use crate::committee::tests::cast::Binding;
-use crate::fold::xor_into;
-use crate::id::UniqueId;
-use crate::key::{Identity, NodeSecret, Signature};
-use crate::slot::{SlotContent, pad_payload, read_slots};
+use crate::crypto::key::{Identity, NodeSecret, Signature};
+use crate::layout::fold::xor_into;
+use crate::layout::slot::{SlotContent, pad_payload, read_slots};
+use crate::types::id::UniqueId;
 
 /// What an adversary computes by itself: the true rules without signatures.
 #[derive(Clone, Copy, Debug)]
@@ -55,7 +55,7 @@ fn strip(
     let mut opened = envelope.to_vec();
     for liar in liars {
         let member = &mut play.cast.servers[*liar];
-        let (key_epoch, clients) = (member.bundle.epoch, [End::from(client)].into());
+        let (key_epoch, clients) = (member.bundle.epoch, [PadParty::from(client)].into());
         let (header, aggregate) = (Arc::clone(header), Digest::default());
         let job = Job::MakePartial { key_epoch, header, aggregate, clients, registry: ClientRegistry::new() };
         if let Done::PartialMade(pad) = member.keyring.perform(&job, || [0x5a; 32]) {
@@ -185,7 +185,7 @@ fn no_snapshot_gets_a_second_partial() {
         assert!(!asks_for_partial(&effects), "{effects:?}");
     }
     // Nor does the keyring make one, whatever its machine would say.
-    let clients = [End::from(&play.cast.clients[0].bundle)].into();
+    let clients = [PadParty::from(&play.cast.clients[0].bundle)].into();
     let job = Job::MakePartial {
         registry: ClientRegistry::new(),
         key_epoch: Epoch(1),

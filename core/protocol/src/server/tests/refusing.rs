@@ -100,7 +100,7 @@ fn a_header_is_signed_without_the_listed_clients_and_never_otherwise() {
 pub(super) fn registry(template: &Bundle, count: u8) -> ClientRegistry {
     let numbered = |number| Bundle { peer: PeerId([number; 32]), ..template.clone() };
     let all = (1..=count).map(numbered).collect();
-    ClientRegistry::from_parts(crate::id::RegistryVersion(1), Counter(1), all).unwrap()
+    ClientRegistry::from_parts(crate::types::id::RegistryVersion(1), Counter(1), all).unwrap()
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn gated() -> Play<Strict> {
 }
 
 fn judge(play: &mut Play<Strict>, client: usize, admitted: bool) -> Vec<Effect> {
-    let client = End::from(&play.cast.clients[client].bundle);
+    let client = PadParty::from(&play.cast.clients[client].bundle);
     play.feed(Input::ClientJudged { client, admitted })
 }
 
@@ -191,7 +191,7 @@ fn a_verdict_is_about_one_round_key_and_ends_with_it() {
     expire(&mut play, 0);
     judge(&mut play, 0, true);
     assert!(play.server.judged.is_empty(), "it is not registered");
-    let other = End { peer: play.cast.client(1), round_key: PublicKey([9; 32]) };
+    let other = PadParty { peer: play.cast.client(1), round_key: PublicKey([9; 32]) };
     play.feed(Input::ClientJudged { client: other, admitted: true });
     assert_eq!(play.server.unfit(play.server.committee().clients()).len(), 2);
 }
@@ -218,6 +218,6 @@ fn a_change_of_the_registry_takes_no_verdict_from_an_open_round() {
     judge(&mut play, 1, true);
     assert!(left_out(&play.open_next()).is_empty());
     expire(&mut play, 0);
-    assert_eq!(play.server.unjudged(), [End::from(&play.cast.clients[2].bundle)]);
+    assert_eq!(play.server.unjudged(), [PadParty::from(&play.cast.clients[2].bundle)]);
     assert_eq!(left_out(&judge(&mut play, 2, true)), [[0_u32; 0]]);
 }

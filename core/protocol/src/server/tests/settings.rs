@@ -50,7 +50,7 @@ fn no_partial_covers_a_client_that_this_process_has_left_out() {
     play.server.config.gates_clients = true;
     play.go(Step::Enrolled);
     for client in 0..3 {
-        let end = End::from(&play.cast.clients[client].bundle);
+        let end = PadParty::from(&play.cast.clients[client].bundle);
         play.feed(Input::ClientJudged { client: end, admitted: client != 1 });
     }
     assert!(signs_next_header(&mut play));

@@ -1,6 +1,6 @@
 //! How long an aggregator folds past the deadline of two seconds.
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 use super::*;
 

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use zipnet_core::descriptor::{Operators, Statement};
-use zipnet_core::id::{LogId, PeerId};
-use zipnet_core::key::{Identity, NodeSecret};
-use zipnet_core::message::Record;
-use zipnet_link::transport::{Address, Connection as _, Link as _};
+use zipnet_core::crypto::key::{Identity, NodeSecret};
+use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::types::id::{LogId, PeerId};
+use zipnet_core::wire::message::Record;
+use zipnet_link::connection::transport::{Address, Connection as _, Link as _};
 use zipnet_node::descriptor::Descriptor;
 use zipnet_node::node::Handle;
 use zipnet_transport::network::{Limits, QuicLink};

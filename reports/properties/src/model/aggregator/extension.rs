@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 #[derive(Debug)]
 pub(super) struct Extension {

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_core::id::PeerId;
 use zipnet_core::machine::{Input, Report};
-use zipnet_core::message::Bundle;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::wire::message::Bundle;
 use zipnet_core::wire::relay::{RelayMessage, Sum};
 
 use super::{Aggregator, Fold, Stage};

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::id::{Digest, PeerId};
 use zipnet_core::machine::Report;
-use zipnet_core::message::Message;
-use zipnet_core::registry::ClientRegistry;
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::wire::message::Message;
+use zipnet_core::wire::registry::ClientRegistry;
 
 use super::{Fold, Stage};
 use crate::model::turn::{Turn, Verdict, need};

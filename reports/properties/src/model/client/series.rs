@@ -1,11 +1,11 @@
 //! What a client of a coded instance seals in repeats, when it leaves a series, and which outcome it then reports.
 
-use zipnet_core::broadcast::Contents;
-use zipnet_core::coded::Entry;
-use zipnet_core::id::{Digest, Round};
+use zipnet_core::layout::coded::Entry;
 use zipnet_core::machine::{Job, Outcome};
-use zipnet_core::message::{Header, Record};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, Round};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::broadcast::Contents;
+use zipnet_core::wire::message::{Header, Record};
 
 use super::{ATTEMPTS_MAX, Client, DISCLAIMERS_WAITED, Envelope, ROUNDS_KEPT, ROUNDS_WAITED};
 use crate::model::turn::{Turn, Verdict, exactly, need};

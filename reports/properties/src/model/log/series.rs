@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::bitmap::Bitmap;
-use zipnet_core::broadcast::{Contents, Status, Verdict as Reading};
 use zipnet_core::checks::Checks as _;
-use zipnet_core::coded::{Code, Decoded, Entry, LotRange};
-use zipnet_core::id::Digest;
-use zipnet_core::message::{Header, Record, RosterServer};
-use zipnet_core::registry::ClientRegistry;
-use zipnet_core::series::Repeat;
+use zipnet_core::layout::coded::{Code, Decoded, Entry, LotRange};
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::types::id::Digest;
+use zipnet_core::wire::broadcast::{Contents, Status, Verdict as Reading};
+use zipnet_core::wire::message::{Header, Record, RosterServer};
+use zipnet_core::wire::registry::ClientRegistry;
+use zipnet_core::wire::series::Repeat;
 
 use super::{Log, Open};
 use crate::model::turn::{Verdict, need};

@@ -2,10 +2,10 @@
 
 use core::time::Duration;
 
-use zipnet_core::id::{Digest, PeerId, Round};
 use zipnet_core::machine::{Effect, Job};
-use zipnet_core::message::{Command, Header, Standing};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::{Digest, PeerId, Round};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{AnnouncedState, Command, Header};
 
 use super::{PROBES, Promise, Server};
 use crate::model::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
@@ -26,7 +26,7 @@ pub(super) enum Deed {
     Aggregate(Digest),
     Partial(Digest),
     SignRecord(Digest),
-    Announce(Standing),
+    Announce(AnnouncedState),
     Testify(PeerId),
     Carry(PeerId),
 }
@@ -38,7 +38,7 @@ impl Deed {
             Effect::Work(Job::SignHeader { header, .. }) => (Self::SignHeader(*header), true),
             Effect::Work(Job::MakePartial { header, .. }) => (Self::Partial(header.digest()), true),
             Effect::Work(Job::SignRecord { record, .. }) => (Self::SignRecord(*record), true),
-            Effect::Work(Job::MakeBundle { .. }) => (Self::Announce(Standing::Registered), true),
+            Effect::Work(Job::MakeBundle { .. }) => (Self::Announce(AnnouncedState::Registered), true),
             Effect::Work(Job::Announce { standing, .. }) => (Self::Announce(*standing), true),
             Effect::Work(Job::Testify { server, .. }) => (Self::Testify(*server), true),
             Effect::Propose(Command::OpenRound(header)) => (Self::Open(header.round), true),
@@ -63,9 +63,9 @@ impl Deed {
             Self::Aggregate(_) => "propose the aggregate",
             Self::Partial(_) => "give its partial",
             Self::SignRecord(_) => "sign a record",
-            Self::Announce(Standing::Registered) => "register",
-            Self::Announce(Standing::Departed) => "depart",
-            Self::Announce(Standing::Leaving) => "announce its retirement",
+            Self::Announce(AnnouncedState::Registered) => "register",
+            Self::Announce(AnnouncedState::Departed) => "depart",
+            Self::Announce(AnnouncedState::Leaving) => "announce its retirement",
             Self::Testify(_) => "vote that a server is dead",
             Self::Carry(_) => "propose another server's final announcement",
         }
@@ -165,19 +165,20 @@ impl Server {
     fn as_a_member(&self, duties: &mut Vec<(Deed, Time)>) {
         let Self { config, log, told, .. } = self;
         let mut owes = |is_so: bool, deed, from| duties.extend(is_so.then_some((deed, from)));
-        let (votes, leaves) = (log.voters.contains(&config.me), self.standing() == Some(Standing::Leaving));
+        let (votes, leaves) =
+            (log.voters.contains(&config.me), self.standing() == Some(AnnouncedState::Leaving));
         let lacks_key = told.caught_up && !self.is_registered();
         owes(
             votes && lacks_key && !leaves && told.stop.is_none(),
-            Deed::Announce(Standing::Registered),
+            Deed::Announce(AnnouncedState::Registered),
             AT_ONCE,
         );
-        owes(lacks_key && leaves, Deed::Announce(Standing::Departed), AT_ONCE);
-        let retires = told.retire && self.standing() == Some(Standing::Registered);
-        owes(retires, Deed::Announce(Standing::Leaving), AT_ONCE);
+        owes(lacks_key && leaves, Deed::Announce(AnnouncedState::Departed), AT_ONCE);
+        let retires = told.retire && self.standing() == Some(AnnouncedState::Registered);
+        owes(retires, Deed::Announce(AnnouncedState::Leaving), AT_ONCE);
         if let Some(since) = told.stop {
             let from = self.needed_until().min(since.after(config.partial_budget));
-            owes(self.takes_part() && !retires, Deed::Announce(Standing::Departed), from);
+            owes(self.takes_part() && !retires, Deed::Announce(AnnouncedState::Departed), from);
         }
         for (peer, member) in log.servers.iter().filter(|(peer, _)| **peer != config.me) {
             let (is_away, standing) = (!told.links.contains_key(peer), member.said.standing);
@@ -186,9 +187,9 @@ impl Server {
                 continue;
             }
             let is_silent =
-                told.failures.get(peer) >= Some(&PROBES) || is_away && standing == Standing::Departed;
+                told.failures.get(peer) >= Some(&PROBES) || is_away && standing == AnnouncedState::Departed;
             let has_left =
-                standing == Standing::Leaving && (is_away && is_silent || !log.voters.contains(peer));
+                standing == AnnouncedState::Leaving && (is_away && is_silent || !log.voters.contains(peer));
             owes(has_left || is_silent && told.dead.contains(peer), Deed::Testify(*peer), AT_ONCE);
             if let Some(since) = told.reported.get(peer) {
                 owes(is_silent, Deed::Testify(*peer), since.after(HEARSAY));

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 use zipnet_core::aggregator::STAND_BY;
-use zipnet_core::id::PeerId;
 use zipnet_core::machine::{self, Job};
-use zipnet_core::message::{Bundle, Message};
 use zipnet_core::server::{Config, Input};
-use zipnet_core::time::Time;
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::{Bundle, Message};
 
 use super::Server;
 use crate::model::turn::{PAUSE_MAX, Turn, Verdict, need};

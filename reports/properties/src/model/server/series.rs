@@ -1,6 +1,6 @@
 //! When a leader opens the repeats of a series, and when it gives them up.
 
-use zipnet_core::time::Time;
+use zipnet_core::types::time::Time;
 
 use super::Server;
 use crate::model::words::roster;

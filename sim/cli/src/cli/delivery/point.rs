@@ -1,7 +1,7 @@
 //! One measurement: its scenario, and what came of it.
 
 use serde_json::{Value, json};
-use zipnet_core::params::RoundParams;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_reports::RunResult;
 use zipnet_reports::delivery::{Delivery, Verdicts};
 use zipnet_scenarios_format::words::{Layout, Word as _};

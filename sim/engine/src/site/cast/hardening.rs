@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
 use zipnet_core::checks::Strict;
-use zipnet_core::descriptor::{Declaration, Operators, Statement};
-use zipnet_core::id::{Digest, LogId, PeerId, Round};
-use zipnet_core::instance::Instance;
-use zipnet_core::key::Identity;
-use zipnet_core::params::RoundParams;
+use zipnet_core::crypto::key::Identity;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::descriptor::{Declaration, Operators, Statement};
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::instance::Instance;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MIN_PARTICIPANTS, SERVERS, UNIVERSE,

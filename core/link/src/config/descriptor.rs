@@ -1,0 +1,85 @@
+//! The instance descriptor: the one file that a client or reader needs.
+//!
+//! It is distributed out of band and is not signed as a whole, so its users compare its [fingerprint](Descriptor::fingerprint).
+//! Later statements of its operators travel over links.
+
+mod file;
+
+use zipnet_core::crypto::digest::{Context, Fields};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::descriptor::Operators;
+use zipnet_core::types::id::{Digest, UniqueId};
+
+pub use self::file::{Unreadable, parse_statement, statement_line, statement_text};
+use crate::config::{PeerAddress, parse_peer_address};
+
+/// The file in the state folder that holds the newest statement of each operator, one per line. A reader adds earlier ones.
+pub const STATEMENTS_FILE: &str = "statements";
+
+/// What the users of an instance must know about it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Descriptor {
+    /// The instance, its operators and their statements.
+    pub operators: Operators,
+    /// The name of the universe.
+    pub universe: String,
+    /// The round parameters.
+    pub params: RoundParams,
+    /// The lowest participant floor of a client.
+    pub min_participants: u32,
+    /// The lowest server floor of a client or reader; `None`: its pins.
+    pub min_servers: Option<u32>,
+    /// What clients require of the servers' platforms.
+    pub attestation: Option<Required>,
+    /// The base URLs of archives.
+    pub archives: Vec<String>,
+}
+
+/// The attestation that an instance requires of its servers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Required {
+    /// The key that signs release manifests.
+    pub release_key: [u8; 32],
+    /// Whether boot keys must countersign.
+    pub countersignatures: bool,
+}
+
+impl Descriptor {
+    /// Identifies everything that the operators' signatures do not cover, and the operators' keys. A newer statement does not
+    /// change it.
+    #[must_use]
+    pub fn fingerprint(&self) -> Digest {
+        let mut fields = Fields::new(Context::Descriptor);
+        fields.bytes(&self.operators.instance().id().0).bytes(&UniqueId::from_text(&self.universe).0);
+        fields.params(&self.params).u32(self.min_participants).u32(self.min_servers.unwrap_or(0));
+        match self.attestation {
+            None => fields.byte(0),
+            Some(required) => {
+                fields.byte(1 + u8::from(required.countersignatures)).bytes(&required.release_key)
+            }
+        };
+        fields.count(self.archives.len());
+        for archive in &self.archives {
+            fields.vector(archive.as_bytes());
+        }
+        fields.u32(self.operators.min_operators()).count(self.operators.statements().len());
+        for statement in self.operators.statements() {
+            fields.bytes(&statement.operator.0);
+        }
+        fields.digest()
+    }
+}
+
+/// The addresses in the operators' statements. One that cannot be dialled is skipped.
+#[must_use]
+pub fn address_hints(operators: &Operators) -> Vec<PeerAddress> {
+    let all = operators.statements().flat_map(|statement| &statement.declares.addresses);
+    let parsed = all.filter_map(|(peer, address)| parse_peer_address(&format!("{peer}@{address}")).ok());
+    let mut hints: Vec<_> = parsed.collect();
+    hints.sort();
+    hints.dedup();
+    hints
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,12 @@
+//! The sans-IO rules for connections between nodes.
+//!
+//! A [`transport`] carries [`frame`]s. [`admit`] decides whether a connection becomes a link, with the [`attestation`]
+//! that the owner supplies. [`limits`] and [`rate_limit`] bound what peers can use, and [`gossip`] finds their addresses.
+
+pub mod admit;
+pub mod attestation;
+pub mod frame;
+pub mod gossip;
+pub mod limits;
+pub mod rate_limit;
+pub mod transport;

@@ -1,0 +1,747 @@
+//! What two nodes say to each other about their connection, on [`Channel::Control`](crate::connection::transport::Channel::Control).
+//!
+//! A frame is a version byte, a kind byte and a postcard body. The version is that of the framing alone, so that nodes of
+//! different wire versions can still tell each other so: what may differ between builds stands inside [`Hello`].
+//!
+//! Both ends send [`Hello`] at once, before anything else, and judge the other's with [`crate::connection::admit`]. Which frame is read
+//! when, [`Frame::is_read`] says; whatever else comes is dropped:
+//!
+//! | frame, by [`Stage`] | fresh | examined | refused | waiting | used | linked |
+//! |---|---|---|---|---|---|---|
+//! | hello | read | | | | | |
+//! | hello-refused, goodbye | read | read | read | read | read | read |
+//! | welcome | | read | | read | read | read |
+//! | ping | | | | read | read | read |
+//! | pong | | | | | read | read |
+//! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
+//! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
+//! | compact-records-wanted, relay-wanted, relay-offered, lists | | | | | | read |
+//!
+//! A welcome is said once, so it is read while this end has not decided: whether what the other one has shown of its platform
+//! will do, or which of two connections to use. In the second case the other end may use the connection already, and ask over
+//! it whether this node lives. On a link it says nothing new: what came on another channel was faster.
+
+mod coded_hello;
+
+use core::fmt;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use zipnet_core::crypto::key::Signature;
+use zipnet_core::crypto::tree::Tree;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::attestation::{EVIDENCE_BYTES_MAX, QUOTE_BYTES_MAX};
+use zipnet_core::signatures::countersign::Exchange;
+use zipnet_core::signatures::descriptor::{OPERATORS_MAX, Statement};
+use zipnet_core::types::id::{Digest, LogId, PeerId, RaftId, Role, StoreId, UniqueId};
+use zipnet_core::wire::{SERVERS_MAX, is_canonical};
+pub use zipnet_facts::{Farewell, Refusal};
+
+use crate::committee::consensus::MEMBERS_MAX;
+use crate::connection::gossip::book::{DIGEST_LEN_MAX, ENTRIES_LEN_MAX, PeerEntry};
+use crate::connection::transport::{ADDRESS_LEN_MAX, Address, LinkVersion};
+
+/// The most quotes in one request.
+pub const ASKED_MAX: usize = 64;
+
+/// The version of the framing. Never changes within a wire version.
+pub const FRAME_VERSION: u8 = 1;
+const _: () = assert!(zipnet_facts::formats::FRAME.version == FRAME_VERSION as u32);
+
+/// The longest frame.
+pub const FRAME_BYTES_MAX: usize = 64 << 10;
+
+/// The most voters in a frame.
+pub const VOTERS_LEN_MAX: usize = MEMBERS_MAX;
+
+/// A message about the connection itself, or about how others are reached.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Frame {
+    /// The first frame of each end.
+    Hello(Box<Hello>),
+    /// The other end's hello was refused; the connection closes after this.
+    HelloRefused {
+        /// Why.
+        reason: Refusal,
+    },
+    /// The other end's hello was accepted, and this connection is the one that the sender uses with it.
+    Welcome,
+    /// Asks for a [`Frame::Pong`]: whoever answers is alive.
+    Ping {
+        /// Repeated in the answer.
+        nonce: u64,
+    },
+    /// Answers a [`Frame::Ping`].
+    Pong {
+        /// Of the ping.
+        nonce: u64,
+    },
+    /// The sender closes the connection on purpose.
+    Goodbye {
+        /// Why.
+        reason: Farewell,
+    },
+    /// Asks for the peer entries that the receiver has and the sender lacks.
+    PeersWanted {
+        /// The newest sequence that the sender has of each peer, in PeerId order. At most [`DIGEST_LEN_MAX`].
+        have: Vec<(PeerId, u64)>,
+    },
+    /// Peer entries that the receiver asked for. At most [`ENTRIES_LEN_MAX`]; the rest follows on the next request.
+    Peers {
+        /// Each signed by its peer.
+        entries: Vec<PeerEntry>,
+    },
+    /// From server to server: whose votes count in the sender's log. Sent when a link is up, and when they change.
+    Members {
+        /// The sender's log, if it has one.
+        log: Option<LogId>,
+        /// The entry of the log since which this holds.
+        index: u64,
+        /// In ascending order. At most [`VOTERS_LEN_MAX`].
+        voters: BTreeSet<RaftId>,
+    },
+    /// From server to server: which servers the sender is linked with. Sent when a link is up, and when they change.
+    Reach {
+        /// In ascending order. At most [`VOTERS_LEN_MAX`].
+        servers: BTreeSet<PeerId>,
+    },
+    /// Asks for the quotes that these peers have shown, with whom the sender shares pads.
+    QuotesWanted {
+        /// In ascending order. At most [`ASKED_MAX`].
+        peers: BTreeSet<PeerId>,
+    },
+    /// Answers a [`Frame::QuotesWanted`] for one peer, or shows an aggregator a newer quote than that of the hello.
+    Quote {
+        /// Whose.
+        peer: PeerId,
+        /// As the peer's platform made it; empty if the sender has none. At most [`QUOTE_BYTES_MAX`].
+        quote: Vec<u8>,
+    },
+    /// To servers: what the sender has written into its audit log so far.
+    Checkpoint {
+        /// Which of its processes writes.
+        process: u64,
+        /// Which file of that process.
+        file: u32,
+        /// Of the lines of that file.
+        tree: Tree,
+        /// By the sender, over the [checkpoint](zipnet_core::signatures::checkpoint::Checkpoint) that says all this.
+        signature: Signature,
+    },
+    /// Answers a [`Frame::Ping`] with the nonce [`VITALS_WANTED`], before the pong. Never sent unasked: release 8f9bb1c does
+    /// not know this kind.
+    Vitals(Vitals),
+    /// Countersignatures, a request for them, or the announcement of a relay or its client. Only on `zipnet/2`.
+    Exchange(Exchange),
+    /// The sequence number of each operator's statement that the sender has, at most [`OPERATORS_MAX`]. The receiver answers
+    /// with newer ones. Only on `zipnet/2`.
+    StatementsKnown(BTreeMap<PeerId, u64>),
+    /// An operator's statement. Only on `zipnet/2`.
+    Statement(Box<Statement>),
+    /// The sender accepts [compact records](zipnet_core::wire::compact) on this link. Only on `zipnet/2`.
+    CompactRecordsWanted,
+    /// Between servers and aggregators: the sender's allow-lists, if it has any. Only on `zipnet/2`.
+    Lists(Lists),
+}
+
+/// Which allow-lists a node has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lists {
+    /// `ZIPNET_ALLOWED_SERVERS`.
+    pub servers: bool,
+    /// `ZIPNET_ALLOWED_CLIENTS`.
+    pub clients: bool,
+}
+
+/// The nonce of a ping that asks for [`Frame::Vitals`].
+pub const VITALS_WANTED: u64 = u64::from_be_bytes(*b"vitals?\n");
+
+/// The longest name of a build.
+const BUILD_LEN_MAX: usize = 64;
+
+/// What a server or an aggregator says about its process.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Vitals {
+    /// Version and commit; at most 64 bytes.
+    pub build: String,
+    /// Seconds since its start.
+    pub uptime_s: u64,
+    /// The last entry of the log that a server has applied.
+    pub applied: Option<u64>,
+}
+
+impl Vitals {
+    /// Cuts the name of the build to its limit.
+    #[must_use]
+    pub fn new(build: &str, uptime_s: u64, applied: Option<u64>) -> Self {
+        let build = build.chars().filter(char::is_ascii).take(BUILD_LEN_MAX).collect();
+        Self { build, uptime_s, applied }
+    }
+}
+
+/// How far a connection is, as one of its ends sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stage {
+    /// The other end's hello was not judged yet.
+    Fresh,
+    /// What the other end has shown of its platform is being judged.
+    Examined,
+    /// This end refused the hello, has said so, and waits for the other end's word.
+    Refused,
+    /// This end accepted the hello, and another connection is in use for the peer.
+    Waiting,
+    /// This end uses the connection and has said so.
+    Used,
+    /// Both ends do.
+    Linked,
+}
+
+/// Who a node is and what it was built as.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hello {
+    /// How messages on the other channels are encoded.
+    pub wire_version: u8,
+    /// As what the sender takes part.
+    pub role: Role,
+    /// In which instance.
+    pub instance: UniqueId,
+    /// In which universe.
+    pub universe: UniqueId,
+    /// A server's proof that it knows the committee secret, bound to this connection, its role and both ids.
+    pub group_proof: Option<[u8; 32]>,
+    /// The shape of a round.
+    pub params: RoundParams,
+    /// The digest that distinguishes committee machines.
+    pub machine_signature: Digest,
+    /// The log of the sender, if it has one.
+    pub log: Option<LogId>,
+    /// Whether that log holds a finalized round.
+    pub has_records: bool,
+    /// Whether the sender was told to start a log and to yield to no other.
+    pub steadfast: bool,
+    /// A server's disk.
+    pub store: Option<StoreId>,
+    /// Where the sender can be dialled; clients have none.
+    pub address: Option<Address>,
+    /// Drawn at process start: two connections of one process carry the same, two processes of one identity do not.
+    pub incarnation: [u8; 16],
+    /// Shows which processes this one follows: see [`succession`](crate::state_files::succession).
+    pub succession: Digest,
+    /// What the sender shows of the platform that it runs on: [`Evidence`](zipnet_core::signatures::attestation::Evidence), encoded. At
+    /// most [`EVIDENCE_BYTES_MAX`]; whoever asks for none ignores it.
+    pub attestation: Option<Vec<u8>>,
+}
+
+/// Why bytes are not a frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FrameError {
+    /// Shorter than version and kind, or the body ends early.
+    Truncated,
+    /// Longer than [`FRAME_BYTES_MAX`].
+    TooLong,
+    /// Another version of the framing.
+    Version(u8),
+    /// No frame has this kind.
+    Kind(u8),
+    /// The body is not what the kind says, or is encoded in another way than the only one.
+    Body,
+    /// Bytes follow the body.
+    Trailing,
+    /// A list or text is longer than its limit.
+    Limit,
+}
+
+impl fmt::Display for FrameError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Truncated => f.write_str("read a frame: it ends early"),
+            Self::TooLong => write!(f, "read a frame: longer than {FRAME_BYTES_MAX} bytes"),
+            Self::Version(version) => {
+                write!(f, "read a frame: expected version {FRAME_VERSION}, found {version}")
+            }
+            Self::Kind(kind) => write!(f, "read a frame: unknown kind {kind}"),
+            Self::Body => f.write_str("read a frame: the body is not what the kind says"),
+            Self::Trailing => f.write_str("read a frame: bytes follow it"),
+            Self::Limit => f.write_str("read a frame: a list or text exceeds its limit"),
+        }
+    }
+}
+
+impl core::error::Error for FrameError {}
+
+const HELLO: u8 = 1;
+const HELLO_REFUSED: u8 = 2;
+const PING: u8 = 3;
+const PONG: u8 = 4;
+const GOODBYE: u8 = 5;
+const PEERS_WANTED: u8 = 6;
+const PEERS: u8 = 7;
+const WELCOME: u8 = 8;
+const MEMBERS: u8 = 9;
+const REACH: u8 = 10;
+const QUOTES_WANTED: u8 = 11;
+const QUOTE: u8 = 12;
+const CHECKPOINT: u8 = 13;
+const VITALS: u8 = 14;
+const COUNTERSIGNATURES: u8 = 15;
+const COUNTERSIGNATURES_WANTED: u8 = 16;
+const STATEMENTS_KNOWN: u8 = 17;
+const STATEMENT: u8 = 18;
+const COMPACT_RECORDS_WANTED: u8 = 19;
+const RELAY_WANTED: u8 = 20;
+const RELAY_OFFERED: u8 = 21;
+const LISTS: u8 = 22;
+
+impl Frame {
+    /// The bytes of this frame.
+    ///
+    /// # Panics
+    /// If a list or text exceeds its limit: whoever builds a frame keeps them.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        assert!(self.within_limits(), "a frame was built beyond its limits");
+        let bytes = match self {
+            Self::Hello(hello) => body(HELLO, &*coded_hello::pack(hello)),
+            Self::HelloRefused { reason } => body(HELLO_REFUSED, reason),
+            Self::Ping { nonce } => body(PING, nonce),
+            Self::Pong { nonce } => body(PONG, nonce),
+            Self::Goodbye { reason } => body(GOODBYE, reason),
+            Self::PeersWanted { have } => body(PEERS_WANTED, have),
+            Self::Peers { entries } => body(PEERS, entries),
+            Self::Vitals(vitals) => body(VITALS, vitals),
+            Self::Exchange(exchange) => match exchange {
+                Exchange::Signatures(set) => body(COUNTERSIGNATURES, set),
+                Exchange::Wanted(topic) => body(COUNTERSIGNATURES_WANTED, topic),
+                Exchange::RelayWanted => body(RELAY_WANTED, &()),
+                Exchange::RelayOffered { gates_clients } => body(RELAY_OFFERED, gates_clients),
+            },
+            Self::StatementsKnown(sequences) => body(STATEMENTS_KNOWN, sequences),
+            Self::Statement(statement) => body(STATEMENT, statement),
+            Self::Welcome => body(WELCOME, &()),
+            Self::CompactRecordsWanted => body(COMPACT_RECORDS_WANTED, &()),
+            Self::Lists(lists) => body(LISTS, lists),
+            Self::Members { log, index, voters } => body(MEMBERS, &(log, index, voters)),
+            Self::Reach { servers } => body(REACH, servers),
+            Self::QuotesWanted { peers } => body(QUOTES_WANTED, peers),
+            Self::Quote { peer, quote } => body(QUOTE, &(peer, quote)),
+            Self::Checkpoint { process, file, tree, signature } => {
+                body(CHECKPOINT, &(process, file, tree, signature))
+            }
+        };
+        assert!(bytes.len() <= FRAME_BYTES_MAX, "the limits of a frame's parts keep it short");
+        bytes
+    }
+
+    /// Reads a frame. Signatures and proofs inside are not checked here.
+    ///
+    /// # Errors
+    /// If the bytes are not exactly one frame within all limits.
+    pub fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
+        Self::parse(bytes, LinkVersion::V1)
+    }
+
+    /// Reads a frame that arrived on a connection of this version. Since `zipnet/2`, fields that a later release appends
+    /// are skipped, and a frame of an unknown kind is `None`.
+    ///
+    /// # Errors
+    /// If the part that this release knows is malformed or exceeds a limit.
+    pub fn decode_on(link: LinkVersion, bytes: &[u8]) -> Result<Option<Self>, FrameError> {
+        match Self::parse(bytes, link) {
+            Err(FrameError::Kind(_)) if link > LinkVersion::V1 => Ok(None),
+            parsed => parsed.map(Some),
+        }
+    }
+
+    fn parse(bytes: &[u8], link: LinkVersion) -> Result<Self, FrameError> {
+        if bytes.len() > FRAME_BYTES_MAX {
+            return Err(FrameError::TooLong);
+        }
+        let [version, kind, rest @ ..] = bytes else { return Err(FrameError::Truncated) };
+        if *version != FRAME_VERSION {
+            return Err(FrameError::Version(*version));
+        }
+        let frame = match *kind {
+            HELLO => Self::Hello(Box::new(coded_hello::unpack(fields(rest, link)?)?)),
+            HELLO_REFUSED => Self::HelloRefused { reason: fields(rest, link)? },
+            PING => Self::Ping { nonce: fields(rest, link)? },
+            PONG => Self::Pong { nonce: fields(rest, link)? },
+            GOODBYE => Self::Goodbye { reason: fields(rest, link)? },
+            PEERS_WANTED => Self::PeersWanted { have: fields(rest, link)? },
+            PEERS => Self::Peers { entries: fields(rest, link)? },
+            WELCOME => fields(rest, link).map(|()| Self::Welcome)?,
+            MEMBERS => fields(rest, link).map(|(log, index, voters)| Self::Members { log, index, voters })?,
+            REACH => Self::Reach { servers: fields(rest, link)? },
+            QUOTES_WANTED => Self::QuotesWanted { peers: fields(rest, link)? },
+            QUOTE => fields(rest, link).map(|(peer, quote)| Self::Quote { peer, quote })?,
+            CHECKPOINT => fields(rest, link).map(|(process, file, tree, signature)| Self::Checkpoint {
+                process,
+                file,
+                tree,
+                signature,
+            })?,
+            VITALS => Self::Vitals(fields(rest, link)?),
+            COUNTERSIGNATURES if link > LinkVersion::V1 => {
+                Self::Exchange(Exchange::Signatures(fields(rest, link)?))
+            }
+            COUNTERSIGNATURES_WANTED if link > LinkVersion::V1 => {
+                Self::Exchange(Exchange::Wanted(fields(rest, link)?))
+            }
+            STATEMENTS_KNOWN if link > LinkVersion::V1 => Self::StatementsKnown(fields(rest, link)?),
+            STATEMENT if link > LinkVersion::V1 => Self::Statement(Box::new(fields(rest, link)?)),
+            COMPACT_RECORDS_WANTED if link > LinkVersion::V1 => Self::CompactRecordsWanted,
+            RELAY_WANTED if link > LinkVersion::V1 => {
+                fields(rest, link).map(|()| Self::Exchange(Exchange::RelayWanted))?
+            }
+            RELAY_OFFERED if link > LinkVersion::V1 => {
+                Self::Exchange(Exchange::RelayOffered { gates_clients: fields(rest, link)? })
+            }
+            LISTS if link > LinkVersion::V1 => Self::Lists(fields(rest, link)?),
+            kind => return Err(FrameError::Kind(kind)),
+        };
+        if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
+    }
+
+    /// The stable name, as metrics spell it.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Hello(_) => "hello",
+            Self::HelloRefused { .. } => "hello-refused",
+            Self::Welcome => "welcome",
+            Self::CompactRecordsWanted => "compact-records-wanted",
+            Self::Lists(_) => "lists",
+            Self::Ping { .. } => "ping",
+            Self::Pong { .. } => "pong",
+            Self::Goodbye { .. } => "goodbye",
+            Self::PeersWanted { .. } => "peers-wanted",
+            Self::Peers { .. } => "peers",
+            Self::Members { .. } => "members",
+            Self::Reach { .. } => "reach",
+            Self::QuotesWanted { .. } => "quotes-wanted",
+            Self::Quote { .. } => "quote",
+            Self::Checkpoint { .. } => "checkpoint",
+            Self::Vitals(_) => "vitals",
+            Self::Exchange(exchange) => exchange.name(),
+            Self::StatementsKnown(_) => "statements-known",
+            Self::Statement(_) => "statement",
+        }
+    }
+
+    /// Whether this frame is read at this stage of its connection: the table of this module.
+    #[must_use]
+    pub const fn is_read(&self, stage: Stage) -> bool {
+        match self {
+            Self::Hello(_) => matches!(stage, Stage::Fresh),
+            Self::HelloRefused { .. } | Self::Goodbye { .. } => true,
+            Self::Welcome => {
+                matches!(stage, Stage::Examined | Stage::Waiting | Stage::Used | Stage::Linked)
+            }
+            Self::Ping { .. } => matches!(stage, Stage::Waiting | Stage::Used | Stage::Linked),
+            Self::Pong { .. } => matches!(stage, Stage::Used | Stage::Linked),
+            Self::PeersWanted { .. }
+            | Self::Peers { .. }
+            | Self::Members { .. }
+            | Self::Reach { .. }
+            | Self::QuotesWanted { .. }
+            | Self::Quote { .. }
+            | Self::Checkpoint { .. }
+            | Self::Vitals(_)
+            | Self::CompactRecordsWanted
+            | Self::Lists(_)
+            | Self::Exchange(_)
+            | Self::StatementsKnown(_)
+            | Self::Statement(_) => matches!(stage, Stage::Linked),
+        }
+    }
+
+    fn within_limits(&self) -> bool {
+        match self {
+            Self::Hello(hello) => {
+                hello.address.as_ref().is_none_or(|address| address.0.len() <= ADDRESS_LEN_MAX)
+                    && hello.attestation.as_ref().is_none_or(|bytes| bytes.len() <= EVIDENCE_BYTES_MAX)
+            }
+            Self::PeersWanted { have } => have.len() <= DIGEST_LEN_MAX,
+            Self::Peers { entries } => {
+                entries.len() <= ENTRIES_LEN_MAX && entries.iter().all(PeerEntry::within_limits)
+            }
+            Self::Members { voters, .. } => voters.len() <= VOTERS_LEN_MAX,
+            Self::Reach { servers } => servers.len() <= VOTERS_LEN_MAX,
+            Self::QuotesWanted { peers } => peers.len() <= ASKED_MAX,
+            Self::Vitals(vitals) => vitals.build.len() <= BUILD_LEN_MAX,
+            Self::Quote { quote, .. } => quote.len() <= QUOTE_BYTES_MAX,
+            Self::Exchange(Exchange::Signatures(set)) => set.signatures.len() <= SERVERS_MAX,
+            Self::StatementsKnown(sequences) => sequences.len() <= OPERATORS_MAX,
+            Self::Statement(statement) => statement.within_limits(),
+            Self::Exchange(_)
+            | Self::HelloRefused { .. }
+            | Self::Welcome
+            | Self::CompactRecordsWanted
+            | Self::Lists(_)
+            | Self::Ping { .. }
+            | Self::Pong { .. }
+            | Self::Checkpoint { .. }
+            | Self::Goodbye { .. } => true,
+        }
+    }
+}
+
+fn body<T: Serialize>(kind: u8, value: &T) -> Vec<u8> {
+    postcard::to_extend(value, vec![FRAME_VERSION, kind]).expect("growing a vector does not fail")
+}
+
+fn fields<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8], link: LinkVersion) -> Result<T, FrameError> {
+    match postcard::take_from_bytes(bytes) {
+        Ok((_, [_, ..])) if link == LinkVersion::V1 => Err(FrameError::Trailing),
+        Ok((value, unknown)) if is_canonical(&value, &bytes[..bytes.len() - unknown.len()]) => Ok(value),
+        Ok(_) => Err(FrameError::Body),
+        Err(postcard::Error::DeserializeUnexpectedEnd) => Err(FrameError::Truncated),
+        Err(_) => Err(FrameError::Body),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::crypto::key::{Identity, NodeSecret};
+    use zipnet_core::signatures::countersign::{Countersignatures, Kind, Topic};
+    use zipnet_core::types::id::Round;
+
+    use super::*;
+    use crate::sample::{A, B, hello};
+
+    fn entry() -> PeerEntry {
+        let identity = Identity::from_secret(&NodeSecret::from_bytes([0x1d; 32]));
+        PeerEntry::sign(
+            &identity,
+            UniqueId([3; 32]),
+            Role::Server,
+            Some(Address("10.0.0.7:4000".to_owned())),
+            3,
+        )
+    }
+
+    fn every_kind() -> Vec<Frame> {
+        let attested = Hello { attestation: Some(vec![1, 2, 3]), ..hello(Role::Server) };
+        vec![
+            Frame::Hello(Box::new(attested)),
+            Frame::Hello(Box::new(hello(Role::Client))),
+            Frame::HelloRefused { reason: Refusal::GroupProof },
+            Frame::Welcome,
+            Frame::Ping { nonce: u64::MAX },
+            Frame::Pong { nonce: 0 },
+            Frame::Goodbye { reason: Farewell::Departing },
+            Frame::PeersWanted { have: vec![(A, 1), (B, u64::MAX)] },
+            Frame::Peers { entries: vec![entry(), entry()] },
+            Frame::Members { log: Some(LogId([6; 32])), index: 300, voters: voters(3) },
+            Frame::Members { log: None, index: 0, voters: voters(0) },
+            Frame::Reach { servers: BTreeSet::from([A, B]) },
+            Frame::QuotesWanted { peers: BTreeSet::from([A, B]) },
+            Frame::Quote { peer: A, quote: vec![1, 2, 3] },
+            Frame::Checkpoint {
+                process: u64::MAX,
+                file: 1,
+                tree: Tree::default(),
+                signature: Signature::default(),
+            },
+            Frame::Vitals(Vitals::new("0.1.0+8f9bb1c", 90, Some(7))),
+        ]
+    }
+
+    #[test]
+    fn lists_exist_only_on_the_second_link_version() {
+        let frame = Frame::Lists(Lists { servers: true, clients: false });
+        assert_eq!(frame.encode(), [FRAME_VERSION, 22, 1, 0]);
+        assert_eq!(Frame::decode(&frame.encode()), Err(FrameError::Kind(22)));
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &frame.encode()), Ok(Some(frame)));
+    }
+
+    fn voters(count: usize) -> BTreeSet<RaftId> {
+        let voter = |number: usize| RaftId { peer: A, store: StoreId(u64::MAX - number as u64) };
+        (0..count).map(voter).collect()
+    }
+
+    #[test]
+    fn frames_survive_the_wire() {
+        for frame in every_kind() {
+            assert_eq!(Frame::decode(&frame.encode()), Ok(frame));
+        }
+    }
+
+    #[test]
+    fn every_truncation_and_trailing_byte_is_refused() {
+        for frame in every_kind() {
+            let mut bytes = frame.encode();
+            for len in 0..bytes.len() {
+                assert!(Frame::decode(&bytes[..len]).is_err(), "{frame:?} cut to {len}");
+            }
+            bytes.push(0);
+            assert_eq!(Frame::decode(&bytes), Err(FrameError::Trailing), "{frame:?}");
+        }
+    }
+
+    #[test]
+    fn only_version_2_skips_unknown_fields_and_kinds() {
+        for frame in every_kind() {
+            let longer = [frame.encode(), vec![1, 2, 3]].concat();
+            assert_eq!(Frame::decode_on(LinkVersion::V1, &longer), Err(FrameError::Trailing));
+            assert_eq!(Frame::decode_on(LinkVersion::V2, &longer), Ok(Some(frame)));
+        }
+        let unknown = [FRAME_VERSION, 200, 7];
+        assert_eq!(Frame::decode_on(LinkVersion::V1, &unknown), Err(FrameError::Kind(200)));
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &unknown), Ok(None));
+        let padded_nonce = [FRAME_VERSION, PING, 0x80, 0, 7];
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &padded_nonce), Err(FrameError::Body));
+    }
+
+    #[test]
+    fn countersignatures_and_relays_exist_only_on_version_2() {
+        let topic = Topic { log: LogId([6; 32]), round: Round(300), kind: Kind::Record };
+        let set = |servers| Countersignatures { topic, signatures: vec![(A, Signature([7; 64])); servers] };
+        let named = [&[6; 32][..], &[0xac, 2, 2]].concat();
+        for (exchange, bytes) in [
+            (Exchange::Signatures(set(1)), [&[1, 15][..], &named, &[1], &A.0, &[7; 64]].concat()),
+            (Exchange::Wanted(topic), [&[1, 16][..], &named].concat()),
+            (Exchange::RelayWanted, vec![1, 20]),
+            (Exchange::RelayOffered { gates_clients: true }, vec![1, 21, 1]),
+        ] {
+            let frame = Frame::Exchange(exchange);
+            assert_eq!(frame.encode(), bytes);
+            assert!(frame.is_read(Stage::Linked) && !frame.is_read(Stage::Used));
+            assert_eq!(Frame::decode_on(LinkVersion::V2, &bytes), Ok(Some(frame)));
+            assert_eq!(Frame::decode_on(LinkVersion::V1, &bytes), Err(FrameError::Kind(bytes[1])));
+            assert!((0..bytes.len()).all(|len| Frame::decode_on(LinkVersion::V2, &bytes[..len]).is_err()));
+        }
+        let decoded = |servers| Frame::decode_on(LinkVersion::V2, &body(COUNTERSIGNATURES, &set(servers)));
+        assert!(decoded(SERVERS_MAX).is_ok());
+        assert_eq!(decoded(SERVERS_MAX + 1), Err(FrameError::Limit));
+    }
+
+    #[test]
+    fn statements_exist_only_on_version_2() {
+        let known = Frame::StatementsKnown([(A, 300)].into());
+        assert_eq!(known.encode(), [&[1, 17, 1][..], &A.0, &[0xac, 2]].concat());
+        let mut largest = crate::config::descriptor::tests::statement(1, u64::MAX, &Vec::from_iter(0..=255));
+        largest.declares.addresses = (0..64).map(|number| (PeerId([number; 32]), "h".repeat(200))).collect();
+        largest.declares.ended_logs =
+            (0..64).map(|number| (LogId([number; 32]), Default::default())).collect();
+        for frame in [known, Frame::Statement(Box::new(largest.clone()))] {
+            let bytes = frame.encode();
+            assert!(frame.is_read(Stage::Linked) && !frame.is_read(Stage::Used));
+            assert_eq!(Frame::decode_on(LinkVersion::V2, &bytes), Ok(Some(frame)));
+            assert_eq!(Frame::decode_on(LinkVersion::V1, &bytes), Err(FrameError::Kind(bytes[1])));
+        }
+        largest.declares.addresses.insert(PeerId([64; 32]), String::new());
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &body(STATEMENT, &largest)), Err(FrameError::Limit));
+    }
+
+    #[test]
+    fn compact_records_exist_only_on_version_2() {
+        let frame = Frame::CompactRecordsWanted;
+        assert_eq!(frame.encode(), [1, 19]);
+        assert!(frame.is_read(Stage::Linked) && !frame.is_read(Stage::Used));
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &[1, 19]), Ok(Some(frame)));
+        assert_eq!(Frame::decode_on(LinkVersion::V1, &[1, 19]), Err(FrameError::Kind(19)));
+    }
+
+    #[test]
+    fn flipped_bytes_never_panic() {
+        for frame in every_kind() {
+            let bytes = frame.encode();
+            for position in 0..bytes.len() {
+                for mask in [1, 0x80, 0xff] {
+                    let mut bytes = bytes.clone();
+                    bytes[position] ^= mask;
+                    drop(LinkVersion::ALL.map(|link| Frame::decode_on(link, &bytes)));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn limits_hold_before_anything_is_believed() {
+        let long = "h".repeat(ADDRESS_LEN_MAX + 1);
+        let far = Hello { address: Some(Address(long)), ..hello(Role::Server) };
+        assert_eq!(Frame::decode(&body(HELLO, &far)), Err(FrameError::Limit));
+        let fat = Hello { attestation: Some(vec![0; EVIDENCE_BYTES_MAX + 1]), ..hello(Role::Server) };
+        assert_eq!(Frame::decode(&body(HELLO, &fat)), Err(FrameError::Limit));
+        let many = vec![(A, 1_u64); DIGEST_LEN_MAX + 1];
+        assert_eq!(Frame::decode(&body(PEERS_WANTED, &many)), Err(FrameError::Limit));
+        let many = vec![entry(); ENTRIES_LEN_MAX + 1];
+        assert_eq!(Frame::decode(&body(PEERS, &many)), Err(FrameError::Limit));
+        let many = (Some(LogId([6; 32])), 1_u64, voters(VOTERS_LEN_MAX + 1));
+        assert_eq!(Frame::decode(&body(MEMBERS, &many)), Err(FrameError::Limit));
+        let many: BTreeSet<_> = (0..=255).map(|byte| PeerId([byte; 32])).collect();
+        assert_eq!(Frame::decode(&body(QUOTES_WANTED, &many)), Err(FrameError::Limit));
+        let long = (A, vec![0_u8; QUOTE_BYTES_MAX + 1]);
+        assert_eq!(Frame::decode(&body(QUOTE, &long)), Err(FrameError::Limit));
+        assert_eq!(Frame::decode(&vec![FRAME_VERSION; FRAME_BYTES_MAX + 1]), Err(FrameError::TooLong));
+        assert_eq!(Frame::decode(&[2, PING, 0]), Err(FrameError::Version(2)));
+        assert_eq!(Frame::decode(&[FRAME_VERSION, 99, 0]), Err(FrameError::Kind(99)));
+        // One as a number of two bytes.
+        assert_eq!(Frame::decode(&[FRAME_VERSION, PING, 0x81, 0]), Err(FrameError::Body));
+        // A list that claims four billion entries.
+        assert_eq!(
+            Frame::decode(&[FRAME_VERSION, PEERS, 0xff, 0xff, 0xff, 0xff, 0x0f]),
+            Err(FrameError::Truncated)
+        );
+    }
+
+    #[test]
+    fn largest_frames_fit() {
+        let full = Hello {
+            address: Some(Address("h".repeat(ADDRESS_LEN_MAX))),
+            attestation: Some(vec![0xff; EVIDENCE_BYTES_MAX]),
+            ..hello(Role::Server)
+        };
+        let far =
+            PeerEntry { address: Some(Address("h".repeat(ADDRESS_LEN_MAX))), sequence: u64::MAX, ..entry() };
+        for frame in [
+            Frame::Hello(Box::new(full)),
+            Frame::PeersWanted { have: vec![(B, u64::MAX); DIGEST_LEN_MAX] },
+            Frame::Peers { entries: vec![far; ENTRIES_LEN_MAX] },
+            Frame::Members { log: Some(LogId([0xff; 32])), index: u64::MAX, voters: voters(VOTERS_LEN_MAX) },
+            Frame::Quote { peer: B, quote: vec![0xff; QUOTE_BYTES_MAX] },
+        ] {
+            assert_eq!(Frame::decode(&frame.encode()), Ok(frame));
+        }
+    }
+
+    #[test]
+    fn before_acceptance_only_hello_refusal_and_goodbye_are_read() {
+        const STAGES: [Stage; 6] =
+            [Stage::Fresh, Stage::Refused, Stage::Examined, Stage::Waiting, Stage::Used, Stage::Linked];
+        for frame in every_kind() {
+            let read: Vec<_> = STAGES.into_iter().filter(|stage| frame.is_read(*stage)).collect();
+            let expected = match frame.name() {
+                "hello" => &STAGES[..1],
+                "hello-refused" | "goodbye" => &STAGES[..],
+                "welcome" => &STAGES[2..],
+                "ping" => &STAGES[3..],
+                "pong" => &STAGES[4..],
+                "peers-wanted" | "peers" | "members" | "reach" | "quotes-wanted" | "quote" | "checkpoint"
+                | "vitals" => &STAGES[5..],
+                name => panic!("{name} stands in no table"),
+            };
+            assert_eq!(read, expected, "{}", frame.name());
+        }
+    }
+
+    #[test]
+    fn evidence_that_is_not_accepted_ends_nobody() {
+        assert_eq!(Refusal::Attestation.exit_code(), None);
+    }
+
+    #[test]
+    fn refusals_have_distinct_names_and_sentences() {
+        let names: BTreeSet<_> = Refusal::ALL.iter().map(|reason| reason.name()).collect();
+        let sentences: BTreeSet<_> = Refusal::ALL.iter().map(ToString::to_string).collect();
+        assert_eq!((names.len(), sentences.len()), (Refusal::ALL.len(), Refusal::ALL.len()));
+    }
+
+    #[test]
+    fn every_refusal_is_documented() {
+        let page = include_str!("../../../../docs/reference/log-events.md");
+        for reason in Refusal::ALL {
+            assert!(page.contains(&format!("`{}`", reason.name())), "{}", reason.name());
+        }
+    }
+}

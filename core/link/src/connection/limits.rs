@@ -1,0 +1,545 @@
+//! Limits on inbound connections.
+//!
+//! Capacity is reserved in this order: committee members and configured peers; servers that have proven the committee
+//! secret but are in no log yet; registered clients; unregistered peers. Outbound connections are not counted.
+//!
+//! - [`PendingHandshakes`]: connections whose peer has not identified itself yet
+//! - [`ConnectionLimits`]: all inbound connections
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
+
+#[doc(hidden)]
+pub use self::ConnectionClass as Standing;
+use crate::connection::transport::ConnectionId;
+pub use crate::connection::transport::Origin;
+
+/// The limit on inbound connections.
+pub const CONNECTIONS_MAX: usize = 16_384;
+/// The share reserved for committee members.
+pub const MEMBERS_KEPT: usize = 512;
+/// The limit on servers that have proven the committee secret but are in no log.
+pub const NEWCOMERS_MAX: usize = 256;
+/// The limit on pending handshakes.
+pub const DOOR_MAX: usize = 1_024;
+/// The limit on clients and unregistered peers together.
+pub const OUTSIDERS_MAX: usize = CONNECTIONS_MAX - MEMBERS_KEPT - NEWCOMERS_MAX - DOOR_MAX;
+/// The default limit on unregistered peers, which include readers.
+pub const STRANGERS_MAX: u32 = 4_096;
+/// The highest configurable limit on unregistered peers. The rest is reserved for registered clients.
+pub const STRANGERS_MOST: u32 = zipnet_facts::variable::STRANGERS_MOST;
+/// The limit per peer: two crossed connections, plus stale ones from its previous processes.
+pub const PEER_MAX: usize = 8;
+/// One origin may use at most `1 / ADDRESS_SHARE` of the capacity for unregistered peers.
+const ADDRESS_SHARE: usize = 4;
+/// The age at which a pending handshake may be evicted for a new one.
+pub const PATIENCE: Duration = Duration::from_secs(1);
+
+const _: () = assert!(STRANGERS_MOST as usize <= OUTSIDERS_MAX, "registered clients have room of their own");
+
+/// The priority class of a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ConnectionClass {
+    /// A member of the committee, its aggregator, or named by the operator.
+    Member,
+    /// A server that has proven the committee secret and is in no log yet.
+    Newcomer,
+    /// A registered client.
+    Client,
+    /// An unregistered peer.
+    Stranger,
+}
+
+/// The limit that a connection exceeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Full {
+    /// Too many handshakes are pending.
+    PendingHandshakes,
+    /// Too many unregistered peers come from this origin.
+    Address,
+    /// The peer has too many connections.
+    Peer,
+    /// There are too many unregistered peers.
+    Strangers,
+    /// There are too many clients.
+    Clients,
+    /// Too many servers are in no log.
+    Newcomers,
+}
+
+impl Full {
+    /// The stable name used in metrics.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::PendingHandshakes => "door-full",
+            Self::Address => "address-full",
+            Self::Peer => "peer-full",
+            Self::Strangers => "strangers-full",
+            Self::Clients => "clients-full",
+            Self::Newcomers => "newcomers-full",
+        }
+    }
+}
+
+/// Connections whose peer has not identified itself, keyed by an increasing number. When the set is full, the oldest is
+/// evicted after [`PATIENCE`], since an honest peer sends its hello at once.
+#[derive(Clone, Debug)]
+pub struct PendingHandshakes {
+    waiting: BTreeMap<u64, (Time, Option<Origin>)>,
+    origins: BTreeMap<Origin, usize>,
+    most: usize,
+    origin_max: usize,
+}
+
+impl PendingHandshakes {
+    /// Sets the total limit and the limit per origin.
+    #[must_use]
+    pub const fn new(most: usize, origin_max: usize) -> Self {
+        Self { waiting: BTreeMap::new(), origins: BTreeMap::new(), most, origin_max }
+    }
+
+    /// Adds a handshake. Returns the number of the one that was evicted for it, if any.
+    ///
+    /// # Errors
+    /// If there is no room.
+    pub fn enter(&mut self, now: Time, number: u64, origin: Option<Origin>) -> Result<Option<u64>, Full> {
+        let same_origin = origin.and_then(|origin| self.origins.get(&origin)).copied().unwrap_or(0);
+        if same_origin >= self.origin_max {
+            return Err(Full::Address);
+        }
+        let mut evicted = None;
+        if self.waiting.len() >= self.most {
+            let first = self.waiting.first_key_value();
+            let (number, _) = first
+                .filter(|(_, (since, _))| since.after(PATIENCE) <= now)
+                .ok_or(Full::PendingHandshakes)?;
+            evicted = Some(*number);
+        }
+        if let Some(number) = evicted {
+            self.leave(number);
+        }
+        self.waiting.insert(number, (now, origin));
+        if let Some(origin) = origin {
+            let count = self.origins.entry(origin).or_default();
+            *count = count.saturating_add(1);
+        }
+        Ok(evicted)
+    }
+
+    /// Removes a handshake. Returns whether it was pending.
+    pub fn leave(&mut self, number: u64) -> bool {
+        let Some((_, origin)) = self.waiting.remove(&number) else { return false };
+        if let Some(origin) = origin {
+            decrement(&mut self.origins, origin);
+        }
+        true
+    }
+
+    /// The number of pending handshakes.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Whether no handshake is pending.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+}
+
+/// The accounting of inbound connections.
+#[derive(Clone, Debug)]
+pub struct ConnectionLimits {
+    strangers_max: usize,
+    pending: PendingHandshakes,
+    held: BTreeMap<ConnectionId, Held>,
+    strangers: BTreeSet<ConnectionId>,
+    newcomers: BTreeSet<ConnectionId>,
+    clients: usize,
+    peers: BTreeMap<PeerId, usize>,
+    /// Counts unregistered peers only.
+    origins: BTreeMap<Origin, usize>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Held {
+    peer: PeerId,
+    origin: Option<Origin>,
+    /// `None` while the handshake is pending.
+    standing: Option<ConnectionClass>,
+}
+
+impl ConnectionLimits {
+    /// Sets the limit on unregistered peers.
+    #[must_use]
+    pub fn new(strangers_max: u32) -> Self {
+        let strangers_max = usize::try_from(strangers_max).unwrap_or(usize::MAX);
+        Self {
+            strangers_max,
+            pending: PendingHandshakes::new(DOOR_MAX, DOOR_MAX / ADDRESS_SHARE),
+            held: BTreeMap::new(),
+            strangers: BTreeSet::new(),
+            newcomers: BTreeSet::new(),
+            clients: 0,
+            peers: BTreeMap::new(),
+            origins: BTreeMap::new(),
+        }
+    }
+
+    /// Counts a new inbound connection. Members and registered clients are placed at once; other peers are pending until
+    /// their hello. Returns the connection that was evicted and must be closed, if any.
+    ///
+    /// # Errors
+    /// If there is no room. The state is then unchanged.
+    pub fn arrive(
+        &mut self,
+        now: Time,
+        id: ConnectionId,
+        peer: PeerId,
+        origin: Option<Origin>,
+        standing: ConnectionClass,
+    ) -> Result<Option<ConnectionId>, Full> {
+        if self.peers.get(&peer).is_some_and(|count| *count >= PEER_MAX) {
+            return Err(Full::Peer);
+        }
+        let mut evicted = None;
+        let standing = match standing {
+            ConnectionClass::Member | ConnectionClass::Client => {
+                self.place(id, origin, standing)?;
+                Some(standing)
+            }
+            ConnectionClass::Newcomer | ConnectionClass::Stranger => {
+                evicted = self.pending.enter(now, id.0, origin)?.map(ConnectionId);
+                None
+            }
+        };
+        self.held.insert(id, Held { peer, origin, standing });
+        let count = self.peers.entry(peer).or_default();
+        *count = count.saturating_add(1);
+        if let Some(id) = evicted {
+            self.leave(id);
+        }
+        self.check();
+        Ok(evicted)
+    }
+
+    /// Places a pending connection after its hello. Does nothing for outbound or already placed connections.
+    ///
+    /// # Errors
+    /// If there is no room. The connection stays pending until it is closed.
+    pub fn settle(&mut self, id: ConnectionId, standing: ConnectionClass) -> Result<(), Full> {
+        let Some(held) = self.held.get(&id).copied().filter(|held| held.standing.is_none()) else {
+            return Ok(());
+        };
+        self.place(id, held.origin, standing)?;
+        self.pending.leave(id.0);
+        self.held.insert(id, Held { standing: Some(standing), ..held });
+        self.check();
+        Ok(())
+    }
+
+    /// Reclassifies peers that have become members or registered clients, which frees their previous capacity.
+    pub fn promote(&mut self, standing: impl Fn(&PeerId) -> ConnectionClass) {
+        let waiting: Vec<_> = self.strangers.iter().chain(&self.newcomers).copied().collect();
+        for id in waiting {
+            let Some(held) = self.held.get(&id).copied() else { continue };
+            let now = standing(&held.peer);
+            let belongs = matches!(now, ConnectionClass::Member | ConnectionClass::Client);
+            if belongs && self.place(id, held.origin, now).is_ok() {
+                self.release(id, held);
+                self.held.insert(id, Held { standing: Some(now), ..held });
+            }
+        }
+        self.check();
+    }
+
+    /// Removes a closed connection.
+    pub fn leave(&mut self, id: ConnectionId) {
+        let Some(held) = self.held.remove(&id) else { return };
+        self.release(id, held);
+        decrement(&mut self.peers, held.peer);
+        self.check();
+    }
+
+    /// Asserts the invariants that hold after every change.
+    fn check(&self) {
+        let (strangers, newcomers) = (self.strangers.len(), self.newcomers.len());
+        assert!(self.pending.len() <= DOOR_MAX, "too many handshakes are pending");
+        assert!(strangers <= self.strangers_max, "there are too many unregistered peers");
+        assert!(newcomers <= NEWCOMERS_MAX, "there are too many newcomers");
+        let outsiders = self.clients.saturating_add(strangers);
+        assert!(outsiders <= OUTSIDERS_MAX, "outsiders have taken the room of members");
+        let placed = outsiders.saturating_add(newcomers).saturating_add(self.pending.len());
+        assert!(placed <= self.held.len(), "a place is kept for a connection that is gone");
+        assert!(self.peers.len() <= self.held.len(), "a peer without a connection is counted");
+        assert!(self.origins.len() <= strangers, "an origin without an unregistered peer is counted");
+    }
+
+    /// Counts a connection in its class, if there is room.
+    fn place(
+        &mut self,
+        id: ConnectionId,
+        origin: Option<Origin>,
+        standing: ConnectionClass,
+    ) -> Result<(), Full> {
+        let is_full = self.clients.saturating_add(self.strangers.len()) >= OUTSIDERS_MAX;
+        match standing {
+            // The log and the configuration bound the number of members.
+            ConnectionClass::Member => {}
+            ConnectionClass::Newcomer if self.newcomers.len() >= NEWCOMERS_MAX => {
+                return Err(Full::Newcomers);
+            }
+            ConnectionClass::Newcomer => drop(self.newcomers.insert(id)),
+            ConnectionClass::Client if is_full => return Err(Full::Clients),
+            ConnectionClass::Client => self.clients = self.clients.saturating_add(1),
+            ConnectionClass::Stranger => {
+                let origin_max = self.strangers_max.div_ceil(ADDRESS_SHARE);
+                let same_origin = origin.and_then(|origin| self.origins.get(&origin)).copied().unwrap_or(0);
+                if self.strangers.len() >= self.strangers_max || is_full {
+                    return Err(Full::Strangers);
+                }
+                if same_origin >= origin_max {
+                    return Err(Full::Address);
+                }
+                self.strangers.insert(id);
+                if let Some(origin) = origin {
+                    self.origins.insert(origin, same_origin.saturating_add(1));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes a connection from the count of its class.
+    fn release(&mut self, id: ConnectionId, held: Held) {
+        match held.standing {
+            None => drop(self.pending.leave(id.0)),
+            Some(ConnectionClass::Member) => {}
+            Some(ConnectionClass::Newcomer) => drop(self.newcomers.remove(&id)),
+            Some(ConnectionClass::Client) => self.clients = self.clients.saturating_sub(1),
+            Some(ConnectionClass::Stranger) => {
+                self.strangers.remove(&id);
+                if let Some(origin) = held.origin {
+                    decrement(&mut self.origins, origin);
+                }
+            }
+        }
+    }
+}
+
+/// Decrements a count, and removes its key at zero.
+fn decrement<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K) {
+    if let Some(count) = counts.get_mut(&key) {
+        *count = count.saturating_sub(1);
+        if *count == 0 {
+            counts.remove(&key);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use core::net::{Ipv4Addr, Ipv6Addr};
+
+    use super::*;
+    use crate::sample::{at, broken};
+
+    fn peer(number: usize) -> PeerId {
+        let mut peer = [0; 32];
+        peer[..8].copy_from_slice(&u64::try_from(number).unwrap().to_be_bytes());
+        PeerId(peer)
+    }
+
+    fn index(number: u64) -> usize {
+        usize::try_from(number).unwrap()
+    }
+
+    fn origin(number: usize) -> Option<Origin> {
+        Some(Origin::of(Ipv4Addr::from_bits(u32::try_from(number).unwrap()).into()))
+    }
+
+    #[test]
+    fn each_clause_is_tripped_by_what_it_is_about() {
+        type Row = (&'static str, fn(&mut ConnectionLimits));
+        let table: [Row; 7] = [
+            ("too many handshakes are pending", |limits| {
+                limits.pending.waiting =
+                    (0..=DOOR_MAX as u64).map(|number| (number, (Time(0), None))).collect();
+            }),
+            ("there are too many unregistered peers", |limits| limits.strangers_max = 0),
+            ("there are too many newcomers", |limits| {
+                limits.newcomers = (0..=NEWCOMERS_MAX as u64).map(ConnectionId).collect();
+            }),
+            ("outsiders have taken the room of members", |limits| limits.clients = OUTSIDERS_MAX),
+            ("a place is kept for a connection that is gone", |limits| limits.clients = 1),
+            ("a peer without a connection is counted", |limits| {
+                limits.peers.insert(peer(9), 1);
+            }),
+            ("an origin without an unregistered peer is counted", |limits| {
+                limits.origins.insert(origin(9).unwrap(), 1);
+            }),
+        ];
+        for (sentence, change) in table {
+            let mut limits = ConnectionLimits::new(10);
+            limits.arrive(at(0), ConnectionId(1), peer(1), origin(1), ConnectionClass::Stranger).unwrap();
+            limits.settle(ConnectionId(1), ConnectionClass::Stranger).unwrap();
+            change(&mut limits);
+            assert!(broken(|| limits.check()).contains(sentence), "{sentence}");
+        }
+    }
+
+    /// Opens connections in sequence, each with a new peer and origin.
+    struct Inbound {
+        limits: ConnectionLimits,
+        last: u64,
+    }
+
+    impl Inbound {
+        fn new(strangers_max: u32) -> Self {
+            Self { limits: ConnectionLimits::new(strangers_max), last: 0 }
+        }
+
+        fn open(&mut self, standing: ConnectionClass) -> Result<ConnectionId, Full> {
+            self.last += 1;
+            self.open_from(origin(index(self.last)), standing)
+        }
+
+        fn open_from(
+            &mut self,
+            origin: Option<Origin>,
+            standing: ConnectionClass,
+        ) -> Result<ConnectionId, Full> {
+            self.last += 1;
+            let id = ConnectionId(self.last);
+            let peer = peer(index(self.last));
+            assert_eq!(self.limits.arrive(at(0), id, peer, origin, standing)?, None);
+            self.limits.settle(id, standing).map(|()| id).inspect_err(|_| self.limits.leave(id))
+        }
+
+        /// Opens connections of one class until one is refused. Returns their number and the reason.
+        fn fill(&mut self, standing: ConnectionClass) -> (usize, Full) {
+            for count in 0.. {
+                if let Err(full) = self.open(standing) {
+                    return (count, full);
+                }
+                assert!(count < 2 * CONNECTIONS_MAX, "without end");
+            }
+            unreachable!("it ends above")
+        }
+    }
+
+    #[test]
+    fn strangers_leave_room_for_clients_and_both_leave_room_for_servers() {
+        let mut inbound = Inbound::new(STRANGERS_MAX);
+        let strangers = usize::try_from(STRANGERS_MAX).unwrap();
+        assert_eq!(inbound.fill(ConnectionClass::Stranger), (strangers, Full::Strangers));
+        assert_eq!(inbound.fill(ConnectionClass::Client), (OUTSIDERS_MAX - strangers, Full::Clients));
+        assert_eq!(inbound.fill(ConnectionClass::Newcomer), (NEWCOMERS_MAX, Full::Newcomers));
+        for _ in 0..MEMBERS_KEPT {
+            inbound.open(ConnectionClass::Member).unwrap();
+        }
+        assert_eq!(inbound.limits.held.len() + DOOR_MAX, CONNECTIONS_MAX);
+        assert_eq!(inbound.open(ConnectionClass::Stranger), Err(Full::Strangers));
+    }
+
+    #[test]
+    fn one_address_has_a_part_of_what_strangers_have() {
+        let mut inbound = Inbound::new(10);
+        let mut here = Vec::new();
+        for _ in 0..3 {
+            here.push(inbound.open_from(origin(1), ConnectionClass::Stranger).unwrap());
+        }
+        assert_eq!(inbound.open_from(origin(1), ConnectionClass::Stranger), Err(Full::Address));
+        inbound.open_from(origin(2), ConnectionClass::Stranger).unwrap();
+        inbound.open_from(origin(1), ConnectionClass::Client).unwrap();
+        inbound.limits.leave(here[0]);
+        inbound.open_from(origin(1), ConnectionClass::Stranger).unwrap();
+        assert_eq!(inbound.open_from(origin(1), ConnectionClass::Stranger), Err(Full::Address));
+        for _ in 0..6 {
+            inbound.open_from(None, ConnectionClass::Stranger).unwrap();
+        }
+        assert_eq!(inbound.open_from(None, ConnectionClass::Stranger), Err(Full::Strangers));
+        let v6 = |low: u128| Origin::of(Ipv6Addr::from_bits(0x2001_0db8 << 96 | 7 << 64 | low).into());
+        assert_eq!(v6(1), v6(u128::from(u64::MAX)), "they have one subscriber");
+        assert_ne!(v6(0), v6(8 << 64));
+        let mapped = Ipv4Addr::new(10, 0, 0, 1).to_ipv6_mapped();
+        assert_eq!(Origin::of(mapped.into()), Origin::of(Ipv4Addr::new(10, 0, 0, 1).into()));
+    }
+
+    #[test]
+    fn registration_frees_the_place_of_an_unregistered_peer() {
+        let mut inbound = Inbound::new(4);
+        let first = inbound.open(ConnectionClass::Stranger).unwrap();
+        assert_eq!(inbound.fill(ConnectionClass::Stranger), (3, Full::Strangers));
+        inbound.limits.promote(|_| ConnectionClass::Stranger);
+        assert_eq!(inbound.open(ConnectionClass::Stranger), Err(Full::Strangers));
+        let registered = inbound.limits.held[&first].peer;
+        inbound.limits.promote(|peer| {
+            if *peer == registered { ConnectionClass::Client } else { ConnectionClass::Stranger }
+        });
+        inbound.open(ConnectionClass::Stranger).unwrap();
+        assert_eq!(inbound.open(ConnectionClass::Stranger), Err(Full::Strangers));
+        inbound.limits.leave(first);
+        assert_eq!(inbound.limits.clients, 0);
+        assert_eq!(
+            inbound.open(ConnectionClass::Stranger),
+            Err(Full::Strangers),
+            "its place was another one"
+        );
+    }
+
+    #[test]
+    fn old_handshakes_are_evicted_and_each_origin_is_capped() {
+        let mut limits = ConnectionLimits::new(STRANGERS_MAX);
+        let mut arrive = |now, number: usize, from| {
+            let id = ConnectionId(u64::try_from(number).unwrap());
+            limits.arrive(at(now), id, peer(number), from, ConnectionClass::Stranger)
+        };
+        for number in 0..DOOR_MAX / ADDRESS_SHARE {
+            assert_eq!(arrive(0, number, origin(0)), Ok(None));
+        }
+        assert_eq!(arrive(0, 5000, origin(0)), Err(Full::Address));
+        for number in DOOR_MAX / ADDRESS_SHARE..DOOR_MAX {
+            assert_eq!(arrive(0, number, origin(number)), Ok(None));
+        }
+        assert_eq!(
+            arrive(999, 6000, origin(6000)),
+            Err(Full::PendingHandshakes),
+            "none is old enough to evict"
+        );
+        assert_eq!(arrive(1000, 6001, origin(6001)), Ok(Some(ConnectionId(0))));
+        assert_eq!(arrive(1000, 6002, origin(0)), Ok(Some(ConnectionId(1))), "one of these has gone");
+        assert_eq!(limits.pending.len(), DOOR_MAX);
+        let known = limits.arrive(at(0), ConnectionId(9000), peer(9000), origin(0), ConnectionClass::Member);
+        assert_eq!(known, Ok(None), "a member is never pending");
+        assert_eq!(
+            limits.settle(ConnectionId(9001), ConnectionClass::Stranger),
+            Ok(()),
+            "this node opened it"
+        );
+    }
+
+    #[test]
+    fn connections_per_peer_are_limited() {
+        let mut limits = ConnectionLimits::new(STRANGERS_MAX);
+        let mut arrive =
+            |id| limits.arrive(at(0), ConnectionId(id), peer(1), origin(1), ConnectionClass::Client);
+        for id in 0..8 {
+            assert_eq!(arrive(id), Ok(None));
+        }
+        assert_eq!(arrive(8), Err(Full::Peer));
+        limits.leave(ConnectionId(3));
+        let again = limits.arrive(at(0), ConnectionId(9), peer(1), origin(1), ConnectionClass::Client);
+        assert_eq!(again, Ok(None));
+        assert_eq!(limits.clients, PEER_MAX);
+        for id in 0..10 {
+            limits.leave(ConnectionId(id));
+        }
+        assert_eq!((limits.clients, limits.held.len(), limits.peers.len()), (0, 0, 0));
+    }
+}

@@ -1,0 +1,332 @@
+//! The driver of a client, which takes part in every round with a message or with cover traffic.
+
+mod relays;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_channel::oneshot;
+use zipnet_core::client::{self, Client, PublishError};
+use zipnet_core::crypto::pad::PadParty;
+use zipnet_core::machine::{Effect, Input, Outcome, Report, RequestId};
+use zipnet_core::signatures::descriptor::Operators;
+use zipnet_core::step::Step;
+use zipnet_core::types::id::{Digest, Epoch, PeerId, Role};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::RosterServer;
+
+use self::relays::{Reach, Routing, SILENCE, by_preference};
+use crate::config::tuning::{ROUND_DEADLINE, count};
+use crate::config::{ClientPart, Config};
+use crate::connection::admit::ConnectionId;
+use crate::connection::admit::evidence::process;
+use crate::control::{Control, Controls, Exit, Fate, Output, Replies};
+use crate::drivers::outbound::{Warnings, dial_targets, finds_aggregator};
+use crate::drivers::runner::Runner;
+use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
+use crate::endpoint::{Endpoint, RESEND, Startup};
+use crate::event::Event;
+use crate::host::Host;
+use crate::status::{Declined, View};
+
+/// Runs a client until it is stopped. `output` receives its machine's reports, except the outcomes of messages, which
+/// go to their receipts.
+///
+/// # Errors
+/// If the client cannot start.
+pub async fn run<H: Host>(
+    host: &H,
+    config: &Config,
+    part: &ClientPart,
+    controls: &mut Controls,
+    output: Output,
+) -> Result<Exit, Exit> {
+    let startup = Startup::new(host, config, config.bootstrap.clone()).await;
+    let settings = client::Config {
+        instance: startup.own.instance,
+        me: startup.own.peer,
+        epoch: Epoch(1),
+        queue_max: count(config.tuning.messages_max),
+        params: startup.own.params,
+        pins: part.pins.iter().copied().collect(),
+        min_servers: part.min_servers,
+        gates_servers: config.attestation.asks().servers || part.requires_countersignatures,
+        cadence: part.cadence,
+        resend: RESEND,
+        rekey_after: config.tuning.rekey(),
+        key_age_max: config.tuning.key_age_max(ROUND_DEADLINE),
+    };
+    host.follow(Step::Client(&settings));
+    let mut endpoint = startup.finish(part.pins.iter().copied().collect()).await?;
+    let mut driver = ClientDriver {
+        runner: Runner::with_params(Client::new(settings, host.checks().clone()), endpoint.own.params),
+        min_participants: part.min_participants,
+        local_pins: part.pins.clone(),
+        is_unpinned: part.pins.is_empty() && config.descriptor.is_none(),
+        receipts: BTreeMap::new(),
+        outcomes: Vec::new(),
+        warnings: Warnings::new(endpoint.started),
+        output,
+        routing: None,
+    };
+    if !part.relays.is_empty() {
+        endpoint.uplinks = by_preference(&part.relays, &endpoint.own.peer);
+        driver.routing = Some(Routing::new(endpoint.started, endpoint.uplinks.len()));
+        driver.runner.step(host, client::Input::Relays(part.relays.iter().map(|relay| relay.peer).collect()));
+        endpoint.run_effects(&mut driver);
+    }
+    if part.min_participants > 1 {
+        driver.runner.step(host, client::Input::ParticipantFloor(part.min_participants));
+        endpoint.run_effects(&mut driver);
+    }
+    if part.requires_countersignatures {
+        driver.runner.step(host, client::Input::RequireCountersignatures);
+        endpoint.run_effects(&mut driver);
+    }
+    if let Some(message) = part.message.clone() {
+        // Its length was checked with the configuration, and the queue is empty.
+        driver.publish(host, RequestId(0), message.into_bytes()).unwrap_or_default();
+    }
+    Ok(endpoint.run(&mut driver, controls).await)
+}
+
+struct ClientDriver<H: Host> {
+    runner: Runner<Client<H::Checks>>,
+    min_participants: u32,
+    /// `ZIPNET_SERVERS`.
+    local_pins: BTreeSet<PeerId>,
+    is_unpinned: bool,
+    /// Where to send each message's outcome and the size of its anonymity set.
+    receipts: BTreeMap<RequestId, oneshot::Sender<(Fate, Option<u32>)>>,
+    /// Outcomes that wait until all other effects are done. Only an author has any, so they must not delay an envelope.
+    outcomes: Vec<Report>,
+    warnings: Warnings,
+    output: Output,
+    /// `None` without `ZIPNET_RELAYS`.
+    routing: Option<Routing>,
+}
+
+impl<H: Host> ClientDriver<H> {
+    fn publish(&mut self, host: &H, request: RequestId, payload: Vec<u8>) -> Result<(), PublishError> {
+        self.runner.machine.accepts(&payload)?;
+        self.runner.step(host, client::Input::Publish { request, payload });
+        Ok(())
+    }
+
+    /// The relay in use.
+    fn relay(&self, endpoint: &Endpoint<H>) -> Option<PeerId> {
+        let rank = self.routing.as_ref()?.in_use()?;
+        endpoint.uplinks.get(rank).map(|relay| relay.peer)
+    }
+}
+
+impl<H: Host> Driver<H> for ClientDriver<H> {
+    fn deadline(&self) -> Time {
+        self.runner.deadline()
+    }
+
+    fn step(&mut self, host: &H, input: Input) {
+        self.runner.step(host, input);
+    }
+
+    fn next_effect(&mut self, endpoint: &Endpoint<H>) -> Option<Effect> {
+        loop {
+            match self.runner.next_effect(&endpoint.host)? {
+                Effect::Report(outcome @ Report::Published { .. }) => self.outcomes.push(outcome),
+                Effect::Report(report) => {
+                    (self.output)(&report);
+                    return Some(Effect::Report(report));
+                }
+                effect => return Some(effect),
+            }
+        }
+    }
+
+    fn effects_done(&mut self, endpoint: &mut Endpoint<H>) {
+        for report in self.outcomes.drain(..) {
+            if let Report::Published { request, outcome, round } = report
+                && let Some(receipt) = self.receipts.remove(&request)
+            {
+                let is_in_record = matches!(outcome, Outcome::Landed | Outcome::Collided);
+                let participants = self.runner.rounds.participants(round).filter(|_| is_in_record);
+                receipt.send((Fate { outcome, round }, participants)).ok();
+            }
+            endpoint.host.observe(Event::Core(report));
+        }
+    }
+
+    fn control(&mut self, endpoint: &mut Endpoint<H>, control: Control) -> Option<Control> {
+        match control {
+            Control::Publish { request, payload, reply } => {
+                // A refusal is not logged, because it would identify an author.
+                let accepted = self.publish(&endpoint.host, request, payload);
+                if let Some(Replies { accepted: answer, fate }) = reply {
+                    if accepted.is_ok() {
+                        self.receipts.insert(request, fate);
+                    }
+                    answer.send(accepted).ok();
+                }
+            }
+            Control::Expire(request) => self.runner.step(&endpoint.host, client::Input::Expire { request }),
+            other => return Some(other),
+        }
+        None
+    }
+
+    fn statements_changed(&mut self, host: &H, operators: &Operators) {
+        let pins = operators.pins(&self.local_pins);
+        host.follow(Step::Pinned(&pins));
+        self.runner.machine.set_pins(pins);
+    }
+
+    fn housekeep(&mut self, endpoint: &mut Endpoint<H>, now: Time) {
+        let answers = endpoint.links.peers(Role::Aggregator).next().is_some();
+        self.warnings.check_connection(endpoint, now, answers, self.runner.machine.is_enrolled());
+        self.warnings.check_settings(&endpoint.host, &endpoint.progress(self));
+    }
+
+    fn check(&self, endpoint: &Endpoint<H>, ticked: Time) {
+        self.runner.check(endpoint.host.now(), ticked);
+    }
+}
+
+impl<H: Host> Handshake<H> for ClientDriver<H> {
+    /// A client needs servers only to find its aggregator.
+    fn spare_links(&self, endpoint: &Endpoint<H>, role: Role) -> Vec<ConnectionId> {
+        let found = role == Role::Aggregator
+            && endpoint.links.peers(Role::Aggregator).next().is_some()
+            && self.runner.machine.wanted_aggregator().is_none();
+        if found { endpoint.links.of_role(Role::Server) } else { Vec::new() }
+    }
+
+    /// A client that has a usable relay needs no other link, except to relays that it prefers. One that has fallen back
+    /// needs none to a relay that it avoids. It keeps its links during a series, whose repeats take the path of the first
+    /// round.
+    fn unused_links(&mut self, endpoint: &Endpoint<H>, now: Time) -> Vec<ConnectionId> {
+        let (Some(routing), client) = (&mut self.routing, &self.runner.machine) else { return Vec::new() };
+        let is_silent =
+            now.since(client.header_at().max(endpoint.started)) > self.runner.rounds.patience(SILENCE);
+        let relays = endpoint.uplinks.iter().map(|relay| {
+            if !endpoint.links.is_linked(&relay.peer) {
+                Reach::Unlinked
+            } else if !is_silent && client.can_use_relay(&relay.peer) {
+                Reach::Usable
+            } else {
+                Reach::Unusable
+            }
+        });
+        let is_direct = client.named_aggregator().is_some_and(|named| endpoint.links.is_linked(&named));
+        routing.update(now, &Vec::from_iter(relays), is_direct);
+        if client.is_in_series() {
+            return Vec::new();
+        }
+        let links = endpoint.links.linked_entries();
+        links
+            .filter(|link| !routing.keeps(now, rank(endpoint, &link.entry.peer)))
+            .map(|link| link.id)
+            .collect()
+    }
+}
+
+/// A relay's place in the client's order of preference.
+fn rank<H: Host>(endpoint: &Endpoint<H>, peer: &PeerId) -> Option<usize> {
+    endpoint.uplinks.iter().position(|relay| relay.peer == *peer)
+}
+
+impl<H: Host> Peers<H> for ClientDriver<H> {
+    fn dial_targets(&self, endpoint: &Endpoint<H>) -> DialTargets {
+        let is_found = finds_aggregator(endpoint, self.runner.machine.wanted_aggregator());
+        match &self.routing {
+            None => dial_targets(endpoint, self, !is_found),
+            Some(routing) if routing.falls_back(endpoint.host.now()) => {
+                // A relay has the role of an aggregator, but may not know where one is.
+                let is_relay = |peer| endpoint.uplinks.iter().any(|relay| relay.peer == peer);
+                dial_targets(
+                    endpoint,
+                    self,
+                    !is_found || endpoint.links.peers(Role::Aggregator).all(is_relay),
+                )
+            }
+            Some(_) => DialTargets { servers: false, expired: false, aggregators: false },
+        }
+    }
+
+    fn uplinks_to_dial(&self, now: Time) -> usize {
+        self.routing.as_ref().map_or(0, |routing| routing.relays_to_dial(now))
+    }
+
+    fn avoids_uplink(&self, endpoint: &Endpoint<H>, peer: &PeerId) -> bool {
+        let ranked = self.routing.as_ref().zip(rank(endpoint, peer));
+        ranked.is_some_and(|(routing, rank)| routing.avoids(endpoint.host.now(), rank))
+    }
+}
+
+impl<H: Host> Counterparts<H> for ClientDriver<H> {
+    fn counterpart_role(&self) -> Role {
+        Role::Server
+    }
+
+    fn follow_counterparts(&self, endpoint: &mut Endpoint<H>, now: Time) -> Vec<PeerId> {
+        if !endpoint.config.attestation.asks().servers {
+            return Vec::new();
+        }
+        let (instance, checks) = (endpoint.own.instance, endpoint.host.checks());
+        let report_data = |server: &RosterServer| {
+            Some(process(&instance, &server.peer, server.boot_key(&instance)?, checks))
+        };
+        let ends =
+            self.runner.machine.to_be_judged().map(|server| (PadParty::from(server), || report_data(server)));
+        let [shown, sealed] = self.runner.machine.rosters();
+        let list = blake3::Hasher::new().update(&shown.0).update(&sealed.0).finalize();
+        endpoint.counterparts.follow(now, Digest(list.into()), ends)
+    }
+
+    fn unjudged(&self) -> Vec<PadParty> {
+        self.runner.machine.unjudged()
+    }
+
+    fn quote_sources(&self, endpoint: &Endpoint<H>) -> Vec<PeerId> {
+        let aggregators = || endpoint.links.peers(Role::Aggregator);
+        let mut sources =
+            Vec::from_iter(aggregators().filter(|peer| self.vouches(endpoint, peer, Role::Aggregator)));
+        // The client may have left the servers before one of them vouched for the aggregator.
+        if sources.is_empty() {
+            sources
+                .extend(aggregators().filter(|peer| self.runner.machine.pending_aggregator() == Some(*peer)));
+        }
+        sources
+    }
+
+    fn judged(&mut self, endpoint: &mut Endpoint<H>, server: PadParty, admitted: bool) {
+        self.runner.step(&endpoint.host, client::Input::ServerJudged { server, admitted });
+        endpoint.run_effects(self);
+    }
+}
+
+impl<H: Host> Status<H> for ClientDriver<H> {
+    fn progress(&self, now: Time, view: &mut View) {
+        self.runner.progress(now, view);
+        view.client_floors = self.runner.machine.round_floor().map(|floor| (self.min_participants, floor));
+        view.uncountersigned = self.runner.machine.uncountersigned().cloned();
+        view.unpinned = self.is_unpinned;
+    }
+
+    fn describe(&self, endpoint: &Endpoint<H>, now: Time, view: &mut View) {
+        let client = &self.runner.machine;
+        view.enrolled = client.is_enrolled();
+        view.aggregator = client.named_aggregator().or(view.aggregator);
+        view.relay = self.relay(endpoint);
+        view.has_relays = self.routing.is_some();
+        view.has_tried_aggregator = self.routing.as_ref().is_some_and(|it| it.has_tried_aggregator(now));
+        view.barred = client.is_barred();
+        view.roster = client.last_roster().to_vec();
+        view.min_participants = client.round_floor().unwrap_or(view.min_participants);
+        view.records = self.runner.rounds.records().cloned().collect();
+        view.declined = client.untrusted().map(|untrusted| Declined {
+            reason: untrusted.reason,
+            servers: untrusted.roster.len(),
+            floor: client.roster_floor(),
+            missing: client.missed_in(&untrusted.roster),
+        });
+        view.unbonded = self.warnings.disconnected_for(now);
+    }
+}

@@ -1,0 +1,79 @@
+//! What clients and readers share. Both only dial out.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
+
+use crate::endpoint::Endpoint;
+use crate::endpoint::driver::{DialTargets, Peers};
+use crate::event::Event;
+use crate::host::Host;
+use crate::status::{CONNECT_TIMEOUT, View, connect_timeout, unsafe_settings};
+
+/// Dials aggregators always, and servers only while the node `searches`. Ten thousand clients must not hold links to every
+/// server.
+pub(crate) fn dial_targets<H: Host>(
+    endpoint: &Endpoint<H>,
+    driver: &dyn Peers<H>,
+    searches: bool,
+) -> DialTargets {
+    DialTargets {
+        servers: searches,
+        expired: searches && !endpoint.has_trusted_server(driver),
+        aggregators: true,
+    }
+}
+
+/// Whether the node is linked with the `wanted` aggregator, or has an address for it that has not failed. Until a header
+/// names an aggregator, any will do.
+pub(crate) fn finds_aggregator<H: Host>(endpoint: &Endpoint<H>, wanted: Option<PeerId>) -> bool {
+    let will_do = |peer: PeerId| wanted.is_none_or(|wanted| wanted == peer);
+    let listed = endpoint.book.iter().filter(|entry| entry.role == Role::Aggregator && will_do(entry.peer));
+    endpoint.links.peers(Role::Aggregator).any(will_do)
+        || listed.filter_map(|entry| entry.address.as_ref()).any(|address| !endpoint.is_unanswered(address))
+}
+
+/// Warns once per outage that the instance does not answer, and once about each unsafe setting.
+#[derive(Debug)]
+pub(crate) struct Warnings {
+    connected_at: Time,
+    is_outage_logged: bool,
+    /// The unsafe settings that were logged, by name.
+    settings: BTreeSet<&'static str>,
+}
+
+impl Warnings {
+    pub(crate) const fn new(now: Time) -> Self {
+        Self { connected_at: now, is_outage_logged: false, settings: BTreeSet::new() }
+    }
+
+    pub(crate) fn disconnected_for(&self, now: Time) -> Duration {
+        now.since(self.connected_at)
+    }
+
+    /// `answers`: the peer that this node needs is linked. `is_enrolled`: rounds include this node, if they need to.
+    pub(crate) fn check_connection<H: Host>(
+        &mut self,
+        endpoint: &Endpoint<H>,
+        now: Time,
+        answers: bool,
+        is_enrolled: bool,
+    ) {
+        if answers && is_enrolled {
+            (self.connected_at, self.is_outage_logged) = (now, false);
+        } else if self.disconnected_for(now) >= CONNECT_TIMEOUT && !self.is_outage_logged {
+            self.is_outage_logged = true;
+            endpoint.host.observe(Event::Warned(connect_timeout(endpoint.config.instance.name(), answers)));
+        }
+    }
+
+    pub(crate) fn check_settings(&mut self, host: &impl Host, view: &View) {
+        for (name, text) in unsafe_settings(view) {
+            if self.settings.insert(name) {
+                host.observe(Event::Warned(text));
+            }
+        }
+    }
+}

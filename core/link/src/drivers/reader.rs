@@ -1,0 +1,155 @@
+//! The driver of a reader, which follows the broadcasts without taking part in rounds.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use zipnet_core::machine::{Effect, Input, Report};
+use zipnet_core::reader::{self, Reader};
+use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::step::Step;
+use zipnet_core::types::id::{PeerId, Role, Round};
+use zipnet_core::types::time::Time;
+
+use crate::config::{Config, ReaderPart};
+use crate::connection::admit::ConnectionId;
+pub use crate::control::Consumer;
+use crate::control::{Controls, Exit, Output};
+use crate::drivers::outbound::{Warnings, dial_targets, finds_aggregator};
+use crate::drivers::runner::Runner;
+use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
+use crate::endpoint::{Endpoint, RESEND, Startup};
+use crate::host::Host;
+use crate::status::View;
+
+/// Runs a reader until it is stopped. `output` receives its machine's reports, which include the records.
+///
+/// # Errors
+/// If the reader cannot start.
+pub async fn run<H: Host>(
+    host: &H,
+    config: &Config,
+    part: &ReaderPart,
+    controls: &mut Controls,
+    output: Output,
+) -> Result<Exit, Exit> {
+    let startup = Startup::new(host, config, config.bootstrap.clone()).await;
+    let settings = reader::Config {
+        pins: part.pins.iter().copied().collect(),
+        min_servers: part.min_servers,
+        from: part.from,
+        params: startup.own.params,
+        resend: RESEND,
+    };
+    host.follow(Step::Reader(&settings));
+    let mut reader = Reader::new(settings, host.checks().clone());
+    let consumer = controls.1.clone();
+    let positions = consumer.iter().flat_map(|consumer| consumer.take_positions()).chain(part.after);
+    let mut from = part.from;
+    for (log, round, digest) in positions {
+        host.follow(Step::Resumed(log, round, digest));
+        reader.resume_after(log, round, digest);
+        from = Some(Round(round.0.saturating_add(1)));
+    }
+    let mut endpoint = startup.finish(part.pins.iter().copied().collect()).await?;
+    let (runner, warnings) =
+        (Runner::with_params(reader, endpoint.own.params), Warnings::new(endpoint.started));
+    let (local_pins, pins) = (part.pins.clone(), part.pins.clone());
+    let mut driver = ReaderDriver { runner, local_pins, pins, from, warnings, output, consumer };
+    Ok(endpoint.run(&mut driver, controls).await)
+}
+
+struct ReaderDriver<H: Host> {
+    runner: Runner<Reader<H::Checks>>,
+    /// `ZIPNET_SERVERS`.
+    local_pins: BTreeSet<PeerId>,
+    /// Those, and the servers of the operators' statements.
+    pins: BTreeSet<PeerId>,
+    /// The round at which the owner asked to start.
+    from: Option<Round>,
+    warnings: Warnings,
+    output: Output,
+    consumer: Option<Arc<dyn Consumer>>,
+}
+
+impl<H: Host> Driver<H> for ReaderDriver<H> {
+    fn deadline(&self) -> Time {
+        self.runner.deadline()
+    }
+
+    fn step(&mut self, host: &H, input: Input) {
+        for (log, round, digest) in self.consumer.iter().flat_map(|consumer| consumer.take_positions()) {
+            host.follow(Step::Resumed(log, round, digest));
+            self.runner.machine.resume_after(log, round, digest);
+        }
+        self.runner.step(host, input);
+        self.consumer.iter().for_each(|consumer| consumer.lacks(self.runner.machine.lacking()));
+    }
+
+    fn next_effect(&mut self, endpoint: &Endpoint<H>) -> Option<Effect> {
+        let effect = self.runner.next_effect(&endpoint.host)?;
+        if let Effect::Report(report) = &effect {
+            // A reader takes part in no round, so every record counts as progress.
+            if let Report::RecordSeen { record, .. } = report {
+                self.runner.rounds.count_record(endpoint.host.now(), record);
+            }
+            (self.output)(report);
+            self.consumer.iter().for_each(|consumer| consumer.report(report));
+        }
+        Some(effect)
+    }
+
+    fn statements_changed(&mut self, host: &H, operators: &Operators) {
+        let pins = operators.pins(&self.local_pins);
+        host.follow(Step::Pinned(&pins));
+        self.pins = pins.servers.iter().copied().collect();
+        self.runner.machine.set_pins(pins);
+    }
+
+    fn statements_replaced(&mut self, current: &Operators, former: &[Statement]) {
+        self.consumer.iter().for_each(|consumer| consumer.statements(current, former));
+    }
+
+    fn housekeep(&mut self, endpoint: &mut Endpoint<H>, now: Time) {
+        self.warnings.check_connection(endpoint, now, endpoint.links.linked().next().is_some(), true);
+        self.warnings.check_settings(&endpoint.host, &endpoint.progress(self));
+    }
+
+    fn check(&self, endpoint: &Endpoint<H>, ticked: Time) {
+        self.runner.check(endpoint.host.now(), ticked);
+    }
+}
+
+impl<H: Host> Handshake<H> for ReaderDriver<H> {
+    /// Besides its aggregator, a reader keeps one server, a pinned one if possible. The aggregator could withhold records.
+    fn spare_links(&self, endpoint: &Endpoint<H>, role: Role) -> Vec<ConnectionId> {
+        if role == Role::Client || endpoint.links.peers(Role::Aggregator).next().is_none() {
+            return Vec::new();
+        }
+        let kept = endpoint.links.peers(Role::Server).position(|peer| self.pins.contains(&peer)).unwrap_or(0);
+        let servers = endpoint.links.of_role(Role::Server).into_iter().enumerate();
+        servers.filter(|(place, _)| *place != kept).map(|(_, id)| id).collect()
+    }
+}
+
+impl<H: Host> Peers<H> for ReaderDriver<H> {
+    fn dial_targets(&self, endpoint: &Endpoint<H>) -> DialTargets {
+        let lacks_server = endpoint.links.peers(Role::Server).next().is_none();
+        dial_targets(endpoint, self, lacks_server || !finds_aggregator(endpoint, None))
+    }
+}
+
+impl<H: Host> Counterparts<H> for ReaderDriver<H> {}
+
+impl<H: Host> Status<H> for ReaderDriver<H> {
+    fn progress(&self, now: Time, view: &mut View) {
+        self.runner.progress(now, view);
+        let behind = self.from.zip(self.runner.machine.behind_start());
+        view.behind_start = behind.map(|(from, (log, newest))| (from, log, newest));
+    }
+
+    fn describe(&self, _: &Endpoint<H>, now: Time, view: &mut View) {
+        view.reads = true;
+        view.unbonded = self.warnings.disconnected_for(now);
+        view.log = self.runner.machine.tip().map(|(log, ..)| log);
+    }
+}

@@ -1,0 +1,101 @@
+//! A state machine that only the event loop drives: that of every role except the server.
+
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::machine::{Effect, Outbox, Report};
+use zipnet_core::types::time::Time;
+
+use crate::drivers::machine::Machine;
+use crate::host::Host;
+use crate::status::own_rounds::OwnRounds;
+use crate::status::{RecordView, View};
+
+/// A machine with its pending effects and the rounds in which it took part.
+#[derive(Debug)]
+pub struct Runner<M> {
+    /// The role's state machine.
+    pub machine: M,
+    /// Its pending effects.
+    pub outbox: Outbox,
+    /// The rounds in which it took part.
+    pub rounds: OwnRounds,
+}
+
+impl<M: Machine> Runner<M> {
+    /// Takes a new machine that has the default round parameters.
+    pub fn new(machine: M) -> Self {
+        Self::with_params(machine, RoundParams::DEFAULT)
+    }
+
+    /// Takes a new machine that has these round parameters.
+    pub fn with_params(machine: M, params: RoundParams) -> Self {
+        Self { machine, outbox: Outbox::new(), rounds: OwnRounds::new(params) }
+    }
+
+    /// When the machine needs a tick.
+    pub fn deadline(&self) -> Time {
+        self.machine.due()
+    }
+
+    /// Gives the machine an input.
+    pub fn step(&mut self, host: &impl Host, input: impl Into<M::Input>) {
+        self.machine.step(host, input, &mut self.outbox);
+    }
+
+    /// Removes the oldest effect, and notes what it says about rounds.
+    pub fn next_effect(&mut self, host: &impl Host) -> Option<Effect> {
+        let effect = self.outbox.pop()?;
+        match &effect {
+            Effect::Report(Report::RecordSeen { record, digest, confirmed, .. }) => {
+                self.rounds.list(RecordView::with_params(&self.rounds.params, record, *digest, *confirmed));
+                self.rounds.saw_record(host.now(), record);
+            }
+            Effect::Report(Report::AggregateForwarded { round, .. } | Report::Sealed { round, .. }) => {
+                self.rounds.takes_part(*round);
+            }
+            Effect::Report(Report::HeaderUntrusted { round, .. }) => self.rounds.declines(*round),
+            _ => {}
+        }
+        Some(effect)
+    }
+
+    /// Fills in how rounds are progressing.
+    pub fn progress(&self, now: Time, view: &mut View) {
+        view.finalized = self.rounds.last(now);
+        view.finalized_count = self.rounds.finalized;
+        view.patience = self.rounds.patience(view.patience);
+    }
+
+    /// Asserts that everything that was due at `ticked` has been done.
+    ///
+    /// # Panics
+    /// If not.
+    pub fn check(&self, now: Time, ticked: Time) {
+        assert!(self.deadline() > ticked, "the machine missed a tick");
+        assert!(self.outbox.is_empty(), "an effect was not carried out");
+        self.rounds.check(now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::checks::Strict;
+    use zipnet_core::machine::Input;
+    use zipnet_core::reader::{Config, Reader};
+    use zipnet_core::types::id::Role;
+
+    use super::*;
+    use crate::endpoint::RESEND;
+    use crate::sample::{Offline, broken, peer};
+
+    #[test]
+    fn each_invariant_is_checked() {
+        let params = RoundParams::DEFAULT;
+        let config = Config { pins: [].into(), min_servers: None, from: None, params, resend: RESEND };
+        let mut runner = Runner::new(Reader::new(config, Strict));
+        runner.step(&Offline, Input::Linked { peer: peer(9), role: Role::Server });
+        assert_eq!(broken(|| runner.check(Time(0), Time(0))), "an effect was not carried out");
+        while runner.next_effect(&Offline).is_some() {}
+        assert_eq!(broken(|| runner.check(Time(0), Time(0))), "");
+        assert_eq!(broken(|| runner.check(Time(0), runner.deadline())), "the machine missed a tick");
+    }
+}

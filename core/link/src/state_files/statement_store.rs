@@ -1,0 +1,123 @@
+//! The operator statements that a node holds, and their file in the state folder.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::checks::Checks;
+use zipnet_core::signatures::descriptor::{Invalid, Operators, Statement};
+use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
+use zipnet_facts::ExitCode;
+
+use crate::config::descriptor::{STATEMENTS_FILE, parse_statement, statement_line};
+use crate::config::{Config, Part};
+use crate::control::Exit;
+use crate::host::{Files, Host, with_files};
+
+/// The most earlier statements that a reader keeps of one operator.
+const FORMER_MAX: usize = 32;
+
+/// A node's operator statements.
+#[derive(Debug)]
+pub(crate) struct Statements {
+    /// Stored, and in force.
+    pub(crate) current: Operators,
+    /// Being written.
+    pub(crate) saving: Option<Operators>,
+    /// Includes those that are not stored yet.
+    pub(crate) newest: Operators,
+    /// Replaced ones, whose servers confirm the archived records of their time. `None` unless this node is a reader.
+    pub(crate) former: Option<Vec<Statement>>,
+    /// Stored under another descriptor. They are kept in case it is used again.
+    foreign: Vec<Statement>,
+    /// The sequence numbers that servers and aggregators have reported.
+    pub(crate) reported: BTreeMap<PeerId, BTreeMap<PeerId, u64>>,
+    /// Set when a peer reports a newer statement, until this node has caught up.
+    pub(crate) catch_up_until: Option<Time>,
+}
+
+impl Statements {
+    /// The descriptor's statements, updated with the stored ones. `None` without a descriptor.
+    pub(crate) async fn load<H: Host>(host: &H, config: &Config) -> Result<Option<Self>, Exit> {
+        let Some(descriptor) = &config.descriptor else { return Ok(None) };
+        let unreadable = |why: String| Exit {
+            code: ExitCode::Data,
+            reason: format!(
+                "failed to read the file {STATEMENTS_FILE} in the state folder: {why}; get the current descriptor \
+                 from the operators, then delete that file"
+            ),
+        };
+        let read = with_files::<H::Runtime, _, _>(host.files(), |files| files.read(STATEMENTS_FILE)).await;
+        let text = read.map_err(|why| unreadable(why.to_string()))?.unwrap_or_default();
+        let mut statements = Self {
+            current: descriptor.operators.clone(),
+            saving: None,
+            newest: descriptor.operators.clone(),
+            former: matches!(config.part, Part::Reader(_)).then(Vec::new),
+            foreign: Vec::new(),
+            reported: BTreeMap::new(),
+            catch_up_until: None,
+        };
+        for line in text.lines().filter(|line| !line.trim().is_empty()) {
+            let statement = parse_statement(line).map_err(|why| unreadable(why.to_string()))?;
+            match statements.update(statement.clone(), host.checks()) {
+                Ok(_) => statements.keep_former(statement),
+                Err(_) => statements.foreign.push(statement),
+            }
+        }
+        statements.current = statements.newest.clone();
+        // A descriptor's own statements are stored too, or an older copy of it could undo them.
+        let wanted = statements.text();
+        if wanted != text {
+            let write = move |files: &H::Files| files.write(STATEMENTS_FILE, &wanted);
+            with_files::<H::Runtime, _, _>(host.files(), write).await.map_err(|why| Exit {
+                code: ExitCode::Failed,
+                reason: format!(
+                    "failed to save the operators' statements: {why}; check the disk of the state folder"
+                ),
+            })?;
+        }
+        Ok(Some(statements))
+    }
+
+    /// Adopts a statement like [`Operators::update`], and keeps the one that it replaces.
+    pub(crate) fn update(&mut self, statement: Statement, checks: &impl Checks) -> Result<bool, Invalid> {
+        let before = self.newest.get(&statement.operator).cloned();
+        let is_newer = self.newest.update(statement, checks)?;
+        before.into_iter().for_each(|before| self.keep_former(before));
+        Ok(is_newer)
+    }
+
+    fn keep_former(&mut self, statement: Statement) {
+        let (Some(former), operator) = (&mut self.former, statement.operator) else { return };
+        let is_same =
+            |it: &Statement| it.operator == operator && it.declares.servers == statement.declares.servers;
+        if self.newest.statements().chain(former.iter()).any(is_same) {
+            return;
+        }
+        former.push(statement);
+        let own = Vec::from_iter((0..former.len()).filter(|at| former[*at].operator == operator));
+        if own.len() > FORMER_MAX {
+            former.remove(own[0]);
+        }
+    }
+
+    pub(crate) const fn is_saving(&self) -> bool {
+        self.saving.is_some()
+    }
+
+    pub(crate) fn text(&self) -> String {
+        self.newest
+            .statements()
+            .chain(self.former.iter().flatten())
+            .chain(&self.foreign)
+            .map(statement_line)
+            .collect()
+    }
+
+    pub(crate) fn is_behind(&self) -> bool {
+        let is_newer = |(operator, sequence): (&PeerId, &u64)| {
+            self.current.get(operator).is_some_and(|own| own.declares.sequence < *sequence)
+        };
+        self.reported.values().flatten().any(is_newer)
+    }
+}

@@ -1,0 +1,282 @@
+//! The rounds that this process was involved in. Old records that peers resend after a restart do not count as progress.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use zipnet_core::committee::RECORDS_KEPT;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::Round;
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::broadcast::{Contents, Status};
+use zipnet_core::wire::message::Record;
+use zipnet_core::wire::series::REPEATS_MAX;
+
+use crate::status::{Finalized, RecordView};
+
+/// See [`OwnRounds::patience`].
+const PATIENCE_MAX: Duration = Duration::from_secs(10 * 60);
+
+const _: () = assert!(KEPT >= RECORDS_KEPT, "a record that servers still show is recognised");
+
+/// How many rounds a record may lag behind what the aggregator or a client has done since.
+const KEPT: usize = 16;
+
+/// How many records a client remembers. An outcome comes at the end of a series, and may name its first round.
+const REMEMBERED: usize = RECORDS_KEPT + REPEATS_MAX as usize;
+
+/// The place of a coded record in its series. `None` for the slot layout.
+#[must_use]
+pub fn series_status(params: &RoundParams, record: &Record) -> Option<Status> {
+    params.code().and_then(|_| Contents::of(params, record)?.status)
+}
+
+/// The most recent rounds of this process.
+#[derive(Clone, Debug, Default)]
+pub struct OwnRounds {
+    /// They say how to read records.
+    pub(crate) params: RoundParams,
+    /// Rounds that it contributed to.
+    taken: VecDeque<Round>,
+    /// Rounds that it declined. Kept separately, because any self-declared aggregator can name arbitrary rounds.
+    declined: VecDeque<Round>,
+    /// The newest record seen of these rounds, or of any round for a reader, and when it arrived.
+    last: Option<(Finalized, Time)>,
+    /// When the newest record arrived that is not a repeat's.
+    last_first: Option<Time>,
+    /// The last two intervals between such records. Repeats follow at once, and say nothing about the round period.
+    gaps: [Duration; 2],
+    /// The newest records that a client has seen, oldest first.
+    records: VecDeque<RecordView>,
+    /// The number of records counted.
+    pub(crate) finalized: u64,
+}
+
+impl OwnRounds {
+    /// No rounds yet, in an instance with these parameters.
+    pub(crate) fn new(params: RoundParams) -> Self {
+        Self { params, ..Self::default() }
+    }
+
+    /// Notes that the process contributed to a round.
+    pub(crate) fn takes_part(&mut self, round: Round) {
+        remember(&mut self.taken, round);
+    }
+
+    /// Notes that the process declined a round's header.
+    pub(crate) fn declines(&mut self, round: Round) {
+        remember(&mut self.declined, round);
+    }
+
+    /// A record was seen. It counts only if this process had a part in its round, because peers resend old records after a
+    /// restart.
+    pub fn saw_record(&mut self, now: Time, record: &Record) {
+        if self.has(record.round) {
+            self.count_record(now, record);
+        }
+    }
+
+    /// Counts a record as progress, unless it is the last one again.
+    pub fn count_record(&mut self, now: Time, record: &Record) {
+        // An aggregator calls this after every envelope, and reading the record takes time for each client.
+        if self.last.is_some_and(|(seen, _)| seen.round == record.round) {
+            return;
+        }
+        let is_repeat = series_status(&self.params, record).is_some_and(|status| status.is_repeat);
+        self.progress(now, record.round, record.participants.count_ones(), is_repeat);
+    }
+
+    /// As [`OwnRounds::saw_record`], for a round that is no repeat.
+    #[deprecated = "use `saw_record`"]
+    pub fn saw(&mut self, now: Time, round: Round, participants: u32) {
+        if self.has(round) {
+            self.progress(now, round, participants, false);
+        }
+    }
+
+    /// As [`OwnRounds::count_record`], for a round that is no repeat.
+    #[deprecated = "use `count_record`"]
+    pub fn count(&mut self, now: Time, round: Round, participants: u32) {
+        self.progress(now, round, participants, false);
+    }
+
+    fn progress(&mut self, now: Time, round: Round, participants: u32, is_repeat: bool) {
+        if self.last.is_some_and(|(seen, _)| seen.round == round) {
+            return;
+        }
+        self.finalized = self.finalized.saturating_add(1);
+        self.last = Some((Finalized { round, participants, age: Duration::ZERO }, now));
+        if !is_repeat && let Some(before) = self.last_first.replace(now) {
+            self.gaps = [self.gaps[1], now.since(before)];
+        }
+    }
+
+    /// Lists a record that a client has seen, or updates its signatures.
+    pub(crate) fn list(&mut self, record: RecordView) {
+        self.records.retain(|listed| listed.digest != record.digest);
+        self.records.push_back(record);
+        if self.records.len() > REMEMBERED {
+            self.records.pop_front();
+        }
+    }
+
+    /// As many of the newest records as a server shows.
+    pub(crate) fn records(&self) -> impl Iterator<Item = &RecordView> {
+        self.records.iter().skip(self.records.len().saturating_sub(RECORDS_KEPT))
+    }
+
+    /// The number of participants in a recent record.
+    pub(crate) fn participants(&self, round: Round) -> Option<u32> {
+        self.records.iter().rfind(|record| record.round == round).map(|record| record.participants)
+    }
+
+    /// The round of the last record counted.
+    #[must_use]
+    pub fn last_round(&self) -> Option<Round> {
+        self.last.map(|(seen, _)| seen.round)
+    }
+
+    /// The last record counted.
+    pub(crate) fn last(&self, now: Time) -> Option<Finalized> {
+        self.last.map(|(seen, at)| Finalized { age: now.since(at), ..seen })
+    }
+
+    /// How long a round may take, estimated by a node that does not know the round period. Uses the shorter of the last two
+    /// gaps, since the other may be a stall, and is capped in case both are.
+    pub(crate) fn patience(&self, usual: Duration) -> Duration {
+        usual.max(self.gaps[0].min(self.gaps[1]).saturating_mul(2).min(PATIENCE_MAX))
+    }
+
+    /// Asserts the invariants that hold between loop events.
+    pub(crate) fn check(&self, now: Time) {
+        assert!(self.taken.len() <= KEPT && self.declined.len() <= KEPT, "too many rounds are remembered");
+        assert!(self.last.is_none_or(|(_, at)| at <= now), "the last record is in the future");
+        assert!((self.finalized == 0) == self.last.is_none(), "the count and the last record disagree");
+    }
+
+    /// Whether the process contributed to or declined a round.
+    fn has(&self, round: Round) -> bool {
+        self.taken.contains(&round) || self.declined.contains(&round)
+    }
+}
+
+/// Appends a round, dropping the oldest beyond [`KEPT`].
+fn remember(rounds: &mut VecDeque<Round>, round: Round) {
+    rounds.push_back(round);
+    if rounds.len() > KEPT {
+        rounds.pop_front();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::crypto::tree::Tree;
+    use zipnet_core::layout::coded::{Code, Decoded};
+    use zipnet_core::types::bitmap::Bitmap;
+    use zipnet_core::types::id::{Digest, LogId};
+    use zipnet_core::wire::broadcast::encode;
+
+    use super::*;
+    use crate::sample::broken;
+
+    fn record(round: u64, is_repeat: bool) -> Record {
+        Record {
+            log: LogId::default(),
+            round: Round(round),
+            header: Digest::default(),
+            participants: Bitmap::from_ones(3, [0, 1, 2]).expect("within the length"),
+            servers: Vec::new(),
+            broadcast: encode(&Decoded::Unreadable, is_repeat, true),
+            messages: Tree::default(),
+            previous: Digest::default(),
+            aggregate: Digest::default(),
+            partials: Vec::new(),
+            index: 0,
+            chain: Digest::default(),
+        }
+    }
+
+    #[test]
+    fn repeats_are_progress_but_do_not_shorten_the_estimated_period() {
+        let mut rounds = OwnRounds::new(RoundParams::coded(Code::DEFAULT));
+        for (round, at) in (1..).zip([0, 1, 60, 61, 120, 121, 122]) {
+            rounds.count_record(Time(at), &record(round, at % 60 != 0));
+        }
+        assert_eq!(rounds.gaps, [Duration::from_nanos(60); 2]);
+        assert_eq!(rounds.last(Time(122)).map(|last| last.age), Some(Duration::ZERO));
+    }
+
+    #[test]
+    fn headers_of_strangers_displace_no_round_of_its_own() {
+        let mut rounds = OwnRounds::default();
+        rounds.takes_part(Round(7));
+        for round in 1_000..2_000 {
+            rounds.declines(Round(round));
+        }
+        assert!(rounds.has(Round(7)), "its record is news");
+        assert!(rounds.has(Round(1_999)) && !rounds.has(Round(1_000)), "of the others the newest are kept");
+        for round in 8..8 + 16 {
+            rounds.takes_part(Round(round));
+        }
+        assert!(!rounds.has(Round(7)) && rounds.has(Round(8)), "no more than a record may lag behind");
+    }
+
+    #[test]
+    fn the_first_record_of_the_longest_series_is_remembered() {
+        let mut rounds = OwnRounds::default();
+        for round in 1..=REPEATS_MAX + 1 {
+            rounds.list(RecordView::of(&record(round.into(), round > 1), Digest([round; 32]), true));
+        }
+        assert_eq!(rounds.participants(Round(1)), Some(3));
+        assert_eq!(rounds.records().count(), RECORDS_KEPT);
+        assert_eq!(rounds.records().last().map(|record| record.round), Some(Round(17)));
+    }
+
+    #[test]
+    fn rounds_that_are_rare_on_purpose_do_not_stall() {
+        let (usual, seconds) = (Duration::from_secs(18), Duration::from_secs);
+        for (gaps, patience) in [
+            ([0, 0], usual),
+            ([3, 3], usual),
+            ([60, 62], seconds(120)),
+            // A single stall does not raise the estimate.
+            ([3, 600], usual),
+            ([600, 3], usual),
+        ] {
+            let rounds = OwnRounds { gaps: gaps.map(seconds), ..OwnRounds::default() };
+            assert_eq!(rounds.patience(usual), patience, "{gaps:?}");
+        }
+    }
+
+    #[test]
+    fn a_record_counts_once_and_only_if_the_process_had_a_part_in_it() {
+        let mut rounds = OwnRounds::default();
+        rounds.saw_record(Time(1), &record(7, false));
+        assert_eq!((rounds.finalized, rounds.last(Time(2))), (0, None), "it is an old one");
+        rounds.takes_part(Round(8));
+        for at in 3..5 {
+            rounds.saw_record(Time(at), &record(8, false));
+        }
+        rounds.count_record(Time(9), &record(10, false));
+        let last = Finalized { round: Round(10), participants: 3, age: Duration::from_nanos(1) };
+        assert_eq!((rounds.finalized, rounds.last(Time(10))), (2, Some(last)));
+        assert_eq!(rounds.gaps, [0, 6].map(Duration::from_nanos));
+    }
+
+    #[test]
+    fn each_clause_is_tripped_by_what_it_is_about() {
+        let seen = Finalized { round: Round(1), participants: 3, age: Duration::ZERO };
+        let many = || (0..=KEPT as u64).map(Round).collect();
+        for (rounds, sentence) in [
+            (OwnRounds::default(), ""),
+            (OwnRounds { taken: many(), ..OwnRounds::default() }, "too many rounds are remembered"),
+            (OwnRounds { declined: many(), ..OwnRounds::default() }, "too many rounds are remembered"),
+            (
+                OwnRounds { last: Some((seen, Time(2))), finalized: 1, ..OwnRounds::default() },
+                "the last record is in the future",
+            ),
+            (OwnRounds { finalized: 1, ..OwnRounds::default() }, "the count and the last record disagree"),
+        ] {
+            assert_eq!(broken(|| rounds.check(Time(1))), sentence);
+        }
+    }
+}

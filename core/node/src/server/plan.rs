@@ -1,0 +1,480 @@
+//! What would follow from stopping, removing or adding a server, or from giving it an empty disk: consequences in words, from what a server knows now.
+//!
+//! [`Plan::of`] is a function of a [`View`]; it decides nothing and changes nothing.
+
+use core::fmt;
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use zipnet_core::checks::Strict;
+use zipnet_core::types::id::PeerId;
+
+use crate::server::members::{majority, may_retire};
+use crate::status::View;
+
+/// What an operator thinks of doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Stop a server that will come back.
+    Stop(PeerId),
+    /// Give a server an empty disk: what it has on the present one is lost, or will be.
+    ReplaceDisk(PeerId),
+    /// Take a server away for good.
+    Remove(PeerId),
+    /// Add a server.
+    Add,
+}
+
+/// What would become of rounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Rounds {
+    /// They go on.
+    GoOn,
+    /// They are opened, and each client decides by its own floor and pins; those that were told no floor sit them out.
+    ClientsDecide,
+    /// None is finalized for a while: a floor asks for more servers, or there is no aggregator.
+    Pause,
+    /// The committee can agree on nothing.
+    Stop,
+    /// The step is refused, so that nothing changes.
+    Refused,
+}
+
+/// How a server goes, as far as clients are concerned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Going {
+    /// It comes back.
+    Departs,
+    /// It has told the clients that it does not.
+    Leaves,
+    /// It has told nobody anything.
+    Dead,
+}
+
+/// What would follow.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Plan {
+    /// Whether the committee goes on, or at least comes back by itself.
+    pub safe: bool,
+    /// What would become of rounds.
+    pub rounds: Rounds,
+    /// What would follow, each a sentence, the gravest first.
+    pub consequences: Vec<String>,
+    /// How many more servers may then be away before the committee can agree on nothing.
+    pub may_leave: usize,
+}
+
+impl Plan {
+    /// Thinks a step through.
+    #[must_use]
+    pub fn of(view: &View, step: Step) -> Self {
+        if view.voters.is_empty() {
+            return Self {
+                safe: false,
+                rounds: Rounds::Stop,
+                consequences: vec![
+                    "this server is not in a committee yet, so it cannot predict the effect".to_owned(),
+                ],
+                may_leave: 0,
+            };
+        }
+        match step {
+            Step::Stop(peer) if view.aggregator == Some(peer) => stop_aggregator(view),
+            Step::Stop(peer) | Step::ReplaceDisk(peer) if !is_server(view, peer) => {
+                let refusal = format!("refused: {} is not a server of this committee", peer.short());
+                refused(vec![refusal], alive(view, None), view.voters.len())
+            }
+            Step::Stop(server) => stop(view, server),
+            Step::ReplaceDisk(server) => replace_disk(view, server),
+            Step::Remove(server) => remove(view, server),
+            Step::Add => add(view),
+        }
+    }
+}
+
+/// Voters that can cast their vote, without `away`.
+fn alive(view: &View, away: Option<PeerId>) -> usize {
+    view.voters.iter().filter(|voter| view.can_vote(voter) && Some(**voter) != away).count()
+}
+
+/// Whether the committee has heard of this server.
+fn is_server(view: &View, peer: PeerId) -> bool {
+    view.me == peer
+        || view.voters.contains(&peer)
+        || view.learners.contains(&peer)
+        || view.servers.contains_key(&peer)
+}
+
+/// What follows from a step that nobody takes, with so many of the votes left.
+const fn refused(refusals: Vec<String>, left: usize, voters: usize) -> Plan {
+    Plan { safe: false, rounds: Rounds::Refused, consequences: refusals, may_leave: spare(left, voters) }
+}
+
+/// How many of so many that answer may leave before there is no majority.
+const fn spare(alive: usize, voters: usize) -> usize {
+    alive.saturating_sub(majority(voters))
+}
+
+/// What rounds do once so many of the registered servers remain.
+fn rounds(view: &View, remaining: usize, going: Going, consequences: &mut Vec<String>) -> Rounds {
+    if let Some(floor) = view.min_servers.and_then(|floor| usize::try_from(floor).ok())
+        && remaining < floor
+    {
+        consequences.push(format!("rounds pause: {remaining} servers remain and {floor} are required"));
+        return Rounds::Pause;
+    }
+    let (outcome, clients) = match going {
+        Going::Departs => (
+            Rounds::ClientsDecide,
+            "clients that pin this server wait until it is back, and so do clients with neither pins nor \
+             ZIPNET_MIN_SERVERS; the others take part if their ZIPNET_MIN_SERVERS allows it",
+        ),
+        Going::Leaves => (
+            Rounds::GoOn,
+            "clients are notified of the retirement and continue, except those that pin the server or \
+             whose ZIPNET_MIN_SERVERS requires more",
+        ),
+        Going::Dead => (
+            Rounds::ClientsDecide,
+            "clients whose ZIPNET_MIN_SERVERS and pins allow it take part; all others wait until another server has joined \
+             or they are restarted, so no round finishes unless clients set one of the two",
+        ),
+    };
+    let what = if outcome == Rounds::GoOn { "rounds continue" } else { "rounds are still opened" };
+    consequences.push(format!("{what} with the {remaining} servers that remain: {clients}"));
+    outcome
+}
+
+/// What rounds do until a server is back.
+fn without(view: &View, server: PeerId, consequences: &mut Vec<String>) -> Rounds {
+    if view.roster.contains(&server) {
+        rounds(view, view.roster.len().saturating_sub(1), Going::Departs, consequences)
+    } else {
+        Rounds::GoOn
+    }
+}
+
+fn stop_aggregator(view: &View) -> Plan {
+    let (voters, left) = (view.voters.len(), alive(view, None));
+    let needed = majority(voters);
+    let safe = left >= needed;
+    let (rounds, consequence) = if safe {
+        let pause = if view.standbys.iter().any(|standby| view.linked.contains(standby)) {
+            "no round is finalized until a standby has taken over; clients keep their messages until then"
+        } else {
+            "no round is finalized until the aggregator is back; clients keep their messages until then"
+        };
+        (Rounds::Pause, pause.to_owned())
+    } else {
+        (
+            Rounds::Stop,
+            format!(
+                "the committee has already stopped: {left} of {voters} votes remain and {needed} are needed"
+            ),
+        )
+    };
+    Plan { safe, rounds, consequences: vec![consequence], may_leave: spare(left, voters) }
+}
+
+fn stop(view: &View, server: PeerId) -> Plan {
+    let (voters, name) = (view.voters.len(), server.short());
+    let mut consequences = Vec::new();
+    let is_voter = view.voters.contains(&server);
+    let left = alive(view, Some(server));
+    let quorum = left >= majority(voters);
+    if !is_voter {
+        consequences.push(format!("server {name} has no vote: the committee is unaffected"));
+    } else if quorum {
+        consequences.push(format!(
+            "{left} of {voters} votes remain and {} are needed: the committee keeps its majority",
+            majority(voters)
+        ));
+        if view.leader == Some(server) {
+            consequences.push(format!(
+                "server {name} is the leader and hands over; a new leader is elected within seconds"
+            ));
+        }
+    } else {
+        consequences.push(format!(
+            "the committee stops until it is back: {left} of {voters} votes remain and {} are needed",
+            majority(voters)
+        ));
+    }
+    let rounds = if quorum { without(view, server, &mut consequences) } else { Rounds::Stop };
+    consequences.push(format!("the vote of server {name} still counts while it is away"));
+    Plan { safe: quorum, rounds, consequences, may_leave: spare(left, voters) }
+}
+
+/// One disk at a time: a majority of those that have a vote has to be left, with what was agreed on.
+fn replace_disk(view: &View, server: PeerId) -> Plan {
+    let (voters, name) = (view.voters.len(), server.short());
+    let left = alive(view, Some(server));
+    let others: Vec<_> = view.old_disks.iter().filter(|other| **other != server).map(PeerId::short).collect();
+    let mut refusals = Vec::new();
+    if !others.is_empty() {
+        refusals.push(format!(
+            "refused: the vote of server {} still belongs to its lost disk: run zipnet wait vote there first",
+            others.join(", ")
+        ));
+    } else if !view.members_settled {
+        refusals.push("refused: a membership change is in progress: try again in a few seconds".to_owned());
+    }
+    if view.voters.contains(&server) && left < majority(voters) {
+        refusals.push(format!(
+            "refused: replacing this disk would lose the log, since {left} of {voters} votes remain and {} \
+             are needed",
+            majority(voters)
+        ));
+    }
+    if !refusals.is_empty() {
+        return refused(refusals, left, voters);
+    }
+    let mut consequences = Vec::new();
+    if view.voters.contains(&server) {
+        consequences.push(format!(
+            "{left} of {voters} votes remain and {} are needed: the committee keeps its majority",
+            majority(voters)
+        ));
+    }
+    let rounds = without(view, server, &mut consequences);
+    consequences.push(format!(
+        "server {name} rejoins as a new member: it receives the log first, and then its vote moves to the \
+         new disk"
+    ));
+    consequences.push(
+        "do not replace another disk or stop another server until zipnet wait vote has succeeded there"
+            .to_owned(),
+    );
+    Plan { safe: true, rounds, consequences, may_leave: spare(left, voters) }
+}
+
+fn remove(view: &View, server: PeerId) -> Plan {
+    let dead = !view.removal(server, false).alive.contains(&server);
+    let remaining: BTreeSet<_> = view.voters.iter().filter(|voter| **voter != server).collect();
+    let left = alive(view, Some(server));
+    match may_retire(&view.removal(server, dead), &Strict) {
+        Err(sentence) => refused(vec![format!("refused: {sentence}")], left, view.voters.len()),
+        Ok(advice) => {
+            let mut consequences = vec![format!(
+                "{} servers have a vote afterwards and {} are needed; {left} of them are reachable",
+                remaining.len(),
+                majority(remaining.len())
+            )];
+            consequences.extend(advice);
+            if dead {
+                consequences.push(format!(
+                    "server {} is unreachable: use --dead; the other servers confirm it once they have \
+                     failed to reach it",
+                    server.short()
+                ));
+            }
+            let staying = view.roster.iter().filter(|listed| **listed != server).count();
+            let going = if dead { Going::Dead } else { Going::Leaves };
+            let rounds = rounds(view, staying, going, &mut consequences);
+            consequences.push(
+                "its identity is barred permanently; after a removal for cause, rotate the committee secret"
+                    .to_owned(),
+            );
+            Plan { safe: true, rounds, consequences, may_leave: spare(left, remaining.len()) }
+        }
+    }
+}
+
+fn add(view: &View) -> Plan {
+    let (present, answering) = (view.voters.len(), alive(view, None));
+    if answering < majority(present) {
+        let refusal = format!(
+            "refused: {answering} of {present} voters are reachable and {} are needed to add a voter",
+            majority(present)
+        );
+        return refused(vec![refusal], answering, present);
+    }
+    let (voters, left) = (present + 1, answering + 1);
+    let mut consequences = vec![format!(
+        "{voters} servers have a vote afterwards and {} are needed; {left} of them are reachable",
+        majority(voters)
+    )];
+    if voters.is_multiple_of(2) {
+        consequences.push(format!("an even number tolerates no more failures than {}", voters - 1));
+    }
+    consequences.push(
+        "it receives the log first and gets a vote once it has caught up; until then nothing depends on it"
+            .to_owned(),
+    );
+    consequences
+        .push("clients share a pad with it from the next round on; pinned clients need no change".to_owned());
+    Plan { safe: true, rounds: Rounds::GoOn, consequences, may_leave: spare(left, voters) }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for sentence in &self.consequences {
+            writeln!(f, "- {sentence}")?;
+        }
+        match self.may_leave {
+            0 => writeln!(f, "afterwards the committee loses its majority if any other server fails"),
+            1 => writeln!(f, "afterwards the committee keeps its majority if 1 more server fails"),
+            many => writeln!(f, "afterwards the committee keeps its majority if {many} more servers fail"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::types::id::Role;
+
+    use super::*;
+    use crate::sample::peer;
+    use crate::server::members::ServerState;
+
+    fn committee(size: u8) -> View {
+        View {
+            leader: Some(peer(2)),
+            voters: (1..=size).map(peer).collect(),
+            servers: (1..=size).map(|number| (peer(number), ServerState::Registered)).collect(),
+            linked: (2..=size).map(peer).collect(),
+            roster: (1..=size).map(peer).collect(),
+            ..View::lonely("acme.mainnet", peer(1), Role::Server)
+        }
+    }
+
+    #[test]
+    fn stopping_one_of_three_leaves_no_spare_and_of_five_one() {
+        let plan = Plan::of(&committee(3), Step::Stop(peer(2)));
+        assert!(plan.safe && plan.may_leave == 0, "{plan}");
+        assert!(plan.consequences[1].contains("is the leader and hands over"), "{plan}");
+        let plan = Plan::of(&committee(5), Step::Stop(peer(3)));
+        assert!(plan.safe && plan.may_leave == 1, "{plan}");
+    }
+
+    #[test]
+    fn stopping_a_second_one_stops_the_committee() {
+        let mut view = committee(3);
+        view.linked.remove(&peer(3));
+        let plan = Plan::of(&view, Step::Stop(peer(2)));
+        assert!(!plan.safe && plan.rounds == Rounds::Stop, "{plan}");
+        assert!(plan.consequences[0].starts_with("the committee stops until it is back: 1 of 3"), "{plan}");
+    }
+
+    #[test]
+    fn disks_are_replaced_one_at_a_time() {
+        let plan = Plan::of(&committee(3), Step::ReplaceDisk(peer(2)));
+        assert!(plan.safe && plan.to_string().contains("until zipnet wait vote"), "{plan}");
+        // The first one is being replaced: it answers, and its vote cannot be cast.
+        for size in [3, 5] {
+            let view = View { old_disks: [peer(2)].into(), ..committee(size) };
+            let plan = Plan::of(&view, Step::ReplaceDisk(peer(3)));
+            assert!(
+                !plan.safe && plan.consequences[0].contains("run zipnet wait vote there first"),
+                "{plan}"
+            );
+            assert!(Plan::of(&view, Step::ReplaceDisk(peer(2))).safe, "there is nothing on it that counts");
+        }
+        let view = View { old_disks: [peer(2)].into(), ..committee(3) };
+        let plan = Plan::of(&view, Step::ReplaceDisk(peer(3)));
+        assert!(plan.consequences[1].contains("would lose the log, since 1 of 3 votes remain"), "{plan}");
+        assert!(!Plan::of(&view, Step::Stop(peer(3))).safe, "nor may another one be away");
+        // It moves.
+        let view = View { members_settled: false, ..committee(3) };
+        assert!(!Plan::of(&view, Step::ReplaceDisk(peer(3))).safe);
+        // Another one is away.
+        let mut view = committee(3);
+        view.linked.remove(&peer(2));
+        assert!(!Plan::of(&view, Step::ReplaceDisk(peer(3))).safe);
+        assert!(Plan::of(&view, Step::ReplaceDisk(peer(2))).safe, "it is the one that lost its disk");
+    }
+
+    #[test]
+    fn without_floors_clients_sit_rounds_out() {
+        let plan = Plan::of(&committee(3), Step::Stop(peer(3)));
+        assert!(plan.to_string().contains("so do clients with neither pins nor"), "{plan}");
+        assert_eq!(plan.rounds, Rounds::ClientsDecide);
+    }
+
+    #[test]
+    fn clients_go_on_without_whoever_has_said_that_it_leaves() {
+        let mut view = committee(4);
+        let plan = Plan::of(&view, Step::Remove(peer(3)));
+        assert_eq!(plan.rounds, Rounds::GoOn, "{plan}");
+        assert!(plan.to_string().contains("clients are notified of the retirement and continue"), "{plan}");
+        view.linked.remove(&peer(3));
+        let plan = Plan::of(&view, Step::Remove(peer(3)));
+        assert_eq!(plan.rounds, Rounds::ClientsDecide, "{plan}");
+        assert!(plan.to_string().contains("until another server has joined or they are restarted"), "{plan}");
+    }
+
+    #[test]
+    fn floors_decide_whether_rounds_go_on() {
+        let mut view = committee(4);
+        view.min_servers = Some(3);
+        assert_eq!(Plan::of(&view, Step::Stop(peer(2))).rounds, Rounds::ClientsDecide);
+        view.min_servers = Some(4);
+        let plan = Plan::of(&view, Step::Stop(peer(2)));
+        assert_eq!(plan.rounds, Rounds::Pause);
+        assert!(plan.to_string().contains("rounds pause"), "{plan}");
+        assert_eq!(Plan::of(&view, Step::Remove(peer(2))).rounds, Rounds::Pause);
+    }
+
+    #[test]
+    fn removing_follows_the_rule_of_retirement() {
+        let plan = Plan::of(&committee(5), Step::Remove(peer(5)));
+        assert!(plan.safe && plan.may_leave == 1, "{plan}");
+        assert!(plan.to_string().contains("4 servers remain: an even number"), "{plan}");
+        let mut view = committee(3);
+        view.linked.remove(&peer(2));
+        let plan = Plan::of(&view, Step::Remove(peer(3)));
+        assert!(!plan.safe && plan.consequences[0].contains("majority would be lost"), "{plan}");
+        assert_eq!(plan.rounds, Rounds::Refused);
+        assert!(Plan::of(&view, Step::Remove(peer(2))).to_string().contains("use --dead"));
+        assert!(!Plan::of(&view, Step::Remove(peer(9))).safe);
+    }
+
+    #[test]
+    fn adding_counts_the_newcomer() {
+        let plan = Plan::of(&committee(3), Step::Add);
+        assert!(plan.safe && plan.may_leave == 1, "{plan}");
+        assert!(plan.to_string().contains("an even number tolerates no more failures than 3"), "{plan}");
+    }
+
+    #[test]
+    fn nobody_is_added_without_a_majority() {
+        let view = View { linked: BTreeSet::new(), ..committee(3) };
+        let plan = Plan::of(&view, Step::Add);
+        assert!(!plan.safe && plan.rounds == Rounds::Refused, "{plan}");
+        assert!(
+            plan.consequences[0].starts_with("refused: 1 of 3 voters are reachable and 2 are needed"),
+            "{plan}"
+        );
+    }
+
+    #[test]
+    fn rounds_pause_without_the_aggregator_and_strangers_are_refused() {
+        let view = View { aggregator: Some(peer(9)), ..committee(3) };
+        let plan = Plan::of(&view, Step::Stop(peer(9)));
+        assert!(plan.safe && plan.rounds == Rounds::Pause, "{plan}");
+        assert!(
+            plan.consequences[0].starts_with("no round is finalized until the aggregator is back"),
+            "{plan}"
+        );
+        let lonely = View { linked: BTreeSet::new(), ..view.clone() };
+        let plan = Plan::of(&lonely, Step::Stop(peer(9)));
+        assert!(!plan.safe && plan.rounds == Rounds::Stop, "{plan}");
+        for step in [
+            Step::Stop(peer(8)),
+            Step::ReplaceDisk(peer(8)),
+            Step::ReplaceDisk(peer(9)),
+            Step::Remove(peer(8)),
+        ] {
+            let plan = Plan::of(&view, step);
+            assert!(!plan.safe && plan.rounds == Rounds::Refused, "{step:?}: {plan}");
+            assert!(plan.consequences[0].starts_with("refused: "), "{step:?}: {plan}");
+        }
+    }
+
+    #[test]
+    fn a_server_outside_any_committee_does_not_guess() {
+        let plan = Plan::of(&View::lonely("a", peer(1), Role::Server), Step::Add);
+        assert!(!plan.safe, "{plan}");
+    }
+}

@@ -1,0 +1,5 @@
+//! Requests that servers, aggregators and relays answer alike.
+
+pub(crate) mod quotes;
+pub(crate) mod survey;
+pub(crate) mod witness;

@@ -1,0 +1,103 @@
+//! The Merkle tree of RFC 6962, section 2.1. It uses SHA-256 and no context of ours, so that programs which know nothing of
+//! zipnet can check what is in it.
+
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::types::id::Digest;
+
+/// What stands for a list of entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tree {
+    /// How many entries.
+    pub size: u64,
+    /// The hash of them all.
+    pub root: Digest,
+}
+
+impl Tree {
+    /// The tree of these entries.
+    #[must_use]
+    pub fn of<'a>(entries: impl IntoIterator<Item = &'a [u8]>) -> Self {
+        let mut frontier = Frontier::default();
+        entries.into_iter().for_each(|entry| frontier.push(leaf(entry)));
+        frontier.tree()
+    }
+
+    /// Whether the path leads from this entry at this index to the root.
+    #[must_use]
+    pub fn includes(&self, entry: &[u8], mut index: u64, path: &[Digest]) -> bool {
+        let Some(mut last) = self.size.checked_sub(1).filter(|last| index <= *last) else { return false };
+        let (mut hash, mut path) = (leaf(entry), path.iter());
+        while last > 0 {
+            // The last node of a level may have no sibling.
+            if index ^ 1 <= last {
+                let Some(sibling) = path.next() else { return false };
+                hash = if index & 1 == 0 { node(&hash, sibling) } else { node(sibling, &hash) };
+            }
+            (index, last) = (index / 2, last / 2);
+        }
+        path.next().is_none() && hash == self.root
+    }
+}
+
+impl Default for Tree {
+    /// Without entries.
+    fn default() -> Self {
+        Self { size: 0, root: Digest(Sha256::digest([]).into()) }
+    }
+}
+
+/// A tree that grows, without its entries.
+#[derive(Clone, Debug, Default)]
+pub struct Frontier {
+    size: u64,
+    /// The roots of the full subtrees, the largest first: one for each bit that is set in `size`.
+    roots: Vec<Digest>,
+}
+
+impl Frontier {
+    /// Adds the [`leaf`] of an entry.
+    pub fn push(&mut self, mut hash: Digest) {
+        for _ in 0..self.size.trailing_ones() {
+            hash = node(&self.roots.pop().expect("each bit of the size has a root"), &hash);
+        }
+        self.roots.push(hash);
+        self.size = self.size.saturating_add(1);
+    }
+
+    /// The tree so far.
+    #[must_use]
+    pub fn tree(&self) -> Tree {
+        let root = self.roots.iter().rev().copied().reduce(|right, left| node(&left, &right));
+        root.map_or_else(Tree::default, |root| Tree { size: self.size, root })
+    }
+}
+
+/// For each entry, the siblings on its way to the root, the lowest first.
+#[must_use]
+pub fn paths(entries: &[&[u8]]) -> Vec<Vec<Digest>> {
+    let mut level: Vec<Digest> = entries.iter().copied().map(leaf).collect();
+    let mut ways: Vec<(usize, Vec<Digest>)> = (0..level.len()).map(|index| (index, Vec::new())).collect();
+    while level.len() > 1 {
+        for (index, path) in &mut ways {
+            path.extend(level.get(*index ^ 1));
+            *index /= 2;
+        }
+        let (pairs, single) = level.as_chunks();
+        level = pairs.iter().map(|[left, right]| node(left, right)).chain(single.iter().copied()).collect();
+    }
+    ways.into_iter().map(|(_, path)| path).collect()
+}
+
+/// The hash of an entry.
+#[must_use]
+pub fn leaf(entry: &[u8]) -> Digest {
+    Digest(Sha256::new().chain_update([0]).chain_update(entry).finalize().into())
+}
+
+fn node(left: &Digest, right: &Digest) -> Digest {
+    Digest(Sha256::new().chain_update([1]).chain_update(left.0).chain_update(right.0).finalize().into())
+}
