@@ -8,7 +8,7 @@ use zipnet_core::server;
 use zipnet_core::types::id::{Digest, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire;
-use zipnet_core::wire::message::{Command, Message};
+use zipnet_core::wire::message::{Command, LiveHeader, Message};
 
 use crate::Verdict;
 use crate::draw::{Draw, Script};
@@ -324,7 +324,7 @@ fn difference<'a>(one: &'a str, other: &'a str) -> Option<(&'a str, &'a str)> {
     Some((one.get(around.clone())?, other.get(around)?))
 }
 
-fn reconcile_live(live: &mut message::LiveHeader) {
+fn reconcile_live(live: &mut LiveHeader) {
     let digest = live.header.digest();
     for signature in &mut live.signatures {
         (signature.log, signature.round) = (live.header.log, live.header.round);
