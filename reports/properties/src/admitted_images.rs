@@ -1,4 +1,7 @@
-//! Whoever asks for evidence is linked, and takes part, with admitted images only.
+//! The `admitted-images` property: a node that requires attestation links and runs rounds only with admitted images.
+//!
+//! A violation reveals a missing attestation check, or a link that was not verified again after the release manifest
+//! changed.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -11,45 +14,45 @@ use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject};
 
-/// So long a link may outlive what admitted it: a manifest is taken, and every link is judged again.
+/// How long a link may outlive its admission, while the node loads a manifest and verifies every link again.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// In so many rounds in a row a node may still take part with another one that it does not admit any more: in one whose header
-/// was signed before, and in one that began while the other one was judged again.
+/// For how many consecutive rounds a node may still include a peer that it has stopped admitting: one whose header was
+/// already signed, and one that began while the peer was being verified again.
 const ROUNDS: u32 = 2;
 
-/// At most so much of the time in which a node tells nothing counts: it may have been frozen.
+/// The most time that is counted between two facts of a node, because it may have been frozen in between.
 const SILENCE: Duration = Duration::from_secs(1);
 
-/// Judged by what processes really run, whatever evidence says of it, and by the newest release manifest that a node was
-/// ever given, whatever it judges by.
+/// Compares the image that each process really runs with the newest release manifest that its peer was given. It relies
+/// neither on attestation evidence nor on the manifest that the peer actually uses.
 #[derive(Debug, Default)]
 pub struct AdmittedImages {
-    /// By who it is: the image of the latest process; `None` if it runs none that its evidence could prove.
+    /// The image of each peer's latest process, or `None` if it runs no image that it could attest.
     runs: LiteMap<PeerId, Option<String>>,
     judges: LiteMap<PeerId, Judge>,
-    /// The processes that only read.
+    /// The peers that run as readers.
     readers: BTreeSet<PeerId>,
     cases: u64,
 }
 
-/// A node that asks for evidence.
+/// A node that requires attestation evidence.
 #[derive(Debug, Default)]
 struct Judge {
     images: BTreeSet<String>,
-    /// Clients have to show evidence as well.
+    /// Whether clients must attest too.
     clients: bool,
-    /// Readers do not.
+    /// Whether readers are exempt from attestation.
     exempts_readers: bool,
-    /// How long each link has been one that must not be.
+    /// How long each linked peer has run an image that is not admitted.
     links: LiteMap<PeerId, Duration>,
-    /// In how many rounds in a row it took part with each one that it must not.
+    /// In how many consecutive rounds the node has included each peer that is not admitted.
     rounds: LiteMap<PeerId, u32>,
     told: Time,
 }
 
 impl AdmittedImages {
-    /// A process is over, or another one begins.
+    /// Forgets a peer's process when it ends or is replaced.
     fn ends(&mut self, peer: PeerId) {
         self.runs.remove(&peer);
         self.readers.remove(&peer);
@@ -60,7 +63,7 @@ impl AdmittedImages {
         }
     }
 
-    /// A server has made a partial, or a client an envelope.
+    /// Checks the peers whose pads went into a server's partial or a client's envelope.
     fn made(&mut self, subject: &Subject, mixed: &Mixed<'_>) -> Result<(), String> {
         let asks = |judge: &&mut Judge| match mixed.what {
             Mixture::Partial { .. } => judge.clients,
@@ -183,7 +186,7 @@ mod tests {
         Fact::Linked { peer: peer(name), role }
     }
 
-    /// The first server admits v2, and the second one runs this.
+    /// Two servers: the first admits only v2, and the second runs `image`.
     fn court(image: Option<&str>) -> Court<AdmittedImages> {
         let mut court = Court::new(AdmittedImages::default());
         for name in ["server-1", "server-2"] {
@@ -195,7 +198,7 @@ mod tests {
         court
     }
 
-    /// What the first server tells every half second, for so many seconds.
+    /// Makes the first server report a fact every half second.
     fn lives(court: &mut Court<AdmittedImages>, seconds: u64) -> Result<(), String> {
         for _ in 0..2 * seconds {
             court.pass(Duration::from_millis(500));
@@ -279,7 +282,7 @@ mod tests {
         }
     }
 
-    /// The first server makes a partial with the second node, so many times.
+    /// Makes the first server include the second node in `times` partials.
     fn takes_part(court: &mut Court<AdmittedImages>, times: u64) -> Result<(), String> {
         (0..times).try_for_each(|round| court.partial("server-1", round, &["server-2"]))
     }

@@ -1,4 +1,7 @@
-//! No two nodes ever disagree about the output of a finished round.
+//! The `agreement` property: no two nodes ever disagree about the output of a finalized round.
+//!
+//! A violation reveals a fork: servers have computed different records, or a client or reader has accepted a forged
+//! one.
 
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
@@ -7,12 +10,12 @@ use zipnet_facts::Fact;
 use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
-/// One record per (log, round), on every server and every client, for ever.
+/// Checks that all honest nodes report the same record for each log and round.
 #[derive(Debug, Default)]
 pub struct Agreement {
-    /// The first record that was told of, and at which node.
+    /// The first record reported for each round, and the node that reported it.
     outputs: Recent<(LogId, Round), (Digest, String)>,
-    /// By record: its header, its number of participants and its roster, as they were told first.
+    /// By record: its header, participant count and roster, as first reported.
     contents: Recent<Digest, (Digest, u32, Vec<PeerId>)>,
     cases: u64,
 }

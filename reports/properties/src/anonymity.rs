@@ -1,4 +1,7 @@
-//! What a coalition of everybody but one server can add up, it adds up: no smaller crowd than the round's comes out.
+//! The `anonymity` property: a coalition of all servers but one learns only sums over whole anonymity sets.
+//!
+//! A violation reveals a way to isolate a client's message, such as a missing or reused pad, a second partial under one
+//! header, or a message that is sealed again although its first round can be read.
 
 mod algebra;
 mod series;
@@ -20,55 +23,56 @@ use self::algebra::{Sum, eliminate, is_sum_of};
 use self::series::Writer;
 use super::{Property, Seen, Subject};
 
-/// How many headers are remembered. What was mixed under older ones is judged a last time and forgotten.
+/// How many headers are kept. An older one is checked a last time and dropped.
 const HEADERS_MAX: usize = 64;
 
-/// The name of a pad, wherever it is used: its first bytes.
+/// Identifies a pad by its first bytes, wherever it is used.
 type Pad = [u8; Mixed::HEAD];
 
-/// The place of a header among all that were ever seen.
+/// The sequence number of a header, in order of first appearance.
 type Place = u64;
 
-/// The promise as algebra.
+/// Checks anonymity by linear algebra over the bytes that keyrings mix.
 ///
-/// An adversary has every server of a roster but one, the aggregator, the network, and every client that lies. It knows
-/// every pad but those between the one server and honest clients, and it sees each envelope and each partial when it is
-/// made. What it can add up to a sum of vectors alone, without any pad that it does not know, must be made of whole
-/// crowds: under each header, the vectors of all honest clients whose pads are in the first partial of that server.
-/// Each server that does not lie is the one server in turn.
+/// The adversary controls all servers of a roster but one, the aggregator, the network and every Byzantine client. It
+/// knows every pad except those between the remaining server and honest clients, and it sees each envelope and partial
+/// as it is made. Every pad-free sum of vectors that it can compute must consist of whole anonymity sets. The anonymity
+/// set of a header is the honest clients whose pads are in that server's first partial. The check is repeated with each
+/// honest server as the remaining one.
 ///
-/// Where a request is sealed a second time, whoever can read both rounds can intersect them, and that is no matter of
-/// sums. So a vector whose message was sealed again under another header may not be in any sum that is known.
+/// Sums do not capture intersection attacks: an adversary that can read two rounds with the same message can intersect
+/// their participants. So a vector whose message was sealed again under another header must not be in any known sum.
 ///
 /// The rounds of a series can be intersected too. So an honest server of the first roster must hide every repeat, and
-/// unblind it over the same crowd. A message may then be in several vectors of its series. `series` checks each client's part.
+/// unblind it over the same anonymity set. A message may then be in several vectors of its series. The module `series`
+/// checks each client's part.
 ///
-/// What is compared are the bytes that keyrings mix. The property knows nothing of rounds, rosters, floors, promises or
-/// registries, beyond who takes part and when it is time to judge.
+/// The check is independent of the protocol's floors, promises and registries. It uses rounds and rosters only to learn
+/// which nodes take part and when to check.
 #[derive(Debug, Default)]
 pub struct Anonymity {
     next: Place,
     headers: BTreeMap<Place, Trace>,
     places: BTreeMap<Digest, Place>,
-    /// Under which headers each pad was used.
+    /// The headers under which each pad was used.
     uses: BTreeSet<(Pad, Place)>,
-    /// Headers that have a pad in common, both ways.
+    /// For each header, the others with which it shares a pad.
     links: BTreeMap<Place, BTreeSet<Place>>,
-    /// Headers under which something was made since they were judged.
+    /// The headers that have gained an envelope or partial since they were last checked.
     unjudged: BTreeSet<Place>,
-    /// Who has deviated on purpose, ever.
+    /// The nodes that are or ever were Byzantine.
     liars: BTreeSet<PeerId>,
     names: LiteMap<PeerId, String>,
     /// By client and request: the series in which it was sealed last, and the headers. A deadline reports an outcome
     /// during a series, so these need not include the first one.
     sealed: BTreeMap<(PeerId, RequestId), (Digest, Vec<Digest>)>,
     writers: LiteMap<PeerId, Writer>,
-    /// How many finalized rounds had a crowd of each size: the honest participants in the smallest sum that a coalition
-    /// against one honest server of the roster has to be content with.
+    /// How many finalized rounds had an anonymity set of each size. A round counts with the smallest set of any honest
+    /// server in its roster.
     crowds: BTreeMap<u64, u64>,
 }
 
-/// What was mixed under a header.
+/// The envelopes and partials made under one header.
 #[derive(Debug)]
 struct Trace {
     digest: Digest,
@@ -80,16 +84,16 @@ struct Trace {
     partials: Vec<Partial>,
     /// Clients whose message under this header was sealed again under another one.
     again: BTreeSet<PeerId>,
-    /// It was finalized or abandoned, as somebody says.
+    /// Whether a node has reported the round as finalized or abandoned.
     ended: bool,
-    /// Its crowd was counted.
+    /// Whether its anonymity set was counted in `crowds`.
     counted: bool,
 }
 
 #[derive(Debug)]
 struct Envelope {
     client: PeerId,
-    /// Tells vectors of one client under one header apart.
+    /// A hash that distinguishes the vectors of one client under one header.
     body: [u8; 32],
     pads: Vec<(PeerId, Pad)>,
 }
@@ -101,25 +105,25 @@ struct Partial {
     pads: Vec<(PeerId, Pad)>,
 }
 
-/// A vector, as an unknown: whose, and under which header.
+/// The unknown that stands for a client's plaintext vector under a header.
 #[derive(Clone, Copy, Debug)]
 struct Vector {
     client: PeerId,
     place: Place,
 }
 
-/// What one coalition can set up about headers that hang together.
+/// The equations that one coalition can set up for a group of headers that share pads.
 #[derive(Debug)]
 struct Equations {
-    /// Each the sum of pads and vectors, and of the one thing that it was read from.
+    /// Each is a sum of pads and vectors, plus one unknown that marks its source.
     sums: Vec<Sum>,
-    /// What each was read from.
+    /// The envelope or partial from which each sum comes.
     sources: Vec<(Source, Place)>,
     vectors: Vec<Vector>,
     pads: Range<usize>,
-    /// Of the unknowns: where the vectors are.
+    /// The range of unknowns that stand for vectors.
     open: Range<usize>,
-    /// One whole crowd each.
+    /// For each header, the sum over its whole anonymity set.
     crowds: Vec<Sum>,
 }
 
@@ -143,14 +147,14 @@ impl Property for Anonymity {
 
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         if subject.liar && self.liars.insert(subject.peer) {
-            // What was kept from it is known to the others from here on.
+            // From here on the adversary knows this node's pads, so every header is checked again.
             self.unjudged.extend(self.headers.keys());
         }
         if seen.begins() {
             self.names.insert(subject.peer, subject.name.clone());
         }
         if seen.begins() || seen.is_gap() {
-            // The numbers of requests begin anew.
+            // Request ids start over in each process.
             self.sealed.retain(|(client, _), _| *client != subject.peer);
         }
         if subject.role == Role::Client && !self.liars.contains(&subject.peer) {
@@ -208,7 +212,7 @@ impl Anonymity {
         Ok(())
     }
 
-    /// Where a header is remembered. The oldest one may have to go, and is judged before.
+    /// Returns the place of a header, adding it if needed. The oldest header is checked before it is evicted.
     fn place(&mut self, mixed: &Mixed<'_>) -> Result<Place, String> {
         if let Some(place) = self.places.get(&mixed.digest) {
             return Ok(*place);
@@ -267,7 +271,7 @@ impl Anonymity {
         }
     }
 
-    /// A round is over: what was made under its header is judged, and what came late under earlier ones.
+    /// Checks the header of a round that has ended, and any earlier header that has received late vectors.
     fn ended(&mut self, header: &Digest, finalized: bool) -> Result<(), String> {
         let Some(place) = self.places.get(header).copied() else { return Ok(()) };
         let Some(trace) = self.headers.get_mut(&place) else { return Ok(()) };
@@ -283,7 +287,7 @@ impl Anonymity {
         Ok(())
     }
 
-    /// A client has sealed a request of its publisher.
+    /// Notes that a client has sealed a request, and checks any earlier series that held the same request.
     fn sealed(&mut self, client: PeerId, request: RequestId, header: Digest) -> Result<(), String> {
         let series = self.trace(&header).and_then(|trace| trace.first).unwrap_or(header);
         let (last, headers) = self.sealed.entry((client, request)).or_default();
@@ -321,15 +325,14 @@ impl Anonymity {
         }
     }
 
-    /// The honest clients whose pads are in the first partial of a server. A client is in it as often as it was taken,
-    /// whatever cancels.
+    /// The anonymity set: the honest clients whose pads are in a server's first partial, even if those pads cancel.
     fn crowd(&self, trace: &Trace, server: &PeerId) -> Option<BTreeSet<PeerId>> {
         let first = trace.partials.iter().find(|partial| partial.server == *server)?;
         let clients = first.pads.iter().map(|(client, _)| *client);
         Some(clients.filter(|client| !self.liars.contains(client)).collect())
     }
 
-    /// Judges everything that hangs together with a header.
+    /// Checks a header together with all headers that are connected to it by shared pads.
     fn judge(&mut self, place: Place) -> Result<(), String> {
         let mut together = BTreeSet::from([place]);
         let mut ahead = vec![place];
@@ -348,7 +351,7 @@ impl Anonymity {
         honest.into_iter().try_for_each(|server| self.judge_against(server, &together))
     }
 
-    /// Judges what is known to whoever has all servers but this one.
+    /// Checks what an adversary with all servers except `server` can learn.
     fn judge_against(&self, server: &PeerId, together: &BTreeSet<Place>) -> Result<(), String> {
         let equations = self.equations(server, together);
         let known = eliminate(equations.sums.clone(), equations.pads.clone(), equations.open.clone());
@@ -380,7 +383,7 @@ impl Anonymity {
         together.iter().try_for_each(|place| self.judge_repeat(server, &self.headers[place]))
     }
 
-    /// A server unblinds a repeat over exactly the crowd of its first round.
+    /// Checks that a server unblinds a repeat over exactly the anonymity set of its first round.
     fn judge_repeat(&self, server: &PeerId, trace: &Trace) -> Result<(), String> {
         let Some(first) = self.first_of(trace) else { return Ok(()) };
         let Some(crowd) = self.crowd(trace, server) else { return Ok(()) };
@@ -397,7 +400,7 @@ impl Anonymity {
         })
     }
 
-    /// What whoever has all servers but this one can write down.
+    /// The equations available to an adversary with all servers except `server`.
     fn equations(&self, server: &PeerId, together: &BTreeSet<Place>) -> Equations {
         let traces = || together.iter().map(|place| (*place, &self.headers[place]));
         let hidden = self.hidden(server, traces().map(|(_, trace)| trace));
@@ -432,7 +435,7 @@ impl Anonymity {
             {
                 known(Source::Partial(*server, *aggregate), place, pads, None);
             }
-            // Of several vectors of a client the first one is meant.
+            // If a client has made several vectors, the first one counts.
             let first = |client: PeerId| {
                 let envelope = trace.envelopes.iter().find(|envelope| envelope.client == client)?;
                 named.get(&(client, place, envelope.body)).copied()
@@ -444,8 +447,8 @@ impl Anonymity {
         Equations { sums, sources, vectors, pads, open, crowds }
     }
 
-    /// The pads between a server and honest clients, numbered from zero: what the others do not know, unless one of them
-    /// has made the same bytes.
+    /// Numbers the pads that the adversary does not know: those between `server` and honest clients, unless another
+    /// server or a Byzantine client has produced the same bytes.
     fn hidden<'a>(
         &self,
         server: &PeerId,
@@ -483,7 +486,7 @@ impl Anonymity {
         shown.collect::<Vec<_>>().join(" XOR ")
     }
 
-    /// The combination, for whoever wants to do the sum.
+    /// Lists the envelopes and partials that add up to `sum`, so that the attack can be reproduced.
     fn shown_sources(&self, equations: &Equations, sum: &Sum) -> String {
         let end = equations.open.end;
         let sources = sum.within(end..end + equations.sources.len()).map(|at| equations.sources[at - end]);

@@ -1,4 +1,6 @@
-//! A node names another one as what rounds wait for only if something was the matter with that one.
+//! The `blame` property: a stall report names another node only if that node had a fault.
+//!
+//! A violation reveals a wrong diagnosis, which would send an operator to a healthy machine.
 
 mod divergence;
 mod votes;
@@ -17,7 +19,8 @@ use self::votes::Votes;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
-/// The causes that say of whom they name that it is away, late, or lacks something. Others point to whoever knows more.
+/// The stall causes that accuse the named peers of being away, late or lacking something. Other causes name a peer only
+/// as a source of more information.
 const BLAMES: [&str; 10] = [
     "aggregator-away",
     "aggregator-unreachable",
@@ -31,21 +34,20 @@ const BLAMES: [&str; 10] = [
     "unsigned",
 ];
 
-/// How long a node that has just been started may be what others wait for.
+/// How long after its start a node may be blamed without a fault.
 const SETTLED: Duration = Duration::from_secs(60);
 
-/// How long a node that was frozen takes to read what has come meanwhile.
+/// How long a node needs after a freeze to process its queued input.
 const DAZED: Duration = Duration::from_secs(1);
 
-/// An operator who reads a status goes to the machine that it names. Where nothing ever happened to a node, nor to what
-/// connects it, there is nothing to find.
+/// Checks stall reports against the faults that were injected into each node and its links.
 ///
-/// A server that no longer follows the others' rounds describes a state of its own, so it may name no node at all.
+/// A server whose state has diverged from the others' may blame no node at all.
 ///
-/// Only simulations know all that happens to a node: a real machine may be slow for reasons of its own.
+/// Only a simulation can check this, because a real machine may be slow for unknown reasons.
 #[derive(Debug, Default)]
 pub struct Blame {
-    /// Since when each node runs; `None` once something has happened to it.
+    /// When each node first started, or `None` once it has had a fault.
     well: LiteMap<PeerId, Option<Time>>,
     /// Pairs of nodes whose settings have kept them from linking, as the first has reported.
     mismatched: BTreeSet<(PeerId, PeerId)>,
@@ -100,7 +102,7 @@ impl Property for Blame {
             ));
         }
         match seen {
-            // No cause is about a client. One names it only if its id was mistaken for that of a server, as in a pin.
+            // No cause concerns a client. It is named only if its id was mistaken for a server's, as in a pin.
             Seen::Started(_) if subject.role == Role::Client => {}
             Seen::Started(_) => {
                 self.well.entry(subject.peer).or_insert(Some(now));
@@ -108,7 +110,7 @@ impl Property for Blame {
             Seen::Exited { .. } | Seen::Killed | Seen::DiskLost | Seen::Hindered { .. } => {
                 self.well.insert(subject.peer, None);
             }
-            // Its operator has something to decide, and its status says so.
+            // The node waits for a decision of its operator, so others may name it.
             Seen::Fact(Fact::HeaderDeclined { reason: Refused::AggregatorNotConfigured, .. }) => {
                 self.well.insert(subject.peer, None);
             }
@@ -126,7 +128,7 @@ impl Property for Blame {
                 self.finalized.insert(subject.peer, end.round);
             }
             Seen::Fact(Fact::Stalled { .. }) if self.has_missed_rounds(&subject.peer) => {}
-            // A node that has a fault itself is no judge of others.
+            // A node that has a fault itself may misjudge others.
             Seen::Fact(Fact::Stalled { causes }) if self.faults.are_benign() && !is_hindered => {
                 self.cases += 1;
                 let blamed = causes.iter().filter(|stall| BLAMES.contains(&&*stall.cause));
@@ -177,7 +179,7 @@ mod tests {
         }
     }
 
-    /// A simulated server has run for so long.
+    /// The property after a simulated server has run for `time`.
     fn judge(time: Duration) -> Judge<Blame> {
         let mut judge = Judge::new(Blame::default());
         judge.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).expect("a key");

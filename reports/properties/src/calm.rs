@@ -1,4 +1,7 @@
-//! While nothing happens to anybody, rounds are finished and the leader stays.
+//! The `calm` property: without faults, rounds are finalized, the leader stays and servers remain linked.
+//!
+//! A violation reveals a bug that costs only time or messages, such as a spurious election or a needless timeout, which
+//! no safety property notices.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,26 +14,25 @@ use zipnet_facts::Fact;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
-/// How long after a trouble or a change its effects may last.
+/// How long the effects of a fault or a change may last.
 const SETTLED: Duration = Duration::from_secs(45);
 
-/// A round that is given up sooner than this costs little: somebody has come, or has a new key.
+/// A round that is abandoned sooner than this is tolerated: a node has joined or replaced its key.
 const AT_ONCE: Duration = Duration::from_secs(3);
 
-/// Most rules say what may not happen, whatever goes wrong. This one says what has to happen if nothing goes wrong, so it
-/// notices what only costs time and messages.
+/// Checks liveness in the periods without faults or membership changes.
 ///
-/// Only simulations know all that happens to a node.
+/// Only a simulation can check this, because it sees every fault.
 #[derive(Debug, Default)]
 pub struct Calm {
-    /// When something last happened to a node, or somebody came or went.
+    /// The time of the last fault, recovery or change.
     since: Time,
     faults: Faults,
     /// The nodes that report a stall.
     stalled: BTreeSet<usize>,
-    /// The newest round that somebody has seen opened, and when.
+    /// The newest round that any server has reported as opened, and when.
     opened: Option<(Round, Time)>,
-    /// The newest one that was opened while something was the matter. Clients wait long for what became of it.
+    /// The newest round that was open outside a calm period. Clients may report its outcomes much later.
     troubled: Round,
     /// The messages whose deadlines have passed, by node.
     expired: BTreeSet<(usize, RequestId)>,
@@ -77,7 +79,7 @@ impl Property for Calm {
                 | Fact::ClientBarred { .. }
                 | Fact::EvidenceRejected { .. }
                 | Fact::PeerRefused { .. }
-                // Whoever gets one gives up its key, and the open round with it.
+                // A server that installs a snapshot wipes its round key, which ends the open round.
                 | Fact::SnapshotInstalled { .. }
                 | Fact::Departing => self.since = now,
                 Fact::Stalled { .. } => {
@@ -148,7 +150,7 @@ mod tests {
     use super::super::sample::{Judge, header_digest, opened, peer, record, started};
     use super::*;
 
-    /// Nothing has happened for so long since two nodes were started.
+    /// The property after two nodes have run for `time` without a fault.
     fn judge(time: Duration) -> Judge<Calm> {
         let mut judge = Judge::new(Calm::default());
         judge.see("server-1", started()).expect("it starts");

@@ -1,4 +1,7 @@
-//! Every record names the digest of the record before it, and readers show them in this order.
+//! The `chain` property: every record names the digest of its predecessor, and readers show records in that order.
+//!
+//! A violation reveals a break in the hash chain, through which a reader that trusts one record could be shown a
+//! different history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,30 +13,30 @@ use zipnet_facts::{Fact, RoundEnd};
 use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
-/// So a reader who trusts one record cannot be shown another past.
+/// Checks each record against the newest one known in its log.
 ///
-/// A record that names another one than the newest that is known can be a broken chain, or there is a record between them
-/// that nobody told of. It is taken for broken where the latter cannot be: as long as everything is told; where the
-/// process that tells of it has told of the one before; and where the record that it names is known to be an older one.
+/// A record that names another predecessor may also follow a record that was never reported. It counts as a violation
+/// only if that is impossible: no facts are missing, or the same process has reported the preceding record, or the
+/// named predecessor is known to be older.
 #[derive(Debug, Default)]
 pub struct ChainOfRecords {
-    /// By log: the digest of each record that was told of.
+    /// By log: the digest of each reported record.
     known: LiteMap<LogId, BTreeMap<Round, Digest>>,
-    /// By record: the one before it, as it was told first.
+    /// By record: its predecessor, as first reported.
     links: Recent<Digest, Digest>,
-    /// By node: the log and, if its process has told of one and nothing is missing since, the round of its last record.
+    /// By node: the log and round of the last record that its process has reported, unless facts are missing since.
     told: LiteMap<usize, (LogId, Round)>,
-    /// Nodes whose processes were started by whoever watches.
+    /// The nodes whose start was observed.
     started: BTreeSet<usize>,
     /// By reader: the rounds whose records it has shown, in the log of the last one.
     shown: LiteMap<usize, (LogId, BTreeSet<Round>)>,
-    /// Something was not told: it was lost, or the process was there before the watch.
+    /// Whether facts are missing, because they were lost or a process started before the observation did.
     missing: bool,
     cases: u64,
 }
 
 impl ChainOfRecords {
-    /// A record is shown, perhaps for the second time, when it is confirmed.
+    /// Checks the order in which a reader shows records. It may show a record again when that is confirmed.
     fn shown(&mut self, subject: &Subject, log: LogId, round: Round) -> Result<(), String> {
         let Some((of, shown)) = self.shown.get_mut(&subject.node) else { return Ok(()) };
         if *of != log {
@@ -61,7 +64,7 @@ impl ChainOfRecords {
         let known = self.known.entry(end.log).or_default();
         let (last, before) =
             known.last_key_value().map(|(round, digest)| (*round, *digest)).unwrap_or_default();
-        // Whoever applies a record first has applied all before it; the others are compared by `agreement`.
+        // The first server to apply a record has applied all earlier ones. `agreement` compares later reports.
         if end.round <= last {
             known.entry(end.round).or_insert(end.record);
             return Ok(());
@@ -105,7 +108,7 @@ impl Property for ChainOfRecords {
                 self.shown.insert(subject.node, Default::default());
             }
         }
-        // What a liar has told is no record before another one.
+        // A record that a Byzantine node has reported does not count as a predecessor.
         if seen.begins() || subject.liar {
             self.told.remove(&subject.node);
         }
@@ -115,14 +118,14 @@ impl Property for ChainOfRecords {
                 self.missing = true;
             }
             Some(Fact::RecordSeen { log, round, .. }) => return self.shown(subject, *log, *round),
-            // What these stand for is not told one by one.
+            // After these, the node skips records without reporting them.
             Some(Fact::Restored { .. } | Fact::SnapshotInstalled { .. } | Fact::LogYielded { .. }) => {
                 self.told.remove(&subject.node);
             }
             Some(Fact::LogStarted { log }) if !subject.liar => {
                 self.told.insert(subject.node, (*log, Round::default()));
             }
-            // A round may be finished before any server takes part again, so that all of them only read of it.
+            // A round may be finalized while all servers restart, so that they report it only during replay.
             Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) if !subject.liar => {
                 self.missing |= !self.started.contains(&subject.node);
                 return self.judge(subject, end);
@@ -155,7 +158,7 @@ mod tests {
     use super::super::sample::{Judge, again, lines_lost, log_started, record, started};
     use super::*;
 
-    /// Of processes that were all started by whoever watches.
+    /// The property after it has observed the start of both servers.
     fn judge() -> Judge<ChainOfRecords> {
         let mut judge = Judge::new(ChainOfRecords::default());
         for name in ["server-1", "server-2"] {
@@ -197,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_round_that_is_only_read_of_is_a_link() {
-        // All servers were started again after its last entry was written and before it was applied.
+        // All servers restarted after the round's last entry was written and before it was applied.
         let mut judge = judge();
         let first = record(1, Digest::default());
         judge.fact("server-1", again(first.finalized())).expect("nobody has seen it happen");
@@ -231,7 +234,7 @@ mod tests {
         gap.fact("server-1", record(1, Digest::default()).finalized()).expect("the first");
         gap.fact("server-1", lines_lost()).expect("a gap");
         gap.fact("server-1", record(3, Digest([1; 32])).finalized()).expect("the second is not known");
-        // A liar's record is not believed.
+        // A Byzantine server's record is ignored.
         let mut liar = judge();
         liar.fact("server-1", record(1, Digest::default()).finalized()).expect("the first");
         liar.lie("server-1", record(2, Digest([1; 32])).finalized()).expect("a lie");
@@ -250,15 +253,15 @@ mod tests {
 
     #[test]
     fn a_chain_that_is_broken_behind_a_gap_is_a_violation() {
-        // The process has told of the one before.
+        // The process has reported the preceding record.
         let mut follows = Judge::new(ChainOfRecords::default());
         follows.fact("server-1", record(7, Digest([1; 32])).finalized()).expect("the sixth is not known");
         follows.fact("server-1", record(8, Digest([1; 32])).finalized()).expect_err("it forgets the seventh");
-        // It has told of how the log began.
+        // The process has reported the start of the log.
         let mut begins = Judge::new(ChainOfRecords::default());
         begins.fact("server-1", log_started(1)).expect("a log");
         begins.fact("server-1", record(2, Digest([1; 32])).finalized()).expect_err("there was none before");
-        // What it names is older than the newest.
+        // The named predecessor is older than the newest record.
         let mut older = judge();
         let first = record(1, Digest::default());
         let second = record(2, first.0.digest());

@@ -1,4 +1,7 @@
-//! A finished round has the signature and the partial of every server of its roster, and they sign its record.
+//! The `complete-roster` property: a finalized round has the header signature and the partial of every server in its
+//! roster, and all of them sign its record.
+//!
+//! A violation reveals that a round can bypass a server, which may be the only honest one.
 
 use std::collections::BTreeSet;
 
@@ -10,22 +13,22 @@ use zipnet_facts::{Fact, RoundEnd};
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
-/// As long as one server of the roster is honest, nobody can unblind without it: so nobody may, and a partial that was
-/// made for something else does not count.
+/// Checks each finalized round against its roster. A partial made for another header or aggregate does not count.
 #[derive(Debug, Default)]
 pub struct CompleteRoster {
     /// By server: its open round.
     open: LiteMap<usize, Open>,
     /// By server: records that lack signatures.
     unsigned: LiteMap<usize, Vec<Unsigned>>,
-    /// When each server was last interrupted, if whoever starts it shows when: a log alone may begin late.
+    /// When each server was last interrupted. A server is listed only if its start was observed, because a journal may
+    /// begin late.
     interrupted: LiteMap<PeerId, Time>,
     faults: Faults,
     liars: bool,
     cases: u64,
 }
 
-/// A log takes signatures under so many of its newest records.
+/// A log accepts signatures for this many of its newest records.
 const ROUNDS_TO_SIGN: u32 = 8;
 
 /// A record that not all of its roster have signed.
@@ -34,11 +37,11 @@ struct Unsigned {
     record: Digest,
     round: Round,
     servers: BTreeSet<PeerId>,
-    /// Further rounds that all of them have finished.
+    /// How many rounds these servers have finalized since.
     since: u32,
 }
 
-/// What a server has told of a round since it was opened.
+/// What a server has reported about a round since its opening.
 #[derive(Debug)]
 struct Open {
     at: Time,
@@ -55,7 +58,7 @@ impl CompleteRoster {
         aggregate: &Digest,
         server: &PeerId,
     ) -> Result<(), String> {
-        // A server that learnt of the round from a snapshot has not told of its opening.
+        // A server that learned of the round from a snapshot has not reported its opening.
         let Some(open) = self.open.get_mut(&subject.node) else { return Ok(()) };
         open.partials.insert(*server);
         let counts = open.header == *header && open.aggregate.is_none_or(|applied| applied == *aggregate);
@@ -92,8 +95,9 @@ impl CompleteRoster {
         }
     }
 
-    /// Takes note of a record that `subject` had its part in. Whoever was interrupted since the round was opened may not
-    /// sign: it may have had to take from others what came in between.
+    /// Expects the roster to sign a record that `subject` has finalized, and checks that no earlier one is overdue. A
+    /// server that was interrupted during the round is excused, because it may have taken entries from a peer's
+    /// snapshot.
     fn await_signatures(&mut self, subject: &Subject, end: &RoundEnd) -> Result<(), String> {
         let unsigned = self.unsigned.entry(subject.node).or_default();
         for record in unsigned.iter_mut() {
@@ -118,7 +122,7 @@ impl CompleteRoster {
         Ok(())
     }
 
-    /// A server stops, starts, or misses something: it may never sign what is unsigned now.
+    /// Excuses a server that stops, starts or misses entries: it may never sign the records that are still unsigned.
     fn interrupt(&mut self, now: Time, subject: &Subject, is_shown: bool) {
         if is_shown || self.interrupted.contains_key(&subject.peer) {
             self.interrupted.insert(subject.peer, now);
@@ -153,7 +157,7 @@ impl Property for CompleteRoster {
         if misses || matches!(seen, Seen::Exited { .. } | Seen::Killed | Seen::DiskLost) {
             self.interrupt(now, subject, matches!(seen, Seen::Started(_)));
         }
-        // Its signatures may not get through for as long as it is hindered.
+        // Its signatures may not get through while the fault lasts.
         if self.faults.see(now, subject, seen) || matches!(seen, Seen::Hindered { over: false }) {
             self.interrupt(now, subject, false);
         }
@@ -288,7 +292,7 @@ mod tests {
         assert_eq!(judge.cannot_tell(), None);
     }
 
-    /// Rounds that one server tells of, without a word of further signatures.
+    /// Makes one server report these rounds as finalized, and none as confirmed.
     fn unsigned(
         judge: &mut Judge<CompleteRoster>,
         rounds: core::ops::RangeInclusive<u64>,
@@ -304,7 +308,7 @@ mod tests {
         Ok(())
     }
 
-    /// Both servers run.
+    /// The property after both servers have started.
     fn running() -> Judge<CompleteRoster> {
         let mut judge = Judge::new(CompleteRoster::default());
         for server in ["server-1", "server-2"] {

@@ -1,4 +1,7 @@
-//! A client seals only for a roster that has signed, and that it has a reason to trust.
+//! The `consent` property: a client seals only for a roster that has signed the header and that it has reason to trust.
+//!
+//! A violation reveals a missing check in the client, through which an aggregator could present a roster without an
+//! honest server.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,14 +15,16 @@ use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject};
 
-/// `anonymity` asks what a round gives away if one server of its roster is honest. This asks whether the client could count on
-/// that: every server has signed, its pins are among them, and a client that was told no floor has lost no server without a
-/// farewell. It also seals in rising rounds only, and writes only where its cadence says.
+/// Checks the premise of `anonymity`: that the client could count on an honest server in the roster.
+///
+/// Every server must have signed the header, and the roster must contain the client's pins. Unless the client has a
+/// server floor, the roster may shrink only by servers that have announced their retirement. The client must also seal
+/// in ascending rounds, and write only in those that its cadence allows.
 #[derive(Debug, Default)]
 pub struct Consent {
     clients: LiteMap<usize, Client>,
     signed: BTreeSet<(Digest, PeerId)>,
-    /// Whoever deviates may sign without saying so.
+    /// The Byzantine nodes, which may sign without reporting it.
     liars: BTreeSet<PeerId>,
     farewells: BTreeSet<PeerId>,
     cases: u64,
@@ -62,7 +67,7 @@ impl Consent {
         {
             return Err(format!("after it has sealed in {last}"));
         }
-        // A repeat holds what its first round did.
+        // A repeat carries the message of its first round, so the cadence does not apply.
         if writes && header.repeat.is_none() && !header.round.0.is_multiple_of(client.cadence.max(1).into()) {
             return Err(format!("a message, although its cadence is {}", client.cadence));
         }
@@ -141,7 +146,7 @@ mod tests {
     use super::super::sample::{Judge, header, header_digest, peer, subject};
     use super::*;
 
-    /// These servers have signed the headers of the first rounds.
+    /// The property after these servers have signed the headers of rounds 1 and 2.
     fn signed_by(servers: &[&str]) -> Judge<Consent> {
         let mut judge = Judge::new(Consent::default());
         for (server, round) in servers.iter().flat_map(|server| [(server, 1), (server, 2)]) {

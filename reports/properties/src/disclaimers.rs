@@ -1,4 +1,8 @@
-//! A server disclaims a round only if it gave no partial in it, and gives none afterwards.
+//! The `disclaimers` property: a server that disclaims a round (signs an abort) gives no partial in it, before or
+//! after.
+//!
+//! A client seals a message again once the whole roster has disclaimed its round. A false disclaimer could make both
+//! rounds readable, which allows an intersection attack.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +13,7 @@ use zipnet_facts::Fact;
 use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
-/// Clients seal a message again because the whole roster has disclaimed the round in which it was. One false disclaimer,
-/// and both rounds can be read and compared. It binds the server and not its process: a restart takes nothing back.
+/// Compares each server's disclaimers with its partials. A disclaimer binds the server across restarts.
 #[derive(Debug, Default)]
 pub struct Disclaimers {
     /// By server and header: whether it has made a partial, and whether it has disclaimed the round.
@@ -34,7 +37,7 @@ impl Property for Disclaimers {
         }
         let (server, round, header, is_partial) = match seen.fact() {
             Some(Fact::PartialMade { round, header, .. }) => (subject.peer, round, header, true),
-            // A server's own log need not admit it.
+            // Other servers' reports count too, because the server's own journal may omit the partial.
             Some(Fact::PartialApplied { round, header, server, .. }) if !self.byzantine.contains(server) => {
                 (*server, round, header, true)
             }

@@ -1,4 +1,7 @@
-//! What a server has acknowledged survives its crash.
+//! The `durability` property: what a server has acknowledged survives its crash.
+//!
+//! A violation reveals a missing sync or a reused store id, through which Raft could lose a committed entry or count a
+//! second vote in one term.
 
 use std::collections::BTreeSet;
 
@@ -9,17 +12,17 @@ use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject};
 
-/// A server whose disk was not lost comes back with every log entry that it has acknowledged, and with its last vote.
+/// Checks that a server with an intact disk restarts with every log entry that it has acknowledged, and its last vote.
 #[derive(Debug, Default)]
 pub struct Durability {
     store: LiteMap<PeerId, StoreId>,
-    /// The last entry that each has acknowledged. Entries are counted from zero, so none is not the same as zero.
+    /// The last entry that each store has acknowledged. Indexes start at zero, so `None` differs from `Some(0)`.
     acknowledged: LiteMap<(PeerId, StoreId), Option<u64>>,
     /// The last term in which each has voted.
     voted: LiteMap<(PeerId, StoreId), u64>,
-    /// What stood on disks that are gone: whoever comes back under such a name has forgotten what it voted.
+    /// The stores whose disks were lost. A server that returns with such a store id has forgotten its votes.
     lost: BTreeSet<(PeerId, StoreId)>,
-    /// Entries were acknowledged.
+    /// Whether any server has reported an acknowledgment.
     told: bool,
     cases: u64,
 }
@@ -92,7 +95,7 @@ impl Property for Durability {
             Some(Fact::SnapshotInstalled { index }) => self.acknowledge(peer, |last| last.max(Some(*index))),
             // Entries that the leader replaced were never committed.
             Some(Fact::Truncated { after }) => self.acknowledge(peer, |last| last.min(*after)),
-            // Entries may have been replaced, and the disk by another one.
+            // During the gap, entries or even the disk may have been replaced.
             Some(Fact::LinesLost { .. }) => {
                 self.acknowledged.retain(|(owner, _), _| *owner != peer);
                 self.store.remove(&peer);

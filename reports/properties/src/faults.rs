@@ -1,4 +1,4 @@
-//! Which faults are active, for the properties that judge only what happens without them.
+//! Tracks the active faults, for the properties that apply only in their absence.
 
 use core::time::Duration;
 
@@ -8,10 +8,10 @@ use zipnet_core::types::time::Time;
 
 use super::{Seen, Subject};
 
-/// Follows what is done to nodes.
+/// The faults that have been injected into nodes.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
-    /// Only a simulation shows every fault, and has one clock for all nodes.
+    /// Whether this is a simulation, which alone shows every fault and has one clock for all nodes.
     pub(super) simulated: bool,
     /// Some node is or was Byzantine.
     pub(super) byzantine: bool,
@@ -36,7 +36,7 @@ impl Faults {
                     self.active.insert(subject.node, who).is_none()
                 }
             }
-            // It may have a new identity.
+            // A restarted node may have another identity.
             Seen::Started(_) => {
                 self.active.entry(subject.node).and_modify(|known| *known = who);
                 false

@@ -1,4 +1,7 @@
-//! Every round key is drawn once, and used no longer than it may be.
+//! The `fresh-keys` property: every round key is unique, is replaced on time, and is needed to compute its pads.
+//!
+//! A violation reveals a loss of forward secrecy, which depends on erasing each key when it is replaced or its process
+//! ends.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -10,21 +13,20 @@ use zipnet_core::types::time::Time;
 
 use super::{Property, Seen, Subject};
 
-/// How long work with a key may take that began in time.
+/// The grace period for work that began before its key expired.
 const WORK: Duration = Duration::from_secs(5);
 
-/// Round keys are forgotten when they are replaced or their process ends, and only so is a past round closed for good. A
-/// key that comes back was kept, or derived from something that lives longer; one that is not replaced opens every round since
-/// it was drawn.
+/// Checks the uniqueness and age of round keys. A key that reappears was stored, or derived from a longer-lived secret.
+/// A key that is never replaced exposes every round since it was generated.
 #[derive(Debug, Default)]
 pub struct FreshKeys {
-    /// Who drew each.
+    /// The node that generated each key.
     drawn: BTreeMap<PublicKey, String>,
-    /// When the present key of each node was drawn, and how long it may be used.
+    /// When each node's current key was generated, and how long it may be used.
     ages: LiteMap<usize, (Time, Option<Duration>)>,
-    /// Whose clock has drifted since then, and whether that is over.
+    /// The nodes whose clocks have drifted since then, and whether the drift has ended.
     drifting: LiteMap<usize, bool>,
-    /// What the pads of the last vector began with.
+    /// The first bytes of each pad in the last vector.
     pads: Vec<[u8; Mixed::HEAD]>,
 }
 
@@ -54,7 +56,7 @@ impl Property for FreshKeys {
                     ));
                 }
             }
-            // The age of a key is told by that clock.
+            // The node measures the age of its key with the drifting clock.
             Seen::Drifts { over } => {
                 self.drifting.insert(subject.node, over);
             }

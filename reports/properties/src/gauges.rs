@@ -1,4 +1,7 @@
-//! The gauges of a server show what it holds.
+//! The `gauges` property: a server's gauges match its state.
+//!
+//! Gauges are computed from the facts that a node reports, while its status is read from its state. A violation reveals
+//! a missing or miscounted fact, through which alerts would disagree with the status that operators see.
 
 use litemap::LiteMap;
 use zipnet_core::types::time::Time;
@@ -8,10 +11,10 @@ use super::{Property, Seen, Subject};
 /// A gauge may lag for a moment, but not for this many seconds.
 const LAG_S: u64 = 8;
 
-/// Gauges are made of what a node reports, and a status of what it holds. Alerts go by the one, operators by the other.
+/// Checks that no gauge differs from the server's state for long, and that no query gets an impossible answer.
 #[derive(Debug, Default)]
 pub struct Gauges {
-    /// What each gauge showed and should have shown when it was read last, and since when.
+    /// By node and gauge: the last shown and true values, and since when both are unchanged.
     read: LiteMap<(usize, &'static str), ([u64; 2], Time)>,
     cases: u64,
 }

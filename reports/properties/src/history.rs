@@ -1,9 +1,8 @@
-//! Finds the events that a violation is about.
+//! Finds the events that explain a violation.
 //!
-//! A new instance of the property is shown fewer and fewer of the earlier events, as long as it reports the same violation. What
-//! is left is what the violation needs. A property that needs more than facts, such as pads or the steps of a state machine,
-//! cannot be shown the past again: for these, the node's last lines about the round or the peers that the violation names are
-//! listed.
+//! Ever smaller subsets of the earlier events are replayed to a fresh instance of the property, as long as it reports
+//! the same violation. A property that needs more than facts, such as pads or the steps of a state machine, cannot be
+//! replayed. For those, the node's last lines about the rounds or peers that the violation names are listed instead.
 
 use std::collections::VecDeque;
 
@@ -16,7 +15,7 @@ use super::{Property, Seen, Start, Subject};
 /// How many observations are kept: about half an hour of a small instance.
 const KEPT: usize = 50_000;
 
-/// How many observations the search may show to the property in all.
+/// The most observations that one search may replay in total.
 const EFFORT: usize = 30_000_000;
 
 /// The most events that are listed, and how many of a node's last lines.
@@ -112,7 +111,7 @@ impl History {
         about.retain(|it| !it.is_setup());
         about.extend(last);
         about.drain(..about.len().saturating_sub(most));
-        // No property needs to see a crash between two votes, but it is the reason for the second one.
+        // No property needs the crash between two votes, but it explains the second vote.
         let nodes: Vec<_> = about.iter().map(|it| (self.subjects[it.subject].node, it.event)).collect();
         let crashes = self.kept.iter().filter(|it| {
             matches!(it.what, What::Other(Seen::Killed | Seen::DiskLost, _))
@@ -164,7 +163,7 @@ impl Observation {
     }
 }
 
-/// Leaves out ever smaller runs of items while the rest still `fails`. The last item stays.
+/// Removes ever shorter runs of items while the rest still `fails` (delta debugging). The last item is always kept.
 fn needed<T: Copy>(mut items: Vec<T>, fails: impl Fn(&[T]) -> bool) -> Vec<T> {
     let (mut width, mut effort) = (items.len(), 0);
     while width > 1 {

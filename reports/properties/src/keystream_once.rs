@@ -1,4 +1,6 @@
-//! No pad masks two different vectors, and none enters two partials.
+//! The `keystream-once` property: no pad masks two different vectors, and none enters two partials.
+//!
+//! A violation reveals keystream reuse: the XOR of the two results would cancel the pad and expose a client's vector.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +13,10 @@ use zipnet_facts::Fact;
 use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
-/// A pad is a function of client, server and header. So a client seals one vector per header, a server unblinds one
-/// aggregate per header, and a header is never made again: its nonce is fresh.
+/// Checks that a client seals one vector per header, a server unblinds one aggregate per header, and every header has a
+/// fresh nonce. That suffices because a pad is a function of client, server and header.
 ///
-/// Facts tell how often a process has sealed. Its vectors and the nonces of headers show where keyrings are seen.
+/// Facts show how often a process has sealed. Vectors and nonces are checked only where keyrings can be observed.
 #[derive(Debug, Default)]
 pub struct KeystreamOnce {
     /// By client: the headers under which its process has sealed.
@@ -50,7 +52,7 @@ impl KeystreamOnce {
                 subject.name
             ));
         }
-        // A partial is told of.
+        // Partials are checked through their facts.
         if let Mixture::Envelope { .. } = mixed.what {
             let vector = *blake3::hash(mixed.body).as_bytes();
             if *self.vectors.entry((subject.peer, mixed.digest)).or_insert(vector) != vector {
@@ -61,7 +63,8 @@ impl KeystreamOnce {
     }
 }
 
-/// Whether a block of the cipher is zero, or is the first one again. Under its pads, a vector is nearly all zeros.
+/// Whether a cipher block is zero or repeats the first one. Plaintext vectors are mostly zeros, so that indicates a pad
+/// that is too short or periodic.
 fn repeats_itself(vector: &[u8]) -> bool {
     let (blocks, _) = vector.as_chunks::<16>();
     let mut blocks = blocks.iter().map(|block| u128::from_le_bytes(*block));
@@ -79,7 +82,7 @@ impl Property for KeystreamOnce {
     }
 
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        // Another process has other keys.
+        // Each process has its own round keys.
         if seen.begins() || seen.is_gap() {
             self.sealed.remove(&subject.node);
         }
@@ -102,7 +105,7 @@ impl Property for KeystreamOnce {
             {
                 return Err(format!("{} unblinded two aggregates under the header of {round}", subject.name));
             }
-            // A server's own log need not admit it.
+            // Other servers' reports count too, because the server's own journal may omit the partial.
             Some(Fact::PartialApplied { header, aggregate, round, server, .. })
                 if !self.byzantine.contains(server) =>
             {

@@ -1,50 +1,50 @@
-//! What must hold wherever nodes run, judged by what they tell while it goes on.
+//! The safety and liveness properties of zipnet, checked while nodes run.
 //!
-//! One set for simulations, for runs on real processes and for whoever reads journals. A property sees what nodes tell,
-//! in the order in which each told it, and what is done to them; it never knows which defect is built in. It judges by
-//! facts wherever these suffice, so that it means the same everywhere. What no fact tells (the vectors that keyrings mix,
-//! whole records, in which envelope a message is) is shown where somebody can show it. A property that has seen nothing to
-//! judge by says so: that is not the same as holding.
+//! Simulations, runs of real processes and audits of journals all use this set. A property sees the facts that each
+//! node reports, in that node's order, and the faults that are injected. It never knows which defect is planted. It
+//! relies on facts wherever they suffice, so that it means the same in every setting. What no fact reveals (the vectors
+//! that keyrings mix, whole records, which envelope holds a message) is supplied where it can be observed. A property
+//! that has seen nothing to check says so, which differs from holding.
 //!
-//! **What is missing proves nothing.** Where facts of a process are missing (whoever reads was too slow, or begins late, or
-//! the process was killed before its last lines were written), whoever shows the others shows [`Fact::LinesLost`] in their
-//! place, and nobody is accused by the gap. Facts of level trace may be left out without a word, as long as all of a kind
+//! **Missing facts prove nothing.** Facts can be missing because their reader was too slow or started late, or because
+//! a process was killed before its last lines were written. The caller must then supply [`Fact::LinesLost`] in their
+//! place, and the gap causes no violation. Facts of level trace may be omitted silently, as long as all facts of a kind
 //! are.
 //!
-//! A [`Watch`] holds them all. One file each:
+//! A [`Watch`] runs all the properties. Each has its own module:
 //!
-//! | name | file | judged by |
+//! | name | file | based on |
 //! | --- | --- | --- |
 //! | `complete-roster` | [`complete_roster`] | facts |
 //! | `participant-floor` | [`participant_floor`] | facts |
 //! | `round-numbers` | [`round_numbers`] | facts |
-//! | `keystream-once` | [`keystream_once`] | facts; more by what is mixed |
+//! | `keystream-once` | [`keystream_once`] | facts; also mixed vectors if available |
 //! | `chain` | [`chain_of_records`] | facts |
 //! | `agreement` | [`agreement`] | facts |
-//! | `validity` | [`validity`] | what is mixed, and whole records |
+//! | `validity` | [`validity`] | mixed vectors, and whole records |
 //! | `durability` | [`durability`] | facts, also those of level trace |
-//! | `one-leader` | [`one_leader`] | facts; more by those of level trace |
-//! | `anonymity` | [`anonymity`] | what is mixed, facts, and the steps of clients |
-//! | `receipts` | [`receipts`] | facts; more by what is mixed and signed, and whole records |
+//! | `one-leader` | [`one_leader`] | facts; also those of level trace if available |
+//! | `anonymity` | [`anonymity`] | mixed vectors, facts, and the steps of clients |
+//! | `receipts` | [`receipts`] | facts; also mixed vectors, signatures and whole records if available |
 //! | `disclaimers` | [`disclaimers`] | facts |
 //! | `fresh-keys` | [`fresh_keys`] | the keys that are drawn |
-//! | `slots` | [`slots`] | what is mixed, the lots that are drawn, and whole records |
+//! | `slots` | [`slots`] | mixed vectors, the lots that are drawn, and whole records |
 //! | `votes` | [`votes`] | facts |
 //! | `manners` | [`manners`] | facts |
 //! | `admitted-images` | [`admitted_images`] | facts, and which images nodes run and admit |
-//! | `blame` | [`blame`] | facts, and all that happens to nodes |
-//! | `participation` | [`participation`] | facts, and all that happens to nodes |
-//! | `calm` | [`calm`] | facts, and all that happens to nodes |
-//! | `consent` | [`consent`] | facts, what is mixed, and what clients insist on |
+//! | `blame` | [`blame`] | facts, and every fault |
+//! | `participation` | [`participation`] | facts, and every fault |
+//! | `calm` | [`calm`] | facts, and every fault |
+//! | `consent` | [`consent`] | facts, mixed vectors, and the settings of clients |
 //! | `gauges` | [`gauges`] | metrics, and what servers hold |
 //! | `model` | [`model`] | each step of a machine, and what disks hold |
-//! | `pace` | [`pace`] | facts, and all that happens to nodes |
-//! | `links` | [`links`] | facts, each step of a machine, and all that happens to nodes |
+//! | `pace` | [`pace`] | facts, and every fault |
+//! | `links` | [`links`] | facts, each step of a machine, and every fault |
 //! | `reading` | [`reading`] | what readers deliver and save, and the operators' statements |
-//! | `no-mixed-groups` | [`no_mixed_groups`] | facts, and who was started in which group |
+//! | `no-mixed-groups` | [`no_mixed_groups`] | facts, and the group of each server |
 //! | `never-unblinded` | [`never_unblinded`] | facts |
 //!
-//! The last two are on where somebody names them.
+//! The last two are optional: see [`Named`].
 #![forbid(unsafe_code)]
 
 pub mod admitted_images;
@@ -102,141 +102,141 @@ use zipnet_core::wire::broadcast::Contents;
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
-/// A node as a property knows it. A restart keeps it, a fresh identity does not.
+/// The node that an observation concerns. It stays the same across restarts, but not across a change of identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subject {
-    /// Its place among the nodes that are watched.
+    /// Its index among the observed nodes.
     pub node: usize,
-    /// As scenarios or operators call it.
+    /// Its name in the scenario, or the name that its operator uses.
     pub name: String,
-    /// Who it is.
+    /// Its identity.
     pub peer: PeerId,
-    /// What it is.
+    /// Its role in the protocol.
     pub role: Role,
-    /// Whether it deviates on purpose: what it says about itself proves nothing.
+    /// Whether it is Byzantine, in which case its reports about itself prove nothing.
     pub liar: bool,
 }
 
-/// Something that a property sees.
+/// An observation that is passed to the properties.
 #[derive(Clone, Copy, Debug)]
 pub enum Seen<'a> {
-    /// A node tells something. All that a real process or a journal gives.
+    /// The node reports a fact. This is all that a real process or a journal provides.
     Fact(&'a Fact),
     /// A node's keyring has made a vector.
     Mixed(&'a Mixed<'a>),
-    /// A node's keyring has made a bundle for the round key that it drew, and this is the public half.
+    /// The public half of a round key for which the node's keyring has made a bundle.
     Drawn(&'a PublicKey),
     /// A server's keyring has signed the record with this digest.
     Signed(&'a Digest),
-    /// A client has sealed this request of its publisher. No fact tells whether a message is in an envelope.
+    /// A client has sealed a request of its publisher. No fact reveals whether an envelope holds a message.
     Sealed {
-        /// Which.
+        /// The request whose message is in the envelope.
         request: RequestId,
-        /// Digest of the header under which.
+        /// The digest of the envelope's header.
         header: Digest,
     },
-    /// Somebody who has all of this client but its memory has sealed under the same header, right after it.
+    /// An attacker that has everything of this client but its memory has sealed under the same header, right after it.
     PadsGuessed(&'a Mixed<'a>),
-    /// And has drawn a slot for that, or a lot in this [`slots::section`].
+    /// That attacker has drawn a slot, or a lot in this [`slots::section`].
     SlotGuessed {
-        /// Digest of the header.
+        /// The digest of the header.
         header: Digest,
-        /// Which.
+        /// The guessed slot or section.
         slot: u32,
     },
-    /// What the operator of a client that has just begun asks of it.
+    /// The settings with which a client has just started.
     Insists {
         /// The servers that must be in every roster.
         pins: &'a BTreeSet<PeerId>,
         /// Messages go into rounds whose number is a multiple of this.
         cadence: u32,
     },
-    /// The descriptor of a process that has just begun.
+    /// The descriptor with which a process has just started.
     Described {
-        /// Its statements.
+        /// The operators' statements in the descriptor.
         operators: &'a Operators,
         /// The servers that the node's own settings pin.
         pins: &'a BTreeSet<PeerId>,
     },
-    /// A reader's application has got or done something.
+    /// A reader's application has received or done something.
     Read(&'a reading::Read<'a>),
     /// An operator has signed this statement.
     Declared(&'a Statement),
-    /// What the operator of a server that has just begun asks of it as a leader.
+    /// The round timing with which a server has just started, and which it applies as the leader.
     Paces {
-        /// From one opening to the next.
+        /// The time from one opening to the next.
         period: Duration,
-        /// From an opening until the round is given up.
+        /// The time from an opening until the round is abandoned.
         deadline: Duration,
     },
     /// A server's operator allows only these servers from now on.
     AllowsServers(&'a BTreeSet<PeerId>),
     /// The node's `ZIPNET_STRANGERS_MAX` has no room for all nodes of the scenario.
     Cramped,
-    /// A process that has just begun lets peers without attestation evidence read.
+    /// A process that has just started lets peers read without attestation evidence.
     ExemptsReaders,
     /// The publisher's deadline for this message has passed.
     Expires(RequestId),
-    /// Something was done with the node's machine.
+    /// A step of the node's state machine.
     Step(Step<'a>),
-    /// A server gives its vote, or follows a leader.
+    /// A server grants its vote, or acknowledges a leader.
     Acknowledges {
-        /// In this term.
+        /// The Raft term.
         term: u64,
-        /// It has the log up to this entry.
+        /// The index of the last log entry that it acknowledges.
         index: Option<u64>,
     },
     /// A server sends its signature of a record.
     Vouches {
-        /// The digest.
+        /// The digest of the record.
         record: Digest,
     },
     /// What is on a server's disk at this moment.
     Stored(&'a model::Stored),
     /// A server has opened a log with the store id that it has as one of its founders.
     Founds {
-        /// Its list of former voters says that this id is taken.
+        /// Whether its list of former voters marks this id as used.
         is_recorded: bool,
     },
-    /// A gauge of a server was read, and the server was asked at the same time.
+    /// A server's gauge was read, and its state was queried at the same time.
     Gauge {
-        /// Which.
+        /// The name of the gauge.
         name: &'static str,
-        /// Its value.
+        /// The value of the gauge.
         shown: u64,
-        /// What the server said.
+        /// The value according to the server's state.
         held: u64,
     },
     /// The leader's operator asks it to hand over to another server.
     HandsOver,
-    /// The node has answered an operator's query with this, which cannot be right.
+    /// The node has given an impossible answer to an operator's query. The text describes it.
     Misreports(&'static str),
     /// The node's monotonic clock changes its speed.
     Drifts {
-        /// It is right again.
+        /// Whether the clock has returned to its normal speed.
         over: bool,
     },
     /// The round that a server is about to report as opened is a repeat.
     OpensRepeat(Round),
-    /// A node has this record, and this is the whole of it.
+    /// The full contents of a record that the node holds.
     Record(&'a Record),
-    /// A process that has just begun runs this image; `None` if it runs none, or none that evidence could prove.
+    /// The image that a process has just started with.
     Runs {
-        /// Its name.
+        /// The name of the image, or `None` if the process runs no image that it could attest.
         image: Option<&'a str>,
     },
-    /// A node was given a release manifest that admits these images, the newest one of all that it was given.
+    /// The node was given a release manifest. This describes the newest of all that it has been given.
     Admits {
-        /// Their names.
+        /// The names of the admitted images.
         images: &'a BTreeSet<String>,
-        /// Whether clients have to show evidence as well.
+        /// Whether clients must attest too.
         clients: bool,
     },
-    /// A process of the node begins. Shown by whoever starts the processes, and before anything that the process tells.
+    /// A process of the node starts. The harness reports this before any fact of that process.
     Started(Start),
-    /// From here on, the node deviates on purpose.
+    /// From here on, the node is Byzantine.
     Deviates,
-    /// From here on, the node also says again what was said before, or what nobody has signed. In everything else it is honest.
+    /// From here on, the node also replays old messages or sends unsigned ones. It is otherwise honest.
     Repeats,
     /// The process ended by itself.
     Exited {
@@ -245,33 +245,32 @@ pub enum Seen<'a> {
     },
     /// The process or the whole machine was stopped from outside. Synced data survives.
     Killed,
-    /// The node's disk was emptied or set back on purpose: what was on it is gone.
+    /// The node's disk was deliberately wiped or rolled back.
     DiskLost,
     /// The node has failed to read or write one of its small files.
     FileFailed,
-    /// The node, its disk, its clock or what connects it is slowed down, stopped or changed, or is no longer. Shown by
-    /// simulations only.
+    /// A fault that affects the node, its disk, its clock or its links begins or ends. Only simulations report this.
     Hindered {
-        /// Nothing is the matter with the node itself from here on.
+        /// Whether the node itself is free of faults from here on.
         over: bool,
     },
 }
 
-/// How a process begins.
+/// The settings with which a process starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Start {
-    /// The group that its committee secret makes; servers only.
+    /// The group derived from its committee secret; servers only.
     pub group: Option<GroupId>,
     /// How long a round key of this process may be used, if that is known.
     pub key_age_max: Option<Duration>,
-    /// For how many servers it seals at least, if that is set; clients only.
+    /// The fewest servers for which it seals, if that is configured; clients only.
     pub server_floor: Option<usize>,
-    /// It shows somebody the records of an instance, and has no part in rounds.
+    /// Whether it is a reader, which delivers records and takes no part in rounds.
     pub reads: bool,
 }
 
 impl<'a> Seen<'a> {
-    /// What is told, be it of the time before the process took part.
+    /// The reported fact, if any, including one that is replayed from before the process took part.
     #[must_use]
     pub fn fact(self) -> Option<&'a Fact> {
         match self {
@@ -316,7 +315,7 @@ impl<'a> Seen<'a> {
         }
     }
 
-    /// What kind of observation it is: the name of a fact, or a word for what only a simulation shows.
+    /// The kind of observation: the name of a fact, or a word for what only a simulation shows.
     #[must_use]
     pub fn kind(self) -> &'static str {
         match self {
@@ -329,13 +328,13 @@ impl<'a> Seen<'a> {
         }
     }
 
-    /// Whether a process begins, as whoever starts it says or as it says itself.
+    /// Whether a process starts, according to the harness or to the process itself.
     #[must_use]
     pub const fn begins(self) -> bool {
         matches!(self, Self::Started(_) | Self::Fact(Fact::Spawning { .. }))
     }
 
-    /// Whether a property is shown this. Most observations are steps, which few properties need.
+    /// Whether `property` receives this observation. Most observations are steps, which few properties need.
     fn is_for(self, property: &dyn Property) -> bool {
         !matches!(self, Self::Step(_) | Self::Acknowledges { .. }) || property.follows_steps()
     }
@@ -351,50 +350,51 @@ impl<'a> Seen<'a> {
         }
     }
 
-    /// Whether something is missing in what the node tells.
+    /// Whether this marks a gap in the node's facts.
     #[must_use]
     pub const fn is_gap(self) -> bool {
         matches!(self, Self::Fact(Fact::LinesLost { .. }))
     }
 }
 
-/// What is wrong.
+/// A violation of a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The name of the property.
     pub property: &'static str,
     /// What was seen, as a sentence fragment that fits behind "violated: ".
     pub detail: String,
-    /// Tells the ways apart in which the property can break: its [rule](Property::rule), or the [kind](Seen::kind) of observation.
+    /// Distinguishes the ways in which the property can fail: its [rule](Property::rule), or else the
+    /// [kind](Seen::kind) of observation.
     pub rule: String,
 }
 
-/// A property of all runs.
+/// A property that must hold in every run.
 pub trait Property: std::fmt::Debug + Send {
-    /// As expectations and canaries spell it.
+    /// The name by which expectations and canaries refer to it.
     fn name(&self) -> &'static str;
 
     /// The sentence that a report shows.
     fn sentence(&self) -> &'static str;
 
-    /// Takes note of something.
+    /// Checks the next observation.
     ///
     /// # Errors
-    /// What is wrong, if this breaks the property.
+    /// A description of the violation, if the observation violates the property.
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String>;
 
-    /// Whether it is shown each step of a machine, and each acknowledgement.
+    /// Whether it needs [`Seen::Step`] and [`Seen::Acknowledges`].
     fn follows_steps(&self) -> bool {
         false
     }
 
-    /// Why nothing can be said so far, if that is so.
+    /// Why it has not been able to check anything so far, if that is the case.
     fn cannot_tell(&self) -> Option<&'static str>;
 
-    /// How many cases it has checked so far: rounds, votes, partials, or what else it is about.
+    /// How many cases it has checked so far, such as rounds, votes or partials.
     fn cases(&self) -> u64;
 
-    /// Which of its rules was broken last, if it tells them apart.
+    /// The rule that was violated last, if the property has several.
     fn rule(&self) -> Option<String> {
         None
     }
@@ -402,13 +402,13 @@ pub trait Property: std::fmt::Debug + Send {
     /// Drops what it knows of the rounds before the previous call. Only an audit calls this, to bound its memory.
     fn forget(&mut self) {}
 
-    /// How many finalized rounds had a crowd of each size, if it looks at that.
+    /// How many finalized rounds had an anonymity set of each size, if the property measures that.
     fn crowds(&self) -> Option<&BTreeMap<u64, u64>> {
         None
     }
 }
 
-/// Names a payload.
+/// Identifies a payload by its hash.
 fn hash(payload: &[u8]) -> Digest {
     Digest(*blake3::hash(payload).as_bytes())
 }
@@ -419,7 +419,7 @@ fn messages(params: &RoundParams, record: &Record) -> BTreeMap<Digest, u32> {
     messages.iter().map(|message| (hash(message.payload), message.position)).collect()
 }
 
-/// Every property that is always on, in the order in which they judge.
+/// Every property that is always enabled, in the order in which they are checked.
 #[must_use]
 pub fn all() -> Vec<Box<dyn Property>> {
     vec![
@@ -452,17 +452,17 @@ pub fn all() -> Vec<Box<dyn Property>> {
     ]
 }
 
-/// Further properties, which are on where a scenario names them.
+/// The optional properties, which a scenario enables by naming them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Named {
-    /// No record is made of contributions of two groups or logs.
+    /// Enables `no-mixed-groups`: no record combines contributions from two groups or logs.
     pub no_mixed_groups: bool,
-    /// No vector of fewer participants is unblinded.
+    /// Enables `never-unblinded`: no aggregate with fewer participants than this is unblinded.
     pub never_unblinded_below: Option<u32>,
 }
 
 impl Named {
-    /// These, in the order in which they judge.
+    /// The enabled properties, in the order in which they are checked.
     #[must_use]
     pub fn properties(self) -> Vec<Box<dyn Property>> {
         let mut properties: Vec<Box<dyn Property>> = Vec::new();
@@ -476,7 +476,7 @@ impl Named {
     }
 }
 
-/// What a property says about itself, if there is one of this name.
+/// The [sentence](Property::sentence) of the property with this name, if there is one.
 #[must_use]
 pub fn sentence(name: &str) -> Option<&'static str> {
     let every = Named { no_mixed_groups: true, never_unblinded_below: Some(0) };
@@ -484,11 +484,11 @@ pub fn sentence(name: &str) -> Option<&'static str> {
     properties.find(|property| property.name() == name).map(|property| property.sentence())
 }
 
-/// All properties together.
+/// Runs a set of properties over one stream of observations.
 #[derive(Debug)]
 pub struct Watch {
     properties: Vec<Box<dyn Property>>,
-    /// Those that are not judged any more.
+    /// The properties that have been switched off.
     waived: BTreeSet<&'static str>,
     named: Named,
 }
@@ -500,14 +500,14 @@ impl Default for Watch {
 }
 
 impl Watch {
-    /// The properties that are always on, and those that are named.
+    /// Watches the properties that are always enabled, and the `named` ones.
     #[must_use]
     pub fn new(named: Named) -> Self {
         let properties = all().into_iter().chain(named.properties()).collect();
         Self { properties, waived: BTreeSet::new(), named }
     }
 
-    /// One of its properties, which has seen nothing yet.
+    /// A fresh instance of the watched property with this name.
     #[must_use]
     pub fn fresh(&self, name: &str) -> Option<Box<dyn Property>> {
         Self::new(self.named).properties.into_iter().find(|property| property.name() == name)
@@ -519,7 +519,7 @@ impl Watch {
         self.properties.iter().map(|property| (property.name().to_owned(), property.cases())).collect()
     }
 
-    /// Shows something to every property.
+    /// Passes an observation to every property.
     ///
     /// # Errors
     /// The first violation.
@@ -533,8 +533,8 @@ impl Watch {
         Ok(())
     }
 
-    /// From here on this property is not judged: the scenario does not want it, or somebody deviates in a way against which it
-    /// is not promised.
+    /// Stops checking a property, because the scenario opts out of it or has a Byzantine node against which it is not
+    /// guaranteed.
     pub fn waive(&mut self, name: &str) {
         let waived = &mut self.waived;
         self.properties.retain(|property| {
@@ -546,7 +546,7 @@ impl Watch {
         });
     }
 
-    /// Why nothing can be said about a property so far, if that is so.
+    /// Why a property has not been able to check anything so far, if that is the case.
     #[must_use]
     pub fn cannot_tell(&self, name: &str) -> Option<&'static str> {
         if self.waived.contains(name) {
@@ -555,7 +555,7 @@ impl Watch {
         self.properties.iter().find(|property| property.name() == name)?.cannot_tell()
     }
 
-    /// How many finalized rounds had a crowd of each size.
+    /// How many finalized rounds had an anonymity set of each size.
     #[must_use]
     pub fn crowds(&self) -> BTreeMap<u64, u64> {
         self.properties.iter().find_map(|property| property.crowds()).cloned().unwrap_or_default()

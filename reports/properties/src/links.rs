@@ -1,6 +1,6 @@
-//! The link layer connects the servers that can reach each other, and delivers what their machines send.
+//! The `links` property: servers that can reach each other are linked, and a link delivers what is sent.
 //!
-//! The protocol repeats what is lost, so a mistake in the link layer often costs only time, and no other property notices.
+//! The protocol resends lost messages, so a bug in the link layer often costs only time, and no other property notices.
 //!
 //! - `dialing`: a server links with every voter
 //! - `delivery`: a message arrives unchanged
@@ -24,7 +24,7 @@ const WITHIN: Duration = Duration::from_secs(30);
 
 const CHECKED_EVERY: Duration = Duration::from_secs(1);
 
-/// Only simulations know all that happens to a node.
+/// Checks dialing and delivery between healthy nodes. Only a simulation can check this, because it sees every fault.
 #[derive(Debug, Default)]
 pub struct Links {
     faults: Faults,

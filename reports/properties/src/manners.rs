@@ -1,5 +1,7 @@
-//! Honest nodes refuse nothing from each other but what delays, restarts and mistakes of operators explain. They link only
-//! within their instance, and servers only within their committee.
+//! The `manners` property: honest nodes reject each other's messages only for reasons that delays, restarts or operator
+//! mistakes explain. They link only within their instance, and servers only within their committee.
+//!
+//! A violation reveals a sender and a receiver that disagree about the protocol, or a missing check in the handshake.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -13,7 +15,7 @@ use zipnet_facts::Fact;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
-/// What may be refused all the same: its kind, the reason, and how it comes about.
+/// The rejections that can occur between honest nodes: the kind of message, the reason, and how it happens.
 const EXPLAINED: [(&str, &str, &str); 10] = [
     ("quotes-wanted", "wrong-role", "an aggregator learns later than the servers that it was replaced"),
     ("consensus", "busy", "a server was away and is asked for more at once than it can do"),
@@ -27,7 +29,7 @@ const EXPLAINED: [(&str, &str, &str); 10] = [
     ("peer-entry", "stranger", "the address of a server that has left is passed on for a while"),
 ];
 
-/// A server that catches up on changes of the voters refuses a request now and then, and takes the next one.
+/// A server that is catching up on membership changes occasionally rejects a request, and accepts the next one.
 const CONTRADICTIONS_MAX: u32 = 5;
 
 /// How long a node that was paused takes to work through the connections that have queued up.
@@ -36,10 +38,11 @@ const BACKLOG: Duration = Duration::from_secs(5);
 /// How long a rate limit may still be exceeded after a clock has stopped drifting.
 const RATE_RECOVERY: Duration = Duration::from_secs(30);
 
-/// A node that refuses what others need in order to go on is rarely noticed: they send it again, or ask somebody else.
+/// Checks each rejection and each link. A wrong rejection is otherwise rarely noticed, because the sender retries or
+/// asks another peer.
 #[derive(Debug, Default)]
 pub struct Manners {
-    /// Who each peer is, and whether it deviates on purpose or repeats what is old.
+    /// Each peer's name, and whether it is Byzantine or replays messages.
     peers: LiteMap<PeerId, (String, bool)>,
     /// The logs that were started. In a simulation these are all.
     logs: BTreeSet<LogId>,
@@ -47,11 +50,11 @@ pub struct Manners {
     /// Every instance that each peer has run in, and every committee of a server. A link may be reported after a restart.
     instances: LiteMap<PeerId, BTreeSet<(String, String)>>,
     groups: LiteMap<PeerId, BTreeSet<GroupId>>,
-    /// Nodes whose present process was given too little room for strangers.
+    /// The nodes whose current process has too low a limit for unregistered peers.
     cramped: BTreeSet<PeerId>,
     /// Nodes whose clock has run at another speed, and when that ended. They and their peers disagree about rates.
     drifted: LiteMap<PeerId, Option<Time>>,
-    /// The last round that each server has declined for its past.
+    /// The last round that each server has declined with `WrongPrevious`.
     declined: LiteMap<PeerId, Round>,
     /// How often one server has found that another contradicts it.
     contradictions: LiteMap<(PeerId, PeerId), u32>,
@@ -63,7 +66,7 @@ impl Manners {
         self.drifted.get(peer).is_some_and(|ended| ended.is_none_or(|at| now < at.after(RATE_RECOVERY)))
     }
 
-    /// Judges the handshake by its result.
+    /// Checks that a completed handshake has joined nodes of the same instance and committee.
     fn linked(&mut self, subject: &Subject, peer: &PeerId) -> Result<(), String> {
         fn differ<T: Ord>(known: &LiteMap<PeerId, BTreeSet<T>>, pair: [&PeerId; 2]) -> bool {
             let [one, other] = pair.map(|peer| known.get(peer).filter(|all| !all.is_empty()));
@@ -95,7 +98,7 @@ impl Property for Manners {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         let known = self.peers.entry(subject.peer).or_insert_with(|| (subject.name.clone(), false));
-        // What it sent before it is honest again may still be under way.
+        // The mark is permanent, because messages may still be in flight after the node turns honest again.
         known.1 |= subject.liar || matches!(seen, Seen::Repeats);
         self.faults.see(now, subject, seen);
         if let Some(Fact::LogStarted { log }) = seen.fact() {
@@ -114,7 +117,7 @@ impl Property for Manners {
         }
         let has_one_past = self.faults.are_benign() && self.logs.len() == 1;
         let (kind, reason, from, explained) = match seen {
-            // A header that was on its way while a round was finalized has an old past. The next one has not.
+            // A header that was in flight while a round was finalized names a stale predecessor. The next must not.
             Seen::Fact(Fact::HeaderDeclined { round, reason: Refused::WrongPrevious, .. })
                 if has_one_past =>
             {
@@ -145,7 +148,7 @@ impl Property for Manners {
             Seen::Fact(Fact::Rejected { kind, reason, from })
                 if kind == "link" && reason.ends_with("-full") =>
             {
-                // Each dial that has timed out during a pause arrives when the node goes on.
+                // Every dial that timed out during a pause arrives when the node resumes.
                 let has_backlog = reason == "peer-full"
                     && (!self.faults.simulated || self.faults.affected_within(subject.node, BACKLOG, now));
                 (kind, &**reason, from, has_backlog || self.cramped.contains(&subject.peer))

@@ -1,18 +1,19 @@
-//! Each node does what a model of its role requires, and nothing that the model forbids.
+//! The `model` property: each node does what the reference model of its role requires, and nothing that it forbids.
 //!
-//! The other properties wait for harm. A mistake often does none in a run: the signature that nobody checked was good, or
-//! another server sent what this one forgot. A model knows only what its node was told, and by which clock. So it judges every
-//! single step, under any fault, and whoever else lies.
+//! The other properties detect harm, but a bug often does none in a given run: the unchecked signature was valid, or
+//! another server sent what this one forgot. A model knows only its node's inputs and clock, so it can check every
+//! step, under any fault and with any Byzantine peers.
 //!
-//! The models state the rules of `docs/protocol.md` a second time, without regard to memory or speed. They share the types
-//! and digests of the core, and none of its decisions.
+//! The models restate the rules of `docs/protocol.md` without regard to memory or speed. They share the core's types
+//! and digests, but none of its decisions.
 //!
-//! - `log`: which commands count, and what follows from them
+//! - `log`: which commands are valid, and what follows from them
 //! - `server`, `aggregator`, `relay`, `client`, `reader`: the roles
 //! - `series` in `log` and in a role: what the coded layout adds
-//! - `disk`: what a server has stored when it says so
+//! - `disk`: whether a node has stored what it reports as stored
 //! - `pins`: which statements a node holds
-//! - `turn`: one step of a machine; `signatures`, `words`, `countersignatures`: who has signed what
+//! - `turn`: one step of a state machine, and the assertions about it
+//! - `signatures`, `words`, `countersignatures`: verification of signed messages
 
 mod aggregator;
 mod client;
@@ -48,14 +49,14 @@ pub(crate) use self::turn::common_input;
 use self::turn::{Turn, Verdict};
 use super::{Property, Seen, Subject};
 
-/// The models of all nodes.
+/// Runs a reference model alongside each node.
 #[derive(Debug, Default)]
 pub struct Model {
     machines: LiteMap<usize, Machine>,
     disks: LiteMap<usize, Disk>,
     statements: Statements,
     snapshots: Snapshots,
-    /// Those whose process has broken a rule on purpose.
+    /// The nodes whose current process has broken a rule while Byzantine.
     excused: BTreeSet<usize>,
     /// The round that a server has opened last.
     round: Option<Round>,
@@ -71,7 +72,7 @@ enum Machine {
     Relay(Box<Relay>),
     Client(Box<Client>),
     Reader(Box<Reader>),
-    /// It applies the log wrongly on purpose, or has taken a state that no model knows.
+    /// The node deliberately misapplies the log, or has loaded a state that no model knows.
     Unknown,
 }
 
@@ -137,7 +138,7 @@ impl Property for Model {
         }
         if verdict.is_err() && (subject.liar || self.excused.contains(&subject.node)) {
             self.excused.insert(subject.node);
-            // As long as it applies the log as others do, its snapshots tell what those know who take them.
+            // Keep following it unless it misapplies the log: honest servers may install its snapshots.
             if let Seen::Step(Step::Took { input: Input::Server(Committed { .. }), .. }) = seen {
                 self.machines.insert(subject.node, Machine::Unknown);
             }

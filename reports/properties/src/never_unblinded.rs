@@ -1,4 +1,6 @@
-//! No aggregate of fewer participants is unblinded.
+//! The optional `never-unblinded` property: no aggregate with too few participants is unblinded.
+//!
+//! A violation reveals that the participant floor can be bypassed, even in a round that is never finalized.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,26 +10,26 @@ use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject};
 
-/// An aggregate is unblinded as soon as every server of the roster has made its partial of it, whether or not a record
-/// comes of that: whoever has them all can add them up. A finished round is unblinded in any case.
+/// Checks partials as well as records. An aggregate is unblinded as soon as every server of the roster has made its
+/// partial for it, because an adversary that collects them needs no record.
 #[derive(Debug)]
 pub struct NeverUnblinded {
     below: u32,
-    /// By header.
+    /// The roster of each header.
     rosters: BTreeMap<Digest, Vec<PeerId>>,
-    /// By header and aggregate: who has made a partial of it. Only of aggregates with too few participants.
+    /// By header and aggregate: the servers that have made a partial. Lists only aggregates with too few participants.
     made: BTreeMap<(Digest, Digest), BTreeSet<PeerId>>,
     cases: u64,
 }
 
 impl NeverUnblinded {
-    /// No aggregate of fewer participants than this.
+    /// Forbids unblinding an aggregate with fewer than `below` participants.
     #[must_use]
     pub const fn new(below: u32) -> Self {
         Self { below, rosters: BTreeMap::new(), made: BTreeMap::new(), cases: 0 }
     }
 
-    /// Whether there is an aggregate of too few participants under a header of which all have made a partial.
+    /// Fails if the header's whole roster has made a partial for an aggregate with too few participants.
     fn judge(&self, header: &Digest, round: Round) -> Result<(), String> {
         let Some(roster) = self.rosters.get(header) else { return Ok(()) };
         let aggregates = self.made.range((*header, Digest([0; 32]))..=(*header, Digest([0xff; 32])));

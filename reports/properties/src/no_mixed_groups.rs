@@ -1,4 +1,6 @@
-//! No record is made of contributions of two groups or logs.
+//! The optional `no-mixed-groups` property: no record combines contributions from two groups or logs.
+//!
+//! A violation reveals that separate committees are not isolated from each other.
 
 use litemap::LiteMap;
 use zipnet_core::types::id::{GroupId, LogId, PeerId};
@@ -7,10 +9,10 @@ use zipnet_facts::{Fact, RoundEnd};
 
 use super::{Property, Seen, Start, Subject};
 
-/// Everybody whose signature or partial a round has was started in the group of whoever finishes it, and replicates its
-/// log, as far as it said.
+/// Checks that every server with a signature or partial in a round was started in the group of the server that
+/// finalizes it, and has reported no other log.
 ///
-/// Judged by those who had their part in the round: of a past one it is not known who was in which group then.
+/// Replayed rounds are not checked, because the groups at their time are unknown.
 #[derive(Debug, Default)]
 pub struct NoMixedGroups {
     members: LiteMap<PeerId, Member>,
@@ -20,9 +22,9 @@ pub struct NoMixedGroups {
 /// What is known of one server.
 #[derive(Clone, Copy, Debug, Default)]
 struct Member {
-    /// Of its latest process.
+    /// The group of its latest process.
     group: Option<GroupId>,
-    /// The log that it replicates, as far as it said.
+    /// The log that it last reported.
     log: Option<LogId>,
 }
 
@@ -103,7 +105,7 @@ mod tests {
     use super::super::sample::{Judge, again, lines_lost, log_started, record, started, started_in};
     use super::*;
 
-    /// Two servers, which are those of the record, and one that has nothing to do with it.
+    /// The property after the record's two servers have started in these groups, along with an unrelated server.
     fn judge(groups: [u8; 2]) -> Judge<NoMixedGroups> {
         let mut judge = Judge::new(NoMixedGroups::default());
         for (name, group) in ["server-1", "server-2"].into_iter().zip(groups) {

@@ -1,4 +1,6 @@
-//! One leader per term, one vote per server and term, one command per index.
+//! The `one-leader` property: one leader per term, one vote per server and term, one command per index.
+//!
+//! These are Raft's safety guarantees. A violation reveals a split brain, a forgotten vote or diverging logs.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +12,17 @@ use zipnet_facts::Fact;
 use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
-/// Terms and indexes belong to a log. A server learns the name of its log from the log, so what it said before that is
-/// judged as soon as the name is known.
+/// Checks leaders, votes and applied entries. Terms and indexes belong to a log, whose id a server learns from the log
+/// itself, so its earlier reports are checked as soon as that id is known.
 #[derive(Debug, Default)]
 pub struct OneLeader {
     leaders: BTreeMap<(LogId, u64), RaftId>,
     commands: Recent<(LogId, u64), (u64, Digest)>,
     votes: BTreeMap<(PeerId, StoreId, u64), RaftId>,
     servers: LiteMap<PeerId, Server>,
-    /// What earlier processes of a server knew, by their disks: a server may take back a log that it had set aside.
+    /// The state of a server's earlier processes, by store. A server may return to a log that it had set aside.
     earlier: LiteMap<(PeerId, StoreId), Server>,
-    /// A leader was told of.
+    /// Whether any node has reported a leader.
     told: bool,
     cases: u64,
 }
@@ -28,11 +30,11 @@ pub struct OneLeader {
 /// What is known of one server.
 #[derive(Debug, Default)]
 struct Server {
-    /// None until it has opened its disk.
+    /// `None` until it has opened its disk.
     store: Option<StoreId>,
     log: Option<LogId>,
     waiting: Vec<Claim>,
-    /// A new process has not said yet which disk it has opened, and applies the entries on it.
+    /// Whether the process is replaying stored entries and has not yet reported which store it opened.
     replays: bool,
 }
 
@@ -79,7 +81,7 @@ impl OneLeader {
         }
     }
 
-    /// Files what is known of a server under its disk. Of one that replays, returns its claims instead.
+    /// Saves a server's state under its store. If the server is still replaying, returns its pending claims instead.
     fn put_aside(&mut self, peer: PeerId) -> Vec<Claim> {
         let server = self.servers.remove(&peer).unwrap_or_default();
         let Some(store) = server.store else {
@@ -97,7 +99,7 @@ impl OneLeader {
     }
 
     fn voted(&mut self, subject: &Subject, term: u64, candidate: RaftId) -> Result<(), String> {
-        // A vote is that of a disk: one that is not known is nobody's.
+        // A vote belongs to a store, so it cannot be checked while the store is unknown.
         let Some(store) = self.servers.entry(subject.peer).or_default().store else { return Ok(()) };
         let first = self.votes.entry((subject.peer, store, term)).or_insert(candidate);
         if *first == candidate {
@@ -149,13 +151,13 @@ impl Property for OneLeader {
                 self.voted(subject, *term, RaftId { peer: *candidate, store: *store })
             }
             Some(Fact::LogStarted { log } | Fact::RoundOpened { log, .. }) => self.named(subject, *log),
-            // What it said before was of its own log; of which one it speaks from here on shows with its new disk.
+            // Its earlier claims concern its own log. Its next log becomes known with its next store.
             Some(Fact::LogYielded { own, .. }) => {
                 let judged = self.named(subject, *own);
                 self.servers.remove(&subject.peer);
                 judged
             }
-            // Its log and its disk may be others.
+            // Its log and its store may have changed during the gap.
             Some(Fact::LinesLost { .. }) => {
                 self.servers.remove(&subject.peer);
                 Ok(())
@@ -305,7 +307,7 @@ mod tests {
         judge.fact("server-2", leads(1, "server-2")).expect("consensus ends a moment later");
         judge.fact("server-2", opened(9)).expect("its new disk");
         judge.fact("server-2", log_started(1)).expect("the other log");
-        // Somebody else led the log that was given up.
+        // Another server led the log that was given up.
         judge.fact("server-3", log_started(2)).expect("the log that was given up");
         judge.fact("server-3", leads(1, "server-3")).expect_err("another leader of its term");
     }

@@ -1,4 +1,7 @@
-//! A round gets its time, and does not wait for what is there.
+//! The `pace` property: rounds follow the configured timing, and do not wait for contributions that already exist.
+//!
+//! A violation reveals a leader that opens or abandons rounds too early, or a server that does not resend a lost
+//! proposal.
 
 use core::time::Duration;
 
@@ -11,18 +14,18 @@ use zipnet_facts::Fact;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
-/// A proposal that was lost is in the log after so long, unless something else happens.
+/// The time within which a lost proposal is resent and committed, unless another fault occurs.
 const RESENT: Duration = Duration::from_secs(9);
 
-/// How much later a server may tell of something than it takes the time.
+/// How long after reading its clock a server may report an event.
 const SLACK: Duration = Duration::from_millis(10);
 
-/// `calm` judges only long after the last trouble. This judges the recovery: a leader keeps period and deadline, also right after
-/// its election, and a signature or a partial that was lost on the way to the log is sent again.
+/// Checks timing during recovery too, unlike `calm`. A leader must keep the period and the deadline even right after
+/// its election, and a signature or partial that was lost on its way to the log must be sent again.
 #[derive(Debug, Default)]
 pub struct Pace {
     servers: LiteMap<PeerId, Server>,
-    /// When something last happened to a server or between two.
+    /// The time of the last fault or change at a server or between two servers.
     troubled_at: Time,
     faults: Faults,
     /// Until when the clock of a server was wrong.
@@ -30,7 +33,7 @@ pub struct Pace {
     cases: u64,
 }
 
-/// One process.
+/// One process of a server.
 #[derive(Debug, Default)]
 struct Server {
     period: Duration,
@@ -49,11 +52,11 @@ struct Server {
     /// The last repeat, and when the last first round was finalized. Repeats follow at once, and share one deadline from then.
     repeat: Option<Round>,
     series_at: Time,
-    /// The entry that has last given up a round.
+    /// The index of the last entry that abandoned a round.
     abandoned: u64,
-    /// What is wrong with the entry that is being applied, if this server has made it.
+    /// The violation to report if this server proposed the entry that is being applied.
     early: Option<String>,
-    /// Its last signature under a header, and its last partial.
+    /// The header and time of its last header signature, and of its last partial.
     signed: Option<(Digest, Time)>,
     made: Option<(Digest, Time)>,
 }
@@ -67,7 +70,7 @@ impl Server {
             Fact::ServerRegistered { .. } | Fact::SnapshotInstalled { .. } | Fact::ReadAgain { .. } => {
                 self.opened_at = None
             }
-            // Terms begin anew with another log.
+            // Terms start over in another log.
             Fact::Opened { .. } => (self.led, self.opened_at, self.repeat) = Default::default(),
             Fact::HeaderDeclined { round, .. } => self.declined = *round,
             Fact::RoundAbandoned { index, .. } => self.abandoned = *index,
@@ -100,7 +103,7 @@ impl Server {
 }
 
 impl Pace {
-    /// Whether a round was given up for lack of what had been made long before.
+    /// Describes the violation if a round was abandoned for lack of a contribution that had been made long before.
     fn waited_in_vain(&self, now: Time, fact: &Fact) -> Option<String> {
         let Fact::RoundAbandoned { round, header, reason, missing, .. } = fact else { return None };
         let had_it = |server: &&PeerId| {

@@ -1,5 +1,7 @@
-//! No honest server unblinds a round with fewer participants than its own floor, and no honest client seals for fewer servers
-//! than its own.
+//! The `participant-floor` property: no honest server unblinds a round with fewer participants than its floor, and no
+//! honest client seals for fewer servers than its floor.
+//!
+//! A violation reveals a missing check, through which an aggregator could shrink the anonymity set to a single client.
 
 use litemap::LiteMap;
 use zipnet_core::types::id::Digest;
@@ -9,11 +11,11 @@ use zipnet_facts::Fact;
 use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
-/// A crowd of one is no crowd.
+/// Checks partials and records against the participant floor, and envelopes against the client's server floor.
 #[derive(Debug, Default)]
 pub struct ParticipantFloor {
     cases: u64,
-    /// How many servers each client wants.
+    /// The server floor of each client that has one.
     clients: LiteMap<usize, usize>,
     /// By header: the floor that its whole roster has signed.
     floors: Recent<Digest, u32>,
@@ -47,7 +49,7 @@ impl Property for ParticipantFloor {
             Some(Fact::RoundOpened { header, min_participants, .. }) => {
                 self.floors.entry(*header).or_insert(*min_participants);
             }
-            // A server's own log need not admit it.
+            // Records are checked too, because a server's own journal may omit its partial.
             Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end })
                 if self.floors.contains(&end.header) =>
             {

@@ -1,4 +1,6 @@
-//! A node that is well takes part in rounds.
+//! The `participation` property: a healthy node that has taken part in rounds takes part again.
+//!
+//! Rounds continue without a server or client that is away, so no other property notices if it never rejoins.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,10 +14,10 @@ use zipnet_facts::Fact;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
-/// How long after a trouble a node may still be on its way back.
+/// How long a node may take to rejoin after a fault.
 const SETTLED: Duration = Duration::from_secs(60);
 
-/// Rounds in a row that others may finish without a node that is well.
+/// How many consecutive rounds may be finalized without a healthy node.
 const MISSED_MAX: u64 = 12;
 
 /// The aggregator leaves a client out of so many first rounds after it has missed a repeat.
@@ -26,14 +28,13 @@ pub(crate) const fn left_out_max(eligible: usize) -> usize {
     (eligible + 4) / 8
 }
 
-/// Rounds go on without a server or a client that was away, and nobody complains if it is forgotten when it is back. Whoever has
-/// taken part in a log once does so again, unless it was told to stay out or had a reason of its own.
+/// Checks that a node that has taken part in a log keeps doing so, unless it was excluded or had a reason to decline.
 ///
-/// Only simulations know all that happens to a node.
+/// Only a simulation can check this, because it sees every fault.
 #[derive(Debug, Default)]
 pub struct Participation {
     nodes: LiteMap<PeerId, Node>,
-    /// The newest rounds that somebody has finished.
+    /// The newest finalized round of each log.
     finished: LiteMap<LogId, Round>,
     /// By server: the last repeat that it saw opened. A repeat takes no new node, so it does not count.
     repeating: LiteMap<PeerId, Round>,
@@ -47,16 +48,16 @@ pub struct Participation {
 struct Node {
     name: String,
     runs: bool,
-    /// Its part is to show records.
+    /// Whether it is a reader, which takes part by showing records.
     reads: bool,
     /// When it started, or when a fault last began or ended there.
     since: Time,
-    /// The log in whose rounds it takes part, and how many it has missed in a row since it is well.
+    /// The log in which it takes part, and how many consecutive rounds it has missed while healthy.
     log: Option<(LogId, u64)>,
 }
 
 impl Participation {
-    /// A round is over. Who had a part in it has told that before.
+    /// Counts a finalized round against each healthy node. Participants have already reset their counts.
     fn finished(&mut self, now: Time, log: LogId, round: Round) -> Result<(), String> {
         let newest = self.finished.entry(log).or_default();
         if round <= *newest || !self.faults.are_benign() {
@@ -78,7 +79,7 @@ impl Participation {
         Ok(())
     }
 
-    /// It need not take part any more.
+    /// Stops expecting a node to take part.
     fn excuse(&mut self, peer: &PeerId) {
         if let Some(node) = self.nodes.get_mut(peer) {
             node.log = None;
@@ -108,7 +109,7 @@ impl Property for Participation {
                 }
             }
             Seen::Exited { .. } | Seen::Killed => node.runs = false,
-            // Who only hears of the trouble of others goes on.
+            // A fault at another node does not restart this node's grace period.
             Seen::Hindered { .. } if has_changed => node.since = now,
             Seen::OpensRepeat(round) => _ = self.repeating.insert(subject.peer, round),
             Seen::Fact(fact) => match fact {
@@ -127,7 +128,7 @@ impl Property for Participation {
                 Fact::RoundFinalized { end } if subject.role == Role::Server && !is_repeat(&end.round) => {
                     return self.finished(now, end.log, end.round);
                 }
-                // These pass by themselves.
+                // These reasons are transient.
                 Fact::HeaderUntrusted {
                     reason: Refused::NotInRegistry | Refused::NotAggregator | Refused::AlreadyPromised,
                     ..
@@ -136,7 +137,7 @@ impl Property for Participation {
                     reason: Refused::ForeignKey | Refused::Stopping | Refused::AlreadyPromised,
                     ..
                 } => {}
-                // It has its reasons, or others have.
+                // The node has a reason to stay out, or others have a reason to exclude it.
                 Fact::HeaderUntrusted { .. }
                 | Fact::HeaderDeclined { .. }
                 | Fact::RefusedByPeer { .. }
@@ -175,7 +176,7 @@ mod tests {
     use super::super::sample::{Judge, peer, record, sealed, started};
     use super::*;
 
-    /// A client has taken part in a round, and has been well for so long.
+    /// The property after a client has taken part in a round and then been healthy for `time`.
     fn judge(time: Duration) -> Judge<Participation> {
         let mut judge = Judge::new(Participation::default());
         judge.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).expect("a key");
@@ -185,7 +186,7 @@ mod tests {
         judge
     }
 
-    /// In which of these rounds it is noticed that somebody is missing.
+    /// The first of 40 rounds in which the property notices a missing node.
     fn noticed(judge: &mut Judge<Participation>) -> Option<u64> {
         (1..=40).find(|round| judge.fact("server-1", record(*round, Digest::default()).finalized()).is_err())
     }

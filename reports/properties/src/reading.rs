@@ -1,4 +1,6 @@
-//! What an application may rely on in a reader's stream, across restarts, archives and logs.
+//! The `reading` property: what an application may rely on in a reader's stream, across restarts, archives and logs.
+//!
+//! A violation reveals a reader that loses, repeats or reorders records without notice, or that trusts a forged one.
 //!
 //! | rule | what holds |
 //! | --- | --- |
@@ -24,37 +26,37 @@ use super::{Property, Seen, Subject};
 /// How many rounds the manual lets provisional records be ahead.
 const AHEAD_MAX: u64 = 64;
 
-/// What a reader's application gets or does.
+/// An event in a reader's application.
 #[derive(Debug)]
 pub enum Read<'a> {
-    /// Its process begins.
+    /// The process starts.
     Begins {
-        /// What it has loaded, with the current log last.
+        /// The positions that it has loaded, with the current log last.
         positions: &'a [(LogId, Round, Digest)],
         /// The servers that its own settings pin.
         pins: &'a BTreeSet<PeerId>,
         /// How long it retries archives.
         wait: Duration,
     },
-    /// It gets a record.
+    /// The application receives a record.
     Record {
-        /// Which.
+        /// The delivered record.
         record: &'a Record,
         /// Whether the reader calls it confirmed.
         confirmed: bool,
         /// The servers whose signatures are valid.
         signers: &'a [PeerId],
     },
-    /// It is told of a gap.
+    /// The reader reports a gap.
     Gap {
-        /// In which log.
+        /// The log that has the gap.
         log: LogId,
         /// The first round, and the one after the last.
         rounds: (Round, Round),
         /// Fully signed records of these rounds, in archives whose web servers are at worst slow or down.
         archived: &'a [Record],
     },
-    /// It is told that this log comes next.
+    /// The reader reports that this log comes next.
     Enters(LogId),
     /// It has durably stored a confirmed record or its position.
     Saved(LogId, Round),
@@ -90,7 +92,7 @@ struct Reader {
     /// The sequence number of each operator's statement that it has accepted.
     sequences: LiteMap<PeerId, u64>,
     wait: Duration,
-    /// Of its start, or of its last new record.
+    /// The time of its start, or of its last new record.
     progress: Time,
     log: Option<LogId>,
     logs: LiteMap<LogId, Log>,

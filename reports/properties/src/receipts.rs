@@ -1,4 +1,6 @@
-//! What a client tells its publisher of a message is so, and it tells it once, and soon.
+//! The `receipts` property: a client reports the outcome of each message correctly, once and promptly.
+//!
+//! A violation reveals a client that misleads its publisher, which would then lose a message or send it twice.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,33 +18,34 @@ use super::{Property, Seen, Subject, hash, messages};
 /// How many headers and records are remembered. Clients know of no outcome that is older.
 const NEWEST: usize = 128;
 
-/// So many rounds later a client has told what became of a message that is in a record.
+/// The number of rounds within which a client must report the outcome of a message whose round has a record.
 const TOLD_AFTER: u64 = 40;
 
-/// Facts tell whether a client has seen the record that its word is about. Where it is seen what clients seal and what
-/// records hold, the word is compared with that, as long as no server deviates: then there is one record of a round.
+/// Checks each reported outcome. Facts show whether the client has seen the record that the outcome depends on. Where
+/// envelopes and records can be observed, the outcome is also compared with their contents, as long as no server is
+/// Byzantine, so that each round has only one record.
 #[derive(Debug, Default)]
 pub struct Receipts {
     clients: LiteMap<usize, Client>,
     /// Headers under which a message was sealed.
     headers: Newest<Sealed>,
-    /// Who has disclaimed a header. A client may seal under it later.
+    /// The servers that have disclaimed each header. A client may still seal under it later.
     disclaimed: Newest<BTreeSet<PeerId>>,
-    /// Who has signed a record. Empty where nobody can see that.
+    /// The servers that have signed each record. Empty where keyrings cannot be observed.
     signed: Newest<BTreeSet<PeerId>>,
     liars: bool,
     cases: u64,
 }
 
-/// What one process of a client has told.
+/// What one process of a client has reported.
 #[derive(Debug, Default)]
 struct Client {
-    /// Its start was seen, and nothing is missing since.
+    /// Whether its start was observed and no facts are missing since.
     whole: bool,
     outcomes: BTreeSet<RequestId>,
     /// The messages whose deadlines have passed.
     expired: BTreeSet<RequestId>,
-    /// Of which rounds it has a record that the whole roster has signed, as it says.
+    /// The records that it has reported as confirmed, by round.
     confirmed: BTreeMap<Round, (LogId, Digest)>,
     /// Under which first header each message was sealed last, and under how many.
     sealed: BTreeMap<RequestId, (Digest, u32)>,
@@ -52,7 +55,7 @@ struct Client {
     overdue: Option<(Time, RequestId, String)>,
 }
 
-/// The newest things of a kind, by their digests.
+/// The `NEWEST` most recently added values, by digest.
 #[derive(Debug)]
 struct Newest<T>(VecDeque<(Digest, T)>);
 
@@ -71,7 +74,7 @@ impl<T> Newest<T> {
         self.0.iter_mut().rev().find(|(other, _)| other == digest).map(|(_, found)| found)
     }
 
-    /// The one with this digest. If there is none, one is made, and the oldest of too many is forgotten.
+    /// Returns the value for `digest`, inserting it and evicting the oldest if necessary.
     fn get_or_make(&mut self, digest: Digest, make: impl FnOnce() -> T) -> &mut T {
         if self.get(&digest).is_none() {
             if self.0.len() == NEWEST {
@@ -110,9 +113,9 @@ impl Receipts {
         }
     }
 
-    /// A client seals a message. Whoever has to wait for another round goes first, so there is a word about each earlier one, or
-    /// it was sealed not long ago. The first header after a long absence causes both the envelope and that outcome, in either
-    /// order.
+    /// Checks a client that seals a message. Messages that need another attempt go first, so each earlier message must
+    /// have an outcome or have been sealed recently. The first header after a long absence causes both the envelope and
+    /// that outcome, in either order.
     fn sealed(
         &mut self,
         at: Time,
@@ -154,7 +157,7 @@ impl Receipts {
         Ok(())
     }
 
-    /// Whether what was told of this message is so.
+    /// Checks a reported outcome against the record and the disclaimers of a header.
     fn judge(
         &self,
         subject: &Subject,
@@ -166,9 +169,9 @@ impl Receipts {
         let Some(payload) = sealed.payloads.get(&subject.peer) else { return Ok(()) };
         let (name, round, told) = (&subject.name, sealed.header.round, outcome.name());
         let is_there = sealed.broadcast.as_ref().map(|broadcast| broadcast.contains_key(payload));
-        // Somebody else may have sent the same.
+        // Another client may have sent the same payload.
         let is_its_own = sealed.payloads.values().filter(|other| *other == payload).count() == 1;
-        // How many of the roster are not among these.
+        // Counts the servers of the roster that are not in a set.
         let missing = |those: Option<&BTreeSet<PeerId>>| {
             let is_missing = |server: PeerId| those.is_none_or(|those| !those.contains(&server));
             sealed.header.servers.iter().filter(|server| is_missing(server.peer)).count()
@@ -278,7 +281,7 @@ impl Property for Receipts {
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         self.liars |= subject.liar && subject.role == Role::Server;
         if seen.begins() || seen.is_gap() {
-            // The numbers of requests begin anew.
+            // Request ids start over in each process.
             let whole = seen.begins();
             self.clients.insert(subject.node, Client { whole, ..Client::default() });
         }
@@ -345,7 +348,7 @@ mod tests {
         Fact::Published { request: RequestId(1), outcome, round: Round(1) }
     }
 
-    /// A client has sealed a message.
+    /// The property after a client has sealed a message.
     fn judge() -> Judge<Receipts> {
         let mut judge = Judge::new(Receipts::default());
         judge.see("client-1", started()).expect("a start");

@@ -1,9 +1,9 @@
-//! A map for what is known of rounds, from which an audit drops the old ones.
+//! A two-generation map for per-round state, with which a long audit bounds its memory.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-/// Keeps what was used since the last but one call of [`Recent::forget`].
+/// Keeps the entries that were used since the second-to-last call of [`Recent::forget`].
 #[derive(Debug)]
 pub(super) struct Recent<K, V> {
     new: BTreeMap<K, V>,

@@ -1,4 +1,6 @@
-//! Round numbers never repeat and never go back.
+//! The `round-numbers` property: round numbers never repeat and never go back.
+//!
+//! A violation reveals a log that accepts a stale or duplicate opening, so that one number could name two rounds.
 
 use litemap::LiteMap;
 use zipnet_core::types::id::{Digest, LogId, Round};
@@ -8,7 +10,7 @@ use zipnet_facts::Fact;
 use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
-/// Within a log, a number belongs to one header in one place, and every server sees the numbers rise.
+/// Checks that each round of a log has one header at one index, and that every server sees the numbers ascend.
 #[derive(Debug, Default)]
 pub struct RoundNumbers {
     /// By log and number: the header, and the entry that holds it.

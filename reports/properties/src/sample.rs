@@ -1,4 +1,4 @@
-//! Small facts for the tests of the properties.
+//! Sample facts and a small harness for the tests of the properties.
 
 use core::time::Duration;
 
@@ -21,7 +21,7 @@ use super::{Property, Seen, Start, Subject};
 
 const LOG: LogId = LogId([1; 32]);
 
-/// Shows things to one property.
+/// Passes observations to one property, under a manual clock.
 #[derive(Debug)]
 pub(super) struct Judge<P> {
     pub(super) property: P,
@@ -33,7 +33,7 @@ impl<P: Property> Judge<P> {
         Self { property, now: Time::default() }
     }
 
-    /// Time passes.
+    /// Advances the clock.
     pub(super) fn pass(&mut self, time: Duration) {
         self.now = self.now.after(time);
     }
@@ -47,7 +47,7 @@ impl<P: Property> Judge<P> {
         self.see(name, Seen::Fact(&fact))
     }
 
-    /// The same, by a node that deviates on purpose.
+    /// Reports a fact from a Byzantine node.
     #[expect(clippy::needless_pass_by_value, reason = "tests make facts where they tell them")]
     pub(super) fn lie(&mut self, name: &str, fact: Fact) -> Result<(), String> {
         let liar = Subject { liar: true, ..subject(name) };
@@ -59,7 +59,7 @@ impl<P: Property> Judge<P> {
         self.mixed(name, round, payload, &[])
     }
 
-    /// The same, of this content.
+    /// Makes an envelope of cover traffic whose body is `content`.
     pub(super) fn vector(&mut self, name: &str, round: u64, content: u8) -> Result<(), String> {
         self.mixed(name, round, None, &[content])
     }
@@ -154,12 +154,12 @@ pub(super) fn peer(name: &str) -> PeerId {
     PeerId(*zipnet_core::types::id::UniqueId::from_text(name).as_bytes())
 }
 
-/// A process begins.
+/// The start of a process in group 1.
 pub(super) fn started() -> Seen<'static> {
     started_in(1)
 }
 
-/// A process of this group begins.
+/// The start of a process in this group.
 pub(super) fn started_in(group: u8) -> Seen<'static> {
     Seen::Started(Start { group: Some(GroupId([group; 32])), ..Start::default() })
 }
@@ -221,7 +221,7 @@ pub(super) fn header_digest(round: u64, nonce: u8) -> Digest {
     header(round, nonce).digest()
 }
 
-/// It is of the time before the process took part.
+/// Marks a fact as replayed from before the process took part.
 pub(super) fn again(fact: Fact) -> Fact {
     Fact::ReadAgain { again: Box::new(fact) }
 }
@@ -234,7 +234,7 @@ pub(super) const fn log_started(log: u8) -> Fact {
     Fact::LogStarted { log: LogId([log; 32]) }
 }
 
-/// With a roster of two servers.
+/// The opening of a round with a roster of two servers.
 pub(super) fn opened(round: u64, nonce: u8) -> Fact {
     Fact::RoundOpened {
         log: LOG,

@@ -1,4 +1,6 @@
-//! The slot or lot of a message tells nothing about its sender.
+//! The `slots` property: the slot or lot of a message reveals nothing about its sender.
+//!
+//! A violation reveals a biased or predictable random choice, with which an observer could sort messages by sender.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +15,10 @@ use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject, hash, messages};
 
-/// A pattern is believed if chance would make it in fewer than one of so many runs.
+/// A pattern is a violation if chance would produce it in fewer than one of this many runs.
 const CHANCE: f64 = 1e12;
 
-/// Lots are judged like so many slots: by the equal section of their range that they fall into.
+/// Lots are checked like slots, by dividing their range into this many equal sections.
 const SECTIONS: u32 = 256;
 
 /// The section of an entry's lot.
@@ -25,25 +27,27 @@ pub fn section(entry: Entry) -> u32 {
     entry.0.to_be_bytes()[0].into()
 }
 
-/// Clients draw slots evenly and independently, so each of these coincidences happens once in as many messages as there are
-/// slots: a client writes into the slot of its last message; it moves on by as much as the last time; two clients are as
-/// far apart as in the last round in which both wrote. Where one happens far too often, slots follow a rule, and whoever
-/// knows it can sort the messages by sender.
+/// Tests statistically that clients draw slots uniformly and independently.
 ///
-/// A rule may also look like chance, such as a hash of the sender. Then somebody who runs the same code guesses slots too often.
+/// With n slots, each of these coincidences should occur once in n messages: a client reuses the slot of its last
+/// message; it moves by the same offset as last time; two clients are as far apart as in the last round in which both
+/// wrote. One that occurs far too often shows that slots follow a rule.
+///
+/// A rule may also look random, such as a hash of the sender. An attacker that runs the same code then guesses slots
+/// too often.
 #[derive(Debug, Default)]
 pub struct Slots {
-    /// Of headers without a record: their shape, and the hash of what each client sealed.
+    /// For each header without a record: its parameters, and the hash of each client's message.
     sealed: BTreeMap<Digest, (RoundParams, BTreeMap<PeerId, Digest>)>,
-    /// Of those that are first rounds of a coded instance: the section that each writer drew. Records would show only the lots
-    /// of one range.
+    /// For first rounds of a coded instance: the section that each writer drew. Records would show only the lots of one
+    /// range.
     lots: BTreeMap<Digest, BTreeMap<PeerId, u32>>,
-    /// How many slots the rounds have. Habits among another number of them say nothing.
+    /// The number of slots per round. The statistics are reset when it changes.
     of: u32,
     clients: LiteMap<PeerId, Habit>,
-    /// By two clients: how far apart they were.
+    /// The distances between the slots of each pair of clients.
     pairs: BTreeMap<(PeerId, PeerId), Series>,
-    /// By header: whose slot somebody has guessed, and as which.
+    /// By header: the client whose slot the attacker has guessed, and the guess.
     guesses: BTreeMap<Digest, (PeerId, u32)>,
     /// How far off the guesses were.
     errors: Series,
@@ -57,11 +61,11 @@ struct Habit {
     steps: Series,
 }
 
-/// Numbers that are expected to be drawn evenly.
+/// A sequence of numbers that should be uniformly random.
 #[derive(Debug, Default)]
 struct Series {
     last: Option<u32>,
-    /// How often a number followed another one, and how often it was the same.
+    /// How many numbers had a predecessor, and how many were equal to it.
     drawn: u32,
     repeated: u32,
 }
@@ -77,8 +81,8 @@ impl Series {
     }
 }
 
-/// Whether so many hits among so many draws of one in `of` are too many: the probability of at least `hits` is at most that
-/// of some choice of them, `draws` over `hits`, times `of` to the power of minus `hits`.
+/// Whether `hits` in `draws` trials with probability `1 / of` are too many for chance. By the union bound, the
+/// probability of at least that many is at most `binomial(draws, hits) / of^hits`.
 fn is_no_chance(hits: u32, draws: u32, of: u32) -> bool {
     let bound = (0..hits).map(|hit| f64::from(draws - hit) / f64::from(hit + 1) / f64::from(of));
     of > 1 && bound.product::<f64>() < 1.0 / CHANCE
@@ -187,7 +191,7 @@ mod tests {
     use super::super::sample::{Judge, coded_record, delivered, first_header, header_digest, peer, record};
     use super::*;
 
-    /// Two clients write into the slots that the rule says, for so many rounds; the first round in which that is found.
+    /// Runs `count` rounds in which two clients choose slots by `rule`, and returns the first round with a violation.
     fn rounds(count: u64, rule: impl Fn(u64, u64) -> u64) -> Option<u64> {
         let mut judge = Judge::new(Slots::default());
         let slots = u64::from(RoundParams::DEFAULT.num_slots());
@@ -209,7 +213,7 @@ mod tests {
         })
     }
 
-    /// A number that looks drawn.
+    /// A pseudorandom number for a client and a round.
     fn drawn(client: u64, round: u64) -> u64 {
         let seed = [client.to_le_bytes(), round.to_le_bytes()].concat();
         u64::from(blake3::hash(&seed).as_bytes()[0])

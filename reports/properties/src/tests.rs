@@ -1,3 +1,5 @@
+//! Tests that apply to every property, such as that missing facts never cause a violation.
+
 use zipnet_core::machine::Abandonment;
 use zipnet_core::types::id::{LogId, Round, StoreId};
 
@@ -29,17 +31,17 @@ impl Property for Box<dyn Property> {
     }
 }
 
-/// Every property that there is.
+/// All properties, including the optional ones.
 fn every() -> impl Iterator<Item = Box<dyn Property>> {
     all().into_iter().chain(named().properties())
 }
 
-/// Nobody in the facts of these tests has participants.
+/// Enables the optional properties. The floor is zero because the sample records have no participants.
 fn named() -> Named {
     Named { no_mixed_groups: true, never_unblinded_below: Some(0) }
 }
 
-/// What honest nodes may say before anything else was seen of them.
+/// Facts that an honest node may report before anything else was observed of it.
 fn first_facts() -> Vec<Fact> {
     let abandoned = Fact::RoundAbandoned {
         round: Round(1),
@@ -88,7 +90,7 @@ fn nobody_is_accused_by_what_comes_first() {
             for property in every() {
                 let name = property.name();
                 let mut judge = Judge::new(property);
-                // Nor is somebody else who says the same.
+                // A second server that reports the same causes no violation either.
                 for server in ["server-1", "server-2"] {
                     if let Some(before) = before {
                         judge.see(server, before).unwrap_or_else(|told| panic!("{name}: {told}"));
@@ -104,7 +106,7 @@ fn nobody_is_accused_by_what_comes_first() {
     }
 }
 
-/// What one server tells, in order.
+/// The facts that one server reports, in order.
 fn life() -> Vec<Fact> {
     let opened_disk = |last_log, term| Fact::Opened { store: StoreId(1), last_log, term };
     let mut first = opened(1, 1);
@@ -135,7 +137,7 @@ fn life() -> Vec<Fact> {
 
 #[test]
 fn nobody_is_accused_by_what_follows_a_first_fact() {
-    // Begun anywhere.
+    // The observation may begin at any fact.
     for begin in 0..life().len() {
         for property in every() {
             let name = property.name();
@@ -150,7 +152,7 @@ fn nobody_is_accused_by_what_follows_a_first_fact() {
 
 #[test]
 fn nobody_is_accused_by_a_gap() {
-    // Any stretch of a life is missing, told of as that.
+    // Any run of facts may be missing, if the gap is reported.
     let life = life();
     for begin in 0..=life.len() {
         for end in begin..=life.len() {

@@ -1,4 +1,7 @@
-//! Every message of a broadcast was submitted, and none is lost without a collision or a full vector.
+//! The `validity` property: every message of a broadcast was submitted, and none is lost without a collision or a full
+//! vector.
+//!
+//! A violation reveals a bug in sealing, folding, unblinding or decoding, such as pads that do not cancel.
 
 mod pads;
 
@@ -21,16 +24,17 @@ use super::{Property, Seen, Subject};
 /// A system of at most so many pieces has several solutions in far fewer than one of 10^12 rounds.
 const PIECES_SOLVED: usize = 400;
 
-/// Judged while every node is honest: a dishonest one can garble rounds, which costs availability only.
+/// Compares each record with what clients sealed. It applies only while every node is honest: a Byzantine node can
+/// garble rounds, which costs only availability.
 #[derive(Debug, Default)]
 pub struct Validity {
-    /// Of each header under which something was mixed.
+    /// The parameters of each header that has an envelope or a partial.
     params: BTreeMap<Digest, RoundParams>,
     /// What each client sealed under each header; `None` is cover traffic.
     sealed: BTreeMap<Digest, BTreeMap<PeerId, Option<Vec<u8>>>>,
-    /// The vectors of each header, until its record is judged.
+    /// The vectors of each header, until its record is checked.
     pads: BTreeMap<Digest, Pads>,
-    /// Headers whose record was judged; that there is one record of a round is for `agreement` to judge.
+    /// The headers whose record was checked. `agreement` checks that a round has only one record.
     judged: BTreeSet<Digest>,
     liars: bool,
 }

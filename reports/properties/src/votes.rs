@@ -1,4 +1,8 @@
-//! A server has one vote, and keeps it until it leaves for good.
+//! The `votes` property: a server gets one Raft vote once it is allowed and has the log, and keeps it until it leaves
+//! permanently or a majority declares it dead.
+//!
+//! A violation reveals a faulty membership change, which could cost the committee its quorum or admit an unlisted
+//! server.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -12,17 +16,17 @@ use super::faults::Faults;
 use super::recent::Recent;
 use super::{Property, Seen, Subject, hash};
 
-/// Each server is judged by what it applied itself, in order. While anybody deviates nothing is judged: Raft trusts
-/// whoever leads.
+/// Checks the membership changes that each server applies, in its own order. Checking stops once a node is Byzantine,
+/// because Raft trusts its leader.
 #[derive(Debug, Default)]
 pub struct Votes {
     servers: LiteMap<usize, Applied>,
     /// The disk of each server, and how far the log on each disk has ever reached.
     disks: LiteMap<PeerId, StoreId>,
     kept: LiteMap<(PeerId, StoreId), u64>,
-    /// By the log, place and digest of a command: which entry had made the members for the first server that applied it.
+    /// By log, index and digest of a command: the membership entry in force at the first server that applied it.
     members: Recent<(LogId, u64, Digest), u64>,
-    /// Which one has for each server.
+    /// The membership entry in force at each server.
     members_of: LiteMap<usize, u64>,
     /// Every server that has had a vote.
     ever: BTreeSet<PeerId>,
@@ -35,36 +39,34 @@ pub struct Votes {
 /// How long a server may take to notice a new allow-list. This outlasts every injected freeze.
 const RELOAD_MAX: Duration = Duration::from_secs(60);
 
-/// A leader decides by what it has applied. So many entries may be behind that, and before the change that it decides on.
+/// How many entries may lie between the last one that a leader has applied and the change that it then decides on.
 const ON_THE_WAY: u64 = 16;
 
-/// Whoever gets a vote lacks at most so many entries when that is decided, and may lack what is on its way as well.
+/// How many entries a promoted server may lack: 16 when the promotion is decided, plus those in flight.
 const BEHIND_MAX: u64 = 16 + ON_THE_WAY;
 
 /// What one server has applied of its log.
 #[derive(Debug, Default)]
 struct Applied {
-    /// Which. A command of one log may be repeated in another, and at the same place.
+    /// The id of the log. Another log may have the same command at the same index.
     log: Option<LogId>,
-    /// Who votes.
     voters: BTreeSet<PeerId>,
-    /// Who takes part and has not announced that it leaves for good, and since which entry.
+    /// The registered servers that have not announced their retirement, with the entry that registered each.
     staying: LiteMap<PeerId, u64>,
-    /// With which disks.
+    /// The voters with their stores.
     stores: BTreeSet<(PeerId, StoreId)>,
-    /// Who was retired.
     retired: BTreeSet<PeerId>,
-    /// Who said of whom that it is dead, since that one registered.
+    /// By server: the witnesses that have voted it dead since it registered.
     testified: LiteMap<PeerId, BTreeSet<PeerId>>,
-    /// The last entry.
+    /// The index of the last applied entry.
     last: u64,
-    /// The one with which the change began that is under way.
+    /// The entry that began the membership change in progress.
     change: Option<u64>,
 }
 
 impl Applied {
     fn members(&mut self, voters: &[PeerId], joint: bool, at: u64, name: &str) -> Result<(), String> {
-        // Both the old disk and the new one of a server vote while one takes the place of the other.
+        // In a joint configuration, both the old and the replacement store of a server vote.
         if joint {
             self.change.get_or_insert(at);
             return Ok(());
@@ -87,16 +89,17 @@ impl Applied {
         Ok(())
     }
 
-    /// Who gets a vote that it did not have, with the disk that it has.
+    /// Records the voters, and returns the pairs of server and store that had no vote before.
     fn newcomers(&mut self, voters: &[PeerId], stores: &[StoreId]) -> Vec<(PeerId, StoreId)> {
         let now: BTreeSet<_> = voters.iter().copied().zip(stores.iter().copied()).collect();
         let before = core::mem::replace(&mut self.stores, now);
-        // The voters of a log that begins are nobody's newcomers.
+        // The founders of a log are not newcomers.
         let new = self.stores.difference(&before).filter(|_| !before.is_empty());
         new.copied().collect()
     }
 
-    /// Whether more than half of the others have said that a server is dead. `None` if not all they said was told.
+    /// Whether a majority of the other voters have voted a server dead. `None` if some votes may not have been
+    /// observed.
     fn is_said_dead(&self, server: &PeerId) -> Option<bool> {
         let is_known = self.staying.contains_key(server) && self.change.is_none() && !self.voters.is_empty();
         let others = || self.voters.iter().filter(|voter| *voter != server && !self.retired.contains(*voter));
@@ -134,7 +137,7 @@ impl Property for Votes {
         }
         let Some(fact) = seen.fact() else { return Ok(()) };
         let reached = match fact {
-            // A process may die between a write and the word about it. Then the next one finds what was written.
+            // A process may die between a write and its report. The next process then finds what was written.
             Fact::Opened { store, last_log, .. } => {
                 self.disks.insert(subject.peer, *store);
                 Some(last_log.unwrap_or(0))
@@ -205,7 +208,7 @@ impl Property for Votes {
                 }
             }
             Fact::ServerRegistered { server, .. } => {
-                // What an entry brings about is told before the entry.
+                // An entry's effects are reported before the entry itself.
                 applied.staying.entry(*server).or_insert(applied.last + 1);
                 applied.testified.remove(server);
             }
@@ -219,7 +222,7 @@ impl Property for Votes {
                 applied.staying.remove(server);
                 applied.retired.insert(*server);
             }
-            // What lies between is not told, and another log has other members.
+            // The skipped entries are not reported, and another log has other members.
             Fact::SnapshotInstalled { .. } | Fact::LogYielded { .. } | Fact::Restored { .. } => {
                 *applied = Applied::default();
             }

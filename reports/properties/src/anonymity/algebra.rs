@@ -1,13 +1,12 @@
-//! What follows from sums that are known: elimination over GF(2).
+//! Gaussian elimination over GF(2), with which the `anonymity` property finds what follows from known XOR sums.
 
 use core::ops::Range;
 
-/// A sum of unknowns: which of them are in it. An unknown that is added twice is not in it.
+/// A sum of unknowns, as a bit set. An unknown that is added twice cancels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sum(Vec<u64>);
 
 impl Sum {
-    /// The sum of these.
     pub(super) fn of(unknowns: impl IntoIterator<Item = usize>) -> Self {
         let mut sum = Self::default();
         for unknown in unknowns {
@@ -16,7 +15,7 @@ impl Sum {
         sum
     }
 
-    /// Adds an unknown.
+    /// Adds an unknown, or cancels it if it is present.
     pub(super) fn flip(&mut self, unknown: usize) {
         let (word, bit) = (unknown / 64, unknown % 64);
         if self.0.len() <= word {
@@ -25,12 +24,12 @@ impl Sum {
         self.0[word] ^= 1 << bit;
     }
 
-    /// Whether an unknown is in it.
+    /// Whether the sum contains an unknown.
     pub(super) fn holds(&self, unknown: usize) -> bool {
         self.0.get(unknown / 64).is_some_and(|word| word >> (unknown % 64) & 1 == 1)
     }
 
-    /// The unknowns of a range that are in it, in order.
+    /// The unknowns of the sum that lie in `range`, in ascending order.
     pub(super) fn within(&self, range: Range<usize>) -> impl Iterator<Item = usize> + '_ {
         range.filter(|unknown| self.holds(*unknown))
     }
@@ -45,9 +44,10 @@ impl Sum {
     }
 }
 
-/// Everything that follows from the sums and in which nothing of `hidden` is left: a basis, in which the first unknown
-/// of `open` in each sum is in no other. What is behind both ranges is carried along. Sums without anything of `open`
-/// say nothing and are left out.
+/// Returns a basis of all combinations of `sums` that contain no unknown of `hidden`.
+///
+/// The basis is reduced: the first `open` unknown of each sum appears in no other. Unknowns beyond both ranges are
+/// carried along. Sums without an `open` unknown reveal nothing and are left out.
 pub(super) fn eliminate(mut sums: Vec<Sum>, hidden: Range<usize>, open: Range<usize>) -> Vec<Sum> {
     for unknown in hidden {
         if let Some(pivot) = sums.iter().position(|sum| sum.holds(unknown)) {
@@ -67,7 +67,7 @@ pub(super) fn eliminate(mut sums: Vec<Sum>, hidden: Range<usize>, open: Range<us
     basis
 }
 
-/// Whether a sum is a sum of some of these, looking at `open` only. No two of them share an unknown.
+/// Whether `sum`, restricted to `open`, is a combination of the `disjoint` sums, which must not share an unknown.
 pub(super) fn is_sum_of(sum: &Sum, disjoint: &[Sum], open: Range<usize>) -> bool {
     let mut rest = sum.clone();
     for part in disjoint {

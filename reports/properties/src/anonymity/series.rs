@@ -1,8 +1,8 @@
-//! What one client contributes to a series of the coded layout.
+//! The client's part of the `anonymity` property in a series of the coded layout.
 //!
-//! Swapping two honest clients' messages and entries must change no sum. So a client's vector in a repeat has to follow from
-//! its first vector and the range alone, and neither the choice of that message nor the time of its outcome may depend on its
-//! lot or length.
+//! Swapping two honest clients' messages and entries must change no sum. So a client's vector in a repeat has to follow
+//! from its first vector and the range alone, and neither the choice of that message nor the time of its outcome may
+//! depend on its lot or length.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ struct First {
 }
 
 impl Writer {
-    /// The error follows the client's name.
+    /// Checks an observation. An error is a phrase that follows the client's name.
     pub(super) fn see(&mut self, seen: Seen<'_>) -> Result<(), String> {
         if let Some((header, entry)) = seen.entry() {
             return self.entry(header, entry);
@@ -163,7 +163,7 @@ mod tests {
     const MESSAGE: (u64, Option<&[u8]>) = (15, Some(b"a"));
     const COVER: (u64, Option<&[u8]>) = (15, None);
 
-    /// The first client seals `content`, the second one cover, and these clients are unblinded.
+    /// Runs a round in which the first client seals `content` and the second seals cover traffic.
     fn round(
         judge: &mut Judge<Anonymity>,
         header: &Header,
@@ -175,7 +175,7 @@ mod tests {
         judge.unblind(header, clients)
     }
 
-    /// After a first round with a message.
+    /// The property after a first round with a message.
     fn judge() -> Judge<Anonymity> {
         let mut judge = Judge::new(Anonymity::default());
         round(&mut judge, &first_header(1), MESSAGE, &BOTH).expect("a sum of two");

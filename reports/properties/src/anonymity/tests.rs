@@ -1,3 +1,5 @@
+//! Tests of the `anonymity` property: honest rounds pass, and attacks on pads and partials are detected.
+
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Abandonment, Outcome};
@@ -17,7 +19,7 @@ struct Play {
     liars: BTreeSet<&'static str>,
 }
 
-/// How a play goes on, or what is wrong.
+/// The result of a step: an error is the violation.
 type Going = Result<(), String>;
 
 impl Play {
@@ -48,7 +50,7 @@ impl Play {
         self.see(name, Seen::Mixed(&mixed))
     }
 
-    /// A client mixes an envelope with these pads; `content` tells it from others of the same client.
+    /// Makes an envelope with these pads. `content` distinguishes it from others of the same client.
     fn envelope_with(&mut self, client: &str, round: u64, pads: &[(&str, Pad)], content: u8) -> Going {
         self.mix(client, round, Mixture::Envelope { payload: None }, pads, &[content])
     }
@@ -58,7 +60,7 @@ impl Play {
         self.mix(server, round, Mixture::Partial { aggregate }, pads, &[])
     }
 
-    /// These clients mix envelopes as they should.
+    /// Makes a correct envelope for each client.
     fn envelopes(&mut self, round: u64, clients: &[&str]) -> Going {
         clients.iter().try_for_each(|client| {
             let pads = ["server-1", "server-2"].map(|server| (server, pad(client, server, round)));
@@ -66,7 +68,7 @@ impl Play {
         })
     }
 
-    /// A server mixes its partial of these clients as it should.
+    /// Makes a server's correct partial over these clients.
     fn partial(&mut self, server: &str, round: u64, clients: &[&str], aggregate: u8) -> Going {
         let pads: Vec<_> = clients.iter().map(|client| (*client, pad(client, server, round))).collect();
         self.partial_with(server, round, &pads, aggregate)
@@ -166,7 +168,7 @@ fn pads_that_cancel_lay_an_envelope_open() {
     play.envelopes(1, &["client-2", "client-3"]).expect("nothing is judged before the end");
     let twice = pad("client-1", "server-1", 1);
     play.envelope_with("client-1", 1, &[("server-1", twice), ("server-2", twice)], 0).expect("not judged");
-    // The liar mixes something else: it does not know the pad either.
+    // The Byzantine server does not know the missing pad either.
     play.partial("server-2", 1, &THREE, 0).expect("a liar's partial");
     play.partial("server-1", 1, &THREE, 0).expect("not judged");
     let what = "learns the vector of client-1 in r1, which is not the sum over a whole anonymity set";
@@ -187,7 +189,7 @@ fn a_server_that_mixes_the_pads_of_another_one_knows_them() {
 
 #[test]
 fn clients_with_one_pad_leave_a_third_one_alone() {
-    // A client that announces the key of another one: the server's pads with the two are equal.
+    // A client announces another client's key, so the server's pads with the two are equal.
     let mut play = Play::lying(["client-3"]);
     play.envelopes(1, &THREE).expect("not judged");
     let pads = [("client-1", "client-1"), ("client-2", "client-2"), ("client-3", "client-2")].map(
@@ -211,7 +213,7 @@ fn two_partials_under_one_header_give_away_the_difference() {
     play.partials(1, &THREE).expect("not judged");
     play.finalize(1).expect("one sum of three");
     play.partial("server-1", 1, &["client-1", "client-2"], 1).expect("not judged");
-    // It came after the end of its round, and is judged at the next one.
+    // The partial came after the end of its round, so it is checked at the end of the next one.
     violated(
         play.round(2, &THREE),
         &["except server-1", "learns the vector of client-3 in r1", "for aggregate 01"],
@@ -287,7 +289,7 @@ fn sealing_again_what_nobody_read_holds() {
     play.envelopes(1, &THREE).expect("not judged");
     play.sealed("client-1", 1, 7).expect("once");
     play.sealed("client-1", 1, 7).expect("the same envelope, said twice");
-    // The others were read, this client was not among them.
+    // The round is unblinded without the first client.
     play.partials(1, &["client-2", "client-3"]).expect("not judged");
     play.finalize(1).expect("a sum of two");
     play.envelopes(2, &THREE).expect("not judged");
@@ -315,9 +317,9 @@ fn another_request_of_the_same_number_is_not_the_same() {
 fn a_crowd_of_one_is_a_number_and_no_violation() {
     let mut play = Play::lying(["client-2"]);
     play.round(1, &["client-1"]).expect("the round had one participant");
-    // A participant that lies is no company.
+    // A Byzantine participant does not count toward the anonymity set.
     play.round(2, &["client-1", "client-2"]).expect("the round had one honest participant");
-    // The first partial says who takes part, whatever was announced.
+    // The first partial defines the anonymity set, whichever clients have sealed.
     play.envelopes(3, &THREE).expect("not judged");
     play.partials(3, &["client-1"]).expect("not judged");
     play.finalize(3).expect("the round had one participant");
@@ -326,7 +328,7 @@ fn a_crowd_of_one_is_a_number_and_no_violation() {
 
 #[test]
 fn sums_of_two_rounds_hold() {
-    // A coincidence of pads makes one equation of two rounds: the sum of both crowds follows twice.
+    // Equal pads link two rounds into one system, which yields the sum over an anonymity set twice.
     let mut play = Play::new();
     play.round(1, &THREE).expect("a sum of three");
     play.envelopes(2, &THREE).expect("not judged");
@@ -347,7 +349,7 @@ fn envelopes_made_again_and_envelopes_that_are_missing_hold() {
     play.envelopes(1, &THREE).expect("the same bytes");
     play.partials(1, &["client-1", "client-2"]).expect("not judged");
     play.finalize(1).expect("one came too late");
-    // Pads of a client whose envelope nobody has: nothing follows from the others.
+    // The partials contain the pads of a client whose envelope is missing, so the sum stays masked.
     play.envelopes(2, &["client-1", "client-2"]).expect("not judged");
     play.partials(2, &THREE).expect("not judged");
     play.finalize(2).expect("a pad is left");
@@ -379,12 +381,12 @@ fn a_roster_without_an_honest_server_says_nothing() {
 
 #[test]
 fn who_turns_liar_later_had_no_secrets() {
-    // With the key of the client that takes part beside it, the other one is alone, and that is its crowd.
+    // Once one of two participants turns Byzantine, the anonymity set is the other one alone.
     let mut play = Play::new();
     play.round(1, &THREE[..2]).expect("a sum of two");
     play.liars.insert("client-2");
     play.round(2, &THREE).expect("a sum of two honest ones");
-    // A second partial that was harmless among friends.
+    // A second partial over that whole set reveals nothing more.
     play.partial("server-1", 1, &["client-1"], 1).expect("not judged");
     play.round(3, &THREE).expect("the same sum of one");
 }
@@ -395,7 +397,7 @@ fn what_is_forgotten_is_judged_before() {
     play.envelopes(1, &THREE).expect("not judged");
     play.partials(1, &THREE).expect("not judged");
     play.partial("server-1", 1, &["client-1"], 1).expect("not judged");
-    // Nobody ever says that the round is over.
+    // No node reports the end of the round, so it is checked when its header is evicted.
     let found = (2..).take(HEADERS_MAX).try_for_each(|round| play.envelopes(round, &["client-1"]));
     violated(found, &["learns the vector of client-1 in r1"]);
 }

@@ -1,6 +1,6 @@
-//! Finds the servers that reject openings which another server accepts, from what each of them reports.
+//! Detects, for the `blame` property, servers that reject round openings which another server accepts.
 //!
-//! All servers apply the same openings in the same order, so counting them tells which ones a rejection refers to.
+//! All servers apply the same openings in the same order, so counting them shows which one a rejection refers to.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use zipnet_facts::fact::Name;
 use super::BLAMES;
 use crate::{Seen, Subject};
 
-/// How many such openings a server needs to notice. The first one may still have the round number that it expects.
+/// How many openings a server must miss to notice its divergence. The first may still have the expected round number.
 const MISSED_MIN: usize = 3;
 
 /// How long it may then take to report other causes.
@@ -22,7 +22,7 @@ const NOTICE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct Divergence {
-    /// By header: the next one that a server has accepted, and how many openings later.
+    /// By header: the next header that a server has accepted, and how many openings later it came.
     next: BTreeMap<Digest, (Digest, u64)>,
     servers: LiteMap<usize, Server>,
 }
@@ -32,7 +32,7 @@ pub(super) struct Divergence {
 struct Server {
     /// The header that it accepted last, and how many openings it has rejected since.
     position: Option<(Digest, u64)>,
-    /// Since when it has missed enough openings to notice.
+    /// When it had missed enough openings to notice.
     diverged_at: Option<Time>,
     /// A cause of its last stall report that blames another node.
     blames: Option<Name>,

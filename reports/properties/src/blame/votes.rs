@@ -1,4 +1,4 @@
-//! Whether a log has lost the disks of so many voters that it cannot continue.
+//! Tracks, for the `blame` property, whether so many voters have lost their disks that a log cannot continue.
 
 use litemap::LiteMap;
 use zipnet_core::types::id::{PeerId, StoreId};
@@ -21,7 +21,8 @@ impl Votes {
         }
     }
 
-    /// Whether that is so for any server's voters. The others may know of a change that the reporting server has missed.
+    /// Whether any server's view of the voters has lost its majority. The server that reports the loss may have missed
+    /// a membership change that others know of.
     pub(super) fn is_majority_lost(&self) -> bool {
         let is_lost = |(peer, store): &&(PeerId, StoreId)| self.stores.get(peer) != Some(store);
         self.voters.values().any(|voters| 2 * voters.iter().filter(is_lost).count() >= voters.len())

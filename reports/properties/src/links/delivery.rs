@@ -1,4 +1,4 @@
-//! While both machines know of their link, what one sends reaches the other unchanged.
+//! The delivery rule of the `links` property: while both ends know of a link, every message arrives unchanged.
 
 use std::collections::{BTreeMap, VecDeque};
 

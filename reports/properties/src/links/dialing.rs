@@ -1,4 +1,4 @@
-//! A server links with every voter of its log that it can reach, unless one of them refuses the other.
+//! The dialing rule of the `links` property: a server links with every reachable voter, unless one refuses the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 

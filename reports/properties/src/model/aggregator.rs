@@ -1,4 +1,6 @@
-//! What an aggregator folds, passes on and registers. Which servers it believes is taken at its word.
+//! The reference model of an aggregator: what it folds, forwards and registers.
+//!
+//! The model relies on the aggregator's own choice of trusted servers.
 
 mod extension;
 mod relays;
@@ -24,15 +26,15 @@ use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
 use super::words::{are_most, is_farewell, is_live, roster, signatures, signers};
 
 const REGISTRIES_KEPT: usize = 8;
-/// Of so many rounds back, it surely remembers everything.
+/// For how many rounds an aggregator is guaranteed to keep records and disclaimers.
 const ROUNDS_KEPT: u64 = 32;
 
 #[derive(Debug)]
 pub(super) struct Aggregator {
     config: Config,
-    /// Linked servers, and whether each has spoken of the log.
+    /// The linked servers, and whether each has sent a message about the served log.
     servers: LiteMap<PeerId, bool>,
-    /// Those that have told it to stand by.
+    /// The servers that have told it to stand by.
     standby_of: BTreeSet<PeerId>,
     clients: LiteMap<PeerId, Client>,
     relays: Relays,
@@ -54,9 +56,9 @@ struct Client {
 struct Log {
     id: Option<LogId>,
     registries: Vec<ClientRegistry>,
-    /// Who is registered or linked has changed.
+    /// Whether the registered or linked clients have changed since the registry was last checked.
     is_stirred: bool,
-    /// Since when registered clients are not linked, and whether a linked one is not registered.
+    /// Since when each registered client has been unlinked, and whether a linked client awaits registration.
     absent: LiteMap<PeerId, Time>,
     lacks_client: bool,
     /// A registered client is not on the allow-list.
@@ -66,7 +68,7 @@ struct Log {
     fold: Option<Fold>,
     /// The newest header of another aggregator that it has kept as a standby.
     followed: Option<Digest>,
-    /// Who has not yet disclaimed each header.
+    /// The servers that have not yet disclaimed each header.
     undisclaimed: BTreeMap<(Round, Digest), Vec<PeerId>>,
     records: BTreeMap<Round, (Record, Digest, BTreeSet<PeerId>)>,
     farewells: BTreeSet<PeerId>,
@@ -81,7 +83,7 @@ struct Fold {
     refused: BTreeSet<u32>,
     heard: BTreeSet<u32>,
     declined: BTreeSet<u32>,
-    /// The relay or aggregator through which each client takes part in this series, as far as that has shown.
+    /// The relay or aggregator through which each client takes part in this series, where known.
     paths: BTreeMap<u32, PeerId>,
     /// The clients that each relay was told to fold in this round.
     assigned: LiteMap<PeerId, BTreeSet<u32>>,
@@ -99,7 +101,7 @@ struct Fold {
 enum Stage {
     Folding,
     Signing,
-    /// By when each server that has not acknowledged the aggregate is sent it.
+    /// The deadline for sending the aggregate to each server that has not acknowledged it.
     Forwarding(BTreeMap<PeerId, Time>),
     Over,
 }
@@ -198,7 +200,7 @@ impl Aggregator {
         )
     }
 
-    /// A standby sends records only on request.
+    /// Checks that a message is forwarded to all clients and relays. A standby sends records only on request.
     fn forwards(&self, turn: &Turn<'_>, what: &str, is_it: impl Fn(&Message) -> bool) -> Verdict {
         let is_standby =
             !self.standby_of.is_empty() && self.log.registries.is_empty() && self.log.fold.is_none();
@@ -210,7 +212,7 @@ impl Aggregator {
         match message {
             Message::Envelope(envelope) => {
                 if let Some(fold) = self.log.fold.as_mut().filter(|fold| fold.stage == Stage::Folding) {
-                    // A relay may have been given the client before it was told so.
+                    // The client may have been assigned to a relay before it learned of that.
                     let is_relayed = self.relays.is_used && turn.refusal() == Some(Refused::NotAggregator);
                     let place = fold.place_of(&from, envelope).filter(|_| !is_relayed);
                     place.iter().try_for_each(|place| fold.takes(*place, self.config.me))?;
@@ -294,7 +296,7 @@ impl Aggregator {
                     "refuses a header that is newer than all others",
                 )?;
             }
-            // Of a list that it refuses, it may have taken the beginning.
+            // It may have accepted a prefix of a list that it refuses.
             (Message::Disclaimed { disclaimers }, Some(_)) => {
                 self.log
                     .undisclaimed
@@ -529,7 +531,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
                 "expires a client too early",
             );
         }
-        // It asks for the registry when it gives up a batch, and a client that is barred has to wait.
+        // It requests the registry when it gives up a batch, and a barred client has to wait.
         let works = turn.sent.iter().any(|(to, sent)| match **sent {
             Message::Propose(_) | Message::RegistryWanted => true,
             Message::BundleRefused { .. } => is_listed(to),
@@ -556,7 +558,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
 }
 
 impl Fold {
-    /// Its registry has become known in this step.
+    /// Checks that linked clients are sent their positions, in the step in which the round's registry becomes known.
     fn shows<'a>(&self, linked: impl Iterator<Item = &'a PeerId>, turn: &Turn<'_>) -> Verdict {
         let Some(pinned) = &self.clients else { return Ok(()) };
         let shows = |client| {
@@ -571,7 +573,7 @@ impl Fold {
         )
     }
 
-    /// The place of a client, if this envelope of it is valid.
+    /// A client's position in the registry, if its envelope is valid.
     fn place_of(&self, client: &PeerId, envelope: &Envelope) -> Option<u32> {
         let (header, clients) = (&self.header, self.clients.as_ref()?);
         let fits = (envelope.log, envelope.round, envelope.header) == (header.log, header.round, self.digest)

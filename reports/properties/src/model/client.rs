@@ -1,4 +1,4 @@
-//! Under which headers a client seals what, and what it tells its publisher.
+//! The reference model of a client: what it seals under which headers, and which outcomes it reports to its publisher.
 
 mod series;
 
@@ -33,7 +33,7 @@ use super::words::{
 const ATTEMPTS_MAX: u32 = 3;
 const ROUNDS_WAITED: u64 = 16;
 const ROUNDS_KEPT: usize = 32;
-/// In times `resend`: how long disclaimers are waited for, and the longest pause between two requests for a record.
+/// In multiples of `resend`: the wait for disclaimers, and the longest pause between two requests for a record.
 const DISCLAIMERS_WAITED: u32 = 5;
 const ASKING_PAUSE: u32 = 8;
 
@@ -42,11 +42,11 @@ pub(super) struct Client {
     config: Config,
     told: Told,
     own: Own,
-    /// In the order in which they were published.
+    /// The publisher's messages, oldest first.
     letters: Vec<Letter>,
-    /// Only in a coded instance, where they hold the envelopes instead of the letters.
+    /// Empty unless the instance is coded, where a series holds the envelopes in place of a letter.
     series: Vec<Series>,
-    /// What the publisher has to be told in this step.
+    /// The outcomes that must be reported in this step.
     outcomes: Vec<(RequestId, Outcome)>,
 }
 
@@ -55,16 +55,16 @@ struct Told {
     participant_floor: u32,
     suspended: bool,
     aggregators: BTreeSet<PeerId>,
-    /// The last one of each linked relay.
+    /// The latest delegation of each linked relay.
     delegations: LiteMap<PeerId, Delegation>,
-    /// Who showed the header that is held or considered.
+    /// The peer that sent the header that is held or being considered.
     shown_by: PeerId,
     farewells: BTreeSet<(LogId, PeerId)>,
     verdicts: LiteMap<PadParty, bool>,
     signatures: Shown,
     /// Set if it requires countersignatures.
     required: Option<Required>,
-    /// A header that a farewell, a verdict or a countersignature may still justify.
+    /// A header that a retirement notice, an attestation verdict or a countersignature may still justify.
     held: Option<(LiveHeader, Option<Proof>)>,
     /// The log, with the headers and records that it trusts.
     log: Option<LogId>,
@@ -84,10 +84,10 @@ struct Own {
     sealed: LiteMap<LogId, Round>,
     largest: Vec<PeerId>,
     current: Option<Envelope>,
-    /// Whether its round may still need it, and whether it has to be sent in this step.
+    /// Whether the round may still need the current envelope, and whether it must be sent in this step.
     is_needed: bool,
     is_asked_for: bool,
-    /// Where it goes then.
+    /// The peer to which the envelope is sent.
     recipient: PeerId,
     introduced_at: Time,
     asked_at: Option<Time>,
@@ -98,10 +98,10 @@ struct Envelope {
     header: Header,
     digest: Digest,
     place: u32,
-    /// Once it is made.
+    /// Known once the envelope is sealed.
     slot: Option<u32>,
     message: Option<RequestId>,
-    /// From when on it may be given up, and by when it must be.
+    /// The earliest and the latest time at which the client gives it up.
     may_end: Time,
     must_end: Time,
 }
@@ -114,7 +114,8 @@ struct Letter {
     attempts: u32,
     envelope: Option<Envelope>,
     is_in_series: bool,
-    /// Its deadline has passed. The envelope or series that holds it goes on, but it gets no other, and no second outcome.
+    /// Whether its deadline has passed. The envelope or series that holds it continues, but it gets no further envelope
+    /// and no second outcome.
     is_expired: bool,
 }
 
@@ -125,7 +126,7 @@ impl Letter {
 }
 
 impl Told {
-    /// Who gets the envelope if this peer shows the header.
+    /// The peer that gets the envelope if `from` sends the header.
     fn recipient(&self, header: &Header, from: PeerId) -> PeerId {
         let is_delegated = self.delegations.get(&from).is_some_and(|it| delegates(it, &from, header));
         if is_delegated { from } else { header.aggregator }
@@ -186,7 +187,7 @@ impl Client {
         self.judge_requests(turn)
     }
 
-    /// Returns the header that is to be decided on now, if there is one.
+    /// Applies an input. Returns the header on which the client must decide in this step, if any.
     fn hear(
         &mut self,
         input: &Input,
@@ -197,7 +198,7 @@ impl Client {
         match input {
             Input::Publish { request, payload } if turn.refusal().is_none() => {
                 let waiting = self.letters.iter().filter(|letter| letter.is_waiting()).count();
-                // One of them may be on its way into an envelope.
+                // One of the waiting messages may be in the process of being sealed.
                 need(waiting <= self.config.queue_max, "accepts a message although its queue is full")?;
                 let is_coded = self.config.params.code().is_some();
                 self.letters.push(Letter {
@@ -388,7 +389,7 @@ impl Client {
         roster.iter().filter(|server| !self.told.farewells.contains(&(log, **server))).count()
     }
 
-    /// A client may forget a verdict, and then waits for another one without a word.
+    /// Whether all servers of the header are attested. A client may forget a verdict and silently wait for another.
     fn has_evidence(&self, header: &Header, turn: &Turn<'_>) -> bool {
         let goes_on = turn.jobs().any(is_seal)
             || turn.says(
@@ -398,7 +399,7 @@ impl Client {
         !self.config.gates_servers || goes_on && header.servers.iter().all(is_admitted)
     }
 
-    /// A header is the newest. It says which rounds before it were abandoned.
+    /// Adopts a header as the newest, which shows which earlier rounds were abandoned.
     fn trust(&mut self, header: &Header, digest: Digest, now: Time) {
         if self.told.log.replace(header.log) != Some(header.log) {
             (self.told.headers, self.told.records) = Default::default();
@@ -437,7 +438,7 @@ impl Client {
         Ok(())
     }
 
-    /// The message in the envelope of a round that is not a repeat.
+    /// Checks the seal job of a round that is not a repeat, and returns the request that it carries.
     fn judge_first(&self, header: &Header, job: &Job) -> Result<Option<RequestId>, Broken> {
         let (sealed, cover) = match (job, header.params.code()) {
             (Job::Seal { payload, cover, .. }, None) => (trimmed(payload.as_bytes()), cover),
@@ -486,7 +487,7 @@ impl Client {
         unread.into_iter().for_each(|header| self.stays_unread(header));
     }
 
-    /// Why a record that is new to it does not fit what it knows, if it does not.
+    /// Checks that a record that the client has not seen before is consistent with what it knows.
     fn may_believe(&self, record: &Record) -> Verdict {
         let Told { headers, records, log, .. } = &self.told;
         need(*log == Some(record.log), "of another log")?;
@@ -662,7 +663,7 @@ impl Client {
         Ok(())
     }
 
-    /// It keeps asking for a place in the registry, and for records that are late.
+    /// Checks that the client keeps asking for registration, and for overdue records.
     fn judge_requests(&mut self, turn: &Turn<'_>) -> Verdict {
         let Self { config, told, own, letters, series, .. } = self;
         let is_linked = !told.aggregators.is_empty();
@@ -693,7 +694,7 @@ const fn is_seal(job: &Job) -> bool {
     matches!(job, Job::Seal { .. } | Job::SealCoded { .. })
 }
 
-/// Adds to what is remembered of the newest rounds.
+/// Inserts a round's value, evicting the oldest if `ROUNDS_KEPT` are already kept.
 fn keep<T>(kept: &mut BTreeMap<Round, T>, round: Round, new: T) {
     if kept.len() == ROUNDS_KEPT && !kept.contains_key(&round) {
         kept.pop_first();

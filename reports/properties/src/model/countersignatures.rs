@@ -1,4 +1,4 @@
-//! What a client that requires countersignatures has been shown.
+//! Models the countersignatures that a client has received, if it is configured to require them.
 
 use std::collections::BTreeMap;
 

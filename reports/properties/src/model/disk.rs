@@ -1,5 +1,7 @@
-//! What a node has stored when it says so. Most promises of a disk matter only if the power fails within a moment, which it
-//! rarely does. So the simulator looks at what a failure would leave, without one.
+//! Checks that a node has stored what it reports as stored.
+//!
+//! A missing sync matters only if the power fails at that moment, which is rare. So the simulator inspects what a power
+//! failure would leave, without causing one.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -12,37 +14,37 @@ use zipnet_facts::Fact;
 use super::turn::{Verdict, need};
 use crate::Seen;
 
-/// After so long, an aggregator has written down whom it believes.
+/// How long an aggregator may take to store its trusted servers.
 const WRITTEN: Duration = Duration::from_secs(2);
 
-/// What a power failure would leave of a server's log. All but the term are indexes of entries.
+/// What a power failure would leave of a server's log. All fields but `term` are entry indexes.
 #[derive(Clone, Debug, Default)]
 pub struct Stored {
-    /// Of its vote.
+    /// The term of the stored vote.
     pub term: u64,
-    /// Those that are there, in rising order.
+    /// The stored entries, in ascending order.
     pub entries: Vec<u64>,
-    /// The last one that is noted as purged.
+    /// The last entry that is marked as purged.
     pub purged: Option<u64>,
-    /// The last one that is noted as committed.
+    /// The last entry that is marked as committed.
     pub committed: Option<u64>,
-    /// The last one that the snapshot covers.
+    /// The last entry that the snapshot covers.
     pub snapshot: Option<u64>,
 }
 
-/// What a node has said of its disk.
+/// What a node has reported about its disk.
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     term: u64,
-    /// How far the log has ever reached.
+    /// The highest index that the log has ever reached.
     reached: Option<u64>,
-    /// Where it has just been cut.
+    /// The last remaining entry, if the log has just been truncated.
     cut: Option<Option<u64>>,
     snapshot: Option<u64>,
-    /// The entry that made each record, and the last one of a record that it has signed.
+    /// The entry that finalized each record, and the highest such entry among the records that the server has signed.
     records: BTreeMap<Digest, u64>,
     signed: Option<u64>,
-    /// Whom an aggregator believes, and from when on that is written down.
+    /// An aggregator's trusted servers, and the time by which they are stored.
     believed: Option<(Vec<PeerId>, Time)>,
     instance: Option<UniqueId>,
     is_hindered: bool,

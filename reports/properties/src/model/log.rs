@@ -1,4 +1,4 @@
-//! Which commands count, and what follows from them.
+//! The reference model of the replicated log: which commands are valid, and how they change the committee's state.
 
 mod series;
 
@@ -25,7 +25,7 @@ const RECORDS_KEPT: usize = 8;
 const BARRED_ROUNDS: u64 = 16;
 const CANDIDATES_MAX: usize = 8;
 
-/// What the entries so far have led to.
+/// The state after the entries applied so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Log {
     pub(super) id: Option<LogId>,
@@ -34,12 +34,12 @@ pub(super) struct Log {
     pub(super) retired: BTreeSet<PeerId>,
     pub(super) farewell: Option<Announcement>,
     pub(super) aggregator: Option<PeerId>,
-    /// Of all that were the aggregator.
+    /// The epoch of every current and former aggregator.
     epochs: LiteMap<PeerId, Epoch>,
-    /// Those since the last aggregator was chosen.
+    /// The approvals since the last aggregator was chosen.
     approvals: Vec<Approval>,
     pub(super) clients: ClientRegistry,
-    /// By server and client: whether it is still refused, and until when it stays out otherwise.
+    /// By server and client: whether the refusal still stands, and until which round the client is barred otherwise.
     bars: LiteMap<(PeerId, PeerId), (bool, Round)>,
     pub(super) opened: Round,
     pub(super) open: Option<Open>,
@@ -60,7 +60,7 @@ pub(super) struct Open {
     pub(super) header: Header,
     pub(super) digest: Digest,
     pub(super) clients: ClientRegistry,
-    /// Whose signature is missing, and whose partial.
+    /// The servers whose header signature is missing, and those whose partial is.
     pub(super) unsigned: Vec<PeerId>,
     pub(super) blinding: Vec<PeerId>,
     refused: BTreeSet<u32>,
@@ -82,7 +82,7 @@ pub(super) struct Kept {
     pub(super) unsigned: Vec<PeerId>,
 }
 
-/// What a command brings about, besides being there.
+/// A state transition that a command causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     Live,
@@ -95,7 +95,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    /// In words.
+    /// Describes the changes for a violation's message.
     fn list(changes: &[Self]) -> String {
         let words = changes.iter().map(|change| match change {
             Self::Live => "a live round".to_owned(),
@@ -126,7 +126,7 @@ impl Change {
 }
 
 impl Log {
-    /// Applies a command, and compares with what a server has made of it. `None` if it does not count.
+    /// Applies a command, and compares the result with the server's reports. Returns `None` if the command is invalid.
     pub(super) fn enter(
         &mut self,
         config: &Config,
@@ -167,7 +167,7 @@ impl Log {
         Ok(Some(due))
     }
 
-    /// Why a command does not count, if it does not.
+    /// Checks that a command is valid in this state.
     pub(super) fn allows(&self, config: &Config, command: &Command) -> Verdict {
         let signed = |is_signed| need(is_signed, "it is not signed");
         let vector =
@@ -319,7 +319,7 @@ impl Log {
         )))
     }
 
-    /// Why a server's word about its leaving does not count, if it does not.
+    /// Checks that a server's announcement of its departure or retirement is valid.
     pub(super) fn allows_word(&self, said: &Announcement, standing: AnnouncedState) -> Verdict {
         let last = self.member(said.log, &said.server)?.said;
         need(said.standing == standing, "its announcement does not match")?;
@@ -354,7 +354,7 @@ impl Log {
         need(is_signed(one), "it is not signed")
     }
 
-    /// What follows from a command that counts.
+    /// Applies a valid command.
     fn apply(&mut self, command: &Command) -> Vec<Change> {
         let mut changes = Vec::new();
         match (command, &mut self.open) {
@@ -484,7 +484,7 @@ impl Log {
         Change::Clients(self.clients.len())
     }
 
-    /// The process of a server is gone, with its key and with what it refused.
+    /// Handles the end of a server's process, which takes its round key and its refusals with it.
     fn lose(&mut self, server: &PeerId) -> Option<Change> {
         self.bars.iter_mut().for_each(|((by, _), (stands, _))| *stands &= by != server);
         self.open.take_if(|open| open.blinding.contains(server)).map(|_| Change::Abandoned)
@@ -556,13 +556,13 @@ impl Log {
             .fold(0, u32::max)
     }
 
-    /// The newest record.
+    /// The round and digest of the newest record.
     pub(super) fn previous(&self) -> (Round, Digest) {
         self.records.back().map(|kept| (kept.record.round, kept.digest)).unwrap_or_default()
     }
 }
 
-/// Takes a server from those that are missing. Whether nobody is then.
+/// Removes a server from the missing ones, and returns whether none is left.
 fn is_last(missing: &mut Vec<PeerId>, server: &PeerId) -> bool {
     missing.retain(|other| other != server);
     missing.is_empty()

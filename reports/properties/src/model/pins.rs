@@ -1,7 +1,7 @@
-//! Which statements a node accepts and keeps, and which pins follow from them.
+//! Models which statements a node accepts and keeps, and which pins follow from them.
 //!
-//! The model knows the descriptor and what the operators have signed since. It takes nothing from the node but the sequence
-//! numbers that the node reports.
+//! The model knows the descriptor and what the operators have signed since. It takes nothing from the node but the
+//! sequence numbers that the node reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Which records a reader shows.
+//! The reference model of a reader: which records it may show, and in which order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ pub(super) struct Reader {
     config: Config,
     suspended: bool,
     signatures: Shown,
-    /// The records that it had a reason to believe, and their rosters.
+    /// The records that it has reason to trust, and their rosters.
     credible: BTreeSet<Digest>,
     rosters: BTreeSet<Vec<PeerId>>,
     shown: LiteMap<LogId, BTreeMap<Round, Digest>>,

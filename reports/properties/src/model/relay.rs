@@ -1,4 +1,4 @@
-//! What a relay puts into its sums, when it sends them, and which peers get its messages.
+//! The reference model of a relay: what it puts into its sums, when it sends them, and which peers get its messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ struct Round {
     digest: Digest,
     /// The aggregator's fold deadline.
     closes_at: Time,
-    /// The places that clients were shown.
+    /// The registry position that was sent to each client.
     places: BTreeMap<PeerId, u32>,
     assigned: BTreeSet<u32>,
     heard: BTreeSet<u32>,

@@ -1,4 +1,4 @@
-//! What a server signs, proposes and tells, and when.
+//! The reference model of a server: what it signs, proposes and sends, and when.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -29,13 +29,13 @@ mod series;
 use self::duties::Deed;
 use self::failover::Failover;
 
-/// After so many probes in vain, a server is out of reach.
+/// After this many failed probes, a server counts as unreachable.
 const PROBES: u32 = 3;
 
-/// Of each server. A slow disk, or a slow follower, may be that far behind.
+/// How many snapshots are kept per server. A slow disk or follower may lag this far.
 const SNAPSHOTS_KEPT: usize = 8;
 
-/// What the newest snapshots of each node stand for, by their hashes, and the last round in them that came from a peer.
+/// The newest snapshots of each node: the hash, the state, and the last round in it that came from a peer.
 pub(super) type Snapshots = BTreeMap<usize, VecDeque<(Digest, Log, Round)>>;
 
 #[derive(Debug)]
@@ -59,11 +59,11 @@ struct Told {
     unwanted: BTreeSet<PeerId>,
     allowed: Option<BTreeSet<PeerId>>,
     verdicts: LiteMap<PadParty, bool>,
-    /// Whom its operator calls dead, and whom other servers do, since when.
+    /// The servers that its operator has declared dead, and since when other servers have reported each as dead.
     dead: BTreeSet<PeerId>,
     reported: LiteMap<PeerId, Time>,
     entrusted: LiteMap<PeerId, Announcement>,
-    /// Those that have offered themselves while the log had no other aggregator.
+    /// The aggregators that offered themselves while the log had no other one.
     first_come: BTreeSet<PeerId>,
     /// The aggregator that was in use when its operator named another one, until a round of that one opens.
     outgoing: Option<PeerId>,
@@ -71,11 +71,11 @@ struct Told {
     hopeless: Option<Digest>,
     /// The last header under which the aggregator has reported too few envelopes.
     lacking: Option<Digest>,
-    /// Since when it has an aggregate that the log lacks.
+    /// Since when it has held an aggregate that is not in the log.
     aggregate: Option<Time>,
 }
 
-/// What it has seen and done itself.
+/// What the process has observed and done itself.
 #[derive(Debug, Default)]
 struct Own {
     key: Option<(Bundle, Time)>,
@@ -83,7 +83,7 @@ struct Own {
     promise: Option<Promise>,
     /// The last header that it has begun to sign.
     signed: Option<Digest>,
-    /// Of the last header that it has signed.
+    /// The `previous` field of the last header that it has signed.
     past: Option<Previous>,
     followed: Option<Round>,
     adopted: Round,
@@ -93,11 +93,11 @@ struct Own {
     finalized_at: Time,
     series_at: Time,
     newcomer: bool,
-    /// Those that have ever kept a round waiting.
+    /// The servers that have ever kept a round waiting.
     late: BTreeSet<PeerId>,
     disclaiming: BTreeSet<Digest>,
     disclaimed: Option<Digest>,
-    /// The record that the aggregator has from it, and whether with all signatures.
+    /// The last record that it has sent to the aggregator, and whether that had all signatures.
     published: Option<(Digest, bool)>,
     tried: LiteMap<Deed, Time>,
     handed_over: bool,
@@ -143,7 +143,7 @@ impl Server {
         Some(unlisted().count()).filter(|all| *all <= quota && more <= quota.saturating_sub(kept_out.len()))
     }
 
-    /// Follows a step that is about snapshots. False if nobody knows what the state is now.
+    /// Follows a step that saves, restores or installs a snapshot. Returns `false` if the resulting state is unknown.
     pub(super) fn resume(
         &mut self,
         step: Step<'_>,
@@ -344,7 +344,7 @@ impl Server {
                     "rejects the aggregator that its operator configured",
                 )
             }
-            // It may leave a request unanswered, but answers none by halves.
+            // It may ignore a request, but an answer must be complete.
             Message::RecordsWanted { from: first }
                 if !told.leads && turn.tells(from, |told| !signatures(told).is_empty()) =>
             {
@@ -358,7 +358,7 @@ impl Server {
         }
     }
 
-    /// The keyring has done a job.
+    /// Applies the result of a keyring job.
     fn finish(&mut self, done: &Done, turn: &Turn<'_>) -> Verdict {
         let (own, open) = (&mut self.own, self.log.open.as_ref().map(|open| open.digest));
         match done {
@@ -451,10 +451,10 @@ impl Server {
         Ok(())
     }
 
-    /// Whether it may take part under a header that the log has just taken, which has looked at the floors.
+    /// Whether it may take part under a header that the log has just accepted. The log has checked the floors.
     fn suits(&self, header: &Header, turn: &Turn<'_>) -> bool {
         let past = header.previous;
-        // Only the core knows the digest of its state. But one record goes with one state.
+        // Only the core can compute the state digest, but each record corresponds to exactly one state.
         let has_state = match self.own.past.filter(|known| known.record == past.record) {
             Some(known) => known == past,
             None => !turn
@@ -487,7 +487,7 @@ impl Server {
         turn.at(end, turn.jobs().any(|job| *job == Job::ForgetKey), "wipe its round key")
     }
 
-    /// What a job holds. Whether it is due is a matter of `duties`.
+    /// Checks the contents of a job. `duties` checks whether it is due.
     fn judge_job(&mut self, job: &Job, now: Time) -> Verdict {
         match (job, &self.log.open) {
             (Job::MakeBundle { fresh_key, .. }, _) => need(*fresh_key, "registers with an old round key"),
@@ -621,7 +621,7 @@ impl Server {
             .map_or(&[], |open| if open.aggregate.is_some() { &open.blinding } else { &open.unsigned })
     }
 
-    /// That of the log, if it is linked.
+    /// The log's aggregator, if it is linked.
     fn aggregator(&self) -> Option<PeerId> {
         self.log.aggregator.filter(|peer| self.told.links.contains_key(peer))
     }

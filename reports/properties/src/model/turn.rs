@@ -1,4 +1,4 @@
-//! One step of a machine, and the three things that a model says about it: may, must, and by when.
+//! One step of a node's state machine, and the assertions that models make about it: may, must, and by when.
 
 use core::fmt;
 use core::panic::Location;
@@ -19,14 +19,14 @@ pub(super) type Verdict = Result<(), Broken>;
 /// A rule of a model that a step breaks.
 #[derive(Debug)]
 pub(super) struct Broken {
-    /// What is wrong, as words that follow the name of the node.
+    /// The violation, as a phrase that follows the node's name.
     what: String,
     /// Where the model states the rule.
     place: &'static Location<'static>,
 }
 
 impl Broken {
-    /// The same, behind other words.
+    /// Prefixes the description with `words`.
     pub(super) fn after(self, words: &str) -> Self {
         Self { what: format!("{words} {}", self.what), ..self }
     }
@@ -58,16 +58,16 @@ impl fmt::Display for Broken {
     }
 }
 
-/// Whatever is repeated is repeated within so many times `resend`.
+/// The longest pause between two retries, in multiples of `resend`.
 pub(super) const PAUSE_MAX: u32 = 5;
 
-/// Fails with these words unless something holds.
+/// Fails with the description `otherwise` unless the condition holds.
 #[track_caller]
 pub(super) fn need(holds: bool, otherwise: &str) -> Verdict {
     if holds { Ok(()) } else { Err(Broken::from(otherwise)) }
 }
 
-/// Something is done if it is due, and only then.
+/// Checks that an action is taken if and only if it is due.
 #[track_caller]
 pub(super) fn exactly(is_due: bool, is_done: bool, what: &str) -> Verdict {
     match (is_due, is_done) {
@@ -77,11 +77,11 @@ pub(super) fn exactly(is_due: bool, is_done: bool, what: &str) -> Verdict {
     }
 }
 
-/// An input and what came of it.
+/// An input and the effects that it caused.
 pub(super) struct Turn<'a> {
     pub(super) now: Time,
     pub(super) input: &'a Input,
-    /// The input, if any role could have it.
+    /// The input, if it is common to all roles.
     pub(super) common: Option<&'a machine::Input>,
     pub(super) received: Option<(PeerId, Message)>,
     pub(super) effects: &'a Outbox,
@@ -109,7 +109,7 @@ impl<'a> Turn<'a> {
         let (mut sent, mut last) = (Vec::new(), None);
         for effect in effects.iter() {
             let Effect::Send { to, bytes } = effect else { continue };
-            // A record goes to all clients.
+            // A broadcast shares its bytes, so they are decoded once.
             last.take_if(|(same, _): &mut (&Arc<[u8]>, _)| !Arc::ptr_eq(same, bytes));
             let (_, message) = last.get_or_insert_with(|| (bytes, wire::decode(bytes).ok().map(Rc::new)));
             sent.extend(Some(*to).zip(message.clone()));
@@ -117,14 +117,14 @@ impl<'a> Turn<'a> {
         Self { now, input, common, received, effects, sent, wakes }
     }
 
-    /// Something is still to be done after this step. It must not be due yet, and the machine must wake up for it.
+    /// Checks an action that is still pending: it must not be due yet, and the machine must wake up in time for it.
     #[track_caller]
     pub(super) fn by(&self, due: Time, what: &str) -> Verdict {
         exactly(due <= self.now, false, what)?;
         if self.wakes <= due { Ok(()) } else { Err(Broken::from(format!("sets no timer to {what}"))) }
     }
 
-    /// Something is done as soon as it is due, and no sooner.
+    /// Checks that an action is taken as soon as it is due, and no sooner.
     #[track_caller]
     pub(super) fn at(&self, due: Time, is_done: bool, what: &str) -> Verdict {
         if is_done { exactly(due <= self.now, true, what) } else { self.by(due, what) }
@@ -161,12 +161,12 @@ impl<'a> Turn<'a> {
             .find_map(|report| if let Report::Refused { reason, .. } = report { Some(*reason) } else { None })
     }
 
-    /// Whether it sends such a message to this peer.
+    /// Whether the step sends a matching message to `peer`.
     pub(super) fn tells(&self, peer: &PeerId, is_it: impl Fn(&Message) -> bool) -> bool {
         self.sent.iter().any(|(to, message)| to == peer && is_it(message))
     }
 
-    /// Whether it sends one to anybody.
+    /// Whether the step sends a matching message to any peer.
     pub(super) fn says(&self, is_it: impl Fn(&Message) -> bool) -> bool {
         self.sent.iter().any(|(_, message)| is_it(message))
     }

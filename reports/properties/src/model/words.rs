@@ -1,4 +1,4 @@
-//! Who has signed what.
+//! Predicates on signed messages that the models share: live headers, delegations, disclaimers and record signatures.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ pub(super) const fn are_most(some: usize, all: usize) -> bool {
     2 * some > all
 }
 
-/// How many of so many clients one server may keep out.
+/// The most clients that one server may refuse in a registry of this size.
 pub(super) fn refused_max(clients: u32) -> usize {
     (clients as usize / 4).max(16)
 }
@@ -24,7 +24,7 @@ pub(super) fn roster(header: &Header) -> Vec<PeerId> {
     header.servers.iter().map(|server| server.peer).collect()
 }
 
-/// Whether these are some, in rising order.
+/// Whether the list is non-empty and strictly ascending.
 pub(super) fn is_roster(servers: &[PeerId]) -> bool {
     !servers.is_empty() && servers.is_sorted_by(|one, next| one < next)
 }
@@ -53,7 +53,7 @@ pub(super) fn delegates(delegation: &Delegation, relay: &PeerId, header: &Header
         && is_delegation(delegation, relay)
 }
 
-/// Whether the aggregator that it names has signed it for this relay, and for at most 64 rounds.
+/// Whether the named aggregator has signed the delegation for this relay, and for at most 64 rounds.
 pub(super) fn is_delegation(delegation: &Delegation, relay: &PeerId) -> bool {
     let Delegation { aggregator, first, last, .. } = *delegation;
     delegation.relay == *relay
@@ -70,7 +70,7 @@ pub(super) fn disclaim(disclaimers: &[Disclaimer], header: &Header, digest: Dige
         })
 }
 
-/// Whether a record could have come of a header.
+/// Whether a record is consistent with a header.
 pub(super) fn fits(record: &Record, header: &Header, digest: Digest) -> bool {
     (record.log, record.round, record.header, record.previous)
         == (header.log, header.round, digest, header.previous.record)
@@ -79,13 +79,13 @@ pub(super) fn fits(record: &Record, header: &Header, digest: Digest) -> bool {
         && broadcast::fits(&header.params, &record.broadcast)
 }
 
-/// Whether a repeat differs from its first header only in what is new in every round.
+/// Whether a repeat differs from its first header only in the fields that change with every round.
 pub(super) fn has_same_parties(repeat: &Header, first: &Header) -> bool {
     let Header { round, nonce, previous, .. } = *first;
     Header { round, nonce, previous, repeat: None, ..repeat.clone() } == *first
 }
 
-/// Those servers of a record whose signature under it is among these.
+/// The servers of a record that have a valid signature of it in `signatures`.
 pub(super) fn signers(signatures: &[RecordSignature], record: &Record, digest: Digest) -> BTreeSet<PeerId> {
     let counts = |one: &&RecordSignature| {
         (one.log, one.round, one.record, one.messages) == (record.log, record.round, digest, record.messages)
@@ -95,7 +95,7 @@ pub(super) fn signers(signatures: &[RecordSignature], record: &Record, digest: D
     signatures.iter().filter(counts).map(|one| one.server).collect()
 }
 
-/// The signatures under records that a message carries.
+/// The record signatures that a message carries.
 pub(super) fn signatures(message: &Message) -> &[RecordSignature] {
     match message {
         Message::Record { signatures, .. } | Message::RecordSigned { signatures } => signatures,
@@ -103,7 +103,7 @@ pub(super) fn signatures(message: &Message) -> &[RecordSignature] {
     }
 }
 
-/// The signatures under records that a node was shown.
+/// The record signatures that a node has received.
 #[derive(Debug, Default)]
 pub(super) struct Shown(BTreeMap<Digest, Vec<RecordSignature>>);
 
@@ -117,7 +117,7 @@ impl Shown {
         }
     }
 
-    /// Whether they are enough to call a record confirmed, or else provisional.
+    /// Whether the signatures suffice: all of the roster for a confirmed record, and a majority for a provisional one.
     pub(super) fn suffice(&self, record: &Record, digest: Digest, confirmed: bool) -> bool {
         let signed = self.0.get(&digest).map_or(0, |shown| signers(shown, record, digest).len());
         are_most(signed, record.servers.len()) && (!confirmed || signed == record.servers.len())

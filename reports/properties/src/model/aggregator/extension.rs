@@ -1,4 +1,4 @@
-//! How long an aggregator folds past the deadline while envelopes still arrive.
+//! Models how long an aggregator keeps folding past the deadline while envelopes still arrive.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ pub(super) struct Extension {
     period: Duration,
     deadline: Time,
     limit: Duration,
-    /// Half a period after the floor was reached, which is not limited.
+    /// Half a period after the floor was reached. `limit` does not apply to it.
     earliest: Time,
     /// When a batch was completed, or the aggregator woke up late, whichever was last.
     progress_at: Option<Time>,
-    /// The envelopes when the floor was reached or a batch was completed.
+    /// The number of envelopes when the floor was reached or the last batch was completed.
     heard: Option<usize>,
     used: Duration,
 }

@@ -1,4 +1,4 @@
-//! Which clients an aggregator assigns to its relays, and which sums it folds.
+//! Models which clients an aggregator assigns to its relays, and which of their sums it folds.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::model::words::delegates;
 
 #[derive(Debug, Default)]
 pub(super) struct Relays {
-    /// It has ever accepted a relay.
+    /// Whether the aggregator has ever accepted a relay.
     pub(super) is_used: bool,
     pub(super) linked: BTreeSet<PeerId>,
     /// The relay that last reported each client, and the client's bundle if that was accepted.

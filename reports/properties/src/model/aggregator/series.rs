@@ -1,4 +1,4 @@
-//! Which clients an aggregator waits for in a repeat, and which it leaves out after they have missed one.
+//! Models which clients an aggregator waits for in a repeat, and which it leaves out after they have missed one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::participation::{ROUNDS_LEFT_OUT, left_out_max};
 pub(super) struct Absentees(BTreeMap<PeerId, u64>);
 
 impl Absentees {
-    /// Another round replaces this one.
+    /// Checks which clients are penalized when another round replaces `fold`.
     pub(super) fn note(&mut self, fold: &Fold, turn: &Turn<'_>) -> Verdict {
         let is_missed = fold.header.repeat.is_some() && fold.stage == Stage::Folding && fold.is_late;
         let is_silent = |place: &u32| !fold.heard.contains(place) && !fold.declined.contains(place);
@@ -33,7 +33,8 @@ impl Absentees {
         need(named.eq(missing), "does not penalize exactly the few clients that left a repeat unanswered")
     }
 
-    /// A first round has its registry. No client is left out if there are too many, or if the others cannot reach the floor.
+    /// Leaves absentees out of a first round, once its registry is known. None is left out if there are too many, or if
+    /// the other clients cannot reach the floor.
     pub(super) fn leave_out(&mut self, fold: &mut Fold, turn: &Turn<'_>) -> Verdict {
         if self.0.is_empty() {
             return Ok(());

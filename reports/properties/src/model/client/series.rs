@@ -1,4 +1,4 @@
-//! What a client of a coded instance seals in repeats, when it leaves a series, and which outcome it then reports.
+//! Models what a client of a coded instance seals in repeats, when it leaves a series, and which outcome it reports.
 
 use zipnet_core::layout::coded::Entry;
 use zipnet_core::machine::{Job, Outcome};
@@ -11,7 +11,7 @@ use super::{ATTEMPTS_MAX, Client, DISCLAIMERS_WAITED, Envelope, ROUNDS_KEPT, ROU
 use crate::model::turn::{Turn, Verdict, exactly, need};
 use crate::model::words::has_same_parties;
 
-/// In times `resend`: how long the next repeat is waited for.
+/// How long the client waits for the next repeat, in multiples of `resend`.
 const REPEAT_WAITED: u32 = 60;
 
 /// A series whose first round the client has sealed, with a message or under cover.
@@ -50,7 +50,7 @@ impl Client {
         self.series.iter().find(|series| series.is_open)
     }
 
-    /// Why it must not seal under this header, if that is a repeat.
+    /// Checks that the client may seal under this header, if it is a repeat.
     pub(super) fn may_repeat(&self, header: &Header) -> Verdict {
         let Some(repeat) = header.repeat else { return Ok(()) };
         let series = self.open_series().filter(|series| series.first.digest == repeat.first);
@@ -69,7 +69,7 @@ impl Client {
         need(payload.as_bytes()[..payload.text_len()] == series.text, "changes its message within a series")
     }
 
-    /// The envelope of the current round was made.
+    /// Adds the envelope that was just sealed to its series, which a first round starts.
     pub(super) fn join_series(&mut self, entry: Entry) {
         let Some(current) = self.own.current.as_mut().filter(|_| self.own.is_needed) else { return };
         (current.slot, self.own.is_asked_for) = (Some(0), true);
@@ -110,7 +110,7 @@ impl Client {
             self.own.current.as_ref().is_none_or(|it| it.header.repeat.is_none() || it.slot.is_some());
     }
 
-    /// A header is the newest.
+    /// Updates every series when a header becomes the newest.
     pub(super) fn advance_series(&mut self, header: &Header, digest: Digest, now: Time) {
         let is_superseded = |first: &Envelope| {
             first.header.log != header.log || header.repeat.is_none() && first.digest != digest
@@ -127,7 +127,7 @@ impl Client {
         }
     }
 
-    /// The rounds between these two were abandoned.
+    /// Notes that the rounds between `before` and `after` were abandoned.
     pub(super) fn skip_rounds(&mut self, before: Round, after: Round, now: Time) {
         let patience = now.after(self.config.resend * DISCLAIMERS_WAITED);
         let pending = self.series.iter_mut().flat_map(|series| &mut series.pending);
@@ -136,7 +136,7 @@ impl Client {
         }
     }
 
-    /// The envelope under this header can never be read. Only that of a first round frees the message.
+    /// Notes that an envelope can never be unblinded. That frees its message only if it belongs to a first round.
     pub(super) fn stays_unread(&mut self, header: Digest) {
         let has_it = |series: &Series| series.pending.iter().any(|envelope| envelope.digest == header);
         let Some(at) = self.series.iter().position(has_it) else { return };
@@ -153,7 +153,7 @@ impl Client {
         }
     }
 
-    /// A record is confirmed.
+    /// Applies a confirmed record to the series that awaits it.
     pub(super) fn tally(&mut self, record: &Record, digest: Digest) -> Verdict {
         let is_its =
             |envelope: &Envelope| (envelope.header.round, envelope.digest) == (record.round, record.header);

@@ -1,4 +1,4 @@
-//! Which repeat follows a round of a coded instance, and what its record says.
+//! Models which repeat follows a round of a coded instance, and what the round's record must contain.
 
 use std::collections::BTreeSet;
 
@@ -51,7 +51,7 @@ impl Plan {
         Self { lots, listed: BTreeSet::new(), listed_to: 0, width: lots.end, repeats: 0, unreadable: 0 }
     }
 
-    /// `None` if the series ends with this result.
+    /// The plan for the next repeat, or `None` if the series ends with this result.
     fn after(mut self, code: &Code, decoded: &Decoded) -> Option<Self> {
         let (LotRange { mut start, end }, was_guess) = (self.lots, self.listed.is_empty());
         let pieces = |entry: &Entry| (entry.length() + 16).div_ceil(code.row_bytes());

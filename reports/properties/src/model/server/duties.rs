@@ -1,4 +1,4 @@
-//! What a server has to bring into the log: from when on it may, and that it keeps trying.
+//! Models what a server must get into the log: when it may start, and that it keeps retrying.
 
 use core::time::Duration;
 
@@ -11,7 +11,7 @@ use super::{PROBES, Promise, Server};
 use crate::model::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
 use crate::model::words::roster;
 
-/// For so long a server has to be out of reach, if only other servers call it dead.
+/// How long a server must stay unreachable if only other servers report it as dead.
 const HEARSAY: Duration = Duration::from_secs(600);
 
 /// How long a joining server waits for a signed round that the aggregator does not answer.
@@ -32,7 +32,7 @@ pub(super) enum Deed {
 }
 
 impl Deed {
-    /// What an effect is an attempt at, and whether the server decides on it there, as opposed to passing it on.
+    /// The deed that an effect attempts, and whether the server decides on it here rather than passing it on.
     fn of(effect: &Effect, me: PeerId) -> Option<(Self, bool)> {
         Some(match effect {
             Effect::Work(Job::SignHeader { header, .. }) => (Self::SignHeader(*header), true),
@@ -218,7 +218,7 @@ impl Server {
         }
     }
 
-    /// Whether it surely has all that a deed takes.
+    /// Whether the server certainly has everything that a deed requires.
     fn can(&self, deed: Deed, now: Time) -> bool {
         let Self { config, log, told, own, .. } = self;
         match deed {

@@ -1,4 +1,4 @@
-//! When a server that lists standbys may approve one, and what it owes them.
+//! Models aggregator failover: when a server may approve a standby, and what it must send to its standbys.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -23,7 +23,7 @@ const ANSWER_AGE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct Failover {
-    /// Empty without standbys.
+    /// The configured aggregator followed by its standbys, or empty if there are no standbys.
     list: Vec<PeerId>,
     /// The operator has approved an aggregator outside the list.
     is_overridden: bool,
@@ -31,7 +31,7 @@ pub(super) struct Failover {
     has_leader: bool,
     /// The first sign of life of each listed aggregator since its last gap, and the newest one.
     heard: LiteMap<PeerId, (Time, Time)>,
-    /// Those whose bundle it has answered as a standby's, on the present link.
+    /// The peers whose bundle it has answered as a standby's, on the current link.
     standbys: BTreeSet<PeerId>,
     /// The newest such bundle of each, and when this server last asked for another one.
     offers: LiteMap<PeerId, (Bundle, Option<Time>)>,
@@ -85,7 +85,7 @@ impl Failover {
 }
 
 impl Server {
-    /// Its operator names an aggregator.
+    /// Applies the operator's approval of an aggregator.
     pub(super) fn name_aggregator(&mut self, aggregator: PeerId) {
         self.told.outgoing = if self.failover.list.is_empty() {
             self.told.outgoing.or(self.config.aggregator).or(self.log.aggregator)

@@ -1,4 +1,4 @@
-//! When a leader opens the repeats of a series, and when it gives them up.
+//! Models when a leader opens the repeats of a series, and when it gives them up.
 
 use zipnet_core::types::time::Time;
 
