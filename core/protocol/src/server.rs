@@ -1,8 +1,12 @@
-//! The role of a committee server: what it signs, unblinds and proposes, and how it leaves.
+//! The committee server: applies the replicated log, signs headers and records, and contributes its partial to each
+//! round. The leader also opens rounds.
 //!
-//! The machine is level-triggered. Every input updates what the server knows; then `advance` lists what it *wants*
-//! (`Want`) and does what is due. A want that was tried is tried again after [`Config::resend`] until the replicated
-//! state shows that it is fulfilled, so a lost proposal costs time and nothing else.
+//! The state machine is level-triggered. After every input, `advance` derives the commands that the log still lacks
+//! (`Want`) and proposes those that are due. Each is retried after [`Config::resend`] until the replicated state
+//! reflects it, so a lost proposal only causes a delay.
+//!
+//! Anonymity does not depend on the log or the leader. It rests on the header policy in `round`, and on `promises`,
+//! which keeps this server from contradicting its own signatures.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -50,111 +54,114 @@ mod repeats;
 mod requests;
 mod round;
 
-/// What one server is told at its start. All but `committee` may differ between the servers of a committee.
+/// A server's configuration. All fields but `committee` may differ between the servers of a committee.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// What all servers have in common.
+    /// The configuration that all servers share.
     pub committee: committee::Config,
-    /// This server.
+    /// This server's identity.
     pub me: PeerId,
-    /// The smallest rounds that this server takes part in.
+    /// The minimum numbers of participants and servers in a round that this server signs.
     pub floors: Floors,
-    /// From one opening to the next (`ZIPNET_ROUND_PERIOD`).
+    /// The interval between round openings (`ZIPNET_ROUND_PERIOD`).
     pub round_period: Duration,
     /// How long a round may stay open (`ZIPNET_ROUND_DEADLINE`).
     pub round_deadline: Duration,
-    /// The only aggregator that this server approves and signs headers for; `None`: it approves the first one seen, and
-    /// signs for any that the log has.
+    /// The aggregator that this server approves and signs headers for. With `None`, it approves the first one that it
+    /// sees, and signs for any that the log has approved.
     pub aggregator: Option<PeerId>,
-    /// Further aggregators that it signs for, in the order in which they take over. No peer is listed twice. With any, the
-    /// driver has to supply [`Input::Answered`].
+    /// The standby aggregators that it also signs for, in failover order and without duplicates. If there are any, the
+    /// driver must supply [`Input::Answered`].
     pub standbys: Vec<PeerId>,
-    /// Only clients that [`Input::ClientJudged`] admits take part in a round with this server.
+    /// Whether clients need attestation. If so, this server excludes those that [`Input::ClientJudged`] has not
+    /// admitted.
     pub gates_clients: bool,
     /// How many voters the first round of a log waits for.
     pub first_round_voters: usize,
-    /// After how long something that did not show up in the log is tried again.
+    /// The resend interval: the delay before a proposal that has not reached the log is retried.
     pub resend: Duration,
-    /// After how long the round key is replaced, between rounds.
+    /// The age at which the round key is replaced, between rounds.
     pub rekey_after: Duration,
-    /// After how long it is wiped, whatever is open: a leader that never lets a round end keeps no key alive by it.
+    /// The age at which the round key is wiped even during a round, so that a leader cannot keep it alive by never
+    /// ending one.
     pub key_age_max: Duration,
-    /// How long a stop may wait for the round that this server has signed, up to the signatures of its record.
+    /// How long a graceful stop waits for the round that this server has signed, including the signatures of its
+    /// record.
     pub partial_budget: Duration,
-    /// After how long a stop is over, whatever is still missing.
+    /// The maximum duration of a graceful stop.
     pub stop_budget: Duration,
 }
 
-/// What happens to a server. None of it is secret.
+/// An input to a [`Server`]. None contains a secret.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "an input lives for one call")]
 pub enum Input {
-    /// What happens to every role.
+    /// An input that all roles share.
     Common(machine::Input),
-    /// So many attempts in a row to reach a server have failed.
+    /// Attempts to reach another server have failed.
     ProbesFailed {
-        /// Who does not answer.
+        /// The unreachable server.
         peer: PeerId,
-        /// In a row.
+        /// The number of consecutive failures.
         failures: u32,
     },
-    /// There is no address at which a server could be probed.
+    /// Another server has no known address, so it cannot be probed.
     Unlocated {
-        /// Whom nobody can dial.
+        /// The server without an address.
         peer: PeerId,
     },
     /// One of [`Server::listed_aggregators`] has answered a ping. The driver pings them twice a second.
     Answered {
-        /// Which.
+        /// The aggregator that answered.
         peer: PeerId,
     },
     /// The next command of the log is committed.
     Committed {
-        /// Its position.
+        /// Its log index.
         index: u64,
         /// Encoded by [`crate::wire::encode_command`].
         command: Vec<u8>,
     },
     /// The voters of the group changed.
     Voters {
-        /// All of them.
+        /// The complete set of voters.
         voters: BTreeSet<PeerId>,
     },
-    /// Who leads the group.
+    /// The Raft leader has changed, or was elected again.
     Led {
-        /// `None` while nobody does.
+        /// The leader, or `None` while none is known.
         leader: Option<PeerId>,
     },
     /// Whether this server has applied what the leader had committed when it was last heard.
     CaughtUp(bool),
-    /// First boot of a committee: start a log of this name as soon as this server leads.
+    /// Bootstraps a committee: this server starts a log as soon as it leads.
     StartLog {
-        /// Fresh.
+        /// The log's id, which must never have been used.
         log: LogId,
     },
-    /// The operator removes this server for good: announce it.
+    /// The operator retires this server permanently, so it announces its farewell.
     Retire,
-    /// The operator says that another server is dead for good.
+    /// The operator declares another server permanently dead.
     RetireDead {
-        /// Who.
+        /// The dead server.
         server: PeerId,
     },
-    /// The operator of this server names an aggregator, whatever was configured. The one that was in use stays accepted
-    /// until a round of the new one opens. If it is listed along with standbys, the list stays in force.
+    /// The operator names an aggregator, overriding the configuration. The previous one stays accepted until a round
+    /// names its successor. If the named aggregator is in the configured standby list, that list stays in force.
     Approve {
-        /// Who.
+        /// The aggregator to approve.
         aggregator: PeerId,
     },
-    /// What came of the evidence of a registered client.
+    /// The attestation evidence of a registered client was verified.
     ClientJudged {
-        /// Whose, and which round key it vouches for.
+        /// The client, and the round key that the evidence covers.
         client: PadParty,
-        /// Whether it runs what it has to. A later verdict replaces an earlier one.
+        /// Whether the evidence is acceptable. A later result replaces an earlier one.
         admitted: bool,
     },
-    /// All clients that the operator of this server refuses. Whoever is not among them is refused no more.
+    /// Replaces the set of clients that the operator refuses. Refusals of all other clients are withdrawn.
     Refuse {
-        /// Whom.
+        /// The complete set of refused clients.
         clients: BTreeSet<PeerId>,
     },
 }
@@ -165,7 +172,7 @@ impl From<machine::Input> for Input {
     }
 }
 
-/// Something the server wants to see in the log.
+/// An action that is retried until the replicated state shows its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Want {
     StartLog,
@@ -186,16 +193,17 @@ enum Want {
     Carry(PeerId),
 }
 
-/// A round that was given up.
+/// An abandoned round, as the status reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Abandoned {
-    /// Which.
+    /// The round's number.
     pub round: Round,
-    /// When this server saw that.
+    /// When this server applied the abandonment.
     pub at: Time,
-    /// Why.
+    /// The step that the round did not complete.
     pub reason: Abandonment,
-    /// The servers that it waited for; the leader, if this server had the aggregate and the log did not.
+    /// The servers that the round waited for. It includes the leader if this server had the aggregate and the log did
+    /// not.
     pub missing: Vec<PeerId>,
 }
 
@@ -207,7 +215,7 @@ struct PendingAggregate {
     leader: Option<PeerId>,
 }
 
-/// How far an orderly stop is.
+/// The progress of a graceful stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Stopping {
     since: Time,
@@ -215,7 +223,7 @@ struct Stopping {
     finished: bool,
 }
 
-/// The machine of a committee server.
+/// The sans-IO state machine of a committee server.
 #[derive(Debug)]
 pub struct Server<C> {
     config: Config,
@@ -236,7 +244,7 @@ pub struct Server<C> {
     own_opening: Option<Digest>,
     /// This process's bundle, once made.
     bundle: Option<Bundle>,
-    /// The registry with whose clients keys were agreed on, or are being, and the epoch of the bundle with the round key.
+    /// The epoch of the round key, and the registry for whose clients key agreement was last requested.
     agreed: Option<(Epoch, ClientRegistry)>,
     bundle_made: Time,
     bundle_wanted: bool,
@@ -246,25 +254,25 @@ pub struct Server<C> {
     opened_at: Time,
     /// When the leader last changed, or was elected again.
     led_at: Time,
-    /// When the open round came to wait for something else.
+    /// When the open round last advanced to another step.
     advanced_at: Time,
-    /// When this server saw the last first round opened.
+    /// When this server last saw a round opened that was not a repeat.
     last_opened: Option<Time>,
     /// When it saw that round finalized, or took over the leadership.
     series_at: Time,
     /// A server outside the open round's roster has registered.
     newcomer: bool,
     late: LateServers,
-    /// The last round that this process saw given up after it had waited, until the next one gets what it lacked.
+    /// The last round that was abandoned after a long wait. Cleared when a later round completes the missing step.
     abandoned: Option<Abandoned>,
-    /// When this server saw the newest record made.
+    /// When this server last applied a round's finalization.
     finalized_at: Time,
     /// The newest record that this leader gave to the aggregator, and whether it was confirmed.
     published: Option<(Digest, bool)>,
-    /// What the aggregator said last about the turnout of a round, until one is finalized, or given up for another reason.
+    /// The aggregator's latest turnout. Cleared when a round is finalized, or abandoned for another reason.
     turnout: Option<Turnout>,
     pending: Option<PendingAggregate>,
-    /// The aggregator that asks to be approved and may be: the configured one, or else the first one seen.
+    /// The bundle that awaits this server's approval: that of the appointed aggregator, or else of the first one seen.
     offer: Option<Verified<Bundle>>,
     /// The aggregator that the operator of this process has approved since its start.
     approved: Option<PeerId>,
@@ -276,33 +284,33 @@ pub struct Server<C> {
     retiring: bool,
     /// The clients that the operator of this server refuses.
     unwanted: BTreeSet<PeerId>,
-    /// What came of the evidence of registered clients, where it is asked for.
+    /// The attestation results of registered clients, if attestation is required.
     judged: BTreeMap<PadParty, bool>,
     /// `None`: any client may take part.
     allow_list: Option<AllowList>,
-    /// What other servers said when they left and nobody led, by server: it is brought into the log once they are gone.
+    /// Other servers' departures and farewells, which this server proposes on their behalf once their links are gone.
     entrusted: BTreeMap<PeerId, Verified<Announcement>>,
     stopping: Option<Stopping>,
     tried: BTreeMap<Want, Retry>,
 }
 
-/// What a server waits for, as [`Deadline`] says it.
+/// Descriptions of what a server waits for, for [`Deadline`].
 const ANSWER: &str = "an answer from the log";
 const SIGNATURES: &str = "the signatures of a record";
 
-/// After how many failed probes a server testifies that another is gone for good.
+/// How many consecutive probes must fail before a server testifies that another is dead.
 pub const PROBES_MIN: u32 = 3;
-/// The most rounds that are finished without a server that keeps others waiting, before it is asked again.
+/// The maximum backoff, in rounds, for which a leader omits a server that has delayed rounds.
 pub const SILENCE_MAX: u64 = 8;
-/// After so long something that takes a moment in every round is missed. A round that was given up sooner, for another
-/// roster, has missed nobody.
+/// A round's step counts as late after this long, or after half the round deadline if that is shorter. If a round is
+/// abandoned sooner, as for a roster change, the status blames no server.
 pub const LATE: Duration = Duration::from_secs(3);
 
-/// For how long a server has to be out of reach after another one has said that it is dead. Whoever says so may do it
-/// all the time, and wait until a server is restarted.
+/// How long a server must stay unlinked after another server has reported it dead. The delay prevents a dishonest
+/// server from retiring an honest one by repeating the report until that one restarts.
 pub const REPORTED_DEAD_MIN: Duration = Duration::from_secs(600);
 
-/// How many records a server remembers to have signed.
+/// How many of its own record signatures a server remembers.
 const RECORDS_SIGNED: usize = committee::RECORDS_KEPT;
 
 /// The most disclaimers that a server keeps for its aggregator.
@@ -312,7 +320,7 @@ const _: () = assert!(PROBES_MIN > 1, "one lost probe is no death");
 const _: () = assert!(RECORDS_SIGNED >= committee::RECORDS_KEPT, "what may be signed still is remembered");
 
 impl<C: Checks> Server<C> {
-    /// A server at its start. `seed` must be fresh: the nonces of headers come from it.
+    /// Creates a server. `seed` must be fresh, because header nonces are drawn from it.
     ///
     /// # Panics
     /// If the configuration contradicts itself.
@@ -376,7 +384,7 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Applies one input. The only function that changes a server, but for [`Server::restore`], [`Server::install`],
+    /// Applies one input. Only this function changes a server, apart from [`Server::restore`], [`Server::install`],
     /// [`Server::follow`], [`Server::allow_clients`] and [`Server::expect_aggregator`].
     ///
     /// # Panics
@@ -398,7 +406,7 @@ impl<C: Checks> Server<C> {
             }
             Input::Answered { peer } => self.heard(peer),
             Input::ProbesFailed { peer, failures } => self.detector.probes_failed(peer, failures),
-            // As good as not answering. Else a server whose farewell did not get into the log could never be retired.
+            // This counts as unreachable. Otherwise a server whose farewell missed the log could never be retired.
             Input::Unlocated { peer } => self.detector.probes_failed(peer, PROBES_MIN),
             Input::Common(machine::Input::Done(done)) => self.done(done, out),
             Input::Committed { index, command } => self.committed(index, &command, out),
@@ -470,12 +478,12 @@ impl<C: Checks> Server<C> {
         deadline
     }
 
-    /// What is awaited if this is on its way into the log.
+    /// What the server waits for, if `want` has been attempted and is not yet in the log.
     fn answer_to(&self, want: Want) -> Option<&'static str> {
         self.tried.contains_key(&want).then_some(ANSWER)
     }
 
-    /// Starts from a snapshot that this server's own store has taken.
+    /// Restores the state from a snapshot in this server's own store.
     ///
     /// # Errors
     /// If the bytes are not a snapshot; nothing changes then.
@@ -484,10 +492,10 @@ impl<C: Checks> Server<C> {
         self.committee.restore(snapshot)
     }
 
-    /// Whether [`Server::install`] would take a peer's snapshot.
+    /// Checks whether [`Server::install`] would accept a peer's snapshot.
     ///
     /// # Errors
-    /// Why it would not.
+    /// The reason why it would reject the snapshot.
     pub fn examine(&self, snapshot: &[u8]) -> Result<(), committee::BadSnapshot> {
         self.examined(snapshot).map(drop)
     }
@@ -500,12 +508,13 @@ impl<C: Checks> Server<C> {
         Ok(committee)
     }
 
-    /// Replaces the replicated state by a peer's snapshot. Nobody vouches for what it holds, so nothing is promised on
-    /// the ground of it: this costs the round key and whatever was promised for it, and the records up to here are
-    /// followed, never signed. The server registers with another key once it has caught up.
+    /// Replaces the replicated state with a peer's snapshot.
+    ///
+    /// A snapshot is unsigned and may be forged, so the server bases no promise on it. It wipes its round key, drops
+    /// its promise, and never signs the records up to this point. It registers another key once it has caught up.
     ///
     /// # Errors
-    /// Why it is refused; nothing changes then.
+    /// If the snapshot is rejected. The state is then unchanged.
     ///
     /// # Panics
     /// If effects of an earlier call were not drained.
@@ -531,38 +540,39 @@ impl<C: Checks> Server<C> {
         Ok(())
     }
 
-    /// Whether this process was told to leave for good.
+    /// Whether the operator has told this process to retire.
     #[must_use]
     pub const fn is_retiring(&self) -> bool {
         self.retiring
     }
 
-    /// The last round for which this store had to rely on others: its driver keeps it beside the store, and gives it to
-    /// the next process by [`Server::follow`]. `None` until the store has registered for the first time.
+    /// The last round that this store may not have applied from its opening. No record up to it is signed. The driver
+    /// persists it beside the store, and passes it to the next process through [`Server::follow`]. `None` until the
+    /// store's first registration.
     #[must_use]
     pub fn followed(&self) -> Option<Round> {
         self.presence.followed()
     }
 
-    /// What [`Server::followed`] was when the store was last used. Called at the start, before anything else.
+    /// Restores the persisted value of [`Server::followed`]. Call it at startup, before any input.
     pub fn follow(&mut self, followed: Option<Round>) {
         self.presence.follow(followed);
     }
 
-    /// Names the aggregator of the log that this one replaces. Until the log has an aggregator, only that one is approved
-    /// instead of the first one seen, unless the operator names another. Called at the start.
+    /// Names the aggregator of the log that this one replaces. Until the log has an aggregator, only that one is
+    /// approved instead of the first one seen, unless the operator names another. Called at the start.
     pub fn expect_aggregator(&mut self, aggregator: PeerId) {
         self.expected = Some(aggregator);
     }
 
-    /// Wipes the round key: no header that lists it gets anything from this server any more.
+    /// Wipes the round key. This server then issues nothing under any header that lists that key.
     fn forget_key(&mut self, out: &mut Outbox) {
         self.bundle = None;
         self.promises.key_forgotten();
         out.push(Effect::Work(Job::ForgetKey));
     }
 
-    /// Which rules it enforces.
+    /// The checks that this server enforces.
     pub const fn checks(&self) -> &C {
         &self.checks
     }
@@ -573,19 +583,19 @@ impl<C: Checks> Server<C> {
         &self.committee
     }
 
-    /// What the newest records were made of, as far as this process has seen it.
+    /// The inputs of the newest records, as far as this process has seen them.
     #[must_use]
     pub fn parts(&self) -> &Parts {
         &self.parts
     }
 
-    /// Who leads, as far as this server knows.
+    /// The Raft leader, if this server knows one.
     #[must_use]
     pub fn leader(&self) -> Option<PeerId> {
         self.leader
     }
 
-    /// Peers that can be reached.
+    /// The linked peers and their roles.
     #[must_use]
     pub fn links(&self) -> &BTreeMap<PeerId, Role> {
         &self.links
@@ -598,20 +608,21 @@ impl<C: Checks> Server<C> {
         entry.is_some_and(|entry| entry.takes_part() && self.bundle.as_ref() == Some(&entry.bundle))
     }
 
-    /// The last round that this process saw given up; `None` since another one has got what it lacked.
+    /// The last round that this process saw abandoned. `None` once a later round has completed the missing step.
     #[must_use]
     pub fn abandoned(&self) -> Option<&Abandoned> {
         self.abandoned.as_ref()
     }
 
-    /// What the aggregator said last about a round that has too few participants; `None` since a round was finalized, or
-    /// given up for another reason.
+    /// The aggregator's latest report of a round with too few participants. `None` once a round is finalized, or
+    /// abandoned for another reason.
     #[must_use]
     pub fn turnout(&self) -> Option<&Turnout> {
         self.turnout.as_ref()
     }
 
-    /// The aggregator that this server's operator has named, or the first of several; `None`: the first one seen.
+    /// The aggregator that the operator has named, or the first of several. With `None`, the first one seen is
+    /// approved.
     #[must_use]
     pub fn appointed(&self) -> Option<PeerId> {
         self.approved.or(self.config.aggregator)
@@ -631,8 +642,7 @@ impl<C: Checks> Server<C> {
         self.pending.is_some()
     }
 
-    /// Since when the open round waits for what it waits for, as this server saw it; since it took over the leadership, if
-    /// that was later.
+    /// When the open round reached its current step or, if that was later, when this server became the leader.
     #[must_use]
     pub fn waits_since(&self) -> Time {
         self.advanced_at.max(self.opened_at)
@@ -644,7 +654,7 @@ impl<C: Checks> Server<C> {
         self.presence.rounds().0
     }
 
-    /// The last of [`Server::rounds`]: which, how many participants, and when this server saw it.
+    /// The last round that [`Server::rounds`] counts, its number of participants, and when this server applied it.
     #[must_use]
     pub fn newest(&self) -> Option<(Round, u32, Time)> {
         self.presence.rounds().1
@@ -656,8 +666,8 @@ impl<C: Checks> Server<C> {
         self.own_opening
     }
 
-    /// How many registered clients have not shown that they run what they have to, if they keep this server from rounds: it
-    /// may not leave out as many, or too few are left.
+    /// The number of registered clients without accepted attestation, if they keep this server from rounds: they exceed
+    /// its refusal quota, or too few clients remain.
     #[must_use]
     pub fn unfit_clients(&self) -> Option<u32> {
         self.blocking_clients(|clients| self.unfit(clients).len())
@@ -679,7 +689,7 @@ impl<C: Checks> Server<C> {
         &self.unwanted
     }
 
-    /// Whether an orderly stop was asked for.
+    /// Whether a graceful stop was requested.
     #[must_use]
     pub fn is_stopping(&self) -> bool {
         self.stopping.is_some()
@@ -701,7 +711,7 @@ impl<C: Checks> Server<C> {
         self.failover.forget_offer(&peer);
         self.heard(peer);
         if self.leader == Some(peer) {
-            // Whatever was proposed over the last link may be lost.
+            // Proposals sent over the previous link may have been lost.
             self.tried.clear();
         }
         if self.committee.aggregator().is_some_and(|aggregator| aggregator.peer == peer) {
@@ -722,7 +732,7 @@ impl<C: Checks> Server<C> {
             return;
         }
         self.leader = leader;
-        // Whatever was proposed to the last leader may be lost.
+        // Proposals sent to the previous leader may have been lost.
         self.tried.clear();
         if self.leads() {
             if self.checks.enforce(Check::DeadlineRestarts) {
@@ -735,7 +745,7 @@ impl<C: Checks> Server<C> {
     fn done(&mut self, done: Done, out: &mut Outbox) {
         match done {
             Done::KeyForgotten => {
-                // A bundle that was made just before announces a key that is gone.
+                // A bundle that was completed just before would announce the wiped key.
                 self.bundle = None;
                 self.bundle_wanted = false;
             }
@@ -789,7 +799,7 @@ impl<C: Checks> Server<C> {
         if self.stopping.is_some_and(|stopping| stopping.finished) {
             return;
         }
-        // The key goes at once: whether there will be another one is up to others as well.
+        // The key is wiped before its successor is registered, because other servers could delay that indefinitely.
         let due = self.key_ends_at() <= self.now || (self.rekey_at() <= self.now && self.is_between_rounds());
         if self.bundle.is_some() && due {
             self.forget_key(out);
@@ -820,7 +830,7 @@ impl<C: Checks> Server<C> {
         self.committee.open().is_none() && !self.is_in_series() && !self.is_leaving()
     }
 
-    /// Whether this server was retired: nothing that it says counts.
+    /// Whether this server is retired, so that its proposals are rejected.
     fn is_barred(&self) -> bool {
         self.is_retired(&self.config.me)
     }
@@ -829,7 +839,7 @@ impl<C: Checks> Server<C> {
         self.committee.retired().contains(server) && self.checks.enforce(Check::RetiredBarred)
     }
 
-    /// Everything that this server wants to see in the log and does not see there, most urgent first.
+    /// The actions whose effects the log still lacks, most urgent first.
     fn wanted(&self) -> Vec<Want> {
         let me = self.config.me;
         let mut wanted = Vec::new();
@@ -869,7 +879,7 @@ impl<C: Checks> Server<C> {
                 }
             }
         }
-        // One that leaves and has lost its keys cannot register again: nothing is left to it but to go.
+        // A leaving server cannot register again, so it departs if it has lost its round key.
         let keyless = self.is_leaving() && self.caught_up && !self.is_registered();
         if self.retiring && entry.is_some_and(|entry| entry.standing == AnnouncedState::Registered) {
             wanted.push(Want::Retire);
@@ -956,7 +966,7 @@ impl<C: Checks> Server<C> {
         self.bundle_made.after(self.config.key_age_max)
     }
 
-    /// What holds between any two inputs.
+    /// Asserts the invariants that hold between inputs.
     fn check(&self) {
         let opened = self.committee.opened();
         self.promises.check(&self.committee);

@@ -1,7 +1,7 @@
 //! A server's client allow-list: which registered clients it must exclude from rounds.
 //!
-//! A listed peer id is not enough. Client bundles in a peer's snapshot are unverified, so a leader could register its own
-//! round keys under listed ids. Each bundle is therefore verified here, once.
+//! A listed peer id is not enough. Client bundles in a peer's snapshot are unverified, so a leader could register its
+//! own round keys under listed ids. Each bundle is therefore verified here, once.
 
 use alloc::borrow::Cow;
 use alloc::collections::BTreeSet;
@@ -18,7 +18,7 @@ use crate::wire::registry::ClientRegistry;
 #[derive(Debug)]
 pub(super) struct AllowList {
     clients: Arc<BTreeSet<PeerId>>,
-    /// Of the newest registry and that of the open round.
+    /// The cached reviews of the newest registry and of the open round's registry.
     reviews: Vec<Review>,
 }
 
@@ -47,8 +47,8 @@ impl AllowList {
 }
 
 impl<C: Checks> Server<C> {
-    /// Admits only these clients to the rounds whose headers this server has not signed yet. On a running server, follow
-    /// it with a tick.
+    /// Admits only these clients to the rounds whose headers this server has not signed yet. On a running server,
+    /// follow it with a tick.
     pub fn allow_clients(&mut self, clients: Arc<BTreeSet<PeerId>>) {
         let reviews = self.allow_list.take().map(|list| list.reviews).unwrap_or_default();
         self.allow_list = Some(AllowList { clients, reviews });
@@ -58,8 +58,8 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// How many registered clients the allow-list excludes, if that keeps this server from rounds: they exceed its quota,
-    /// or too few clients remain.
+    /// How many registered clients the allow-list excludes, if that keeps this server from rounds: they exceed its
+    /// quota, or too few clients remain.
     #[must_use]
     pub fn unlisted_clients(&self) -> Option<u32> {
         self.blocking_clients(|clients| self.unlisted(clients).len())

@@ -1,7 +1,7 @@
-//! Notices that this server has computed another state from the log than the leader has.
+//! Detects that this server's replicated state has diverged from the leader's.
 //!
-//! A leader makes a header from a prefix of the log, so a committed opening may be out of date. But with equal states it is
-//! never ahead of this server, and never has another past for the same round.
+//! A leader builds a header from a prefix of the log, so a committed opening may be stale. If the states agree,
+//! however, it is never ahead of this server, and never names another history for the same round.
 
 use crate::checks::Checks;
 use crate::committee::Committee;
@@ -17,8 +17,8 @@ pub(super) struct Divergence {
     contradictions: u32,
     /// The round that the first of them named.
     first: Round,
-    /// The last header since then that had this server's past and listed another server. If its round is finalized, that
-    /// server has the same past.
+    /// The last header since then that had this server's history and listed another server. If its round is finalized,
+    /// that server has the same history.
     agreeing: Option<Digest>,
 }
 

@@ -3,12 +3,12 @@
 //! Approvals are not exclusive, and the log takes the first candidate that has a majority. Servers with different links
 //! therefore converge by approving one more standby every [`STAGGER`].
 //!
-//! An approval names a bundle, but not the aggregator that it replaces, and the log cannot withdraw it. Three rules keep it
-//! from counting toward a later switch. A server never approves the aggregator that it sees in use, it proposes one approval
-//! at a time, and it has a standby replace its bundle once the reason for approving that bundle has ended.
+//! An approval names a bundle, but not the aggregator that it replaces, and the log cannot withdraw it. Three rules
+//! keep it from counting toward a later switch. A server never approves the aggregator that it sees in use, it proposes
+//! one approval at a time, and it has a standby replace its bundle once the reason for approving that bundle has ended.
 //!
-//! There is no timer here. The aggregator's silence counts only up to the last answer of a standby, so a server that was
-//! isolated or paused draws no conclusion from it.
+//! There is no timer here. The aggregator's silence counts only up to the last answer of a standby, so a server that
+//! was isolated or paused draws no conclusion from it.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -25,7 +25,8 @@ use crate::wire::message::{Bundle, Message};
 
 /// How long the aggregator may be silent while a standby keeps answering.
 const SILENCE: Duration = Duration::from_secs(4);
-/// The same, if it has not been heard since the standby began to answer. It may be starting, or waiting to dial again.
+/// The same limit for an aggregator that has not been heard since the standby began to answer. It may be starting, or
+/// waiting to redial.
 const GRACE: Duration = Duration::from_secs(15);
 /// The longest pause between two answers of a standby that counts as reachable throughout.
 const GAP_MAX: Duration = Duration::from_secs(2);
@@ -51,7 +52,7 @@ pub(super) struct Failover {
 
 #[derive(Debug)]
 struct Contact {
-    /// Since when it has answered without a gap.
+    /// The start of its current run of answers without a gap.
     since: Time,
     last: Time,
     /// The bundle that it sent over the present link.
@@ -78,7 +79,7 @@ impl Failover {
         self.preferred.take_if(|preferred| in_use == Some(*preferred));
     }
 
-    /// From when on this standby may replace `primary`.
+    /// The earliest time at which this standby may replace `primary`.
     fn due(&self, primary: &PeerId, standby: &Contact) -> Time {
         let heard = self.contacts.get(primary).map(|it| it.last).filter(|last| *last >= standby.since);
         let silent_at = heard.map_or(standby.since.after(GRACE), |last| last.after(SILENCE));
@@ -94,7 +95,8 @@ impl Failover {
 }
 
 impl<C: Checks> Server<C> {
-    /// The configured aggregators in their order. Empty without standbys, or while the operator has approved another one.
+    /// The configured aggregators in their order. Empty without standbys, or while the operator has approved another
+    /// one.
     pub fn listed_aggregators(&self) -> impl Iterator<Item = PeerId> + Clone {
         let applies = !self.config.standbys.is_empty() && self.approved.is_none();
         self.config.aggregator.iter().chain(&self.config.standbys).copied().filter(move |_| applies)
@@ -104,7 +106,7 @@ impl<C: Checks> Server<C> {
         self.listed_aggregators().any(|listed| listed == peer)
     }
 
-    /// The operator names an aggregator. A listed one is approved once, and the list stays in force.
+    /// Applies the operator's choice of aggregator. A listed one is approved once, and the list stays in force.
     pub(super) fn approve(&mut self, aggregator: PeerId) {
         let in_use = self.committee.aggregator().map(|bundle| bundle.peer);
         let mut is_listed = false;
@@ -147,8 +149,8 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Keeps a listed aggregator's bundle. The one in use gets the registry, whichever of its bundles the log has. A standby
-    /// is told that it is one, and at first also what it has missed.
+    /// Stores a listed aggregator's bundle. The aggregator in use gets the registry, whichever of its bundles the log
+    /// has. Any other is told to stand by and, if its bundle has changed, gets the live header and the disclaimers.
     pub(super) fn listed_offered(&mut self, bundle: Verified<Bundle>, out: &mut Outbox) {
         let peer = bundle.peer;
         let Some(contact) = self.failover.contacts.get_mut(&peer) else { return };
@@ -170,13 +172,15 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Tells an aggregator to stand by, and with which bundle it was last in use. The log does not accept that one again.
+    /// Tells an aggregator to stand by, and with which bundle it was last in use. The log does not accept that one
+    /// again.
     pub(super) fn stand_by(&self, peer: PeerId, out: &mut Outbox) {
         let last = self.committee.last_aggregator(&peer).cloned();
         out.send(peer, &Message::BundleRefused { reason: STAND_BY, last });
     }
 
-    /// Tells a standby that its present bundle is used up. It makes another one, for which earlier approvals do not count.
+    /// Revokes an approval by making the standby replace its bundle. Earlier approvals do not count for the
+    /// replacement.
     pub(super) fn revoke_approval(&self, peer: PeerId, out: &mut Outbox) {
         let last = self.listed_offer(&peer).map(|offer| Bundle::clone(offer));
         out.send(peer, &Message::BundleRefused { reason: STAND_BY, last });
@@ -202,8 +206,8 @@ impl<C: Checks> Server<C> {
         self.failover.contacts.get(peer)?.offer.as_ref()
     }
 
-    /// The next approval of a listed aggregator that is due and not in the log, and the revocations of those that are in the
-    /// log without a reason.
+    /// Adds the next approval of a listed aggregator that is due, and revocations of logged approvals whose reason has
+    /// ended.
     pub(super) fn want_listed(&self, wanted: &mut Vec<Want>) {
         let (failover, committee) = (&self.failover, &self.committee);
         let in_use = committee.aggregator().map(|bundle| bundle.peer);

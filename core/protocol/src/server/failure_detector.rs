@@ -1,4 +1,4 @@
-//! What suggests that another server is dead: failed probes, this server's operator, and reports of other servers.
+//! Tracks the signs that another server is dead: failed probes, the operator's declaration, and other servers' reports.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ impl FailureDetector {
         self.reported.entry(server).or_insert(now.after(REPORTED_DEAD_MIN));
     }
 
-    /// The server is alive, so no later outage counts as its death.
+    /// Clears all suspicion of a server that has linked, so that a later outage does not count as its death.
     pub(super) fn linked(&mut self, server: &PeerId) {
         self.failures.remove(server);
         self.clear_suspicion(server);

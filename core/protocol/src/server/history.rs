@@ -1,4 +1,7 @@
-//! What a server makes of its log: what follows from each command, and whether it is news.
+//! Applies committed log entries to the replicated state, and reacts to the resulting transitions.
+//!
+//! A server also replays old entries, such as after a restart. `presence` separates those from current events
+//! (`is_news`).
 
 use alloc::vec::Vec;
 
@@ -49,7 +52,7 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Whether this very process has brought the command into the log, as far as it can tell.
+    /// Whether this process proposed the command, as far as the command identifies its proposer.
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other command identifies a process")]
     pub(super) fn is_own(&self, command: &Command) -> bool {
         match command {
@@ -60,14 +63,14 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// A refused opening is made anew at once: the refusal says that the leader's view was old.
+    /// Retries a rejected opening at once, because the rejection shows that it was built from a stale state.
     fn after_refusal(&mut self, command: &Command) {
         if matches!(command, Command::OpenRound(_)) {
             self.tried.retain(|want, _| !matches!(want, Want::Open(_)));
         }
     }
 
-    /// What follows from an applied command, on this server.
+    /// Updates this server's local state after a transition. `judged` is the validation result of an opening's header.
     fn react(
         &mut self,
         transition: &mut Transition,
@@ -121,7 +124,8 @@ impl<C: Checks> Server<C> {
                     self.presence.count_round(record, self.now);
                 }
                 self.parts.finalized(record.round);
-                // Auditors would find out, and simulations find out before them.
+                // Auditors recompute a record from its log entries. Builds with self-checks do so here, to find
+                // mismatches first.
                 assert!(
                     !cfg!(self_checks)
                         || self.parts.make(record)
@@ -161,7 +165,8 @@ impl<C: Checks> Server<C> {
             Transition::AggregatorRegistered { aggregator } => {
                 // The status must not attribute an earlier aggregator's round to this one.
                 self.abandoned.take_if(|last| last.reason == Abandonment::NoAggregate);
-                // Whoever is not configured has come too late.
+                // Drop the offer if it is fulfilled. Without an appointed aggregator, any other offer has come too
+                // late.
                 let appointed = self.appointed();
                 let registered = self.committee.aggregator();
                 self.offer.take_if(|offer| appointed.is_none() || registered == Some(&**offer));
@@ -208,13 +213,13 @@ impl<C: Checks> Server<C> {
             *reason = Abandonment::TooFewEnvelopes;
         }
         self.count_idle_round(*reason, is_news);
-        // What the round before waited for still holds if this one did not wait.
+        // A round that is abandoned quickly does not replace the previous round's diagnosis.
         let is_late = |since: Time| {
             let waited = self.now.since(since);
             waited >= LATE || waited.saturating_mul(2) >= self.config.round_deadline
         };
         let is_long = is_late(self.waits_since());
-        // During an election nothing gets into the log, so the status names no server for that time.
+        // No entry is committed during an election, so the status blames no server for that time.
         if !is_news || (is_long && is_late(self.led_at)) {
             let (at, mut missing) = (self.now, missing.to_vec());
             if *reason == Abandonment::NoAggregate
@@ -229,13 +234,12 @@ impl<C: Checks> Server<C> {
         if let Some(header) = self.promises.abandoned(out) {
             self.countersign(Request::Disclaimer(header), out);
         }
-        // A round that was given up at once has missed nobody. One that was dragged out has, however short its last
-        // wait was.
+        // A quickly abandoned round penalizes no server. A slow round does, however short its last step was.
         let was_dragged = self.now.since(self.opened_at).saturating_mul(2) >= self.config.round_deadline;
         if (is_long || was_dragged) && !missing.is_empty() {
             self.late.timed_out(missing, &self.config.me);
         } else if was_dragged && self.checks.enforce(Check::LateForgiven) {
-            // Clients that have pinned a late server let no round finish without it.
+            // This round counts toward the backoff too. If clients pin a late server, no round is finalized without it.
             self.late.count_round();
         }
     }

@@ -1,4 +1,5 @@
-//! Exponential backoff for servers that let rounds time out: for how many rounds a leader leaves each out of the roster.
+//! Exponential backoff for servers that let rounds time out: for how many rounds a leader leaves each out of the
+//! roster.
 
 use alloc::collections::BTreeMap;
 
@@ -11,9 +12,9 @@ pub(super) struct LateServers(BTreeMap<PeerId, Backoff>);
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Backoff {
-    /// Its length, in rounds that are finalized or time out.
+    /// The length of the backoff, in rounds that are finalized or time out.
     rounds: u64,
-    /// How many of them are still to come.
+    /// How many of those rounds remain.
     left: u64,
     /// The open round lists the server again.
     asked: bool,

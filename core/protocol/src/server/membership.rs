@@ -1,4 +1,4 @@
-//! How a server comes and goes: its registration, what it says of others, whom it refuses, and an orderly stop.
+//! A server's part in membership: its registration, testimony about dead servers, client refusals, and graceful stop.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -15,7 +15,8 @@ use crate::wire::message::{AnnouncedState, Announcement, Command, Message};
 use crate::wire::registry::ClientRegistry;
 
 impl<C: Checks> Server<C> {
-    /// Keeps what a server says of its own leaving until the log has it: whoever says so may be gone before anybody leads.
+    /// Keeps a server's own departure or farewell until the log has it, because that server may exit before there is a
+    /// leader.
     pub(super) fn entrust(&mut self, from: PeerId, command: &Command) {
         let (Command::DepartServer(announcement) | Command::RetireServer(announcement)) = command else {
             return;
@@ -35,7 +36,8 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Says that this server leaves: to the log, and to every server that is here if nobody seems to bring it in there.
+    /// Proposes this server's departure or farewell. If no leader is linked or the log is slow to show it, also sends
+    /// it to the other linked servers.
     pub(super) fn say_farewell(&self, command: Command, out: &mut Outbox) {
         let is_away = |leader: PeerId| leader != self.config.me && !self.links.contains_key(&leader);
         let resend = self.config.resend;
@@ -49,30 +51,31 @@ impl<C: Checks> Server<C> {
         out.push(Effect::Propose(command));
     }
 
-    /// Tells the other servers what the operator of this one says.
+    /// Asks the linked servers to testify about a server that the operator has declared dead.
     pub(super) fn report_dead(&self, server: PeerId, out: &mut Outbox) {
         let servers = self.links.iter().filter(|(_, role)| **role == Role::Server);
         out.send_all(servers.map(|(peer, _)| peer), &Message::TestifyWanted { server });
     }
 
-    /// Whether another server is gone for good: the operator of this one, its own farewell, or for long enough another server
-    /// says so, and it is out of reach.
+    /// Whether this server should testify that another is dead. That one must be unreachable, and either leaving,
+    /// declared dead by the operator, or reported dead long enough ago. A leaving server that has lost its vote also
+    /// counts.
     pub(super) fn is_gone(&self, server: &PeerId, known: &committee::Server) -> bool {
         let linked = self.links.contains_key(server);
-        // Who has departed has no address any more at which it could be probed.
+        // A departed server has no address at which it could be probed.
         let unreachable = self.detector.is_unreachable(server) || (!known.takes_part() && !linked);
         let declared = self.detector.is_suspected(server, self.now);
-        // Who leaves and has lost its vote gets no more entries, even if it is linked, and does not get the vote back.
+        // A leaving server that has lost its vote receives no more entries, even if linked, and never regains the vote.
         let left = known.standing == AnnouncedState::Leaving
             && (!linked && unreachable || !self.committee.voters().contains(server));
         left || (declared && (unreachable || !self.checks.enforce(Check::ProbedDead)))
     }
 
-    /// The next difference between what the operator of this server refuses and what the log says. One at a time, since
-    /// refusals of one server are numbered.
+    /// The next refusal or withdrawal that brings the log in line with the operator's list. They are proposed one at a
+    /// time, because each carries the server's next counter.
     pub(super) fn want_refusal(&self) -> Option<Want> {
         let (committee, me) = (&self.committee, &self.config.me);
-        // A signature under way leaves out as many clients as there was room for when it was made.
+        // A pending header signature may already use the remaining quota, and a refusal could make it exceed that.
         let signs = |open: &OpenRound| open.lists(me) && !open.signatures.contains_key(me);
         if !self.caught_up || self.stopping.is_some() || committee.open().is_some_and(signs) {
             return None;
@@ -86,34 +89,35 @@ impl<C: Checks> Server<C> {
         refuse.or_else(|| withdrawn().map(|client| Want::Withdraw(**client)))
     }
 
-    /// What came of a client's evidence. Whoever is judged after it has gone, or has taken another key, is judged for nothing.
+    /// Stores a client's attestation result, unless the client has since left the registry or changed its key.
     pub(super) fn client_judged(&mut self, client: PadParty, admitted: bool) {
         if !is_registered(self.committee.clients(), &client) {
             return;
         }
         self.judged.insert(client, admitted);
-        // A header may have waited for this.
+        // The header signature may be waiting for this result.
         let unsigned = self.promises.current().filter(|promise| promise.signature.is_none());
         if let Some(promise) = unsigned {
             self.tried.remove(&Want::SignHeader(promise.header));
         }
     }
 
-    /// The registry has changed, or a round is over: forgets what came of the evidence of clients that are in neither.
+    /// Drops the attestation results of clients that are in neither the current registry nor the open round's.
     pub(super) fn forget_clients(&mut self) {
         let (clients, open) = (self.committee.clients(), self.committee.open());
-        // The open round is over those who were there when it was opened.
+        // The open round uses the registry as it was at the opening.
         let is_open = |client: &PadParty| open.is_some_and(|open| is_registered(&open.clients, client));
         self.judged.retain(|client, _| is_registered(clients, client) || is_open(client));
     }
 
-    /// The registered clients whose evidence was not judged yet, if it is asked for.
+    /// The registered clients whose evidence awaits verification. Empty unless attestation is required.
     #[must_use]
     pub fn unjudged(&self) -> Vec<PadParty> {
         self.judged_as(self.committee.clients(), |verdict| verdict.is_none())
     }
 
-    /// A fresh bundle above every epoch of this identity in the log, then its announcement.
+    /// Requests a bundle with an epoch above this identity's last one in the log or, once that exists, its
+    /// announcement.
     pub(super) fn attempt_register(&mut self, log: LogId, out: &mut Outbox) {
         let entry = self.committee.servers().get(&self.config.me);
         let last = entry.map(|entry| entry.bundle.epoch).unwrap_or_default();
@@ -155,8 +159,9 @@ impl<C: Checks> Server<C> {
         self.stopping.is_some_and(|stopping| self.departs_at(stopping) <= self.now)
     }
 
-    /// When a stopping server departs. An earlier departure would abandon the round or series that it has signed, or leave a
-    /// record unconfirmed. It also waits briefly for the other signatures of that record, which may need its vote.
+    /// When a stopping server departs. An earlier departure would abandon the round or series that it has signed, or
+    /// leave a record unconfirmed. It also waits briefly for the other signatures of that record, which may need its
+    /// vote.
     pub(super) fn departs_at(&self, stopping: Stopping) -> Time {
         let latest = stopping.since.after(self.config.partial_budget);
         let has_signed = self.committee.open().is_some_and(|open| self.promises.has_signed(open));
@@ -169,7 +174,8 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Departure first, while the leader may be this server itself and the log is at hand; then the leadership.
+    /// Advances a graceful stop. A leader hands over only after its departure is logged, since it can commit that
+    /// itself.
     pub(super) fn advance_stop(&mut self, out: &mut Outbox) {
         let Some(mut stopping) = self.stopping else { return };
         let entry = self.committee.servers().get(&self.config.me);
@@ -180,7 +186,7 @@ impl<C: Checks> Server<C> {
             stopping.handed_over = Some(self.now);
             out.push(Effect::HandOver);
         }
-        // Its own departure may have ended a round: its last word on that leaves before it does.
+        // The departure may have abandoned a round, whose disclaimer must be sent before the server stops.
         if over || (departed && (alone || !self.leads()) && !self.promises.is_disclaiming()) {
             stopping.finished = true;
             self.tried.clear();
@@ -195,7 +201,7 @@ fn is_registered(clients: &ClientRegistry, client: &PadParty) -> bool {
     clients.get(&client.peer).is_some_and(|bundle| PadParty::from(bundle) == *client)
 }
 
-/// Whether an announcement could be applied and is not.
+/// Whether an announcement is applicable and not yet in the log.
 pub(super) fn is_missing<C: Checks>(committee: &Committee<C>, announcement: &Announcement) -> bool {
     let known = committee.servers().get(&announcement.server);
     committee.log() == Some(announcement.log)

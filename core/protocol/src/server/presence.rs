@@ -1,4 +1,4 @@
-//! Separates what this process takes part in from the history that it only replays.
+//! Distinguishes the events in which this process takes part from log history that it only replays.
 
 use crate::committee::Transition;
 use crate::types::id::Round;
@@ -7,7 +7,8 @@ use crate::wire::message::Record;
 
 #[derive(Debug, Default)]
 pub(super) struct Presence {
-    /// This process's registration was applied, and no peer's snapshot since. Earlier entries may be history.
+    /// This process's registration was applied, and no peer's snapshot was installed since. Earlier entries may be
+    /// history.
     present: bool,
     /// The open round was opened while this process took part, or by it.
     round_is_news: bool,
@@ -32,7 +33,8 @@ impl Presence {
         self.followed = followed;
     }
 
-    /// This process's registration is applied. Rounds before a store's first registration may be those of an earlier store.
+    /// This process's registration is applied. Rounds before a store's first registration may be those of an earlier
+    /// store.
     pub(super) fn registered(&mut self, opened: Round) {
         self.present = true;
         self.followed.get_or_insert(opened);

@@ -1,4 +1,7 @@
-//! What this process has signed and unblinded, so that it never contradicts itself.
+//! Records what this process has signed and unblinded, so that it never equivocates.
+//!
+//! This state is kept outside the replicated state, which a dishonest leader could roll back. It limits the server to
+//! one header per round, one partial or disclaimer per header, and one record per round.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -30,17 +33,17 @@ pub(super) struct Promises {
     disclaimers: VecDeque<Disclaimer>,
 }
 
-/// Where the server stands with the open round.
+/// This server's commitment to the open round.
 #[derive(Clone, Debug)]
 pub(super) struct Promise {
     pub(super) header: Digest,
-    /// The result of validating it, as of the log position of the opening.
+    /// The result of validating the header, at the log position of the opening.
     pub(super) verdict: Result<(), Refused>,
-    /// Of the bundle whose key the header lists.
+    /// The epoch of the bundle whose key the header lists.
     pub(super) key_epoch: Epoch,
     pub(super) signature: Option<HeaderSignature>,
     pub(super) partial: Option<Box<Partial>>,
-    /// The keyring does not hold the key that the header lists, or has promised otherwise with it.
+    /// The keyring lacks the key that the header lists, or has made a conflicting promise with it.
     pub(super) withheld: bool,
 }
 
@@ -110,7 +113,7 @@ impl Promises {
         }
     }
 
-    /// Proposes the partial of the open round, or has it made once.
+    /// Proposes the open round's partial, or requests it from the keyring if it is neither made nor in progress.
     pub(super) fn attempt_partial(&mut self, open: Option<&OpenRound>, out: &mut Outbox) {
         let (Some(open), Some(promise)) = (open, &self.current) else { return };
         let Some(applied) = &open.aggregate else { return };
@@ -118,7 +121,7 @@ impl Promises {
             Some(partial) => {
                 out.push(Effect::Propose(Command::SubmitPartial(Partial::clone(partial))));
             }
-            // Under load it takes longer than the wait for an answer.
+            // Under load, computing a partial can take longer than the resend interval.
             None if self.making.contains_key(&open.digest) => {}
             None => {
                 let disclaimed = self.disclaimers.iter().any(|kept| kept.header == open.digest);
@@ -152,8 +155,9 @@ impl Promises {
         }
     }
 
-    /// Ends the promise of an abandoned round. If it was signed and no partial was made, none ever will be, and a disclaimer
-    /// tells the clients so. Only the process that promised can know that. Returns the header that is being disclaimed.
+    /// Ends the promise of an abandoned round. If it was signed and no partial was made, none ever will be, and a
+    /// disclaimer tells the clients so. Only the process that promised can know that. Returns the header that is being
+    /// disclaimed.
     pub(super) fn abandoned(&mut self, out: &mut Outbox) -> Option<Digest> {
         if let Some(Promise {
             header,

@@ -1,4 +1,5 @@
-//! What a server and the aggregator have to do with each other.
+//! A server's exchanges with the aggregator: receives its bundle, aggregates and turnouts, and sends it the registry,
+//! live headers, farewells and records.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -13,8 +14,8 @@ use crate::types::refused::Refused;
 use crate::wire::message::{Aggregate, Bundle, Command, Message, Turnout};
 
 impl<C: Checks> Server<C> {
-    /// Whether a change of the registry lists clients that may not register. It would be refused as a whole, so the
-    /// aggregator is told who they are.
+    /// Whether a batch registers barred clients. The log would reject the whole batch, so this names them to the
+    /// aggregator.
     pub(super) fn turns_away(&self, aggregator: PeerId, command: &Command, out: &mut Outbox) -> bool {
         let Command::ChangeClients(batch) = command else { return false };
         let barred: Vec<_> =
@@ -29,7 +30,8 @@ impl<C: Checks> Server<C> {
         !barred.is_empty()
     }
 
-    /// An aggregator shows its bundle.
+    /// Handles an aggregator's bundle: answers the approved one with the registry, and validates any other as a
+    /// candidate.
     pub(super) fn offered(&mut self, from: PeerId, bundle: Bundle, out: &mut Outbox) {
         if self.committee.aggregator() == Some(&bundle) && bundle.peer == from {
             if self.may_answer(from, RequestKind::Registry) {
@@ -41,7 +43,7 @@ impl<C: Checks> Server<C> {
             return;
         }
         let registered = self.committee.aggregator();
-        // An earlier process may have got some approvals, and the log takes none of a lower epoch after them.
+        // An earlier process may have collected approvals, after which the log rejects those of a lower epoch.
         let ahead = self.committee.candidate(&from).filter(|candidate| candidate.epoch > bundle.epoch);
         let last = ahead.or_else(|| self.committee.last_aggregator(&from));
         let offered = self.offer.as_ref().map(|offer| offer.peer);
@@ -72,7 +74,7 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// The aggregator sent what it folded.
+    /// Validates an aggregate, and holds it until the log has one.
     pub(super) fn aggregated(&mut self, from: PeerId, aggregate: Aggregate, out: &mut Outbox) {
         let reason = match self.committee.open() {
             None => Some(Refused::NoRound),
@@ -83,7 +85,7 @@ impl<C: Checks> Server<C> {
                 let (round, header) = (aggregate.round, aggregate.header);
                 return out.send(from, &Message::AggregateApplied { round, header });
             }
-            // What the log would refuse does not have to be proposed first.
+            // Validating here avoids proposing an aggregate that the log would reject.
             Some(open) => {
                 let series = self.committee.series().map(|series| &series.participants);
                 open.validate_aggregate(&aggregate, series, &self.checks).err()
@@ -99,14 +101,14 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// The aggregator says that too few clients take part. It may be wrong about that as it may fold no round at all, so
-    /// this is told to operators, and can only end the round early.
+    /// Handles the aggregator's report that too few clients take part. The report cannot be verified, so it only
+    /// informs the operator and may end the round early. The aggregator could stall the round anyway.
     pub(super) fn turned_out(&mut self, from: PeerId, turnout: Turnout, out: &mut Outbox) {
         let Some(open) = self.committee.open() else { return };
         if open.header.aggregator != from {
             return out.refuse("turnout", Refused::NotAggregator, from);
         }
-        // What crosses with the end of a round or with an aggregate is no fault.
+        // A turnout may race with the end of its round or with an aggregate, which is not a fault.
         if open.digest != turnout.header || open.header.round != turnout.round || open.aggregate.is_some() {
             return;
         }
@@ -163,14 +165,14 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// The newest record, if the aggregator does not have it from this leader with all its signatures.
+    /// The newest record, if this server leads and has not yet sent it to the aggregator with all signatures.
     pub(super) fn unpublished(&self) -> Option<&SignedRecord> {
         let kept = self.committee.records().back()?;
         (self.leads() && self.published != Some((kept.digest, true))).then_some(kept)
     }
 
-    /// Gives the newest record to the aggregator: as soon as it is confirmed, or with a majority of the signatures if
-    /// the others are late.
+    /// Sends the newest record to the aggregator once it is confirmed, or with a majority of signatures if the rest are
+    /// late.
     pub(super) fn publish(&mut self, out: &mut Outbox) {
         let (Some(aggregator), Some(kept)) = (self.linked_aggregator(), self.unpublished()) else { return };
         let late = self.finalized_at.after(self.config.resend) <= self.now;
@@ -190,7 +192,7 @@ impl<C: Checks> Server<C> {
         self.published = Some(state);
     }
 
-    /// Whether the aggregator has this record from this leader, with all signatures or without.
+    /// Whether this leader has sent the record to the aggregator, confirmed or not.
     fn has_published(&self, kept: &SignedRecord) -> bool {
         self.published.is_some_and(|(digest, _)| digest == kept.digest)
     }

@@ -1,4 +1,5 @@
-//! Limits how often a peer is answered: a request is a few bytes, and its answer can be megabytes.
+//! Limits how often a peer is answered. This prevents amplification: a request has a few bytes, its answer up to
+//! megabytes.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
@@ -48,15 +49,15 @@ pub(super) enum RequestKind {
     Records,
     /// The client registry.
     Registry,
-    /// To be approved as the aggregator.
+    /// Approval as the aggregator.
     Approval,
-    /// To tell the operator how many clients take part.
+    /// A turnout report to the operator.
     Turnout,
 }
 
 impl RequestKind {
-    /// How often it is answered within one window. An aggregator that is told of its last epoch, or that misses a
-    /// change of the registry while it gets another, asks again at once.
+    /// How many requests are answered per window. Some kinds need several, because an aggregator asks again at once if
+    /// it learns of a stale epoch or misses a registry change.
     const fn limit(self) -> u8 {
         match self {
             Self::Records => 1,

@@ -1,4 +1,4 @@
-//! When a leader opens and gives up the repeats of a series.
+//! When a leader opens and abandons the repeats of a series, which deliver what did not fit into a coded round.
 
 use alloc::vec::Vec;
 
@@ -36,8 +36,8 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// When a leader replaces an open repeat: at the series' deadline, or with the next first round once the aggregator has
-    /// said that a participant is gone.
+    /// When a leader replaces an open repeat: at the series' deadline, or with the next first round once the aggregator
+    /// has said that a participant is gone.
     pub(super) fn gives_up_repeat_at(&self, open: &OpenRound) -> Time {
         let turnout = self.turnout.as_ref().filter(|turnout| turnout.header == open.digest);
         let is_hopeless = turnout.is_some_and(|turnout| turnout.absent > 0 || !turnout.declined.is_empty());

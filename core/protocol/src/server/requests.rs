@@ -1,4 +1,4 @@
-//! What peers send a server: which of it is answered, and which proposals are passed on to the log.
+//! Dispatches the messages that a server receives, and decides which proposals of peers may enter the log.
 
 use super::{RequestKind, Server};
 use crate::checks::{Check, Checks};
@@ -58,17 +58,17 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Applies the rate limit. Its window is [`Config::resend`](super::Config::resend), after which an honest peer retries.
+    /// Applies the rate limit. Its window is [`Config::resend`](super::Config::resend), after which an honest peer
+    /// retries.
     pub(super) fn may_answer(&mut self, peer: PeerId, kind: RequestKind) -> bool {
         self.rate_limiter.admit(peer, kind, self.now, self.config.resend)
     }
 
-    /// A proposal came over a link. Servers propose what they like, as long as it is no longer than it has to be and not the
-    /// leader's to say, since each command is judged when it is applied. The aggregator proposes only changes of the client
-    /// registry.
+    /// Handles a peer's proposal. Commands are validated when applied, so those of servers only pass `judge_proposal`
+    /// here. The aggregator may propose only changes of the client registry.
     fn proposed(&mut self, from: PeerId, role: Option<Role>, command: Command, out: &mut Outbox) {
         match role {
-            // Its links last until it is stopped.
+            // A retired server may stay linked until it is stopped.
             Some(Role::Server) if self.is_retired(&from) => out.refuse("propose", Refused::Retired, from),
             Some(Role::Server) => {
                 self.entrust(from, &command);
@@ -94,8 +94,8 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Whether a command of another server may go into the log to be judged there: it stays there for a while, and a round
-    /// that is opened costs every client an envelope.
+    /// Rejects another server's command if merely logging it does harm: an oversized vector takes up log space, and an
+    /// opening costs every client an envelope. Only the leader starts the log and opens rounds.
     fn judge_proposal(&self, command: &Command) -> Result<(), Refused> {
         let vector_bytes = self.config.committee.params.vector_bytes();
         match command {

@@ -1,4 +1,5 @@
-//! What a server does for a round: it opens the next one if it leads, judges and signs the header, and makes its partial.
+//! A server's part in a round: it validates and signs the header and contributes its partial. The leader also decides
+//! when to open or abandon a round, and chooses its roster.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -23,8 +24,8 @@ use crate::wire::registry::ClientRegistry;
 const UNANSWERED: Duration = Duration::from_secs(8);
 
 impl<C: Checks> Server<C> {
-    /// The header policy: whether this server signs the header, evaluated at the log position of the opening, before the
-    /// opening is applied.
+    /// The header policy: whether this server signs the header, evaluated at the log position of the opening, before
+    /// the opening is applied.
     pub(super) fn judge_header(&self, header: &Header) -> Result<(), Refused> {
         let me = self.config.me;
         let listed = header.servers.iter().find(|server| server.peer == me).ok_or(Refused::NotInRoster)?;
@@ -61,8 +62,8 @@ impl<C: Checks> Server<C> {
         self.promises.may_sign_header(header, &self.checks)
     }
 
-    /// Whether this server may sign a record: it has seen it made by entries of its own log, from the opening on, and has
-    /// signed no other one of that round.
+    /// Whether this server may sign a record: it has applied the round's entries from the opening on, and has signed no
+    /// other record of that round.
     pub(super) fn vouches_for(&self, kept: &SignedRecord) -> bool {
         if !self.checks.enforce(Check::RecordsApplied) {
             return true;
@@ -71,7 +72,7 @@ impl<C: Checks> Server<C> {
             && self.promises.may_sign_record(kept)
     }
 
-    /// The records that lack this server's signature, and may get it.
+    /// The records that lack this server's signature and that it may sign.
     pub(super) fn records_to_sign(&self) -> impl Iterator<Item = Digest> {
         let me = &self.config.me;
         let listing = self.committee.records().iter().filter(move |kept| kept.record.servers.contains(me));
@@ -80,7 +81,7 @@ impl<C: Checks> Server<C> {
 
     pub(super) fn want_for_round(&self, open: &OpenRound, wanted: &mut Vec<Want>) {
         let me = self.config.me;
-        // The leader brings the aggregate in; the others do if it seems not to have it.
+        // The leader proposes the aggregate. Followers do so after one resend interval, in case the leader lacks it.
         let late = |pending: &PendingAggregate| pending.received_at.after(self.config.resend) <= self.now;
         if self.pending.as_ref().is_some_and(|pending| self.leads() || late(pending))
             && open.aggregate.is_none()
@@ -101,8 +102,8 @@ impl<C: Checks> Server<C> {
             let floor = self.config.floors.participants;
             let enough =
                 applied.participants.count_ones() >= floor || !self.checks.enforce(Check::ParticipantFloor);
-            // The log may hold another signature in this server's name: its host knows the signing key. It may even hold
-            // the aggregate before the keyring has returned this process's own signature.
+            // The log may hold another signature in this server's name: its host knows the signing key. It may even
+            // hold the aggregate before the keyring has returned this process's own signature.
             let as_signed =
                 promise.signature.as_ref().is_some_and(|own| applied.participants.is_disjoint(&own.refused));
             if !open.partials.contains_key(&me) && enough && as_signed {
@@ -115,13 +116,13 @@ impl<C: Checks> Server<C> {
         if self.checks.enforce(Check::FewRefused) { committee::refused_max(registered) } else { usize::MAX }
     }
 
-    /// Whether clients have to show this server what they run.
+    /// Whether this server requires attestation of clients.
     fn gates_clients(&self) -> bool {
         self.config.gates_clients && self.checks.enforce(Check::ClientsJudged)
     }
 
-    /// The registered clients that this server would leave out of a round over them: all that are unattested or not on
-    /// its allow-list, and then those that its operator refuses, up to its quota. `None`: the former exceed the quota.
+    /// The clients that this server excludes from a round: all that are unattested or not on its allow-list, and then
+    /// those that its operator refuses, up to its quota. `None` if the first group alone exceeds the quota.
     pub(super) fn leaves_out(&self, clients: &ClientRegistry) -> Option<Bitmap> {
         let mut left_out = Bitmap::new(clients.len());
         let unlisted = self.unlisted(clients);
@@ -129,7 +130,7 @@ impl<C: Checks> Server<C> {
             return Some(left_out);
         }
         let kept_out = self.committee.kept_out_by(&self.config.me);
-        // Some may have been refused while more were registered.
+        // `kept_out` may exceed the quota, if the registry was larger when those clients were refused.
         let mut most = self.refused_max(clients.len());
         let mut room = most.saturating_sub(kept_out.len());
         let unwanted = self.unwanted.iter().filter_map(|client| clients.index_of(client));
@@ -148,12 +149,12 @@ impl<C: Checks> Server<C> {
         Some(left_out)
     }
 
-    /// The clients of a registry that have not shown this server that they run what they have to.
+    /// The clients of a registry whose attestation is required, and is rejected or not yet verified.
     pub(super) fn unfit(&self, clients: &ClientRegistry) -> Vec<PadParty> {
         self.judged_as(clients, |verdict| verdict != Some(true))
     }
 
-    /// The clients of a registry with such a verdict, if clients have to show anything.
+    /// The clients of a registry whose attestation result satisfies `is`. Empty unless attestation is required.
     pub(super) fn judged_as(
         &self,
         clients: &ClientRegistry,
@@ -176,7 +177,7 @@ impl<C: Checks> Server<C> {
             Some(signature) => out.push(Effect::Propose(Command::SignHeader(signature.clone()))),
             None => {
                 let round = open.header.round;
-                // Whoever has just come is judged within moments, and would miss a round.
+                // Wait briefly for the attestation of a client that has just registered, or it would miss this round.
                 let is_repeat = open.header.repeat.is_some();
                 let is_early = !is_repeat && self.now < self.opened_at.after(self.config.resend);
                 if is_early && !self.judged_as(&open.clients, |verdict| verdict.is_none()).is_empty() {
@@ -185,7 +186,8 @@ impl<C: Checks> Server<C> {
                     }
                     return;
                 }
-                // Signed once more, it says the same, whatever the operator has said since: the keyring sees to that.
+                // If the header is signed again, the keyring repeats its first bitmap, even if the operator's list has
+                // changed.
                 let refused = if is_repeat {
                     Some(Bitmap::new(open.clients.len()))
                 } else {
@@ -200,8 +202,8 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Has keys agreed on with clients that are new in the registry, or with all of them for a fresh round key: an agreement
-    /// takes as long as many pads, and a round waits for its partials.
+    /// Requests key agreement with added clients, or with all clients after a key change. An agreement costs as much as
+    /// many pads, so it is done ahead of time instead of delaying a partial.
     pub(super) fn agree(&mut self, out: &mut Outbox) {
         let Some(bundle) = self.bundle.as_ref().filter(|_| self.caught_up) else { return };
         let (key_epoch, clients) = (bundle.epoch, self.committee.clients());
@@ -246,7 +248,7 @@ impl<C: Checks> Server<C> {
         let due = match self.committee.open() {
             None => self.next_opening() <= self.now,
             Some(open) => {
-                // The round that it was to end has been finalized while it was on its way, so nobody signs it.
+                // The previous round was finalized while this opening was in flight, so no server will sign its header.
                 let is_stale = open.header.previous.round < self.committee.previous().round;
                 is_stale || self.gives_up_at(open) <= self.now
             }
@@ -255,8 +257,9 @@ impl<C: Checks> Server<C> {
     }
 
     /// When a leader replaces the open round: at its deadline, or after one period if it cannot reach its floor and a
-    /// round over the changed client registry might. A server that has joined ends only a round that is stuck, because the
-    /// header of the next one could reach the log after an aggregate, and make the outcome of every message unknown.
+    /// round over the changed client registry might. A server that has joined ends only a round that is stuck, because
+    /// the header of the next one could reach the log after an aggregate, and make the outcome of every message
+    /// unknown.
     pub(super) fn gives_up_at(&self, open: &OpenRound) -> Time {
         if open.header.repeat.is_some() {
             return self.gives_up_repeat_at(open);
@@ -293,7 +296,7 @@ impl<C: Checks> Server<C> {
         since.after(self.config.round_deadline) <= self.now
     }
 
-    /// What a round needs and this leader does not have.
+    /// The first prerequisite for opening a round that this leader lacks, if any.
     pub(super) fn missing_to_open(&self) -> Option<&'static str> {
         if self.committee.log().is_none() {
             return Some("the start of the log");
@@ -330,13 +333,13 @@ impl<C: Checks> Server<C> {
         (left < floor && self.checks.enforce(Check::ParticipantFloor)).then_some("clients")
     }
 
-    /// Every server that takes part, less those that are out of reach or have kept rounds waiting, as far as floors allow.
+    /// The next roster: all active servers except the unlinked and the late ones, as far as the roster floor allows.
     pub(super) fn next_roster(&self) -> Vec<RosterServer> {
         let all = self.committee.roster();
         let floor = self.committee.roster_floor();
         let is_linked =
             |server: &&RosterServer| server.peer == self.config.me || self.links.contains_key(&server.peer);
-        // A round is given up by the header of the next one, so nobody has been counted as silent for it yet.
+        // An overdue round is abandoned only by the next opening, so the servers that it awaits have no backoff yet.
         let overdue = self.committee.open().filter(|_| self.is_overdue());
         let awaited = overdue.map(|open| open.awaited().1).unwrap_or_default();
         let left = |server: &RosterServer| {
@@ -347,7 +350,7 @@ impl<C: Checks> Server<C> {
         if linked.len() < floor {
             return all;
         }
-        // Below the floor, those are asked first whose turn is nearest.
+        // If the floor needs late servers, take those with the shortest remaining backoff first.
         let mut waits: Vec<u64> = linked.iter().map(left).collect();
         waits.sort_unstable();
         let most = floor.checked_sub(1).and_then(|last| waits.get(last)).copied().unwrap_or_default();

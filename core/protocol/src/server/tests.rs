@@ -1,4 +1,4 @@
-//! What a server signs, withholds, proposes and leaves behind.
+//! Unit tests of the server, and the harness (`Play`) that drives one server against a scripted log and peers.
 #![expect(clippy::unwrap_used, reason = "a test that meets something else has failed")]
 
 extern crate std;
@@ -30,13 +30,13 @@ const RESEND: Duration = Duration::from_secs(1);
 const REKEY: Duration = Duration::from_secs(3600);
 const KEY_AGE_MAX: Duration = Duration::from_secs(7200);
 
-/// The first server of a cast under test. The others and the log are played by the test.
+/// A harness around the cast's first server. The test acts as the log and as all other nodes.
 struct Play<C = Strict> {
     cast: Cast,
     server: Server<C>,
     now: Time,
     log: Vec<Command>,
-    /// What the server proposed and is not in the log.
+    /// The server's proposals that are not committed yet.
     proposed: VecDeque<Command>,
     started: u8,
 }
@@ -65,7 +65,7 @@ impl Play<Strict> {
         Self::with(Cast::new(), Strict)
     }
 
-    /// After an honest run up to a step, led by another server.
+    /// A server after an honest run up to `step`, under another leader.
     fn at(step: Step) -> Self {
         let mut play = Self::new();
         play.go(step);
@@ -100,7 +100,7 @@ impl<C: Checks> Play<C> {
         self.feed(Input::Led { leader })
     }
 
-    /// Feeds an input and what its jobs give; a tick afterwards must find nothing to do.
+    /// Feeds an input and the results of its jobs, then asserts that a tick has no effect.
     fn feed(&mut self, input: impl Into<Input>) -> Vec<Effect> {
         let effects = self.feed_once(input);
         assert!(self.feed_once(machine::Input::Tick).is_empty(), "a tick is harmless at any moment");
@@ -153,7 +153,7 @@ impl<C: Checks> Play<C> {
         self.feed(Input::Committed { index, command })
     }
 
-    /// Brings everything that was proposed into the log.
+    /// Commits all pending proposals.
     fn settle(&mut self) -> Vec<Effect> {
         let mut effects = Vec::new();
         while let Some(command) = self.proposed.pop_front() {
@@ -162,7 +162,7 @@ impl<C: Checks> Play<C> {
         effects
     }
 
-    /// Goes on up to this step; what the server under test wants to say itself, it says first.
+    /// Advances an honest run through `step`. The server's own proposals are committed first.
     fn go(&mut self, step: Step) -> Vec<Effect> {
         let mut effects = self.settle();
         for step in Step::ALL.into_iter().filter(|each| *each <= step) {
@@ -171,7 +171,7 @@ impl<C: Checks> Play<C> {
         effects
     }
 
-    /// Takes this step alone.
+    /// Runs only this step.
     fn take(&mut self, step: Step) -> Vec<Effect> {
         let mut effects = Vec::new();
         while let Some(command) = self.cast.next(self.server.committee(), step) {
@@ -217,7 +217,7 @@ impl<C: Checks> Play<C> {
         self.cast.header(self.server.committee())
     }
 
-    /// A peer's snapshot comes.
+    /// Installs a peer's snapshot, and performs the resulting jobs.
     fn install(&mut self, snapshot: &[u8]) -> Result<(), BadSnapshot> {
         let mut out = Outbox::new();
         self.server.install(snapshot, &mut out)?;
@@ -231,7 +231,7 @@ impl<C: Checks> Play<C> {
         Ok(())
     }
 
-    /// The process ends; another one with the same identity reads the log.
+    /// Replaces the server by a fresh process with the same identity, which replays the log.
     fn restart(&mut self, checks: C) {
         self.cast.servers[0].keyring.forget_round_key();
         self.started += 1;
@@ -275,7 +275,7 @@ fn proposals(effects: &[Effect]) -> Vec<&Command> {
         .collect()
 }
 
-/// The kinds of what was proposed.
+/// The kinds of the proposed commands.
 fn kinds(effects: &[Effect]) -> Vec<&'static str> {
     proposals(effects).into_iter().map(kind).collect()
 }
@@ -288,7 +288,7 @@ fn sent(effects: &[Effect]) -> Vec<(PeerId, Message)> {
     effects.iter().filter_map(message).collect()
 }
 
-/// The headers that were opened.
+/// The headers of the proposed openings.
 fn opened(effects: &[Effect]) -> Vec<Header> {
     let header = |command: &Command| match command {
         Command::OpenRound(header) => Some(header.clone()),
@@ -303,7 +303,7 @@ fn refusals(effects: &[Effect]) -> Vec<Refused> {
     reports(effects).into_iter().filter_map(reason).collect()
 }
 
-/// Tells the server whom its operator refuses.
+/// Sets the clients that the server's operator refuses.
 fn refuse<C: Checks>(play: &mut Play<C>, clients: &[usize]) -> Vec<Effect> {
     let clients = clients.iter().map(|client| play.cast.client(*client)).collect();
     play.feed(Input::Refuse { clients })
@@ -341,7 +341,7 @@ fn a_declined_header_gets_neither_signature_nor_partial() {
     let effects = play.commit(&Command::OpenRound(header));
     assert_reported!(1, effects, Report::HeaderDeclined { reason: Refused::WrongPrevious, .. });
     assert!(play.proposed.is_empty());
-    // Even if somebody signs in its name.
+    // It makes no partial even if the log holds a signature in its name.
     while let Some(command) = play.cast.next(play.server.committee(), Step::Live) {
         play.commit(&command);
     }
@@ -380,19 +380,19 @@ fn one_header_is_signed_per_round() {
 fn rounds_of_a_former_process_are_history() {
     let mut play = Play::at(Step::Confirmed);
     assert_eq!((play.server.rounds(), play.server.newest().map(|(round, ..)| round)), (1, Some(Round(1))));
-    // It reads all of it again, here with its disk; one that has lost it is told the same by the others.
+    // The server replays its log from disk. After a disk loss, it would get the same entries from its peers.
     play.restart(Strict);
     assert_eq!((play.server.rounds(), play.server.newest()), (0, None));
-    // A round of the others goes on meanwhile, under the header of the former process.
+    // Meanwhile, a round opens whose header lists the previous process's key.
     let effects = play.open_next();
     assert!(reports(&effects).is_empty(), "{effects:?}");
     let effects = play.settle();
-    // Its own return is news.
+    // Its own registration is reported.
     assert_reported!(1, effects, Report::Applied(Transition::ServerRegistered { .. }));
     let effects = play.go(Step::Confirmed);
     assert_reported!(1, effects, Report::Applied(Transition::RoundFinalized { rostered: true, .. }));
     assert_eq!((play.server.rounds(), play.server.newest().map(|(round, ..)| round)), (1, Some(Round(3))));
-    // What a peer's snapshot stands for is history again, until this server has registered anew.
+    // After a peer's snapshot, entries count as history until this server has registered again.
     let mut play = Play::at(Step::Live);
     let snapshot = play.server.committee().snapshot();
     play.install(&snapshot).expect("a snapshot");
@@ -410,7 +410,7 @@ fn a_round_that_one_opens_oneself_is_news_at_once() {
     let effects = play.commit(&Command::OpenRound(Header::clone(header)));
     let is_opening = |report: &&Report| matches!(report, Report::Applied(Transition::RoundOpened { .. }));
     assert_eq!(reports(&effects).into_iter().filter(is_opening).count(), 1);
-    // Another's is not, as long as it has not registered.
+    // Another server's opening is not reported until this one has registered.
     let effects = play.open_next();
     assert_eq!(reports(&effects).into_iter().filter(is_opening).count(), 0);
 }
@@ -485,7 +485,7 @@ fn a_round_key_that_is_gone_makes_no_partial() {
     assert!(play.proposed.is_empty());
 }
 
-/// What the server sent to the aggregator about rounds without its partial.
+/// The disclaimers that the server sent.
 fn disclaimers(effects: &[Effect]) -> Vec<Disclaimer> {
     let words = |(_, message)| match message {
         Message::Disclaimed { disclaimers } => Some(disclaimers),
@@ -509,7 +509,7 @@ fn a_promised_round_that_is_abandoned_without_a_partial_is_disclaimed() {
     assert_eq!((log, round, header), (LOG, promised.round, promised.digest()));
     assert!(disclaimer.verified(&Strict).is_ok() && disclaimer.server == play.cast.server(0));
     assert_reported!(1, effects, Report::Disclaimed { .. });
-    // Whatever the log says later, the promise does not come back.
+    // The server never signs that header again.
     assert_eq!(play.server.judge_header(&promised), Err(Refused::AlreadyPromised));
     assert!(!asks_to_disclaim(&play.wait(RESEND)), "it is said once");
     play.go(Step::Confirmed);
@@ -520,7 +520,7 @@ fn a_promised_round_that_is_abandoned_without_a_partial_is_disclaimed() {
 fn a_round_with_a_partial_made_or_under_way_is_never_disclaimed() {
     let mut play = Play::at(Step::Live);
     assert_eq!(kinds(&play.commit_next(Step::Aggregated)), ["submit-partial"]);
-    // It never reaches the log, but somebody may have seen it.
+    // The partial never reaches the log, but a peer may have seen it.
     play.proposed.clear();
     let effects = play.open_next();
     assert!(!asks_to_disclaim(&effects) && disclaimers(&effects).is_empty());
@@ -543,21 +543,21 @@ fn a_round_whose_key_is_gone_is_not_disclaimed() {
 
 #[test]
 fn a_round_that_this_process_did_not_promise_is_not_disclaimed() {
-    // Declined.
+    // The server declined the header.
     let mut play = Play::at(Step::Enrolled);
     let mut header = play.header();
     header.previous.state = Digest([9; 32]);
     play.commit(&Command::OpenRound(header));
     let effects = play.open_next();
     assert!(!asks_to_disclaim(&effects));
-    // Promised by the process before: it may have given its partial.
+    // The previous process signed the header, and may have made its partial.
     let mut play = Play::at(Step::Live);
     let header = play.header();
     play.restart(Strict);
     assert!(!asks_to_disclaim(&play.commit(&Command::OpenRound(header))));
     assert!(!asks_to_disclaim(&play.go(Step::Live)));
     assert!(play.server.promises.disclaimers().is_empty());
-    // Without this server.
+    // The roster omits this server.
     let mut play = Play::at(Step::Enrolled);
     let departed = play.cast.servers[0].announce(2, AnnouncedState::Departed);
     play.commit(&Command::DepartServer(departed));
@@ -591,7 +591,7 @@ fn an_aggregator_that_was_away_gets_the_newest_disclaimers() {
     let sent = disclaimers(&play.feed(machine::Input::Linked { peer, role: Role::Aggregator }));
     assert_eq!(sent.len(), DISCLAIMERS_KEPT);
     assert_eq!(sent.last().map(|disclaimer| disclaimer.round.next()), Some(last));
-    // Nobody else is told, and nobody tells a server.
+    // Servers neither send each other disclaimers nor accept them.
     let other = play.cast.server(1);
     assert!(disclaimers(&play.feed(machine::Input::Linked { peer: other, role: Role::Server })).is_empty());
     let message = Message::Disclaimed { disclaimers: sent };
@@ -704,7 +704,7 @@ fn a_turnout_is_told_to_operators_and_changes_nothing() {
     assert_eq!(play.server.turnout(), Some(&right));
     assert_eq!(play.server.deadline().at, deadline.at);
 
-    // The round is not one that waits for the aggregator.
+    // The abandonment is attributed to the clients, not to the aggregator.
     play.wait(LATE);
     let effects = play.open_next();
     let lacked = |report: &&Report| {
@@ -719,7 +719,7 @@ fn a_turnout_is_told_to_operators_and_changes_nothing() {
     assert_eq!(what, (open.header.round, Abandonment::TooFewEnvelopes, play.now));
     assert!(play.server.turnout().is_some(), "it says what was missing");
 
-    // Enough have come after all, and the log does not take it.
+    // Enough envelopes arrive after all, but the aggregate does not reach the log.
     let mut play = Play::at(Step::Live);
     let open = play.open();
     say(&mut play, aggregator, &turnout(open.digest, 1));
@@ -731,7 +731,7 @@ fn a_turnout_is_told_to_operators_and_changes_nothing() {
     assert_eq!(play.server.abandoned().map(|abandoned| abandoned.reason), Some(Abandonment::NoAggregate));
     assert_eq!(play.server.turnout(), None, "the round was not given up for that");
 
-    // Given up at once: nobody kept it waiting.
+    // A round that is abandoned at once blames no server.
     let mut play = Play::at(Step::Live);
     play.depart(2);
     assert!(play.server.committee().open().is_none());
@@ -743,7 +743,7 @@ fn a_turnout_is_told_to_operators_and_changes_nothing() {
     play.lead(1);
     play.depart(2);
     assert_eq!(play.server.abandoned(), None);
-    // Where rounds have little time, they wait for less.
+    // A short round deadline also shortens the wait that counts as late.
     let mut play = Play::at(Step::Live);
     play.server.config.round_deadline = Duration::from_secs(2);
     play.wait(Duration::from_secs(1));
@@ -875,7 +875,7 @@ fn a_snapshot_of_a_peer_costs_the_key_and_no_more() {
     assert_eq!(play.cast.servers[0].keyring.round_key(), key, "what is refused costs nothing");
     assert_eq!(play.install(&snapshot), Ok(()));
     assert_ne!(play.cast.servers[0].keyring.round_key(), key);
-    // The round that it had promised to unblind goes without it, and it comes back with another key.
+    // It makes no partial for the round that it had signed, and registers another key.
     assert!(kinds(&play.commit_next(Step::Aggregated)).is_empty());
     assert_eq!(kinds(&play.wait(RESEND)), ["register-server"]);
     play.settle();
@@ -893,7 +893,7 @@ fn what_a_server_keeps_of_a_round_makes_its_record() {
     assert!(play.server.parts().make(&record));
     let other = message::Record { chain: Digest([9; 32]), ..(*record).clone() };
     assert!(!play.server.parts().make(&other));
-    // What lies before a snapshot is not known.
+    // Restoring a snapshot discards the entries before it.
     let snapshot = play.server.committee().snapshot();
     play.server.restore(&snapshot).unwrap();
     assert!(play.server.parts().of(record.round).is_none());
@@ -977,7 +977,7 @@ fn deed() -> impl Strategy<Value = Deed> {
     ]
 }
 
-/// One of everything that can be said to a server, and every command of an honest run.
+/// Sample messages for a server, and every command of an honest run.
 fn words() -> (Vec<Message>, Vec<Command>) {
     let mut play = Play::at(Step::Live);
     let open = play.open();
@@ -1067,7 +1067,7 @@ mod promises;
 mod refusing;
 mod settings;
 
-/// With whom the keyring is to agree on keys.
+/// The clients of each requested key agreement.
 fn agreements(effects: &[Effect]) -> Vec<Vec<PeerId>> {
     let clients = |effect: &Effect| match effect {
         Effect::Work(Job::Agree { clients, .. }) => Some(clients.iter().map(|client| client.peer).collect()),
@@ -1085,7 +1085,7 @@ fn keys_are_agreed_on_when_clients_come_and_when_the_key_is_fresh() {
     assert!(!enrolled.is_empty());
     let newcomer = play.cast.clients[3].bundle.clone();
     assert_eq!(agreements(&play.change_clients(vec![newcomer.clone()], vec![])), [vec![newcomer.peer]]);
-    // Whoever goes costs nothing, and comes back with another key or with the same.
+    // Removing a client requires no key agreement.
     assert!(agreements(&play.change_clients(vec![], vec![(newcomer.peer, newcomer.epoch)])).is_empty());
     let everybody = all(&play);
     let fresh = play.wait(REKEY);

@@ -1,4 +1,4 @@
-//! What a server tells others of records and of the registry, and how often.
+//! Tests of how a server publishes records and the registry, and of its rate limits.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! When a server says that its state differs from the leader's.
+//! Tests of when a server reports that its state has diverged from the leader's.
 
 use super::*;
 

@@ -34,7 +34,7 @@ fn approvals(effects: &[Effect]) -> Vec<PeerId> {
     proposals(effects).into_iter().filter_map(approved).collect()
 }
 
-/// These aggregators answer pings for so many seconds. Returns each approval with its time in milliseconds.
+/// Lets these aggregators answer pings for `seconds`. Returns each approval with its time in milliseconds.
 fn answer(play: &mut Play, answering: &[&Bundle], seconds: u64) -> Vec<(PeerId, u128)> {
     let (start, mut approved) = (play.now, Vec::new());
     for _ in 0..2 * seconds {

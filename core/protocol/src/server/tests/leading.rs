@@ -1,4 +1,4 @@
-//! What a server does that leads: it opens rounds, with whom it reaches, and gives up those that take too long.
+//! Tests of the leader: when it opens and abandons rounds, and which servers it puts in the roster.
 
 use super::*;
 
@@ -158,7 +158,7 @@ fn servers_out_of_reach_are_left_out_only_down_to_the_floor() {
             assert_eq!(reachable, all, "floor {floor:?}");
         }
         let roster = play.server.next_roster();
-        // Below its floor, nobody is left out: the round waits for them.
+        // If too few servers are linked for the floor, none is omitted and the round waits.
         assert!(roster.len() == expected || roster.len() == 3, "floor {floor:?}: {}", roster.len());
         assert!(roster.iter().any(|server| server.peer == play.cast.server(0)));
     }

@@ -1,4 +1,4 @@
-//! How servers leave: stopped, retired, or declared dead.
+//! Tests of how servers leave: by a graceful stop, by retirement, or by being declared dead.
 
 use super::*;
 
@@ -98,7 +98,7 @@ fn a_farewell_comes_before_the_departure() {
     assert!(play.server.committee().retired().contains(&play.cast.server(0)));
 }
 
-/// To whom a departure was given.
+/// The peers to which the server sent its departure.
 fn entrusted(effects: &[Effect]) -> Vec<PeerId> {
     let departs = |message: &Message| matches!(message, Message::Propose(Command::DepartServer(_)));
     sent(effects).into_iter().filter(|(_, message)| departs(message)).map(|(to, _)| to).collect()
@@ -201,20 +201,20 @@ fn a_server_without_an_address_is_dead_once_an_operator_says_so() {
     assert!(kinds(&play.feed(Input::RetireDead { server: dead })).contains(&"testify-dead"));
 }
 
-/// Whoever wants to be rid of a server could say that it is dead all the time, and wait until it is restarted.
+/// A dishonest server could keep reporting another as dead until that one restarts.
 #[test]
 fn the_word_of_another_server_counts_once_the_dead_one_was_away_for_long() {
     let mut play = Play::at(Step::Enrolled);
     let [other, dead] = [1, 2].map(|server| play.cast.server(server));
     let wanted = Message::TestifyWanted { server: dead };
     play.hear(other, &wanted);
-    // An orderly stop, as before every upgrade.
+    // The server stops gracefully, as it does for an upgrade.
     play.depart(2);
     play.feed(machine::Input::Unlinked { peer: dead });
     play.hear(other, &wanted);
     play.wait(REPORTED_DEAD_MIN / 2);
     assert!(play.proposed.is_empty());
-    // It comes back, and is away once more.
+    // It links again, and then disconnects again.
     play.feed(machine::Input::Linked { peer: dead, role: Role::Server });
     play.hear(other, &wanted);
     play.feed(machine::Input::Unlinked { peer: dead });
@@ -269,7 +269,7 @@ fn a_server_that_announced_its_leave_and_is_out_of_reach_is_retired_without_an_o
         assert!(play.server.committee().open().is_some(), "one server alone does not say so");
         let testimony = play.cast.servers[1].testify(left, 1);
         let effects = play.commit(&Command::TestifyDead(testimony));
-        // Not forced, because it said so itself.
+        // The retirement is not forced, because the server signed its own farewell.
         assert_reported!(1, effects, Report::Applied(Transition::ServerRetired { forced: false, .. }));
         assert!(play.server.committee().open().is_none(), "the round that waited for it is over");
         assert_eq!(play.server.committee().farewells().back(), Some(&farewell), "floors follow its word");

@@ -1,5 +1,5 @@
-//! What one honest server keeps, whatever the log and snapshots say: the attacks that a holder of the committee secret,
-//! a leader, or a snapshot of either can try, each with what comes of it.
+//! Tests that one honest server keeps its promises, whatever the log and snapshots contain. They try the attacks that
+//! are open to a leader or to any holder of the committee secret.
 
 use super::*;
 use crate::committee::BadSnapshot;
@@ -9,7 +9,7 @@ use crate::layout::fold::xor_into;
 use crate::layout::slot::{SlotContent, pad_payload, read_slots};
 use crate::types::id::UniqueId;
 
-/// What an adversary computes by itself: the true rules without signatures.
+/// Checks that enforce every rule but accept any signature, with which an adversary computes forged states.
 #[derive(Clone, Copy, Debug)]
 struct Forge;
 
@@ -29,7 +29,7 @@ fn forge(snapshot: &[u8]) -> Committee<Forge> {
     forge
 }
 
-/// Signs a bundle in the name of a member of the cast.
+/// The signing identity of a member of the cast.
 fn identity(kind: &str, peer: PeerId) -> Identity {
     let mut all = (0..5).map(|i| {
         Identity::from_secret(&NodeSecret::from_bytes(UniqueId::from_text(&std::format!("{kind} {i}")).0))
@@ -44,7 +44,7 @@ fn with_key_of(bundle: &Bundle, kind: &str, key: PublicKey) -> Bundle {
     copy
 }
 
-/// What the keys of these servers take off an envelope of a client.
+/// Removes the pads of the `liars` from a client's envelope.
 fn strip(
     play: &mut Play,
     liars: &[usize],
@@ -80,7 +80,7 @@ fn give_partial<C: Checks>(play: &mut Play<C>) -> (Vec<u8>, Header) {
     (before, header)
 }
 
-/// Two servers with one round key, one of them honest: the envelope of a client still wears the honest one's pad.
+/// If a server copies an honest server's round key, the honest server's pad still masks the envelope.
 #[test]
 fn a_copied_server_key_takes_no_pad_off() {
     let mut play = Play::new();
@@ -101,7 +101,7 @@ fn a_copied_server_key_takes_no_pad_off() {
     assert_eq!(messages(&open.header, &opened), 0);
 }
 
-/// A client with the round key of another one: each has its own pad in the partial of the honest server.
+/// If a client copies another's round key, their pads in an honest server's partial do not cancel.
 #[test]
 fn a_copied_client_key_leaves_every_pad_in_the_partial() {
     let mut play = Play::new();
@@ -124,14 +124,14 @@ fn a_copied_client_key_leaves_every_pad_in_the_partial() {
     assert_eq!(messages(&open.header, &opened), 0, "two pads of clients are still on");
 }
 
-/// The state before the round, as if it were of another log.
+/// The snapshot from before the round, with another log id.
 fn detour(before: &[u8]) -> Vec<u8> {
     let mut detour = before.to_vec();
     detour[1..33].copy_from_slice(&OTHER_LOG.0);
     detour
 }
 
-/// A snapshot in which a second aggregate is in under the header of an open round.
+/// A snapshot with an unsigned second aggregate under the open round's header.
 fn second_aggregate(play: &Play, header: &Header, before: &[u8], participants: &[u32]) -> Vec<u8> {
     let mut forge = forge(before);
     forge.apply(1, &Command::OpenRound(header.clone()), &mut Vec::new()).unwrap();
@@ -158,7 +158,7 @@ fn second_aggregate(play: &Play, header: &Header, before: &[u8], participants: &
     forge.snapshot()
 }
 
-/// One header, one partial: neither a detour over another log nor a snapshot with another aggregate gets a second one.
+/// A header gets one partial. Neither a snapshot of another log nor one with another aggregate obtains a second.
 #[test]
 fn no_snapshot_gets_a_second_partial() {
     let mut play = Play::at(Step::Enrolled);
@@ -169,7 +169,8 @@ fn no_snapshot_gets_a_second_partial() {
     let unsigned = second_aggregate(&play, &header, &before, &[0, 1]);
     assert_eq!(play.install(&unsigned), Err(BadSnapshot::BadSignature));
 
-    // All signatures are good, since the others are the adversary's as well; and the honest one's is in the log.
+    // All signatures are valid here: the adversary has the other servers' keys, and copies the honest one's from the
+    // log.
     let open = play.open();
     let mut plain = forge(&before);
     plain.apply(1, &Command::OpenRound(header.clone()), &mut Vec::new()).unwrap();
@@ -184,7 +185,7 @@ fn no_snapshot_gets_a_second_partial() {
     for effects in [play.feed(machine::Input::Tick), play.wait(RESEND), play.wait(RESEND)] {
         assert!(!asks_for_partial(&effects), "{effects:?}");
     }
-    // Nor does the keyring make one, whatever its machine would say.
+    // The keyring also refuses a second partial if it is asked directly.
     let clients = [PadParty::from(&play.cast.clients[0].bundle)].into();
     let job = Job::MakePartial {
         registry: ClientRegistry::new(),
@@ -204,14 +205,14 @@ fn asks_for_partial(effects: &[Effect]) -> bool {
     effects.iter().any(partial)
 }
 
-/// With the server's own rules gone, the key still makes one partial per header.
+/// Even with the server's own check disabled, the keyring makes only one partial per header.
 #[test]
 fn a_machine_that_was_talked_into_it_gets_nothing_from_the_key() {
     let mut play = enrolled_without(Check::PromiseKept);
     let (before, header) = give_partial(&mut play);
     let first = play.log.iter().filter(|command| matches!(command, Command::SubmitPartial(_))).count();
     assert_eq!(first, 1);
-    // As if a snapshot had moved it there: the state before, and the same opening again.
+    // Roll the state back as a snapshot would, and commit the same opening again.
     play.server.restore(&before).unwrap();
     play.server.promises = Promises::default();
     play.proposed.clear();
@@ -225,7 +226,7 @@ fn a_machine_that_was_talked_into_it_gets_nothing_from_the_key() {
     }
 }
 
-/// A record that no log has made is not signed, whatever a snapshot says of it.
+/// A record that arrives only in a snapshot is never signed.
 #[test]
 fn a_forged_record_is_not_signed() {
     let mut play = Play::at(Step::Aggregated);
@@ -258,14 +259,14 @@ fn a_forged_record_is_not_signed() {
     assert_ne!(other, genuine.digest);
     assert_eq!(play.install(&forged.snapshot()), Err(BadSnapshot::Contradicts));
 
-    // To a server that has not seen the round end, the forged record looks as good as any. It is followed, not signed.
+    // A server that has not seen the round end cannot detect the forgery. It adopts the record, but does not sign it.
     let mut behind = Play::at(Step::Aggregated);
     assert_eq!(behind.install(&forged.snapshot()), Ok(()));
     for effects in [behind.feed(machine::Input::Tick), behind.wait(RESEND)] {
         assert!(!kinds(&effects).contains(&"sign-record"), "{effects:?}");
     }
     assert_eq!(behind.server.followed(), Some(Round(1)));
-    // What its own log makes later, it signs again.
+    // It signs later records, which its own log produces.
     behind.wait(RESEND);
     behind.settle();
     behind.go(Step::Enrolled);
@@ -277,7 +278,7 @@ fn a_forged_record_is_not_signed() {
     assert!(newest.signatures.contains_key(&behind.cast.server(0)), "it vouches for what it has seen made");
 }
 
-/// One record of a round, also where the process has forgotten nothing and the state says another thing.
+/// A server signs one record per round, even if the replicated state later holds another.
 #[test]
 fn two_records_of_one_round_are_not_signed() {
     let mut play = Play::at(Step::Confirmed);
@@ -285,14 +286,14 @@ fn two_records_of_one_round_are_not_signed() {
     assert!(play.server.vouches_for(&kept));
     kept.digest = Digest([9; 32]);
     assert!(!play.server.vouches_for(&kept));
-    // Nor an older one than the process remembers.
+    // Nor does it sign a record older than those that it remembers.
     for round in 10..30 {
         play.server.promises.signs_record(Round(round), Digest::default());
     }
     assert!(!play.server.vouches_for(&kept));
 }
 
-/// A store that has never registered knows nothing of what its identity did before.
+/// A store that has never registered cannot know what its identity has signed before.
 #[test]
 fn a_store_that_lost_its_disk_signs_nothing_of_its_former_life() {
     let mut play = Play::at(Step::Finalized);
@@ -314,14 +315,14 @@ fn a_store_that_lost_its_disk_signs_nothing_of_its_former_life() {
     assert!(!kinds(&play.wait(RESEND)).contains(&"sign-record"));
 }
 
-/// "I gave no partial and never will" is not said of a header under which one was given.
+/// A server never disclaims a header under which it has made a partial.
 #[test]
 fn no_false_disclaimer() {
     let mut play = Play::at(Step::Enrolled);
     let (before, header) = give_partial(&mut play);
     assert!(play.install(&detour(&before)).is_err());
     assert!(play.install(&before).is_err());
-    // The key remembers by itself.
+    // The keyring enforces this independently.
     let (log, round, digest) = (header.log, header.round, header.digest());
     let job = Job::Disclaim { key_epoch: Epoch(1), log, round, header: digest };
     let done = play.cast.servers[0].keyring.perform(&job, || [0x5a; 32]);
@@ -330,7 +331,7 @@ fn no_false_disclaimer() {
     assert!(disclaimers(&effects).is_empty());
 }
 
-/// A leader that never lets a round end keeps no key alive by it.
+/// A leader cannot keep a round key alive by never ending a round.
 #[test]
 fn a_key_ends_at_its_age_whatever_is_open() {
     let mut play = Play::at(Step::Live);
@@ -348,7 +349,7 @@ fn a_key_ends_at_its_age_whatever_is_open() {
     assert!(play.server.committee().open().is_none(), "the round that lists the old one is given up");
 }
 
-/// Whether there will be another key is up to the leader as well.
+/// A leader can delay the next key's registration, so the old key is wiped without waiting for it.
 #[test]
 fn a_key_that_is_due_goes_though_no_other_can_be_made() {
     let mut play = Play::at(Step::Finalized);
@@ -361,7 +362,7 @@ fn a_key_that_is_due_goes_though_no_other_can_be_made() {
     assert!(play.server.is_registered(), "with another key");
 }
 
-/// A bundle that was made in the moment in which a snapshot came announces no key any more.
+/// A bundle that is completed while a snapshot is installed announces a wiped key.
 #[test]
 fn a_bundle_made_before_a_snapshot_is_not_used() {
     let mut play = Play::at(Step::Enrolled);
@@ -387,7 +388,7 @@ fn a_bundle_made_before_a_snapshot_is_not_used() {
     );
 }
 
-/// The cast's own keys are told apart, or copies of keys would go unnoticed.
+/// The cast's round keys must differ, or the tests of copied keys would prove nothing.
 #[test]
 fn nobody_in_the_cast_shares_a_round_key() {
     let cast = Cast::new();

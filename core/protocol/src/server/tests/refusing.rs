@@ -1,4 +1,4 @@
-//! What becomes of the clients that an operator refuses.
+//! Tests of how a server excludes clients that its operator refuses or that fail attestation.
 
 use super::*;
 
@@ -33,7 +33,7 @@ fn a_refused_client_that_comes_back_is_refused_again() {
     let mut play = Play::at(Step::Enrolled);
     refuse(&mut play, &[0]);
     play.settle();
-    // Fresh keys of this server end its refusals, and after some rounds the client may come back.
+    // A key change ends this server's refusals, and the client may register again after some rounds.
     let client = play.cast.clients[0].bundle.clone();
     play.wait(REKEY);
     play.settle();
@@ -96,7 +96,7 @@ fn a_header_is_signed_without_the_listed_clients_and_never_otherwise() {
     assert_eq!((first, first), (again, last));
 }
 
-/// So many clients that nobody has met.
+/// A registry of `count` synthetic clients.
 pub(super) fn registry(template: &Bundle, count: u8) -> ClientRegistry {
     let numbered = |number| Bundle { peer: PeerId([number; 32]), ..template.clone() };
     let all = (1..=count).map(numbered).collect();
@@ -135,7 +135,7 @@ fn a_leader_opens_no_round_that_is_too_small_without_whom_it_refuses() {
     assert_eq!(opened(&refuse(&mut play, &[0])).len(), 1);
 }
 
-/// A server of which clients have to show what they run.
+/// A server that requires attestation of clients.
 fn gated() -> Play<Strict> {
     let mut play = Play::at(Step::Enrolled);
     play.server.config.gates_clients = true;
@@ -147,13 +147,13 @@ fn judge(play: &mut Play<Strict>, client: usize, admitted: bool) -> Vec<Effect> 
     play.feed(Input::ClientJudged { client, admitted })
 }
 
-/// A client has gone from the registry.
+/// Removes a client from the registry.
 fn expire(play: &mut Play<Strict>, client: usize) {
     let Bundle { peer, epoch, .. } = play.cast.clients[client].bundle;
     play.change_clients(vec![], vec![(peer, epoch)]);
 }
 
-/// Whom the headers that were signed leave out, by place in the registry.
+/// The places of the clients that each proposed header signature excludes.
 pub(super) fn left_out(effects: &[Effect]) -> Vec<Vec<u32>> {
     let refused = |command: &Command| match command {
         Command::SignHeader(signature) => Some(signature.refused.iter_ones().collect()),
@@ -170,7 +170,7 @@ fn only_clients_that_have_shown_what_they_run_take_part_with_a_server_that_asks(
     let effects = play.open_next();
     assert_eq!(left_out(&effects), [[0; 0]; 0], "the third one has just come");
     assert_eq!(left_out(&judge(&mut play, 2, true)), [[1]], "its verdict is there");
-    // What is signed stays as it is.
+    // A later result does not change the signature.
     play.proposed.clear();
     judge(&mut play, 0, false);
     assert_eq!(left_out(&play.wait(RESEND)), [[1]]);

@@ -1,4 +1,4 @@
-//! Settings that protect anonymity hold where the server signs, whatever the log has agreed on.
+//! Tests that a server enforces its own anonymity settings when it signs, whatever the log has agreed on.
 
 use super::*;
 
