@@ -1,13 +1,18 @@
-//! The role of a client: it seals one envelope for every live round that it has reason to trust, with a message in it
-//! or nothing, and tells its publisher what became of each message.
+//! The client: seals one envelope in every live round that it trusts, with a message or cover traffic, and reports each
+//! message's outcome to the publisher.
 //!
-//! What a client insists on is its *header policy*: every rostered server has signed the header, the roster is not smaller
-//! than it may be and holds every pinned server, all of it has shown what it runs if the client asks for that, the client's
-//! own keys stand in the client set, and the round is above every round that it has sealed in this log. It sends its
-//! envelope to the aggregator that the header names or to a relay of that one, and seals only while linked with it. No
-//! other peer gets the envelope. A message is sealed under one header only. It is sealed again, under a
-//! later header, without asking only if the word of the whole roster shows that nobody can have read it: a record without
-//! the client in it, or the disclaimers of an abandoned header.
+//! A header is trusted only if it passes the *header policy*:
+//!
+//! - Every server of the roster has signed it.
+//! - The roster meets the client's floor, contains every pin and, if required, passes attestation.
+//! - The client set contains the client's current keys.
+//! - The round is above every round that the client has sealed in this log.
+//!
+//! The envelope goes only to the aggregator that the header names, or to a relay of that aggregator, and is sealed only
+//! while that recipient is linked.
+//!
+//! Sending a message twice could identify its author. It is therefore sealed again only if the whole roster has signed
+//! proof that it stayed unread: a record without this client, or the disclaimers of an abandoned header.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -53,35 +58,35 @@ mod send_queue;
 mod series;
 mod standbys;
 
-/// What a client is told at its start.
+/// A client's configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This node.
+    /// This client's identity.
     pub me: PeerId,
-    /// The instance.
+    /// The id of the instance to join.
     pub instance: UniqueId,
-    /// The epoch of the first bundle: one above the last one used, as far as that is known. An aggregator that knows a
-    /// later one says so.
+    /// The epoch of the first bundle: one above the last one known to be used. An aggregator corrects a stale epoch.
     pub epoch: Epoch,
     /// Servers that must be in every roster (`ZIPNET_SERVERS`).
     pub pins: Vec<PeerId>,
-    /// The smallest roster (`ZIPNET_MIN_SERVERS`). `None`: as many as there are pins; without pins, the largest roster
-    /// that this process has accepted, less the servers that said themselves that they leave.
+    /// The minimum roster size (`ZIPNET_MIN_SERVERS`). `None` means the number of pins or, without pins, the size of
+    /// the largest roster that this process has accepted, less the servers that have signed a farewell.
     pub min_servers: Option<u32>,
-    /// Every server of a roster has to be admitted by an [`Input::ServerJudged`].
+    /// Whether servers need attestation. If so, [`Input::ServerJudged`] must admit every server of a roster.
     pub gates_servers: bool,
     /// Messages go into the rounds whose number is a multiple of this (`ZIPNET_CADENCE`); the others get cover traffic.
     /// Zero counts as one.
     pub cadence: u32,
     /// The shape of the vector; headers with another one are refused.
     pub params: RoundParams,
-    /// The most messages that wait for their round.
+    /// The maximum number of queued messages.
     pub queue_max: usize,
-    /// After how long something without a visible effect is sent again.
+    /// The resend interval: the delay before an unanswered message is sent again.
     pub resend: Duration,
-    /// After how long the round key is replaced, between rounds.
+    /// The age at which the round key is replaced, between rounds.
     pub rekey_after: Duration,
-    /// After how long it is replaced whatever is under way: an aggregator that lets no round end keeps no key alive by it.
+    /// The age at which the round key is replaced even during a round, so that an aggregator cannot keep it alive by
+    /// never ending one.
     pub key_age_max: Duration,
 }
 
@@ -93,39 +98,39 @@ impl Config {
     }
 }
 
-/// What happens to a client. Together, these hold the messages that it publishes: production writes no log of them.
+/// An input to a [`Client`]. Inputs contain the published messages, so production must not record them.
 #[derive(Clone)]
 #[expect(clippy::large_enum_variant, reason = "an input lives for one call")]
 pub enum Input {
-    /// What happens to every role. After a stop, the fate of messages under way is not reported.
+    /// An input that all roles share. After a stop, the outcomes of pending messages are not reported.
     Common(machine::Input),
-    /// The publisher has a message. Ask [`Client::accepts`] first: a message that is not accepted is reported as
-    /// refused and forgotten.
+    /// Queues a message. Check [`Client::accepts`] first: an unacceptable message is reported as refused and discarded.
     Publish {
-        /// The publisher's number for it; comes back with the outcome.
+        /// The publisher's id for the message, which is reported with its outcome.
         request: RequestId,
-        /// At most [`RoundParams::payload_bytes`]. A slot pads it with zeros.
+        /// The message, of at most [`RoundParams::payload_bytes`]. A slot pads it with zeros.
         payload: Vec<u8>,
     },
     /// The publisher's deadline for a message has passed. It is reported at once, and never sealed again: as
     /// `Outcome::Dropped` if it is in no envelope, otherwise as `Outcome::Unknown`. Round 0 stands for no round.
     Expire {
-        /// As it was published.
+        /// The id under which the message was published.
         request: RequestId,
     },
     /// Messages go only into rounds whose header requires at least this many participants (`ZIPNET_MIN_PARTICIPANTS`).
     /// Other rounds get cover traffic.
     ParticipantFloor(u32),
-    /// Headers, disclaimers and records count only with the [countersignatures](crate::signatures::countersign) of their whole roster
-    /// (`ZIPNET_REQUIRE_COUNTERSIGNATURES`). Implies [`Config::gates_servers`]. Given before the first link.
+    /// Accepts headers, disclaimers and records only with the [countersignatures](crate::signatures::countersign) of
+    /// their whole roster (`ZIPNET_REQUIRE_COUNTERSIGNATURES`). Implies [`Config::gates_servers`]. Must precede the
+    /// first link.
     RequireCountersignatures,
-    /// The relays that this client may use (`ZIPNET_RELAYS`). Given before the first link.
+    /// Sets the relays that this client may use (`ZIPNET_RELAYS`). Must precede the first link.
     Relays(BTreeSet<PeerId>),
-    /// What came of the evidence of a server that was [to be judged](Client::to_be_judged).
+    /// The attestation evidence of a server in [`Client::to_be_judged`] was verified.
     ServerJudged {
-        /// Whose, and which round key it vouches for.
+        /// The server, and the round key that the evidence covers.
         server: PadParty,
-        /// Whether it runs what it has to. A later verdict replaces an earlier one.
+        /// Whether the evidence is acceptable. A later result replaces an earlier one.
         admitted: bool,
     },
 }
@@ -152,55 +157,56 @@ impl fmt::Debug for Input {
     }
 }
 
-/// How often a message that nobody can have read is sealed again before the publisher is told.
+/// How many times in all a message that provably stays unread is sealed before it is reported as dropped.
 pub const ATTEMPTS_MAX: u32 = 3;
 
-/// So many rounds after its own, a message whose record is still not confirmed counts as `Outcome::Unknown`. More than
-/// the servers keep records for.
+/// After this many further rounds without a confirmed record, a message's outcome is `Outcome::Unknown`. It exceeds the
+/// number of records that servers keep.
 pub const ROUNDS_WAITED: u64 = 16;
 
-/// So many times [`Config::resend`] after a client learned that a round was abandoned, its message counts as
-/// `Outcome::Unknown`, unless all servers have disclaimed the round by then.
+/// How many resend intervals a client waits for all disclaimers after learning that a round was abandoned. The
+/// message's outcome is then `Outcome::Unknown`.
 pub const DISCLAIM_PATIENCE: u32 = 5;
 
-/// Live headers and records that are kept to check records and outcomes with.
+/// How many live headers, records and awaited envelopes are kept.
 const ROUNDS_KEPT: usize = 32;
 
-/// The most logs in which this process seals. One more means that something is badly wrong.
+/// The maximum number of logs in which this process seals. Normal operation never reaches it.
 const LOGS_MAX: usize = 64;
 
 /// The most servers whose farewell is remembered.
 const FAREWELLS_MAX: usize = 64;
 
-/// How often a record that no envelope of this client waits for is asked for.
+/// How many times a record is requested if no envelope of this client depends on it.
 const RECORD_PATIENCE: u32 = 3;
 
-/// How often the pause between two requests for a record doubles: every client asks for every record that is late.
+/// How many times the pause between requests for a record doubles. Backoff matters because all clients request a late
+/// record.
 const RECORD_PAUSE_DOUBLED: u32 = 3;
 
 const _: () = assert!(FAREWELLS_MAX >= FAREWELLS_KEPT, "there is room for all that the committee keeps");
 const _: () = assert!(ATTEMPTS_MAX > 1, "a message that nobody has read gets another round");
 
-/// The machine of a client.
+/// The sans-IO state machine of a client.
 pub struct Client<C> {
     config: Config,
     checks: C,
-    /// The latest moment that this machine was told about.
+    /// The latest time that this machine was given.
     now: Time,
     bundle: OwnBundle,
     rekey_at: Time,
     key_ends_at: Time,
-    /// What cover traffic is made of.
+    /// The payload of cover traffic.
     blank: Payload,
-    /// Linked peers that call themselves aggregators.
+    /// The linked peers that claim to be aggregators, including relays.
     aggregators: BTreeSet<PeerId>,
     /// The aggregator that the newest trusted header of the log names.
     named: Option<PeerId>,
-    /// When an aggregator that a header of another log names may be shown the bundle next.
+    /// When the bundle may next be sent to an aggregator that a header of another log names.
     elsewhere_due: Time,
     standbys: Standbys,
     relays: Relays,
-    /// The present bundle stood in the client set of a header.
+    /// The current bundle was in a header's client set.
     enrolled: bool,
     /// The aggregator has said that servers refuse this client.
     barred: bool,
@@ -210,7 +216,8 @@ pub struct Client<C> {
     /// The highest round sealed, by log. Never forgotten.
     sealed: BTreeMap<LogId, Round>,
     baseline: Baseline,
-    /// A header whose roster could not be trusted yet; a late farewell, verdict or countersignature may justify it.
+    /// A header that is not trusted yet. A late farewell, attestation result or countersignature may make it
+    /// acceptable.
     held: Option<(PeerId, LiveHeader, Option<Proof>)>,
     attestations: Attestations,
     requirement: Option<Box<Requirement>>,
@@ -220,12 +227,12 @@ pub struct Client<C> {
     current: Option<Current>,
     /// Unused with slots.
     series: Participation,
-    /// Headers that every rostered server signed; all of `log`.
+    /// The trusted headers of `log`.
     headers: BTreeMap<Round, Known>,
-    /// All of `log`.
+    /// The newest records of `log`.
     records: BTreeMap<Round, Kept>,
     records_due: Time,
-    /// The last header, if this client takes no part under it.
+    /// The last header, if this client declined it.
     untrusted: Option<Untrusted>,
     /// See [`Input::ParticipantFloor`].
     participant_floor: u32,
@@ -236,31 +243,31 @@ pub struct Client<C> {
     stopped: bool,
 }
 
-/// A header under which a client takes no part.
+/// A header that a client has declined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Untrusted {
     header: Digest,
-    /// Why.
+    /// Why it was declined.
     pub reason: Refused,
-    /// The roster that the header names, whoever made it.
+    /// The roster that the header names, which may be forged.
     pub roster: Vec<PeerId>,
 }
 
-/// An envelope whose outcome is not known: cover, or with a message in it. What a client asks for depends on its
-/// envelopes and never on what is in them; otherwise the aggregator could tell who writes.
+/// An envelope whose outcome is pending. Cover traffic is tracked like a message, because requests that depended on an
+/// envelope's content would show the aggregator which clients write.
 #[derive(Clone)]
 struct Awaited {
-    /// Of the header.
+    /// The header's roster.
     roster: Vec<PeerId>,
-    /// Of the client, in the header's client set.
+    /// The client's place in the header's client set.
     index: u32,
     /// The slot that was drawn for it.
     slot: u32,
     /// The message in it, by its number in `queue`. Forgotten with the outcome.
     written: Option<u64>,
-    /// In a coded instance, where the series holds the message instead.
+    /// Its part in a series, in a coded instance. The series then tracks the message instead of `written`.
     part: Option<Part>,
-    /// If the round was abandoned: the servers may disclaim that until then.
+    /// If the round was abandoned, the deadline for its disclaimers.
     disclaimed_until: Option<Time>,
 }
 
@@ -273,32 +280,32 @@ struct Current {
     /// Where the envelope goes: to the header's aggregator, or to a relay.
     recipient: PeerId,
     envelope: Option<Arc<[u8]>>,
-    /// A record or a later header exists, or nobody will ever open the round: the envelope is not sent any more.
+    /// The envelope is not sent again, because the round is finalized or disclaimed, or this client has left it.
     over: bool,
 }
 
-/// A live header as records and outcomes need it.
+/// The parts of a live header that are needed to validate its record.
 #[derive(Clone)]
 struct Known {
     digest: Digest,
     roster: Vec<PeerId>,
     clients: u32,
     previous: (Round, Digest),
-    /// How often its record was asked for.
+    /// How many times its record was requested.
     asked: u32,
 }
 
-/// A record.
+/// A received record.
 #[derive(Clone)]
 struct Kept {
     digest: Digest,
     previous: Digest,
-    /// The whole, until it is confirmed.
+    /// The full record, kept only until it is confirmed.
     unconfirmed: Option<SignedRecord>,
 }
 
 impl<C: Checks> Client<C> {
-    /// A client at its start.
+    /// Creates a client. It requests its first bundle when it handles an input.
     ///
     /// # Panics
     /// If the configuration contradicts itself.
@@ -348,7 +355,7 @@ impl<C: Checks> Client<C> {
         (self.config.pins, self.suspended) = (pins.servers, pins.suspended);
     }
 
-    /// Applies one input. The only other function that changes a client.
+    /// Applies one input. Only this function and [`Client::set_pins`] change a client.
     ///
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
@@ -380,12 +387,12 @@ impl<C: Checks> Client<C> {
             Input::Publish { request, mut payload } => {
                 self.publish(request, &payload, out);
                 payload.zeroize();
-                // Nothing else happens now: a key that is drawn or a timer that is set would show later that there was a message.
+                // Skip `advance`: a key change or timer triggered by this input would reveal that there was a message.
                 return self.check();
             }
             Input::Expire { request } => {
                 self.expire(request, out);
-                // As for a new message, nothing else may happen now.
+                // Skip `advance`, for the same reason as above.
                 return self.check();
             }
             Input::ParticipantFloor(floor) => self.participant_floor = floor,
@@ -407,19 +414,19 @@ impl<C: Checks> Client<C> {
         self.deadline().check(self.now);
     }
 
-    /// The servers whose evidence is to be judged, if this client asks for it: those of the newest header that it was shown,
-    /// and of the last one under which it sealed.
+    /// The servers whose attestation evidence the driver must verify, if this client requires it: those of the newest
+    /// header that it was shown, and of the last one under which it sealed.
     pub fn to_be_judged(&self) -> impl Iterator<Item = &RosterServer> {
         self.attestations.servers()
     }
 
-    /// Those [to be judged](Client::to_be_judged) of whom this client has no verdict.
+    /// The servers of [`Client::to_be_judged`] that have no attestation result yet.
     #[must_use]
     pub fn unjudged(&self) -> Vec<PadParty> {
         self.attestations.unverified()
     }
 
-    /// The headers that name those [to be judged](Client::to_be_judged): as long as they are the same, so are the servers.
+    /// The digests of the headers behind [`Client::to_be_judged`]. That set changes only when they do.
     #[must_use]
     pub const fn rosters(&self) -> [Digest; 2] {
         self.attestations.headers()
@@ -453,10 +460,10 @@ impl<C: Checks> Client<C> {
         deadline.or_from(now, self.key_ends_at, "the end of the round key", own_bundle)
     }
 
-    /// Whether [`Input::Publish`] would take this message.
+    /// Checks whether [`Input::Publish`] would accept this message.
     ///
     /// # Errors
-    /// Why it would not.
+    /// If the client is stopping, the message is too long, or the queue is full.
     pub fn accepts(&self, payload: &[u8]) -> Result<(), PublishError> {
         let payload_bytes = self.config.params.payload_bytes();
         if self.stopped {
@@ -476,14 +483,13 @@ impl<C: Checks> Client<C> {
         self.bundle.get()
     }
 
-    /// Whether the present bundle stood in the client set of the last header.
+    /// Whether the current bundle was in the last header's client set.
     #[must_use]
     pub fn is_enrolled(&self) -> bool {
         self.enrolled
     }
 
-    /// The aggregator that the newest trusted header names, if this client is not linked with it: without that one, it
-    /// takes part in nothing.
+    /// The aggregator that the newest trusted header names, if this client has no link with it.
     #[must_use]
     pub fn wanted_aggregator(&self) -> Option<PeerId> {
         self.named.filter(|named| !self.aggregators.contains(named))
@@ -507,14 +513,14 @@ impl<C: Checks> Client<C> {
         self.barred
     }
 
-    /// Why this client takes no part under the last header that it was shown; `None` if it does.
+    /// The last header that this client was shown, if it declined it.
     #[must_use]
     pub fn untrusted(&self) -> Option<&Untrusted> {
         self.untrusted.as_ref()
     }
 
-    /// Servers that this client insists on and that are not in a roster: its pins; without pins, those of the largest
-    /// roster that it has accepted and that have not said farewell.
+    /// The expected servers that `roster` lacks. A client expects its pins or, without pins, the servers of its largest
+    /// accepted roster that have not signed a farewell.
     #[must_use]
     pub fn missed_in(&self, roster: &[PeerId]) -> Vec<PeerId> {
         let missed = |server: &&PeerId| !roster.contains(server);
@@ -531,7 +537,7 @@ impl<C: Checks> Client<C> {
         (self.queue.count(Phase::Queued), self.queue.count(Phase::Sealed))
     }
 
-    /// The fewest participants that the last round of this client could finish with.
+    /// The participant floor of the last header under which this client sealed.
     #[must_use]
     pub const fn round_floor(&self) -> Option<u32> {
         self.round_floor
@@ -543,7 +549,7 @@ impl<C: Checks> Client<C> {
         self.headers.last_key_value().map_or(&[], |(_, known)| &known.roster)
     }
 
-    /// The fewest servers that a roster must have at present.
+    /// The minimum roster size that this client currently accepts.
     #[must_use]
     pub fn roster_floor(&self) -> usize {
         self.floor_in(self.log.unwrap_or_default())
@@ -602,7 +608,7 @@ impl<C: Checks> Client<C> {
     fn done(&mut self, done: Done, out: &mut Outbox) {
         match done {
             Done::BundleMade(bundle) => {
-                // A key that is announced under another epoch is as old as it was.
+                // Announcing the same key under another epoch does not reset its age.
                 let same = self.bundle.get().is_some_and(|before| before.round_key == bundle.round_key);
                 if self.bundle.made(bundle) {
                     if !same || self.key_ends_at == Time::NEVER {
@@ -617,7 +623,8 @@ impl<C: Checks> Client<C> {
             Done::Sealed { envelope, slot } => self.envelope_sealed(*envelope, slot, None, out),
             Done::SealedCoded { envelope, entry } => self.envelope_sealed(*envelope, 0, Some(entry), out),
             Done::Withheld { header, .. } => {
-                // Nothing was made, so the message is still unread. A key of its own makes the next header fit.
+                // No envelope was made, so the message is still unread. A fresh key lets the client seal under a later
+                // header.
                 let is_current = self.current.as_ref().is_some_and(|current| current.digest == header);
                 if is_current {
                     self.withdraw();
@@ -630,11 +637,11 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// The aggregator does not take this bundle. If it knows a later one that is really this node's, the next epoch is
-    /// free.
+    /// Handles the aggregator's rejection of the bundle. A stale one is superseded if `last` is a valid bundle of this
+    /// node.
     fn bundle_refused(&mut self, reason: Refused, last: Option<Bundle>, out: &mut Outbox) -> Handled {
         if reason == Refused::Barred {
-            // It is said again with every attempt to register.
+            // The aggregator repeats this at every attempt to register, so it is reported only once.
             return if core::mem::replace(&mut self.barred, true) { Ok(()) } else { Err(("bundle", reason)) };
         }
         if reason != Refused::StaleEpoch {
@@ -643,7 +650,7 @@ impl<C: Checks> Client<C> {
         self.bundle.supersede(last, &self.checks, out)
     }
 
-    /// Another log: what was under way in the last one is lost from sight.
+    /// Switches to another log. The outcomes of the envelopes pending in the previous one become unknown.
     fn start_log(&mut self, log: LogId, out: &mut Outbox) {
         self.withdraw();
         self.log = Some(log);
@@ -654,7 +661,7 @@ impl<C: Checks> Client<C> {
         self.records.clear();
     }
 
-    /// Takes note of a trusted header of the log: earlier rounds are over, and it says which of them has a record.
+    /// Stores a trusted header. It ends all earlier rounds, and names the last of them that has a record.
     fn learn_header(&mut self, header: &Header, digest: Digest, out: &mut Outbox) {
         if self.current.as_ref().is_some_and(|current| current.digest != digest) {
             self.withdraw();
@@ -674,18 +681,18 @@ impl<C: Checks> Client<C> {
             asked: 0,
         });
         self.skip_rounds(previous.0, header.round);
-        // The outcome of envelopes whose records are long gone will not be known.
+        // Give up on envelopes whose records the servers have already discarded.
         let waited = Round(header.round.0.saturating_sub(ROUNDS_WAITED));
         self.lose(|round, awaited| round < waited && awaited.disclaimed_until.is_none(), out);
     }
 
-    /// The current round is over for this client.
+    /// Leaves the current round, and requeues a message whose envelope was not made.
     fn withdraw(&mut self) {
         self.current = None;
         self.queue.cancel_sealing();
     }
 
-    /// Servers say that they leave for good: the roster may lack them.
+    /// Stores servers' farewells, which let a roster omit them, and retries the held header.
     fn farewell(&mut self, announcements: &[Announcement], out: &mut Outbox) -> Handled {
         for notice in announcements {
             self.baseline.retire(notice, self.log, &self.checks).map_err(|reason| ("retired", reason))?;
@@ -698,8 +705,8 @@ impl<C: Checks> Client<C> {
         self.held.take().map_or(Ok(()), |(from, live, place)| self.live(from, live, place, out))
     }
 
-    /// Whom this client introduces itself to: the named aggregator and its relays; all, as long as none is named or that one is out of
-    /// reach, since another may have taken its place.
+    /// The recipients of this client's bundle: the named aggregator and the linked relays. If none is named or that one
+    /// is unlinked, all aggregators get it, since another may have taken over.
     fn addressees(&self) -> BTreeSet<PeerId> {
         match self.named.filter(|named| self.aggregators.contains(named)) {
             Some(named) => {
@@ -709,8 +716,9 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// A header of another log names this aggregator, and does not list this client: perhaps the committee has begun anew
-    /// with an aggregator that does not know it yet. An old header that somebody repeats costs a bundle, which is no secret.
+    /// Sends the bundle to an aggregator that is named by a header of another log without this client. The committee
+    /// may have started that log with an aggregator that lacks the bundle. A replayed header gains only the bundle,
+    /// which is public.
     fn introduce_elsewhere(&mut self, aggregator: PeerId, out: &mut Outbox) {
         if self.named.is_some_and(|named| named != aggregator)
             && self.aggregators.contains(&aggregator)
@@ -733,9 +741,9 @@ impl<C: Checks> Client<C> {
             && self.current.as_ref().is_none_or(|current| current.over)
     }
 
-    /// Does what is due.
+    /// Runs the timers and retries that are due.
     fn advance(&mut self, out: &mut Outbox) {
-        // The servers have had their time to disclaim.
+        // Give up on abandoned rounds whose disclaimers are overdue.
         let now = self.now;
         self.lose(|_, awaited| awaited.disclaimed_until.is_some_and(|until| until <= now), out);
         self.bundle.start(self.config.epoch, out);
@@ -790,7 +798,7 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// What holds between any two inputs.
+    /// Asserts the invariants that hold between inputs.
     fn check(&self) {
         assert!(self.headers.len() <= ROUNDS_KEPT, "old headers are forgotten");
         assert!(self.records.len() <= ROUNDS_KEPT, "old records are forgotten");
@@ -825,7 +833,7 @@ impl<C: Checks> Client<C> {
 }
 
 impl<C> fmt::Debug for Client<C> {
-    /// Without messages and slots.
+    /// Omits messages and slots, which are secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client")
             .field("me", &self.config.me)
@@ -836,19 +844,19 @@ impl<C> fmt::Debug for Client<C> {
     }
 }
 
-/// Why a message was not taken.
+/// Why a client did not accept a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishError {
     /// It is longer than the round parameters allow.
     TooLong {
-        /// Bytes of the message.
+        /// The message's length in bytes.
         bytes: usize,
-        /// Bytes of a payload.
+        /// The maximum length in bytes.
         payload_bytes: usize,
     },
-    /// As many messages wait as may.
+    /// The send queue is full.
     QueueFull {
-        /// How many may.
+        /// The queue's capacity, [`Config::queue_max`].
         queue_max: usize,
     },
     /// The client is stopping.
@@ -856,7 +864,7 @@ pub enum PublishError {
 }
 
 impl PublishError {
-    /// The reason in the machine's terms.
+    /// The corresponding protocol-level reason.
     #[must_use]
     pub const fn reason(&self) -> Refused {
         match self {

@@ -1,20 +1,20 @@
-//! The role of a reader: it follows the broadcasts of an instance without taking part.
+//! The reader: follows and verifies the broadcasts of an instance without taking part in rounds.
 //!
-//! A reader holds no secret, is in no registry and says nothing but which records it wants. It asks the aggregator, which
-//! keeps the newest 64 records, and one server after the other, which keep 8; whoever answers is believed nothing. What
-//! counts are the signatures of servers that the reader has reason to trust: the pinned ones, or else those of the last
-//! roster that it believed. A record with a majority of them is *provisional*, with all of its roster *confirmed*.
+//! A reader holds no secret, does not register, and sends only requests for records. It asks the aggregator, which
+//! keeps the newest 64, and the servers in turn, which keep 8. It trusts no sender, only the signatures of its *trusted
+//! servers*: the pins or, without pins, the last accepted roster. A record is *provisional* once a majority of these
+//! and of its roster have signed, and *confirmed* once its whole roster has.
 //!
 //! ```text
 //! received ──▶ believed: signatures, roster, length ──▶ chained: names the record before it ──▶ shown
 //! ```
 //!
-//! Records are shown in the order of their chain. One that lacks its predecessor waits for it; if nobody has it, the gap is
-//! reported, and the chain begins anew behind it. Two records of one round are reported with the servers that signed the other
-//! one, and with both signatures of those who signed both.
+//! Records are delivered in chain order. One that lacks its predecessor waits for it. If no peer supplies that, the
+//! reader reports the gap and continues after it. Two records of one round are reported with the signers of the second,
+//! and with an equivocation proof for each server that signed both.
 //!
-//! A majority can sign any record. One that is neither confirmed nor followed by a confirmed one therefore crosses no gap,
-//! begins no further log, and is at most [`UNCONFIRMED_MAX`] rounds ahead.
+//! A majority can sign any record. One that is neither confirmed nor followed by a confirmed one therefore crosses no
+//! gap, begins no further log, and is at most [`UNCONFIRMED_MAX`] rounds ahead.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -37,76 +37,78 @@ use crate::wire;
 use crate::wire::broadcast;
 use crate::wire::message::{Message, Record, RecordSignature};
 
-/// What a reader is told at its start.
+/// A reader's configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Servers that must be in every roster (`ZIPNET_SERVERS`), and a majority of which must have signed. Empty: the first
-    /// roster seen is believed, and a majority of each roster must be in the next one and have signed under it.
+    /// The servers that must be in every roster, and a majority of which must have signed (`ZIPNET_SERVERS`). If empty,
+    /// the first roster is trusted on first use, and a majority of each roster must be in the next one and sign its
+    /// record.
     pub pins: Vec<PeerId>,
-    /// The smallest roster (`ZIPNET_MIN_SERVERS`). `None`: as many as there are pins.
+    /// The minimum roster size (`ZIPNET_MIN_SERVERS`). `None` means the number of pins.
     pub min_servers: Option<u32>,
-    /// The first round wanted, of the first log seen. `None`: the oldest that can be had, whichever that is.
+    /// The first round to deliver, in the first log seen. `None` means the oldest available.
     pub from: Option<Round>,
     /// The shape of the vector; records with another one are refused.
     pub params: RoundParams,
-    /// How often records are asked for.
+    /// The resend interval: the time between requests for records.
     pub resend: Duration,
 }
 
-/// So many times [`Config::resend`] the oldest record is looked for before the chain begins with the oldest that came.
+/// How many resend intervals a reader waits for older records before it starts the chain at the oldest one received.
 pub const START_PATIENCE: u32 = 2;
 
-/// So many times [`Config::resend`] a missing record is looked for before it counts as lost.
+/// How many resend intervals a reader waits for a missing record before it reports a gap.
 pub const GAP_PATIENCE: u32 = 8;
 
-/// So many times [`Config::resend`] the last signatures of a record are waited for before it is shown as provisional.
+/// How many resend intervals a reader waits for a record's last signatures before it delivers the record as
+/// provisional.
 pub const CONFIRM_PATIENCE: u32 = 5;
 
 /// How many rounds provisional records may be ahead of the last confirmed one.
 pub const UNCONFIRMED_MAX: u64 = 64;
 
-/// Every n-th request also asks for what was shown as provisional.
+/// Every n-th request also covers the records that were delivered as provisional.
 const LATE_PACE: u32 = 4;
 
-/// After so many requests in vain, and after each doubling of them, one asks from the first round on: the instance may
-/// have begun another log.
+/// After this many unsuccessful requests, and at each doubling of that count, the reader asks from round 1, in case the
+/// instance has started another log.
 const QUIET: u32 = 8;
 
-/// Digests of believed records that are remembered to notice contradictions, for each log.
+/// How many digests of accepted records are remembered per log, to detect conflicting records.
 const SEEN_MAX: usize = 1024;
 
-/// Rounds whose signatures are remembered to convict who signs another record, for each log.
+/// For how many rounds per log signatures are remembered, to build equivocation proofs.
 const SIGNED_MAX: usize = 64;
 
-/// The most records that are kept whole, for each log.
+/// The maximum number of full records kept per log.
 const KEPT_MAX: usize = 64;
 
-/// The most logs that are followed. One more means that something is badly wrong.
+/// The maximum number of logs that are followed. Normal operation never reaches it.
 const LOGS_MAX: usize = 64;
 
 const _: () = assert!(START_PATIENCE < GAP_PATIENCE && CONFIRM_PATIENCE < GAP_PATIENCE);
 const _: () = assert!(KEPT_MAX <= SIGNED_MAX && SIGNED_MAX <= SEEN_MAX, "what is kept is remembered");
 const _: () = assert!(KEPT_MAX >= RECORDS_KEPT, "there is room for all that a server sends");
 
-/// The machine of a reader.
+/// The sans-IO state machine of a reader.
 #[derive(Debug)]
 pub struct Reader<C> {
     config: Config,
     checks: C,
-    /// The latest moment that this machine was told about.
+    /// The latest time that this machine was given.
     now: Time,
     /// Linked aggregators and servers.
     peers: BTreeMap<PeerId, Role>,
     chains: BTreeMap<LogId, Chain>,
-    /// The newest believed record of the log that grew last, and its roster.
+    /// The newest accepted record of the log that grew last, and its roster.
     newest: Option<Newest>,
     /// When records are asked for again.
     ask_due: Time,
-    /// How often records were asked for.
+    /// The total number of requests.
     asks: u32,
-    /// How often since the last believed record.
+    /// The number of requests since the last accepted record.
     in_vain: u32,
-    /// Any record that fits has arrived, wanted or not.
+    /// A valid record has arrived, wanted or not.
     answered: bool,
     /// The first round wanted of logs other than the first; `None`: any.
     later_from: Option<Round>,
@@ -115,7 +117,7 @@ pub struct Reader<C> {
     stopped: bool,
 }
 
-/// What rosters are compared with if no server is pinned.
+/// The newest accepted record. Without pins, its roster is the set of trusted servers.
 #[derive(Clone, Debug)]
 struct Newest {
     log: LogId,
@@ -128,11 +130,12 @@ struct Newest {
 struct Chain {
     /// The first round wanted; `None`: any.
     from: Option<Round>,
-    /// Of believed records, the newest.
+    /// The digests of the newest accepted records.
     seen: BTreeMap<Round, Seen>,
-    /// The first good signature of each trusted server, for the newest rounds; `None` once the server is convicted.
+    /// The first valid signature of each trusted server, for the newest rounds; `None` once its equivocation is
+    /// reported.
     signed: BTreeMap<Round, BTreeMap<PeerId, Option<Verified<RecordSignature>>>>,
-    /// Believed records that are not confirmed or not shown.
+    /// The accepted records that are unconfirmed or undelivered.
     kept: BTreeMap<Round, Kept>,
     /// The last record that is chained.
     tip: Option<(Round, Digest)>,
@@ -140,53 +143,53 @@ struct Chain {
     is_resumed: bool,
     /// The last chained round whose record is confirmed, or precedes a confirmed one.
     authentic: Round,
-    /// Since when a record waits for the one before it.
+    /// Since when a record has been waiting for its predecessor.
     waiting: Option<Time>,
 }
 
-/// When a chain takes a record that does not simply follow.
+/// The rules for chaining a record that does not directly follow the tip.
 #[derive(Clone, Copy, Debug)]
 struct Growth {
     /// How long the first record waits for earlier ones.
     start: Duration,
-    /// How long a later one does.
+    /// How long a later record waits for its predecessor.
     gap: Duration,
     is_only_log: bool,
     /// See [`Check::GapsConfirmed`].
     is_strict: bool,
 }
 
-/// What is remembered of a record.
+/// The chain links of an accepted record, which outlast the record itself.
 #[derive(Clone, Copy, Debug)]
 struct Seen {
     digest: Digest,
     previous: Digest,
-    /// A contradiction was reported.
+    /// A conflicting record was reported.
     contradicted: bool,
 }
 
-/// A record.
+/// An accepted record with its signatures.
 #[derive(Clone, Debug)]
 struct Kept {
     signed: SignedRecord,
-    /// From whom it came.
+    /// The peer that sent it.
     from: PeerId,
     stage: Stage,
 }
 
-/// How far a record is.
+/// A record's progress toward delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// Its predecessor is not known.
     Held,
-    /// Waits for its last signatures since then.
+    /// It is chained, and has been waiting for its last signatures since this time.
     Chained(Time),
-    /// Shown as provisional.
+    /// It was delivered as provisional.
     Shown,
 }
 
 impl<C: Checks> Reader<C> {
-    /// A reader at its start.
+    /// Creates a reader that has no links and no position.
     ///
     /// # Panics
     /// If the configuration contradicts itself.
@@ -209,9 +212,9 @@ impl<C: Checks> Reader<C> {
         }
     }
 
-    /// Continues behind a record that an earlier reader has shown, instead of at [`Config::from`]. The next record of that
-    /// log must follow it, and any other log is wanted from its first round. Called at the start for each log that was
-    /// read, the current one last, and directly before an input if an archive has supplied records.
+    /// Resumes after a record that was already delivered, instead of at [`Config::from`]. The next record of that log
+    /// must follow it, and any other log is read from its first round. Call it at startup for each log that was read,
+    /// the current one last, and directly before an input if an archive has supplied records.
     pub fn resume_after(&mut self, log: LogId, round: Round, digest: Digest) {
         let (from, is_resumed) = (Some(Round(round.0.saturating_add(1))), !self.chains.contains_key(&log));
         if is_resumed {
@@ -232,7 +235,7 @@ impl<C: Checks> Reader<C> {
         self.described = pins;
     }
 
-    /// Applies one input. The only other function that changes a reader.
+    /// Applies one input.
     ///
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
@@ -290,7 +293,7 @@ impl<C: Checks> Reader<C> {
         deadline
     }
 
-    /// The newest record that was shown or is about to be: its log, its round and its digest.
+    /// The log, round and digest of the newest chained record, which is delivered or about to be.
     #[must_use]
     pub fn tip(&self) -> Option<(LogId, Round, Digest)> {
         let log = self.newest.as_ref()?.log;
@@ -298,8 +301,8 @@ impl<C: Checks> Reader<C> {
         Some((log, round, digest))
     }
 
-    /// The log and its newest known round, if [`Config::from`] lies beyond the round after it. A position that was saved in
-    /// an earlier log looks like this.
+    /// The log and its newest known round, if [`Config::from`] lies beyond the round after it. A position that was
+    /// saved in an earlier log looks like this.
     #[must_use]
     pub fn behind_start(&self) -> Option<(LogId, Round)> {
         self.chains.iter().filter(|(_, chain)| chain.from == self.config.from).find_map(|(log, chain)| {
@@ -308,7 +311,7 @@ impl<C: Checks> Reader<C> {
         })
     }
 
-    /// How many records wait for one before them that has not come.
+    /// How many records are waiting for a missing predecessor.
     #[must_use]
     pub fn held(&self) -> usize {
         let held = |chain: &Chain| chain.kept.values().filter(|kept| kept.stage == Stage::Held).count();
@@ -353,13 +356,13 @@ impl<C: Checks> Reader<C> {
         match message {
             Message::Record { record, signatures } if known => self.record(from, record, &signatures, out),
             Message::RecordSigned { signatures } if known => self.record_signed(&signatures, out),
-            // What an aggregator tells those who take part.
+            // An aggregator sends these to all clients, and cannot tell a reader from one.
             Message::LiveFor { .. } | Message::Retired { .. } | Message::Disclaimed { .. } if known => Ok(()),
             _ => Err(("message", Refused::WrongRole)),
         }
     }
 
-    /// A finalized round.
+    /// Validates a record and its signatures, and holds it for chaining.
     fn record(
         &mut self,
         from: PeerId,
@@ -388,14 +391,15 @@ impl<C: Checks> Reader<C> {
         if !signed.provisional() || !is_trusted {
             return refused(Refused::BadSignature);
         }
-        // Its receipts would prove other messages than those that it shows.
+        // Otherwise its inclusion proofs would cover other messages than its broadcast contains.
         if !broadcast::matches_tree(&self.config.params, &record) {
             return refused(Refused::Malformed);
         }
         self.answered = true;
         if !self.chains.contains_key(&log) {
             if self.chains.len() >= LOGS_MAX {
-                // A majority can invent any number of logs, but cannot begin them.
+                // A majority can invent any number of logs, but cannot start their chains, so logs without a tip are
+                // evicted.
                 let newest = self.newest.as_ref().map(|newest| newest.log);
                 self.chains.retain(|log, chain| chain.tip.is_some() || newest == Some(*log));
             }
@@ -409,19 +413,19 @@ impl<C: Checks> Reader<C> {
         let Some(chain) = self.chains.get_mut(&log) else { return Ok(()) };
         let previous = record.previous;
         if chain.from.is_some_and(|first| round < first) {
-            // Not wanted itself, but it may be what the first one names.
+            // This record is not wanted, but the first wanted one may name it as its predecessor.
             chain.remember(round, Seen { digest, previous, contradicted: false });
             return Ok(());
         }
         if chain.tip.is_some_and(|(tip, _)| round < tip) {
-            // Older than what can be looked at, or from a gap that was reported: too late. But between two records of
-            // which the later names the earlier one there is no room.
+            // A record that is too old to compare, or is inside a reported gap, is ignored. One that falls between a
+            // record and its predecessor is rejected.
             return if chain.has_room_at(round) { Ok(()) } else { refused(Refused::WrongRound) };
         }
         if !chain.keep(Kept { signed, from, stage: Stage::Held }, previous, kept_max) {
             return Ok(());
         }
-        // Of a record of this round that had to go again.
+        // These signatures may conflict with those of a discarded record of this round.
         let evidence: Vec<_> = theirs.into_iter().filter_map(|signature| chain.note(signature)).collect();
         if let Some(pair) = evidence.first() {
             let (other, servers) = (pair.one.record, evidence.iter().map(Contradiction::server).collect());
@@ -434,7 +438,7 @@ impl<C: Checks> Reader<C> {
         Ok(())
     }
 
-    /// Whether a record is of the right shape and of servers that this reader has reason to believe.
+    /// Checks a record's length and round, and its roster against the pins, the floor and the last accepted roster.
     fn judge_record(&self, record: &Record) -> Result<(), Refused> {
         if !broadcast::fits(&self.config.params, &record.broadcast) {
             return Err(Refused::WrongLength);
@@ -466,7 +470,8 @@ impl<C: Checks> Reader<C> {
         self.config.min_servers.map_or(pins.len(), index)
     }
 
-    /// Those whose word this reader takes under a record: whoever else stands in its roster may be anybody.
+    /// The servers whose signatures count for a record. A record states its own roster, so its other servers may be
+    /// invented.
     fn trusted(&self, record: &Record) -> BTreeSet<PeerId> {
         if !self.config.pins.is_empty() {
             return self.config.pins.iter().copied().collect();
@@ -475,11 +480,11 @@ impl<C: Checks> Reader<C> {
         roster.iter().copied().collect()
     }
 
-    /// Further signatures came, perhaps of several records.
+    /// Handles signatures that arrive without their records. They may cover several records.
     fn record_signed(&mut self, signatures: &[RecordSignature], out: &mut Outbox) -> Handled {
         for signature in signatures {
             let (log, round, record) = (signature.log, signature.round, signature.record);
-            // Of a record that is not here: it is asked for as a whole.
+            // Signatures of an unknown record are skipped, because that is requested as a whole.
             let seen = self.chains.get_mut(&log).and_then(|chain| chain.compare(round, record));
             let Some(seen) = seen else { continue };
             if seen.digest == record {
@@ -497,7 +502,7 @@ impl<C: Checks> Reader<C> {
         Ok(())
     }
 
-    /// Adds signatures to a believed record that lacks some.
+    /// Adds signatures to an accepted record.
     fn more_signatures(
         &mut self,
         log: LogId,
@@ -512,7 +517,7 @@ impl<C: Checks> Reader<C> {
         let trusted = self.trusted(&signed.record);
         let Some(chain) = self.chains.get_mut(&log) else { return Ok(()) };
         for signature in signed.signatures_of(&trusted) {
-            // It has signed another one before.
+            // This server has already signed another record of the round.
             if let Some(pair) = chain.note(signature) {
                 let (other, servers, evidence) = (pair.one.record, [pair.server()].into(), [pair].into());
                 let seen = signed.digest;
@@ -522,8 +527,8 @@ impl<C: Checks> Reader<C> {
         Ok(())
     }
 
-    /// These good signatures are under another record of a round than the one that was believed. Told once for each round,
-    /// and for each server that has signed both.
+    /// Handles valid signatures of a record that conflicts with the accepted one. The conflict is reported once per
+    /// round, and again for each server that has signed both.
     fn contradicted(
         &mut self,
         log: LogId,
@@ -532,7 +537,7 @@ impl<C: Checks> Reader<C> {
         signatures: Vec<Verified<RecordSignature>>,
         out: &mut Outbox,
     ) -> Handled {
-        // Without a signature it is just bytes.
+        // Without a trusted server's signature, the conflicting record proves nothing.
         let chain = self.chains.get_mut(&log).filter(|_| !signatures.is_empty());
         let Some(chain) = chain else { return Err(("record", Refused::BadSignature)) };
         let evidence: Vec<_> = signatures.iter().filter_map(|signature| chain.note(*signature)).collect();
@@ -558,9 +563,9 @@ impl<C: Checks> Reader<C> {
         fit.clamp(2, KEPT_MAX)
     }
 
-    /// The first round whose record should be here and is not.
+    /// The first round whose record is missing or still awaits signatures.
     fn wanted(&self) -> Round {
-        // With the one before it, it is clear whether a first record is missing or its round was abandoned.
+        // The preceding record shows whether the first wanted one is missing or its round was abandoned.
         let before =
             |from: Option<Round>| from.map_or(Round(1), |from| Round(from.0.saturating_sub(1).max(1)));
         let first = before(self.config.from);
@@ -576,12 +581,13 @@ impl<C: Checks> Reader<C> {
         }
     }
 
-    /// What the next request asks for: now and then more than the next record.
+    /// The round to request next. It is periodically earlier than the first missing one, to find late signatures or
+    /// another log.
     fn next_request(&self) -> Round {
         let late = self.asks.is_multiple_of(LATE_PACE);
         let chain = self.newest.as_ref().and_then(|newest| self.chains.get(&newest.log));
         let shown = chain.and_then(|chain| chain.kept.keys().next().copied()).filter(|_| late);
-        // The round to start with may be one of an earlier log, which the present one has not reached.
+        // The configured first round may belong to an earlier log, and be ahead of the current one.
         let probes = !self.answered && self.in_vain < START_PATIENCE;
         if probes || (self.in_vain >= QUIET && self.in_vain.is_power_of_two()) {
             return Round(1);
@@ -589,7 +595,7 @@ impl<C: Checks> Reader<C> {
         shown.map_or_else(|| self.wanted(), |shown| shown.min(self.wanted()))
     }
 
-    /// Asks the aggregators, and one of the servers after the other.
+    /// Requests records from all aggregators and from the next server in rotation.
     fn ask(&mut self, out: &mut Outbox) {
         let from = self.next_request();
         self.asks = self.asks.wrapping_add(1);
@@ -604,11 +610,11 @@ impl<C: Checks> Reader<C> {
         }
     }
 
-    /// Does what is due.
+    /// Chains and delivers records, and sends a request if one is due.
     fn advance(&mut self, out: &mut Outbox) {
         let (now, confirm) = (self.now, self.times(CONFIRM_PATIENCE));
         let (start, gap) = (self.times(START_PATIENCE), self.times(GAP_PATIENCE));
-        // Servers do not keep more either, and what waits for signatures must not take all the room.
+        // Servers keep no more records than this, and provisional records must leave room for others.
         let shown_max = RECORDS_KEPT.min(self.kept_max().div_ceil(2));
         let (is_only_log, is_strict) = (self.chains.len() == 1, self.checks.enforce(Check::GapsConfirmed));
         for (log, chain) in &mut self.chains {
@@ -621,7 +627,7 @@ impl<C: Checks> Reader<C> {
         }
     }
 
-    /// What holds between any two inputs.
+    /// Asserts the invariants that hold between inputs.
     fn check(&self) {
         assert!(self.chains.len() <= LOGS_MAX, "logs are counted");
         let followed = self.newest.as_ref().is_none_or(|newest| self.chains.contains_key(&newest.log));
@@ -646,11 +652,11 @@ impl<C: Checks> Reader<C> {
 }
 
 impl Chain {
-    /// Takes a record, if there is room for it.
+    /// Stores a record. Returns false if there is no room for it.
     fn keep(&mut self, kept: Kept, previous: Digest, kept_max: usize) -> bool {
         let (round, digest) = (kept.signed.record.round, kept.signed.digest);
         if self.kept.len() >= kept_max {
-            // The earlier ones come first: the later ones are asked for again.
+            // Earlier records take priority. An evicted one is requested again.
             match self.kept.last_key_value() {
                 Some((last, held)) if round < *last && held.stage == Stage::Held => {
                     let last = *last;
@@ -665,7 +671,8 @@ impl Chain {
         true
     }
 
-    /// Remembers the signature of a trusted server. If it has signed another record of the round: both signatures.
+    /// Remembers a trusted server's signature. Returns an equivocation proof if it has signed another record of the
+    /// round.
     fn note(&mut self, signature: Verified<RecordSignature>) -> Option<Contradiction> {
         let known = self.signed.entry(signature.round).or_default();
         let first = known.entry(signature.server).or_insert(Some(signature));
@@ -683,7 +690,7 @@ impl Chain {
         self.seen.insert(round, seen);
     }
 
-    /// Whether a record of this round could be missing here: it is not, between two that follow each other.
+    /// Whether a record of this round could exist, which it cannot between a record and its predecessor.
     fn has_room_at(&self, round: Round) -> bool {
         let before = self.seen.range(..round).next_back();
         let after = self.seen.range(round..).next();
@@ -719,7 +726,7 @@ impl Chain {
         self.seen.remove(&round);
     }
 
-    /// Chains what follows the tip.
+    /// Chains the held records that follow the tip, and crosses or discards at a gap whose wait is over.
     fn grow(&mut self, log: LogId, now: Time, growth: Growth, out: &mut Outbox) {
         loop {
             let held = self.kept.iter().find(|(_, kept)| kept.stage == Stage::Held);
@@ -771,7 +778,7 @@ impl Chain {
         }
     }
 
-    /// Shows what is chained, in its order: confirmed, or provisional if the last signatures do not come.
+    /// Delivers chained records in order: once confirmed, or as provisional after `patience`.
     fn show(&mut self, now: Time, patience: Duration, shown_max: usize, out: &mut Outbox) {
         let mut in_order = true;
         let mut done = Vec::new();

@@ -1,4 +1,4 @@
-//! Which servers' attestation evidence a client needs verified, and the results.
+//! Tracks which servers' attestation evidence a client needs verified, and the results.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -40,8 +40,8 @@ impl Attestations {
         }
     }
 
-    /// Whether a header lists a known round key with another boot key. Results are kept by round key, so the other boot key
-    /// would inherit a result without having a quote.
+    /// Whether a header lists a known round key with another boot key. Results are kept by round key, so the other boot
+    /// key would inherit a result without having a quote.
     pub(super) fn replaces_boot_key(&self, header: &Header) -> bool {
         let key = |server: &RosterServer| server.boot.map(|boot| boot.key);
         let conflicts = |known: &RosterServer| {
@@ -53,7 +53,8 @@ impl Attestations {
         self.shown.iter().chain(&self.sealed).any(conflicts)
     }
 
-    /// Notes a header's roster, and returns whether all of it is admitted. `None`: none is rejected, and results are missing.
+    /// Stores a header's roster, and returns whether all its servers are admitted. `None` if none is rejected but some
+    /// results are missing.
     pub(super) fn admit(&mut self, header: &Header, digest: Digest) -> Option<bool> {
         if self.shown != header.servers {
             (self.shown, self.headers[0]) = (header.servers.clone(), digest);

@@ -1,4 +1,5 @@
-//! The roster that a client without pins compares later rosters with.
+//! The baseline roster of a client without pins. Later rosters must be as large, so that a leader cannot shrink the
+//! roster until it has no honest server.
 
 use alloc::collections::BTreeSet;
 

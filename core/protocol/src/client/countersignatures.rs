@@ -1,5 +1,5 @@
-//! A client that requires countersignatures acts on a header, disclaimers or a record only once it has those of the whole
-//! roster. There is no exemption for a restarted server: a host could claim the restart.
+//! A client that requires countersignatures acts on a header, disclaimers or a record only once it has those of the
+//! whole roster. There is no exemption for a restarted server: a host could claim the restart.
 //!
 //! What is awaited and requested depends on the client's envelopes, never on their content.
 
@@ -18,7 +18,8 @@ use crate::types::refused::Refused;
 use crate::types::time::Time;
 use crate::wire::message::{Disclaimer, Header, LiveHeader, Record, RosterServer};
 
-/// How many received sets are kept. They use another channel than what they cover, and usually arrive first.
+/// How many received sets are kept. They use a different channel from the values that they cover, and usually arrive
+/// first.
 const RECENT_MAX: usize = 8;
 
 /// A server, and the digest of the value that its boot key has to countersign.
@@ -30,7 +31,7 @@ pub(super) struct Requirement {
     /// The headers of the envelopes under way, by digest. They list the boot keys.
     sealed: BTreeMap<Digest, Arc<Header>>,
     pending: BTreeMap<Topic, Pending>,
-    /// Unverified, oldest first.
+    /// The recently received sets, unverified and oldest first.
     recent: VecDeque<Countersignatures>,
     /// Whether the linked aggregators have been asked, so that they send later countersignatures unasked.
     is_subscribed: bool,
@@ -38,7 +39,7 @@ pub(super) struct Requirement {
     overdue: Option<(Round, Vec<PeerId>)>,
 }
 
-/// Something that is validly signed by the roster's identity keys, and waits for their boot keys.
+/// A header, disclaimer set or record that the roster's identity keys have signed, and that awaits countersignatures.
 struct Pending {
     header: Digest,
     claims: Vec<Claim>,
@@ -75,8 +76,8 @@ impl Requirement {
 }
 
 impl<C: Checks> Client<C> {
-    /// The last round whose header's countersignatures did not arrive in time, and the servers that lack one. `None` once a
-    /// header has all of them.
+    /// The last round whose header's countersignatures did not arrive in time, and the servers that lack one. `None`
+    /// once a header has all of them.
     #[must_use]
     pub fn uncountersigned(&self) -> Option<&(Round, Vec<PeerId>)> {
         self.requirement.as_ref()?.overdue.as_ref()
@@ -176,7 +177,7 @@ impl<C: Checks> Client<C> {
         Ok(())
     }
 
-    /// Forgets what nothing waits for any more, and requests the countersignatures that are due.
+    /// Drops the state that no header or envelope depends on, and requests the countersignatures that are due.
     pub(super) fn request_countersignatures(&mut self, out: &mut Outbox) {
         let Some(requirement) = self.requirement.as_deref_mut() else { return };
         requirement.sealed.retain(|digest, header| {

@@ -1,4 +1,7 @@
-//! Under which headers a client seals.
+//! The client's header policy: which headers it trusts, and what it seals under them.
+//!
+//! Each honest server's pad hides the envelope, so these checks keep a dishonest leader or aggregator from obtaining
+//! one under a roster of its own choice, or two for the same round.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -21,7 +24,7 @@ impl<C: Checks> Client<C> {
         if pins.is_empty() { self.baseline.servers(log).count() } else { pins.len() }
     }
 
-    /// A round is live.
+    /// Handles a live header: seals under it, resends the envelope already sealed, or declines.
     pub(super) fn live(
         &mut self,
         from: PeerId,
@@ -34,7 +37,7 @@ impl<C: Checks> Client<C> {
             && current.digest == digest
             && self.checks.enforce(Check::SealOnce)
         {
-            // The aggregator may have lost the envelope: it gets the same bytes. Whoever showed the header gets nothing.
+            // The recipient may have lost the envelope, so it gets the same bytes again. Any other sender gets nothing.
             let to = self.recipient(&current.header, from);
             if let (Some(envelope), false) = (&current.envelope, current.over || to != from) {
                 out.push(Effect::Send { to, bytes: Arc::clone(envelope) });
@@ -80,7 +83,8 @@ impl<C: Checks> Client<C> {
         };
         let own = self.own_place(header, place.as_ref());
         if !same_log && own.is_err() {
-            // Only a header that lists the present key cannot be from the past: it may name another log.
+            // Only a header that lists the current key is provably fresh, so no other may switch the client to another
+            // log.
             self.introduce_elsewhere(header.aggregator, out);
             return Err(if self.log.is_some() { Refused::WrongLog } else { Refused::NotInRegistry });
         }
@@ -204,10 +208,11 @@ impl<C: Checks> Client<C> {
         self.current = Some(Current { header, digest, place, recipient, envelope: None, over: false });
     }
 
-    /// The envelope of a round that is no repeat.
+    /// Builds the sealing job for a round that is not a repeat.
     fn first_job(&mut self, header: Arc<Header>, epoch: Epoch) -> Job {
         let (round, cadence) = (header.round, u64::from(self.config.cadence.max(1)));
-        // Only the header may decide this. If the client's past did, the aggregator could make it the only one that is due.
+        // The cadence depends only on the header. If it depended on the client's history, the aggregator could arrange
+        // that only one client is due.
         let is_due = round.0.is_multiple_of(cadence);
         let too_small = header.min_participants < self.participant_floor
             && self.checks.enforce(Check::ClientParticipantFloor);
@@ -215,7 +220,8 @@ impl<C: Checks> Client<C> {
             && self.queue.peek().is_some_and(|next| next.text_len() > usize::from(header.nonce[0]));
         let skipped = too_small || !is_due || is_held_back || self.has_written_in(round);
         let message = if skipped { None } else { self.queue.start_sealing() };
-        // Cover traffic takes the same path as a message, so the time from header to envelope does not distinguish them.
+        // Cover traffic takes the same path as a message, so the time from header to envelope does not distinguish
+        // them.
         let cover = message.is_none();
         let payload = message.unwrap_or(&self.blank).clone();
         match header.params.code() {

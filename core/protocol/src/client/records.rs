@@ -1,4 +1,5 @@
-//! Records, as far as outcomes depend on them.
+//! A client's handling of records: validates them, collects their signatures, and derives outcomes once they are
+//! confirmed.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -13,7 +14,7 @@ use crate::wire::broadcast;
 use crate::wire::message::{Record, RecordSignature};
 
 impl<C: Checks> Client<C> {
-    /// A finalized round.
+    /// Validates and stores a record that a majority of its roster has signed.
     pub(super) fn record(
         &mut self,
         record: Record,
@@ -43,8 +44,8 @@ impl<C: Checks> Client<C> {
             && current.envelope.is_some()
         {
             current.over = true;
-            // A key that is replaced just before the next round opens is not registered in time, and the client misses that
-            // round. Now is the longest time until then.
+            // A key that is replaced just before the next round opens is not registered in time, and the client misses
+            // that round. The arrival of a record leaves the most time.
             if self.rekey_at <= self.now.after(self.config.rekey_lead()) {
                 self.rekey_at = self.rekey_at.min(self.now);
             }
@@ -61,7 +62,7 @@ impl<C: Checks> Client<C> {
         Ok(())
     }
 
-    /// Whether a record fits what this client knows of its round.
+    /// Checks a record against the round parameters, its header and the preceding record.
     fn judge_record(&self, record: &Record) -> Result<(), Refused> {
         if !broadcast::fits(&self.config.params, &record.broadcast) {
             return Err(Refused::WrongLength);
@@ -81,7 +82,7 @@ impl<C: Checks> Client<C> {
                 return Err(Refused::WrongPrevious);
             }
         } else {
-            // This client has not seen the header: it takes the word of servers that it trusted in another one.
+            // Without the header, accept only a roster of servers that appear in other trusted headers.
             let servers: BTreeSet<PeerId> = record.servers.iter().copied().collect();
             let trusted = |server| self.headers.values().any(|known| known.roster.contains(server));
             if servers.len() != record.servers.len() || !servers.iter().all(trusted) {
@@ -89,7 +90,7 @@ impl<C: Checks> Client<C> {
             }
             self.judge_servers(record.log, &servers)?;
         }
-        // The record before it is known for sure if its round is the one before.
+        // A record of the directly preceding round must be this record's predecessor.
         let before = record.round.0.checked_sub(1).and_then(|round| self.records.get(&Round(round)));
         if before.is_some_and(|before| before.digest != record.previous) && chained {
             return Err(Refused::WrongPrevious);
@@ -97,18 +98,18 @@ impl<C: Checks> Client<C> {
         Ok(())
     }
 
-    /// Further signatures of a record came.
+    /// Adds late signatures to a stored record.
     pub(super) fn record_signed(&mut self, signatures: &[RecordSignature], out: &mut Outbox) -> Handled {
         let Some(first) = signatures.first() else { return Ok(()) };
         let kept = self.records.get_mut(&first.round).filter(|kept| kept.digest == first.record);
-        // One that is not here is asked for as a whole; one that is confirmed needs no more of them.
+        // An unknown record is requested as a whole, and a confirmed one needs no more signatures.
         let Some(signed) = kept.and_then(|kept| kept.unconfirmed.as_mut()) else { return Ok(()) };
         signed.add(signatures, &self.checks).map_err(|reason| ("record-signature", reason))?;
         self.confirm(first.round, out);
         Ok(())
     }
 
-    /// Tells what a record means, once the whole roster has signed it.
+    /// Reports a record and decides the outcome of its envelope, once the whole roster has signed it.
     pub(super) fn confirm(&mut self, round: Round, out: &mut Outbox) {
         let Some(signed) = self.records.get(&round).and_then(|kept| kept.unconfirmed.as_ref()) else {
             return;
@@ -122,7 +123,7 @@ impl<C: Checks> Client<C> {
         let Some(confirmed) = kept.unconfirmed.take() else { return };
         let (note, previous) = (confirmed.note().into(), kept.previous);
         out.report(Report::RecordSeen { record: Arc::clone(&record), digest, confirmed: true, note });
-        // Whatever lies between this record and the one before it was abandoned.
+        // All rounds between this record and its predecessor were abandoned.
         let before = self.records.range(..round).find(|(_, earlier)| earlier.digest == previous);
         let before = before.map(|(round, _)| *round);
         if let Some(before) = before.or_else(|| self.headers.get(&round).map(|known| known.previous.0)) {
@@ -133,7 +134,7 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// The first round whose record should be here and is not.
+    /// The first round whose record is overdue: missing or unconfirmed.
     pub(super) fn wanted_records(&self) -> Option<Round> {
         let (newest, latest) = self.headers.last_key_value()?;
         let unconfirmed =

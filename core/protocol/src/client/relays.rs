@@ -1,7 +1,7 @@
 //! When a client sends its envelope to a relay instead of the aggregator.
 //!
-//! A relay can drop envelopes, and so choose a round's participants. It gets one only with a delegation from the aggregator
-//! that the header names.
+//! A relay can drop envelopes, and so choose a round's participants. It gets one only with a delegation from the
+//! aggregator that the header names.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -20,15 +20,15 @@ use crate::wire::relay::RelayMessage;
 
 #[derive(Debug, Default)]
 pub(super) struct Relays {
-    /// `ZIPNET_RELAYS`.
+    /// The relays that the operator has listed (`ZIPNET_RELAYS`).
     pub(super) listed: BTreeSet<PeerId>,
     /// The newest delegation that each linked relay has shown.
     pub(super) delegations: BTreeMap<PeerId, Verified<Delegation>>,
 }
 
 impl<C: Checks> Client<C> {
-    /// Whether a relay is linked and has an unexpired delegation from the aggregator in use. Before the first header, any
-    /// linked relay will do, because no round opens until clients have registered.
+    /// Whether a relay is linked and has an unexpired delegation from the aggregator in use. Before the first header,
+    /// any linked relay will do, because no round opens until clients have registered.
     #[must_use]
     pub fn can_use_relay(&self, relay: &PeerId) -> bool {
         let is_current = |newest: &Round| {
@@ -72,8 +72,8 @@ impl<C: Checks> Client<C> {
         Ok(())
     }
 
-    /// Where the envelope goes if `from` has shown this header: to that peer if it is a delegated relay, otherwise to the
-    /// header's aggregator.
+    /// Where the envelope goes if `from` has shown this header: to that peer if it is a delegated relay, otherwise to
+    /// the header's aggregator.
     pub(super) fn recipient(&self, header: &Header, from: PeerId) -> PeerId {
         let is_delegated = if self.checks.enforce(Check::Delegated) {
             self.relays.delegations.get(&from).is_some_and(|delegation| delegation.covers(header))

@@ -1,4 +1,4 @@
-//! The messages of the publisher, from the queue to their outcome.
+//! Follows each published message from the queue, through its envelope, to its outcome.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -35,7 +35,7 @@ impl<C: Checks> Client<C> {
         self.queue.expire(request, current, sealed_in, out);
     }
 
-    /// Rounds after `finalized` and before `opened` were abandoned: perhaps the servers disclaim them.
+    /// Starts the wait for disclaimers of the rounds between `finalized` and `opened`, which were abandoned.
     pub(super) fn skip_rounds(&mut self, finalized: Round, opened: Round) {
         let until = self.now.after(self.config.resend.saturating_mul(DISCLAIM_PATIENCE));
         for ((round, _), awaited) in &mut self.awaited {
@@ -45,7 +45,7 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// What became of these envelopes will not be known: somebody may have read the messages in them.
+    /// Gives up on the matching envelopes. Their messages may have been read, so they are not sealed again.
     pub(super) fn lose(&mut self, is_lost: impl Fn(Round, &Awaited) -> bool, out: &mut Outbox) {
         let lost = self.awaited.extract_if(.., |(round, _), awaited| is_lost(*round, awaited));
         for ((round, _), awaited) in lost.collect::<Vec<_>>() {
@@ -58,7 +58,7 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// The rounds of envelopes whose records are awaited, from the first on.
+    /// The rounds of the envelopes whose records are awaited, in ascending order.
     pub(super) fn awaited_rounds(&self) -> impl Iterator<Item = Round> {
         let awaited = self.awaited.iter().filter(|(_, awaited)| awaited.disclaimed_until.is_none());
         awaited.map(|((round, _), _)| *round)
@@ -76,8 +76,8 @@ impl<C: Checks> Client<C> {
         in_slots.chain(self.series.written())
     }
 
-    /// The whole roster of a header says that nothing sealed under it was or will be read. What this client sealed under
-    /// it may go into a later round.
+    /// Verifies that the whole roster has disclaimed a header. No envelope under it can then be read, so this client's
+    /// message may go into a later round.
     pub(super) fn disclaimed(&mut self, disclaimers: &[Disclaimer], out: &mut Outbox) -> Handled {
         let refused = |reason| Err(("disclaimed", reason));
         let Some(Disclaimer { log, round, header, .. }) = disclaimers.first().copied() else {
@@ -87,7 +87,7 @@ impl<C: Checks> Client<C> {
         let roster: Vec<PeerId> = match (current, self.awaited.get(&(round, header))) {
             (Some(current), _) => current.header.roster().collect(),
             (None, Some(awaited)) => awaited.roster.clone(),
-            // Nothing hangs on it.
+            // This client has no envelope under that header.
             (None, None) => return Ok(()),
         };
         if self.log != Some(log) || disclaimers.iter().any(|each| each.log != log) {
@@ -116,7 +116,8 @@ impl<C: Checks> Client<C> {
     /// Ends a round that its whole roster has disclaimed, and requeues the message that was sealed for it.
     pub(super) fn abandon(&mut self, round: Round, header: Digest, out: &mut Outbox) {
         if let Some(current) = self.current.as_mut().filter(|current| current.digest == header) {
-            // Also under cover, so that nobody can tell. A message that is being sealed goes back as well.
+            // Cover traffic takes the same steps, so the two are indistinguishable. A message still being sealed is
+            // requeued.
             current.over = true;
             self.queue.cancel_sealing();
             if current.header.repeat.is_some() {
@@ -168,7 +169,7 @@ impl<C: Checks> Client<C> {
         });
         let is_sent = request.is_some() || self.checks.enforce(Check::CoverSent);
         let place = (envelope.round, envelope.header);
-        // Only without the rule that a client seals once, there is an earlier envelope.
+        // An earlier envelope exists only if `Check::SealOnce` is disabled.
         let earlier = self.awaited.remove(&place).and_then(|awaited| awaited.written);
         let written = written.or(earlier);
         let awaited = Awaited { roster, index, slot, written, part, disclaimed_until: None };
@@ -180,7 +181,7 @@ impl<C: Checks> Client<C> {
         if let Some(current) = &mut self.current {
             current.envelope = Some(bytes);
         }
-        // Whoever lets no round end, or shows many at once, gets no more remembered.
+        // This bounds memory if an aggregator ends no round, or shows many at once.
         if self.awaited.len() > ROUNDS_KEPT
             && let Some((oldest, _)) = self.awaited.first_key_value()
         {
@@ -189,8 +190,8 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// The record tells what became of an envelope. The same is looked for under cover: the aggregator chooses the moment,
-    /// and could tell who writes by the time until the next envelope.
+    /// Derives an envelope's outcome from its confirmed record. The slot is compared for cover traffic too: the
+    /// aggregator chooses when this runs, and could otherwise identify writers by the delay until their next envelope.
     pub(super) fn decide(&mut self, awaited: &Awaited, record: &Record, out: &mut Outbox) {
         if let Some(part) = awaited.part {
             return self.tally_record(part, awaited.index, record, out);

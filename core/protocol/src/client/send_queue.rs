@@ -1,7 +1,7 @@
 //! The publisher's messages, from submission to their one reported outcome.
 //!
-//! The length of the queue is secret, and an aggregator can time the inputs that it causes. No method that such an input
-//! reaches may therefore walk the queued messages.
+//! The length of the queue is secret, and an aggregator can time the inputs that it causes. No method that such an
+//! input reaches may therefore walk the queued messages.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
-//! A client's part in the series of a coded instance.
+//! A client's part in a series: a coded round and its repeats.
 //!
-//! What it seals in a repeat depends only on its first envelope and on the range. It reports an outcome only once it has
-//! left the series and knows the fate of all its envelopes, so that neither the envelopes nor the time of the outcome show
-//! which range held the message. A client under cover takes every step here too, with a blank message.
+//! What it seals in a repeat depends only on its first envelope and on the range. It reports an outcome only once it
+//! has left the series and knows the result of all its envelopes, so that neither the envelopes nor the time of the
+//! outcome show which range held the message. Cover traffic takes every step too, with a blank message.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -35,21 +35,21 @@ pub(super) struct Participation {
 struct Open {
     id: SeriesId,
     first: Arc<Header>,
-    /// [`Time::NEVER`] while an envelope of the series is awaited.
+    /// When the client leaves unless a repeat follows. [`Time::NEVER`] while an envelope of the series is awaited.
     until: Time,
 }
 
-/// What a client sealed in a first round, and what it has learned of it.
+/// What a client sealed in a first round, and what it has learned about the outcome.
 struct Tally {
     entry: Entry,
-    /// A copy: the queue forgets a message whose deadline has passed.
+    /// A copy, because the queue drops a message whose deadline has passed.
     payload: Payload,
-    /// The message's number in the queue; `None` under cover.
+    /// The message's number in the queue; `None` for cover traffic.
     written: Option<u64>,
     request: Option<RequestId>,
     /// The round whose confirmed record lists the message.
     landed: Option<Round>,
-    /// The fate of an envelope with the message in it is unknown.
+    /// The outcome of an envelope that contained the message is unknown.
     is_unsure: bool,
 }
 
@@ -57,7 +57,7 @@ struct Tally {
 #[derive(Clone, Copy)]
 pub(super) struct Part {
     id: SeriesId,
-    /// Whether its round's range has the client's lot.
+    /// Whether the range of its round contains the client's lot.
     has_lot: bool,
 }
 
@@ -75,7 +75,7 @@ impl Participation {
         self.tallies.iter().filter_map(|((round, _), tally)| Some((tally.written?, *round)))
     }
 
-    /// The fate of this envelope will not be known.
+    /// Marks the outcome of this envelope as unknown.
     pub(super) fn lose(&mut self, part: Part) {
         if let Some(tally) = self.tallies.get_mut(&part.id) {
             tally.is_unsure |= part.has_lot;
@@ -92,7 +92,7 @@ impl<C: Checks> Client<C> {
         })
     }
 
-    /// The envelope of a repeat that [`Client::may_repeat`] has accepted.
+    /// Builds the sealing job for a repeat that [`Client::may_repeat`] has accepted.
     pub(super) fn repeat_job(&self, header: Arc<Header>, epoch: Epoch) -> Job {
         let tally = self.series.open.as_ref().and_then(|open| self.series.tallies.get(&open.id));
         let tally = tally.expect("the open series has a tally");
@@ -120,7 +120,7 @@ impl<C: Checks> Client<C> {
             let (written, request) = sealed.unzip();
             let payload =
                 written.and_then(|number| self.queue.payload(number)).unwrap_or(&self.blank).clone();
-            // Only without the rule that a client seals once, there is an earlier tally.
+            // An earlier tally exists only if `Check::SealOnce` is disabled.
             if self.series.tallies.get(&id).is_none_or(|earlier| earlier.written.is_none()) {
                 let tally = Tally { entry, payload, written, request, landed: None, is_unsure: false };
                 self.series.tallies.insert(id, tally);
@@ -148,8 +148,8 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// The envelope of this round can never be read. Only that of a first round frees the message: the honest server then
-    /// unblinds no repeat with this client in it.
+    /// Handles an envelope that can never be read. The message is requeued only if that was the first round's, because
+    /// an honest server then unblinds no repeat that includes this client.
     pub(super) fn stayed_unread(&mut self, part: Part, round: Round, out: &mut Outbox) {
         self.leave(part.id);
         if round != part.id.0 && self.checks.enforce(Check::SeriesKept) {
@@ -161,7 +161,7 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// Takes note of the confirmed record of an envelope.
+    /// Updates a series' tally from the confirmed record of one of its envelopes.
     pub(super) fn tally_record(&mut self, part: Part, index: u32, record: &Record, out: &mut Outbox) {
         if !record.participants.get(index) {
             return self.stayed_unread(part, record.round, out);

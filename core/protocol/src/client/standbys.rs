@@ -1,7 +1,7 @@
 //! Introduces a client to the other aggregators when headers stop.
 //!
-//! A new log has an empty registry, and may begin with an aggregator that was a standby. That one can open no round, and so
-//! cannot be named by a header, until it has the clients' bundles.
+//! A new log has an empty registry, and may begin with an aggregator that was a standby. That one can open no round,
+//! and so cannot be named by a header, until it has the clients' bundles.
 
 use alloc::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What a client asserts of itself.
+//! Tests that the client's invariant checks detect each kind of corrupted state.
 #![expect(clippy::unwrap_used, reason = "a test that meets something else has failed")]
 
 use alloc::vec;
