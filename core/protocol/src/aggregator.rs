@@ -1,8 +1,8 @@
-//! The role of the aggregator: it brings clients into the registry, shows them live headers, folds their envelopes and
-//! hands the committee's records on. It is trusted for liveness only and learns nothing.
+//! The aggregator: registers clients, sends them live headers, folds their envelopes and distributes the committee's
+//! records. It sees only masked envelopes, but can stall rounds and omit clients down to the participant floor.
 //!
-//! It takes the word of servers that it has reason to believe, and of no others: whoever says that he is a server may be a
-//! stranger. All linked servers get its bundle, because those that have to approve it are more than those that it knows.
+//! Any peer can claim to be a server, so the aggregator acts only on messages from its [`TrustedServers`]. It sends its
+//! bundle to all linked servers, because it may need the approval of some that it does not trust yet.
 //!
 //! ```text
 //! servers ── Registry, RegistryChanged, Live, Record, Retired ──▶ aggregator ── LiveFor, Record, Retired ──▶ clients
@@ -10,8 +10,8 @@
 //! servers ── Disclaimed: by one server ─────────────────────────▶ aggregator ── Disclaimed: by the roster ─▶ clients
 //! ```
 //!
-//! Whatever matters is repeated until its effect shows: the bundle until a server speaks of its log, a batch until it is
-//! in the registry, the aggregate until it is applied. A lost message costs time and nothing else.
+//! Messages are resent until they take effect: the bundle until a server names its log, a batch until it is in the
+//! registry, and the aggregate until it is applied. A lost message therefore only causes a delay.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -71,71 +71,69 @@ mod replicas;
 mod standby;
 mod trusted_servers;
 
-/// What an aggregator is told at its start.
+/// An aggregator's configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This node.
+    /// This aggregator's identity.
     pub me: PeerId,
-    /// The instance.
+    /// The id of the instance to serve.
     pub instance: UniqueId,
-    /// The epoch of the first bundle: one above the last one used, as far as that is known. A server that knows a later
-    /// one says so.
+    /// The epoch of the first bundle: one above the last one known to be used. A server corrects a stale epoch.
     pub epoch: Epoch,
     /// The shape of the vector; headers with another one are refused.
     pub params: RoundParams,
-    /// Servers that are believed (`ZIPNET_SERVERS`).
+    /// The servers that the operator has pinned as trusted (`ZIPNET_SERVERS`).
     pub pins: Vec<PeerId>,
-    /// Whom the operator pointed this node to (`ZIPNET_BOOTSTRAP`). Without pins, the servers among them are believed.
+    /// The bootstrap peers (`ZIPNET_BOOTSTRAP`). Without pins, those that link as servers are trusted.
     pub bootstrap: Vec<PeerId>,
-    /// What the process before kept of whom it believed.
+    /// The trusted servers that the previous process stored.
     pub believed: TrustedServers,
-    /// How long after the receipt of a live header envelopes are waited for, if enough came earlier. Extended while
-    /// they still arrive.
+    /// How long a fold waits for missing envelopes after its header arrives. It is extended if the participant floor is
+    /// reached late, or while envelopes keep arriving.
     pub fold_deadline: Duration,
-    /// After how long something without a visible effect is sent again.
+    /// The resend interval: the delay before an unanswered message is sent again.
     pub resend: Duration,
-    /// For how long a registered client may be without a link before it is expired.
+    /// How long a registered client may be unlinked before it is removed from the registry.
     pub expire_after: Duration,
 }
 
-/// The most records that are kept for clients that ask.
+/// The maximum number of records kept for clients' requests.
 pub const RECORDS_KEPT: usize = 64;
 
-/// The most bytes of broadcasts that are kept for clients that ask; the newest record is kept in any case.
+/// The maximum total size of the stored broadcasts. The newest record is kept regardless.
 pub const RECORD_BYTES_KEPT: usize = 64 << 20;
 
-/// The most records sent for one request.
+/// The maximum number of records in one answer.
 const RECORDS_PER_ANSWER: usize = 16;
 
-/// Versions of the registry that are kept for headers that pin them.
+/// How many registry versions are kept, since a header may pin an older one.
 const REPLICAS_KEPT: usize = 8;
 
-/// Once so many changes of the registry came between two headers that one more could push out the version that the next
-/// header pins, each further one waits for so many times [`Config::resend`].
+/// How many resend intervals a registry change waits if it could evict the version that the next header pins.
 const CHANGE_PAUSE: u32 = 5;
 
-/// Headers whose rosters are kept to check records with.
+/// How many headers are remembered, to validate records and disclaimers.
 pub(crate) const HEADERS_KEPT: usize = 64;
 
-/// The most logs whose newest round is remembered after the aggregator has turned to another one.
+/// For how many earlier logs the newest round is remembered.
 const LOGS_KEPT: usize = 16;
 
-/// The most disclaimed headers that a client is told of when it links or asks: the newest.
+/// The maximum number of disclaimer sets, newest first, that a client gets when it links or requests records.
 pub(crate) const DISCLAIMED_PER_ANSWER: usize = 4;
 
-/// A bundle is repeated this many times less often than other things: servers that know it send the registry each time.
+/// The resend intervals between repetitions of the bundle. Servers that have approved it answer each with the registry.
 pub(crate) const BUNDLE_PACE: u32 = 5;
 
-/// While too few clients take part, the servers are told so this many times less often than other things.
+/// The resend intervals between turnout reports, while too few clients take part.
 const TURNOUT_PACE: u32 = 2;
 
-/// After so many repetitions without effect a batch is given up, and a smaller one is tried.
+/// How many times a batch is sent without effect before a smaller one is tried.
 const BATCH_PATIENCE: u32 = 5;
 
-/// How often a missing record is asked for before it is given up.
+/// The maximum number of requests for a missing record.
 const RECORD_PATIENCE: u32 = 5;
 
-/// A client whose bundle alone was not accepted waits for so many times [`Config::resend`].
+/// How many resend intervals a client's registration is deferred after it was barred, or failed in a batch of its own.
 const CLIENT_PENALTY: u32 = 5;
 
 const _: () =
@@ -143,44 +141,44 @@ const _: () =
 const _: () = assert!(HEADERS_KEPT >= RECORDS_KEPT, "the roster of each record that is kept is known");
 const _: () = assert!(RECORDS_PER_ANSWER <= RECORDS_KEPT && DISCLAIMED_PER_ANSWER <= HEADERS_KEPT);
 
-/// What an aggregator waits for, as [`Deadline`] says it.
+/// Descriptions of what an aggregator waits for, for [`Deadline`].
 const REGISTRY: &str = "the client registry";
 const PAUSE: &str = "the next change of the client registry";
 
-/// The machine of an aggregator.
+/// The sans-IO state machine of an aggregator.
 #[derive(Debug)]
 pub struct Aggregator<C> {
     config: Config,
     checks: C,
-    /// The latest moment that this machine was told about.
+    /// The latest time that this machine was given.
     now: Time,
     bundle: OwnBundle,
-    /// Which servers are believed.
+    /// Which servers are trusted.
     belief: Belief,
-    /// Linked servers, also those that are not believed.
+    /// The linked peers that claim to be servers, trusted or not.
     servers: BTreeMap<PeerId, Server>,
     clients: BTreeMap<PeerId, Client>,
-    /// Linked clients whose bundle is not in the registry, in the order they came.
+    /// The linked clients whose bundles await registration, in order of arrival.
     queue: VecDeque<PeerId>,
-    /// Those whose bundle was not accepted, by when their turn comes again.
+    /// The deferred clients, by the time of their next attempt to register.
     later: BTreeSet<(Time, PeerId)>,
-    /// The log that most believed linked servers speak of.
+    /// The log that most linked, trusted servers name.
     log: Option<LogId>,
     replicas: Replicas,
-    /// The registry must be asked for.
+    /// The pending request for the full registry.
     wanted: Option<Retry>,
     absent: Absences,
     absentees: Absentees,
     allow_list: AllowList,
     batch: Option<Batch>,
-    /// The most entries of the next batch.
+    /// The size limit of the next batch.
     batch_len: usize,
     /// How many clients at the front of the queue remain of a batch that had a barred one.
     resubmitted: usize,
     current: Option<LiveRound>,
-    /// Rosters of the newest live headers, oldest first; all of `log`.
+    /// The newest live headers of `log`, oldest first.
     headers: VecDeque<Known>,
-    /// The newest live round of logs that this aggregator worked for before: there is no way back behind it.
+    /// The newest live round of each earlier log. Headers up to that round are rejected as replays.
     rounds: VecDeque<(LogId, Round)>,
     records: RecordStore,
     countersignatures: Option<Box<Forwarder>>,
@@ -193,29 +191,29 @@ pub struct Aggregator<C> {
 /// What a live round waits for at its aggregator.
 #[derive(Clone, Debug)]
 pub struct Waiting<'a> {
-    /// Of the round.
+    /// The round's header.
     pub header: &'a Header,
-    /// Since when it waits for that.
+    /// When the wait began.
     pub since: Time,
-    /// Servers that have not put the aggregate into the log; `None`: it is not made yet.
+    /// The roster's servers that have not acknowledged the aggregate, or `None` until the aggregate is signed.
     pub missing: Option<Vec<PeerId>>,
 }
 
 /// A linked server.
 #[derive(Clone, Copy, Debug)]
 struct Server {
-    /// The log that it spoke of since it was linked and told of the present bundle.
+    /// The log that it has named since it linked, or since the bundle last changed.
     log: Option<LogId>,
-    /// The header that it said is live, last.
+    /// The last header that it reported as live.
     said: Option<Digest>,
-    /// Why it does not take the bundle, as it said last.
+    /// Its latest reason for rejecting the bundle.
     refused: Option<Refused>,
-    /// When it is told of the bundle again.
+    /// When the bundle is sent to it next.
     bundle: Retry,
 }
 
 impl Server {
-    /// One that was linked just now, or has to be told of another bundle.
+    /// The state of a server that has just linked, or has to be sent another bundle.
     const fn new(now: Time) -> Self {
         Self { log: None, said: None, refused: None, bundle: Retry::at(now) }
     }
@@ -224,15 +222,15 @@ impl Server {
 /// A client that is linked with this aggregator or with one of its relays.
 #[derive(Clone, Debug, Default)]
 struct Client {
-    /// The newest one.
+    /// Its newest bundle.
     bundle: Option<Verified<Bundle>>,
     /// In [`Aggregator::queue`] or in the outstanding batch.
     queued: bool,
-    /// Its bundle was not accepted: not before this moment.
+    /// Its registration is deferred until this time.
     not_before: Time,
-    /// When it was last shown a header because it had sent its bundle.
+    /// When it was last sent a header in answer to its bundle.
     shown: Option<Time>,
-    /// When it was last sent records because it had asked.
+    /// When it was last sent records on request.
     served: Option<Time>,
     /// The relay that has last reported it.
     relay: Option<PeerId>,
@@ -253,26 +251,26 @@ struct Batch {
     counter: Counter,
     register: Vec<PeerId>,
     expire: Vec<PeerId>,
-    /// Servers that say of a client to register that it may not.
+    /// For each client in `register`, the servers that have reported it as barred.
     barred: BTreeMap<PeerId, BTreeSet<PeerId>>,
-    /// Once signed.
+    /// The encoded proposal, once the batch is signed.
     message: Option<Arc<[u8]>>,
     retry: Retry,
 }
 
-/// A live header as records need it.
+/// The parts of a live header that are needed to validate its record and disclaimers.
 #[derive(Clone, Debug)]
 struct Known {
     round: Round,
     digest: Digest,
     roster: Vec<PeerId>,
     previous: Digest,
-    /// By servers of the roster.
+    /// The disclaimers received from the roster's servers.
     disclaimers: BTreeMap<PeerId, Verified<Disclaimer>>,
 }
 
 impl<C: Checks> Aggregator<C> {
-    /// An aggregator at its start.
+    /// Creates an aggregator. It requests its first bundle when it handles an input.
     ///
     /// # Panics
     /// If the configuration contradicts itself.
@@ -309,8 +307,7 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// Applies one input. The only function that changes an aggregator. At a stop it holds nothing that others need; a round
-    /// that it folds is lost.
+    /// Applies one input. A stop takes effect at once, and loses the round that is being folded.
     ///
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
@@ -450,7 +447,7 @@ impl<C: Checks> Aggregator<C> {
         self.clients.len()
     }
 
-    /// What the next process of this aggregator should know about whom to believe.
+    /// The trusted servers to store, for the next process's [`Config::believed`].
     #[must_use]
     pub fn believed(&self) -> TrustedServers {
         self.belief.kept()
@@ -462,7 +459,7 @@ impl<C: Checks> Aggregator<C> {
         self.belief.rejected()
     }
 
-    /// Whether a linked server is believed.
+    /// Whether a trusted server is linked.
     #[must_use]
     pub fn knows_server(&self) -> bool {
         self.servers.keys().any(|server| self.belief.believes(server))
@@ -484,7 +481,7 @@ impl<C: Checks> Aggregator<C> {
             }
             Role::Client => {
                 let client = self.clients.entry(peer).or_default();
-                // What went over the link before may be lost.
+                // Messages sent over the previous link may have been lost.
                 client.shown = None;
                 client.served = None;
                 client.is_relayed = false;
@@ -582,7 +579,7 @@ impl<C: Checks> Aggregator<C> {
             Done::BundleMade(bundle) => {
                 let is_current = self.bundle.made(bundle);
                 if is_current {
-                    // All servers are told, also those that know an earlier bundle.
+                    // All servers get this bundle, including those that know an earlier one.
                     self.servers.values_mut().for_each(|known| *known = Server::new(self.now));
                 }
             }
@@ -609,7 +606,7 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// A server does not take this bundle. If it knows a later one that is really this node's, the next epoch is free.
+    /// Handles a server's rejection of the bundle. A stale one is superseded if `last` is a valid bundle of this node.
     fn bundle_refused(
         &mut self,
         from: PeerId,
@@ -627,7 +624,7 @@ impl<C: Checks> Aggregator<C> {
         self.bundle.supersede(last, &self.checks, out)
     }
 
-    /// Takes note of the log that a server speaks of. False: it is not the log that this aggregator works for.
+    /// Records which log a server has named. Returns whether that is the log that this aggregator then works for.
     fn speaks_of(&mut self, server: PeerId, log: LogId) -> bool {
         if let Some(server) = self.servers.get_mut(&server) {
             (server.log, server.refused) = (Some(log), None);
@@ -636,8 +633,7 @@ impl<C: Checks> Aggregator<C> {
         self.log == Some(log)
     }
 
-    /// Works for the log that most believed linked servers speak of. A tie changes nothing, unless no server speaks of the
-    /// present one.
+    /// Switches to the log that most linked, trusted servers name. The current log wins a tie.
     fn choose_log(&mut self) {
         let mut votes: BTreeMap<LogId, usize> = BTreeMap::new();
         for (_, server) in self.believed_servers() {
@@ -655,22 +651,22 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// Whether a peer that says it is a server is believed.
+    /// Whether a peer that claims to be a server is trusted.
     #[must_use]
     pub fn believes(&self, server: &PeerId) -> bool {
         self.belief.believes(server) || !self.checks.enforce(Check::ServersBelieved)
     }
 
-    /// Linked servers that are believed.
+    /// The linked, trusted servers.
     fn believed_servers(&self) -> impl Iterator<Item = (&PeerId, &Server)> {
         self.servers.iter().filter(|(server, _)| self.believes(server))
     }
 
-    /// What servers said so far is worth nothing.
+    /// Discards all state that came from servers, after the trusted set was replaced.
     fn forget(&mut self) {
         self.servers.values_mut().for_each(|known| *known = Server::new(self.now));
         self.start_log(None);
-        // Whoever takes the bundle sends it.
+        // No request is needed: a server that has approved the bundle answers it with the registry.
         self.wanted = None;
     }
 
@@ -700,7 +696,7 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// Whether a majority of the believed has signed the header, or says that it is live.
+    /// Whether a majority of the trusted servers has signed the header or reported it as live.
     fn is_vouched(&self, live: &LiveHeader, digest: Digest) -> bool {
         let said = self.believed_servers().filter(|(_, server)| server.said == Some(digest));
         let signed = live.header.roster();
@@ -708,21 +704,21 @@ impl<C: Checks> Aggregator<C> {
         self.stand_for(&vouchers)
     }
 
-    /// Whether these are a majority of the believed.
+    /// Whether `vouchers` include a majority of the trusted servers.
     fn stand_for(&self, vouchers: &BTreeSet<PeerId>) -> bool {
         let has_left = |server: &PeerId| self.farewells.contains_key(server);
         let speaks = |server: &PeerId| self.servers.get(server).is_some_and(|known| known.log == self.log);
         self.belief.is_vouched(vouchers, has_left, speaks) || !self.checks.enforce(Check::ServersBelieved)
     }
 
-    /// The roster of a header that is vouched for is believed.
+    /// Trusts the roster of an accepted header, and validates the stored registry versions against it.
     fn believe(&mut self, header: &Header, out: &mut Outbox) {
         let was_blank = self.belief.is_blank();
         if self.belief.learn(header.roster()) {
             out.report(Report::ServersBelieved { servers: self.belief.kept().servers });
         }
         if was_blank && self.replicas.pinned(header.clients).is_none() {
-            // Anybody may have sent it.
+            // Before the first header every server was trusted, so the registry may be forged.
             self.replicas.discard_from(RegistryVersion(0));
         }
         // A repeat pins the registry of its first round, which may be out of date.
@@ -731,9 +727,10 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// Servers say that they leave for good. Clients are told once of each, and when they link.
+    /// Verifies and stores servers' farewells. Clients get them when one is added, and when they link.
     fn farewell(&mut self, announcements: &[Announcement], out: &mut Outbox) -> Handled {
-        // All or none: one that was kept and not passed on would be no news when an honest server tells it.
+        // Accept all or none. A farewell that was stored but not forwarded would be skipped when an honest server sends
+        // it.
         let mut news: Vec<Verified<Announcement>> = Vec::new();
         for announcement in announcements {
             let known = self.farewells.get(&announcement.server);
@@ -753,7 +750,7 @@ impl<C: Checks> Aggregator<C> {
         let mut fresh = false;
         for farewell in news {
             if self.farewells.len() >= FAREWELLS_KEPT && !self.farewells.contains_key(&farewell.server) {
-                // Anybody can make a key and say farewell with it.
+                // Any peer can generate a key and sign a farewell with it, so those of trusted servers take priority.
                 if !self.belief.believes(&farewell.server) {
                     continue;
                 }
@@ -773,11 +770,11 @@ impl<C: Checks> Aggregator<C> {
         Message::Retired { announcements: self.farewells.values().map(|word| **word).collect() }
     }
 
-    /// Does what is due.
+    /// Runs the timers and retries that are due.
     fn advance(&mut self, out: &mut Outbox) {
         self.bundle.start(self.config.epoch, out);
         if self.is_standby() {
-            // Servers would not answer. Once it is promoted, they answer its bundle with the registry.
+            // Servers do not send a standby the registry. Once it is promoted, they answer its bundle with it.
             self.wanted = None;
         }
         self.repeat_bundle(out);
@@ -803,7 +800,7 @@ impl<C: Checks> Aggregator<C> {
                 if self.belief.believes(peer) {
                     server.bundle.again(self.now, pace);
                 } else {
-                    // It may answer with the whole registry each time, and not be heard.
+                    // An untrusted server may answer each time with the whole registry, which is then ignored.
                     server.bundle.back_off(self.now, pace);
                 }
                 let bytes = message.get_or_insert_with(|| wire::encode(&Message::Bundle(bundle.clone())));
@@ -812,7 +809,7 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// The server for an attempt: the lowest that speaks of the log first, then one after the other.
+    /// The server to use for an attempt. Attempts rotate through the trusted servers that name the current log.
     fn server(&self, attempts: u32) -> Option<PeerId> {
         let speak = self.believed_servers().filter(|(_, server)| server.log == self.log);
         let servers: Vec<PeerId> = speak.map(|(peer, _)| *peer).collect();
@@ -820,7 +817,7 @@ impl<C: Checks> Aggregator<C> {
         servers.get(attempts.checked_rem(servers.len())?).copied()
     }
 
-    /// What holds between any two inputs.
+    /// Asserts the invariants that hold between inputs.
     fn check(&self) {
         self.belief.check();
         self.bundle.check();
@@ -858,7 +855,7 @@ impl Known {
     }
 }
 
-/// The reason of a refusal, in the machine's terms.
+/// Maps a header's verification error to the reason that is reported.
 pub(crate) const fn reason(invalid: &Invalid) -> Refused {
     match invalid {
         Invalid::EmptyRoster | Invalid::DisorderedRoster => Refused::UnsortedRoster,

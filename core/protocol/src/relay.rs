@@ -1,12 +1,12 @@
-//! The role of a relay: it serves some of an aggregator's clients, and folds their envelopes into one sum.
+//! The relay: serves some of an aggregator's clients, and folds their envelopes into one sum.
 //!
 //! ```text
 //! aggregator ── Assignment, Record, Disclaimed, Retired ──▶ relay ── Delegation, LiveFor, Record, … ──▶ clients
 //! aggregator ◀── Clients, Sum ───────────────────────────── relay ◀── Bundle, Envelope ──────────────── clients
 //! ```
 //!
-//! A relay has no secret but its identity, keeps nothing on disk and never talks to servers. It links with the aggregator and
-//! its standbys, and works for the one that sent the newest assignment.
+//! A relay has no secret but its identity, keeps nothing on disk and never talks to servers. It links with the
+//! aggregator and its standbys, and works for the one that sent the newest assignment.
 //!
 //! - `clients`: which clients it reports to the aggregators
 //! - `round`: assignments, envelopes and sums
@@ -42,12 +42,12 @@ use crate::wire::relay::RelayMessage;
 /// For how many resend intervals a relay keeps its clients without its aggregator. A restart takes less.
 pub const UPLINK_PATIENCE: u32 = 5;
 
-/// What a relay is told at its start.
+/// A relay's configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This node.
+    /// This relay's identity.
     pub me: PeerId,
-    /// The instance.
+    /// The id of the instance to serve.
     pub instance: UniqueId,
     /// The shape of the vector; headers with another one are refused.
     pub params: RoundParams,
@@ -55,18 +55,18 @@ pub struct Config {
     pub aggregators: BTreeSet<PeerId>,
     /// Whether this node links only with clients that pass attestation.
     pub gates_clients: bool,
-    /// After how long something without a visible effect is sent again.
+    /// The resend interval: the delay before an unanswered message is sent again.
     pub resend: Duration,
 }
 
-/// The machine of a relay.
+/// The sans-IO state machine of a relay.
 #[derive(Debug)]
 pub struct Relay<C> {
     config: Config,
     checks: C,
     /// The latest time that this machine was given.
     now: Time,
-    /// The linked ones of [`Config::aggregators`].
+    /// The linked peers among [`Config::aggregators`].
     uplinks: BTreeMap<PeerId, Uplink>,
     /// Since when it has had no aggregator to work for.
     orphaned_at: Option<Time>,
@@ -75,7 +75,7 @@ pub struct Relay<C> {
     allowed: Option<Arc<BTreeSet<PeerId>>>,
     /// Whether `allowed` has changed since the linked clients were compared with it.
     is_list_new: bool,
-    /// That of the newest assignment.
+    /// The delegation of the newest assignment.
     delegation: Option<Delegation>,
     current: Option<Assigned>,
     outcomes: Outcomes,
@@ -87,7 +87,7 @@ pub struct Relay<C> {
 struct Uplink {
     /// When the offer is sent next; `None` once it is accepted.
     offer_at: Option<Time>,
-    /// The result of its last assignment. Only the entries match the aggregator's, not the version.
+    /// The registry after its last assignment. Only the entries match the aggregator's, not the version.
     registry: ClientRegistry,
 }
 
@@ -97,7 +97,7 @@ fn accepted(uplinks: &BTreeMap<PeerId, Uplink>) -> impl Iterator<Item = &PeerId>
 }
 
 impl<C: Checks> Relay<C> {
-    /// A relay at its start.
+    /// Creates a relay that has no links.
     ///
     /// # Panics
     /// If the resend interval is zero.
@@ -177,7 +177,7 @@ impl<C: Checks> Relay<C> {
         accepted(&self.uplinks).copied().find(is_in_use)
     }
 
-    /// Whether it is of use to clients. If not, its driver closes their links, so that they look elsewhere.
+    /// Whether this relay can serve clients. If not, the driver closes their links, so that they find another path.
     #[must_use]
     pub fn serves(&self, now: Time) -> bool {
         self.orphaned_at.is_none_or(|at| now.since(at) < self.config.resend.saturating_mul(UPLINK_PATIENCE))
@@ -307,7 +307,7 @@ impl<C: Checks> Relay<C> {
         Ok(())
     }
 
-    /// Does what is due.
+    /// Runs the timers and retries that are due.
     fn advance(&mut self, out: &mut Outbox) {
         let (now, Config { gates_clients, resend, .. }) = (self.now, &self.config);
         for (peer, uplink) in &mut self.uplinks {
@@ -324,7 +324,7 @@ impl<C: Checks> Relay<C> {
         self.send_sum(out);
     }
 
-    /// What holds between any two inputs.
+    /// Asserts the invariants that hold between inputs.
     fn check(&self) {
         self.outcomes.records.check();
         if let Some(current) = &self.current {

@@ -1,8 +1,8 @@
-//! Clients that have missed a repeat. Each of them ends a series early, so the aggregator leaves them out of the next first
-//! rounds. This is local policy: a new identity evades it.
+//! Clients that have missed a repeat. Each of them ends a series early, so the aggregator leaves them out of the next
+//! first rounds. This is local policy: a new identity evades it.
 //!
-//! A server or a relay can make honest clients miss a repeat, and leaving them out would shrink the anonymity set for it.
-//! The penalty therefore applies only to a small share of the clients.
+//! A server or a relay can make honest clients miss a repeat, and leaving them out would shrink the anonymity set for
+//! it. The penalty therefore applies only to a small share of the clients.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +19,8 @@ pub const ROUNDS_LEFT_OUT: u32 = 16;
 pub(super) struct Absentees(BTreeMap<PeerId, u32>);
 
 impl Absentees {
-    /// Adds the clients that have missed a round that is being replaced. If that would make too many, it adds none, because
-    /// they then have a common cause.
+    /// Adds the clients that have missed a round that is being replaced. If that would make too many, it adds none,
+    /// because they then have a common cause.
     pub(super) fn add(&mut self, ended: &LiveRound, checks: &impl Checks, out: &mut Outbox) {
         let missing: BTreeSet<PeerId> = ended.absentees().collect();
         let earlier = self.0.keys().filter(|client| !missing.contains(client)).count();

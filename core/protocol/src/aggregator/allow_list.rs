@@ -1,5 +1,5 @@
-//! The aggregator's client allow-list. Servers may exclude only a few registered clients, so unlisted ones must stay out of
-//! the registry.
+//! The aggregator's client allow-list. A server may exclude only a quota of registered clients, so unlisted ones must
+//! stay out of the registry.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -39,7 +39,8 @@ impl AllowList {
 }
 
 impl<C: Checks> Aggregator<C> {
-    /// Registers only these clients from now on, and expires the others. On a running aggregator, follow it with a tick.
+    /// Replaces the allow-list: only these clients are registered, and all others are expired. On a running aggregator,
+    /// follow the call with a tick.
     pub fn allow_clients(&mut self, clients: Arc<BTreeSet<PeerId>>) {
         self.allow_list = AllowList { clients: Some(clients), clean: None };
         self.review_clients();

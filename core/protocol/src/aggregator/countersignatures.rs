@@ -1,7 +1,7 @@
 //! Keeps the servers' countersignatures, and forwards them to the clients that ask.
 //!
-//! They are not verified here, because they may arrive before their header or after a restart that lost it. Each server can
-//! only fill its own list, so a bad signature has the same effect as a withheld one.
+//! They are not verified here, because they may arrive before their header or after a restart that lost it. Each server
+//! can only fill its own list, so a bad signature has the same effect as a withheld one.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -105,7 +105,8 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// Answers with what is here, and asks the other servers of the roster, at most once per resend interval.
+    /// Answers with the stored countersignatures. Requests missing ones from the roster, at most once per resend
+    /// interval.
     fn countersignatures_wanted(&mut self, client: PeerId, topic: Topic, out: &mut Outbox) {
         let forwarder = self.countersignatures.get_or_insert_default();
         forwarder.subscribers.insert(client);
@@ -122,7 +123,7 @@ impl<C: Checks> Aggregator<C> {
         out.exchange([&client], Exchange::Signatures(set));
     }
 
-    /// The forwarder and a topic's roster, if there are both. Forgets the progress of rounds that are no longer known.
+    /// The forwarder and a topic's roster, if both exist. Drops the progress of rounds whose rosters are unknown.
     fn forwarder_for(&mut self, topic: Topic) -> Option<(&mut Forwarder, Vec<PeerId>)> {
         let forwarder = self.countersignatures.as_deref_mut()?;
         let roster = |topic: &Topic| {

@@ -1,8 +1,8 @@
-//! The aggregator's side of its [relays](super::relay): accepts their offers, tracks their clients, assigns them rounds and
-//! folds their sums.
+//! The aggregator's side of its [relays](crate::relay): accepts their offers, tracks their clients, assigns them rounds
+//! and folds their sums.
 //!
-//! A client behind a relay has an entry in [`Aggregator::clients`] like any other, so registration, expiry and the allow-list
-//! treat both alike.
+//! A client behind a relay has an entry in [`Aggregator::clients`] like any other, so registration, expiry and the
+//! allow-list treat both alike.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -109,8 +109,8 @@ impl Relays {
 }
 
 impl<C: Checks> Aggregator<C> {
-    /// Delegates to these relays. `gates_clients`: this node requires attestation of clients, so its relays have to. Call it
-    /// before the first link.
+    /// Delegates to these relays. If `gates_clients`, this node requires attestation of clients, and accepts only
+    /// relays that do too. Call it before the first link.
     pub fn use_relays(&mut self, listed: BTreeSet<PeerId>, gates_clients: bool) {
         self.relays = Some(Box::new(Relays { listed, gates_clients, ..Relays::default() }));
     }
@@ -153,7 +153,7 @@ impl<C: Checks> Aggregator<C> {
         Ok(())
     }
 
-    /// If the peer is a relay, its link has ended or was replaced.
+    /// If the peer is a relay, forgets its link and the clients behind it.
     pub(super) fn drop_relay(&mut self, relay: &PeerId) {
         if self.relays.as_mut().and_then(|relays| relays.links.remove(relay)).is_some() {
             let behind = self.clients.iter().filter(|(_, client)| client.relay == Some(*relay));
@@ -172,7 +172,7 @@ impl<C: Checks> Aggregator<C> {
                 for bundle in joined {
                     let client = bundle.peer;
                     if let Err((kind, reason)) = self.client_joined(bundle, relay, out) {
-                        // A relay verifies what it passes on, so a bad signature is its own and not the client's.
+                        // A relay verifies the bundles that it reports, so a bad signature is attributed to the relay.
                         out.refuse(
                             kind,
                             reason,
@@ -202,7 +202,7 @@ impl<C: Checks> Aggregator<C> {
         Ok(())
     }
 
-    /// The newest claim to a client wins among relays. A link of its own always goes first.
+    /// Records a relay's claim to a client. The newest claim wins, but a direct link takes precedence over any relay.
     fn client_joined(&mut self, bundle: Bundle, relay: PeerId, out: &mut Outbox) -> Handled {
         let peer = bundle.peer;
         if self.clients.len() >= index(CLIENTS_MAX) && !self.clients.contains_key(&peer) {
@@ -245,7 +245,7 @@ impl<C: Checks> Aggregator<C> {
         Ok(())
     }
 
-    /// Brings the live header to every client that is known, and to every relay.
+    /// Sends the live header to every known client, directly or through its relay's assignment.
     pub(super) fn show_to_all(&mut self, out: &mut Outbox) {
         let Some(current) = &self.current else { return };
         let Some(relays) = &mut self.relays else {
@@ -257,7 +257,7 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// Brings the live header to a client on its present path, unless it has another path in this series.
+    /// Sends the live header to a client on its current path, unless it has another path in this series.
     pub(super) fn show(&mut self, peer: PeerId, out: &mut Outbox) {
         let via = self.relay_of(&peer);
         if !self.takes_path(&peer, via.unwrap_or(self.config.me)) {
@@ -323,7 +323,7 @@ impl<C: Checks> Aggregator<C> {
     }
 }
 
-/// What turns the registry that a relay has into the one that it needs.
+/// The change that turns a relay's `old` registry into the `new` one.
 fn difference(old: Option<&ClientRegistry>, new: &ClientRegistry) -> RegistryChange {
     match old {
         None => RegistryChange { is_full: true, register: new.bundles().to_vec(), expire: Vec::new() },

@@ -1,7 +1,8 @@
-//! When a fold ends although envelopes are missing.
+//! Decides when a fold ends although envelopes are missing.
 //!
 //! That is the fold deadline, unless envelopes still arrive: an overloaded aggregator should make rounds slower, not
-//! smaller. Only a batch of envelopes postpones the end, so a single client can add at most one grace period to a round.
+//! smaller. Only a batch of envelopes postpones the end, so a single client can add at most one grace period to a
+//! round.
 
 use core::time::Duration;
 
@@ -11,9 +12,9 @@ use crate::types::time::Time;
 const EXTENSION_MAX: u32 = 3;
 /// After a finalized round, a reduced limit grows by the fold deadline divided by this.
 const RECOVERY: u32 = 32;
-/// A batch is the eligible clients divided by this,
+/// A batch is the number of eligible clients divided by this.
 const BATCHES: usize = 100;
-/// but at least this many.
+/// The minimum size of a batch.
 const BATCH_MIN: usize = 4;
 
 /// The end of one round's fold.
@@ -24,7 +25,7 @@ pub(super) struct FoldTimer {
     /// The longest extension of this round.
     limit: Duration,
     ends_at: Time,
-    /// The envelopes at the last progress. Zero below the participant floor.
+    /// The number of envelopes at the last progress. Zero below the participant floor.
     counted: usize,
     /// How long the fold has run past its deadline with enough envelopes.
     extension: Duration,
@@ -36,8 +37,8 @@ impl FoldTimer {
         Self { fold_deadline, deadline, limit, ends_at: deadline, counted: 0, extension: Duration::ZERO }
     }
 
-    /// Adapts the limit to the fate of the previous round, because only the servers know their round deadline. An extension
-    /// that may have cost a round is halved.
+    /// Adapts the limit to the previous round's outcome, because only the servers know their round deadline. An
+    /// extension that may have cost a round is halved.
     pub(super) fn follow(&mut self, previous: &Self, is_finalized: bool) {
         self.limit = self.limit.min(if is_finalized {
             previous.limit.saturating_add(part(self.fold_deadline, RECOVERY))

@@ -13,7 +13,7 @@ use crate::types::refused::Refused;
 use crate::wire::message::{Envelope, Header, LiveHeader, Message, Turnout};
 
 impl<C: Checks> Aggregator<C> {
-    /// A server says that a round is live.
+    /// Validates a live header from a server and, if it names this aggregator, starts its fold.
     pub(super) fn live(&mut self, from: PeerId, live: LiveHeader, out: &mut Outbox) -> Handled {
         let refused = |reason| Err(("live", reason));
         let (log, round) = (live.header.log, live.header.round);
@@ -29,7 +29,7 @@ impl<C: Checks> Aggregator<C> {
         }
         let is_own = live.header.aggregator == self.config.me;
         if !is_own && !self.standby.servers.contains(&from) {
-            // Another one folds this round, and clients send that one their envelopes.
+            // Another aggregator folds this round, and only a standby follows such headers.
             return refused(Refused::NotAggregator);
         }
         match self.headers.back() {
@@ -94,7 +94,7 @@ impl<C: Checks> Aggregator<C> {
         Ok(())
     }
 
-    /// Finds the registry that the live header pins, and shows the header to everyone once it is found.
+    /// Finds the registry that the live header pins, and then shows the header to the clients.
     pub(super) fn pin(&mut self, out: &mut Outbox) {
         if let Some(current) = self.current.as_mut().filter(|current| !current.is_pinned())
             && let Some(registry) = self.replicas.pinned(current.header().clients)
@@ -120,8 +120,8 @@ impl<C: Checks> Aggregator<C> {
             .map_err(|reason| ("envelope", reason))
     }
 
-    /// How many clients take part in the newest live round if they are too few, once it has waited for them long enough;
-    /// until then, and until its aggregate is in the log, how many were too few last.
+    /// The newest live round's turnout, if it is below the floor after the fold deadline. Otherwise the last turnout
+    /// that was too low, until the aggregate is in the log.
     #[must_use]
     pub fn turnout(&self) -> Option<Turnout> {
         self.current.as_ref()?.turnout(|client| self.clients.contains_key(client))

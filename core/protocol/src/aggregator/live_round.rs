@@ -34,7 +34,7 @@ pub(crate) struct LiveRound {
     refused: Bitmap,
     /// How many clients may take part.
     eligible: usize,
-    /// How many must.
+    /// The minimum number of participants.
     floor: u32,
     /// Eligible clients that are not shown the header unless the floor needs them.
     left_out: BTreeSet<PeerId>,
@@ -47,14 +47,14 @@ pub(crate) struct LiveRound {
     participants: Participants,
     /// The turnout that was last sent to the servers.
     told: Option<Turnout>,
-    /// The turnout of the previous round if that was never folded, then that of this one before it was enough.
+    /// The previous round's turnout if its fold never ended, then this round's last turnout below the floor.
     lacked: Option<Turnout>,
     /// When the turnout is sent next. Never, once the participant floor is reached.
     tell_at: Time,
     stage: Stage,
 }
 
-/// Where the round stands.
+/// The round's progress.
 #[derive(Clone, Debug)]
 enum Stage {
     Folding(Fold),
@@ -147,8 +147,8 @@ impl LiveRound {
         }
     }
 
-    /// Makes a repeat wait for exactly the participants of the previous round of its series. If this process has not folded
-    /// that round, the repeat takes no envelope, and its turnout counts every client as absent.
+    /// Makes a repeat wait for exactly the participants of the previous round of its series. If this process has not
+    /// folded that round, the repeat takes no envelope, and its turnout counts every client as absent.
     pub(crate) fn continue_series(&mut self, previous: Option<Self>, checks: &impl Checks) {
         let first = |round: &Self| round.header.repeat.map_or(round.digest, |repeat| repeat.first);
         let previous = previous.filter(|previous| {
@@ -173,8 +173,8 @@ impl LiveRound {
         self.header.repeat.is_some() && self.eligible == 0
     }
 
-    /// The clients that have not answered a repeat by the fold deadline. One that declines is not among them, because a server
-    /// can give it a reason to.
+    /// The clients that have not answered a repeat by the fold deadline. One that declines is not among them, because a
+    /// server can give it a reason to.
     pub(crate) fn absentees(&self) -> impl Iterator<Item = PeerId> {
         let is_late = self.header.repeat.is_some() && self.is_folding() && self.told.is_some();
         let clients = self.clients.iter().filter(move |_| is_late).flat_map(ClientRegistry::iter);
@@ -241,7 +241,7 @@ impl LiveRound {
         Ok(())
     }
 
-    /// Notes why a client takes no part.
+    /// Records why a client has declined the round.
     pub(crate) fn decline(&mut self, client: &PeerId, reason: Refused) {
         let place = self.place_of(client);
         // A repeat does not depend on clients outside its series.
@@ -279,8 +279,8 @@ impl LiveRound {
         })
     }
 
-    /// The turnout to send to the servers now, if the fold is late. It tells them that the round waits for clients and not
-    /// for the aggregator.
+    /// The turnout to send to the servers now, if the fold is late. It tells them that the round waits for clients and
+    /// not for the aggregator.
     pub(crate) fn due_turnout(
         &mut self,
         now: Time,
@@ -345,7 +345,7 @@ impl LiveRound {
         }
     }
 
-    /// The encoded aggregate, from its signature until a majority has applied it.
+    /// The encoded aggregate, from when it is signed until a majority has applied it.
     pub(crate) fn unapplied_aggregate(&self) -> Option<&Arc<[u8]>> {
         if let Stage::Forwarding { message, .. } = &self.stage { Some(message) } else { None }
     }
@@ -368,7 +368,7 @@ impl LiveRound {
         }
     }
 
-    /// A server has the aggregate in its log. A majority of the roster ends the round.
+    /// Records that a server has applied the aggregate. The round ends here once a majority of the roster has.
     pub(crate) fn applied_by(&mut self, server: PeerId, round: Round) {
         if let Stage::Forwarding { applied, .. } = &mut self.stage
             && round == self.header.round

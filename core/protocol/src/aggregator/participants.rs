@@ -61,8 +61,8 @@ impl Participants {
         added
     }
 
-    /// Whether an envelope equals the folded one. An honest client signs one envelope per round, so an equal, valid signature
-    /// shows that. It is verified once per client and round, which bounds the work that a client can cause.
+    /// Whether an envelope equals the folded one. An honest client signs one envelope per round, so an equal, valid
+    /// signature shows that. It is verified once per client and round, which bounds the work that a client can cause.
     pub(super) fn is_resend(
         &mut self,
         place: u32,

@@ -1,7 +1,7 @@
 //! The path of each client's envelopes in a series: a relay, or the aggregator itself.
 //!
-//! A sum hides its envelopes, so one that arrived on two paths would be folded twice and cancel itself. A client's first
-//! path therefore holds until the series ends.
+//! A sum hides its envelopes, so one that arrived on two paths would be folded twice and cancel itself. A client's
+//! first path therefore holds until the series ends.
 
 use alloc::collections::BTreeMap;
 

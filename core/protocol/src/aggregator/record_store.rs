@@ -13,7 +13,7 @@ use crate::types::refused::Refused;
 use crate::types::time::Time;
 use crate::wire::message::{Message, Record, RecordSignature};
 
-/// How often the missing signatures of a record are asked for although a later round is live.
+/// How many times a record's missing signatures are requested although a later round is live.
 const EARLIER_ATTEMPTS: u32 = 3;
 
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ pub(crate) struct RecordStore {
     missing: Option<(Round, Retry)>,
 }
 
-/// A record with what was done about it.
+/// A record, and how far it has been forwarded to clients.
 #[derive(Clone, Debug)]
 struct Kept {
     signed: SignedRecord,
@@ -105,8 +105,8 @@ impl RecordStore {
 
     /// A live header names `previous` as the last finalized round: requests its record now, unless it is confirmed.
     ///
-    /// An open request for the signatures of an earlier record is repeated instead. Short rounds would otherwise replace
-    /// it before its first retry, and its answer includes the later records.
+    /// An open request for the signatures of an earlier record is repeated instead. Short rounds would otherwise
+    /// replace it before its first retry, and its answer includes the later records.
     pub(crate) fn expect(&mut self, previous: Round, now: Time) {
         self.missing = match self.missing {
             Some((round, retry))

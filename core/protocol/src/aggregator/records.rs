@@ -1,4 +1,4 @@
-//! Finished and abandoned rounds, as clients are told of them.
+//! Validates the records and disclaimers that servers send, and distributes them to clients.
 
 use alloc::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::types::refused::Refused;
 use crate::wire::message::{Disclaimer, Record, RecordSignature};
 
 impl<C: Checks> Aggregator<C> {
-    /// A server sent a finalized round.
+    /// Validates, stores and forwards a record that a majority of its roster has signed.
     pub(super) fn record(
         &mut self,
         record: Record,
@@ -46,7 +46,7 @@ impl<C: Checks> Aggregator<C> {
         if !signed.provisional() {
             return refused(Refused::BadSignature);
         }
-        // Without its header, the roster is the record's own word.
+        // Without the header, the record's roster is unverified, so a majority of the trusted servers must have signed.
         let signers = signatures.iter().map(|signature| signature.server).collect();
         if known.is_none() && (self.belief.is_blank() || !self.stand_for(&signers)) {
             return refused(Refused::WrongRoster);
@@ -59,7 +59,7 @@ impl<C: Checks> Aggregator<C> {
         Ok(())
     }
 
-    /// Further signatures of a record came.
+    /// Adds late signatures to a stored record, and forwards them if they confirm it.
     pub(super) fn record_signed(&mut self, signatures: &[RecordSignature], out: &mut Outbox) -> Handled {
         self.records
             .add_signatures(signatures, &self.checks)
@@ -68,7 +68,7 @@ impl<C: Checks> Aggregator<C> {
         Ok(())
     }
 
-    /// A client asks for records; answered at most once per [`Config::resend`].
+    /// Answers a client's request for records, at most once per resend interval.
     pub(super) fn records_wanted(&mut self, from: PeerId, round: Round, out: &mut Outbox) {
         let client = self.clients.get_mut(&from).expect("the caller has looked");
         if client.served.is_some_and(|at| self.now < at.after(self.config.resend)) {
@@ -79,12 +79,12 @@ impl<C: Checks> Aggregator<C> {
         self.send_disclaimed(from, round, out);
     }
 
-    /// Servers say that they gave no partial under abandoned headers. Clients are told of each header once, as soon as
-    /// its whole roster has said so: before that, it means nothing to them.
+    /// Verifies and stores disclaimers. A header's set is forwarded once it covers the whole roster, because clients
+    /// cannot act on fewer.
     pub(super) fn disclaimed(&mut self, disclaimers: &[Disclaimer], out: &mut Outbox) -> Handled {
         for disclaimer in disclaimers {
             let known = self.headers.iter_mut().find(|known| known.digest == disclaimer.header);
-            // A header that no client was shown, or that is too old, is of no interest.
+            // No client needs the disclaimers of an unknown or evicted header.
             let Some(known) = known.filter(|_| self.log == Some(disclaimer.log)) else { continue };
             if known.disclaimers.contains_key(&disclaimer.server) {
                 continue;
@@ -104,7 +104,7 @@ impl<C: Checks> Aggregator<C> {
         Ok(())
     }
 
-    /// Tells a client of the newest disclaimed headers from this round on.
+    /// Sends a client the newest complete disclaimer sets from this round on.
     pub(super) fn send_disclaimed(&self, to: PeerId, from: Round, out: &mut Outbox) {
         let newest = self.headers.iter().rev().take_while(|known| known.round >= from);
         for message in newest.filter_map(Known::disclaimed).take(DISCLAIMED_PER_ANSWER) {

@@ -1,4 +1,5 @@
-//! How clients come into the registry and go: one change at a time, until the log has it.
+//! Registers and expires clients, and follows the servers' client registry. One signed batch of changes is outstanding
+//! at a time, and is resent until the log has it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -16,7 +17,8 @@ use crate::wire::message::{Bundle, ClientBatch, ClientSet, Message};
 use crate::wire::registry::ClientRegistry;
 
 impl<C: Checks> Aggregator<C> {
-    /// A client introduces itself.
+    /// Validates a client's bundle. A registered client is shown the live header, and any other is queued for
+    /// registration.
     pub(super) fn client_bundle(&mut self, from: PeerId, bundle: Bundle, out: &mut Outbox) -> Handled {
         // The bundle of an unlisted client is kept, so that a reload can register it at once.
         self.notify_if_unlisted(from, out);
@@ -25,9 +27,9 @@ impl<C: Checks> Aggregator<C> {
         let client = self.clients.get_mut(&from).expect("the caller has looked");
         let (mut known, relay) = (client.bundle.as_deref(), client.via());
         if known == Some(&bundle) {
-            // It may have come before the registry was known.
+            // The bundle may have first arrived before the registry was known.
             require_newest(&bundle, registered, from, relay, out)?;
-            // It repeats itself because it has not seen its place in a header.
+            // A client resends its bundle until it sees its place in a header.
             let lately = client.shown.is_some_and(|at| self.now < at.after(self.config.resend));
             if registered == known && !lately {
                 client.shown = Some(self.now);
@@ -65,7 +67,7 @@ impl<C: Checks> Aggregator<C> {
         Ok(())
     }
 
-    /// Has the client registered with one of the next batches, if it must be.
+    /// Queues a client for registration, unless it is already queued or its bundle is registered.
     fn enqueue(&mut self, peer: PeerId) {
         // Nothing empties the queue of a standby. All clients are reviewed when it gets a registry.
         if self.is_standby() {
@@ -97,7 +99,7 @@ impl<C: Checks> Aggregator<C> {
         if self.is_doubted(&from) {
             return Ok(());
         }
-        // An older version than one's own comes from a server that lags behind, unless all servers send it.
+        // An older version usually comes from a lagging server. It is accepted only after every server has been asked.
         let asked = self.wanted.map(|wanted| usize::try_from(wanted.attempts).unwrap_or(usize::MAX));
         let wanted = self.registry().is_none_or(|registry| match asked {
             None => registry.version() < version,
@@ -110,14 +112,15 @@ impl<C: Checks> Aggregator<C> {
             return Err(("registry", Refused::Malformed));
         };
         self.wanted = None;
-        // What was wrong, or is from the time before a server lost entries, goes.
+        // Stored versions from this one on are false, or predate a server's loss of entries.
         self.replicas.discard_from(version);
         self.take_registry([from].into(), registry);
         self.review_clients();
         Ok(())
     }
 
-    /// Compares with the newest registry who is linked and who is not.
+    /// Compares the linked clients with the newest registry: queues the unregistered ones, and marks the unlinked ones
+    /// absent.
     pub(super) fn review_clients(&mut self) {
         if let Some(registry) = self.replicas.newest() {
             self.absent.retain(|peer| registry.get(peer).is_some());
@@ -140,8 +143,8 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// Whether what a server says of the registry counts for nothing. It counts where nobody else speaks, or where the others
-    /// do not help: it may have told the truth, about what another one had made up.
+    /// Whether to ignore a server's registry messages because it supplied a false version. It is still heard if no
+    /// other server is available or helps, since it may only have extended a version that another server forged.
     fn is_doubted(&self, server: &PeerId) -> bool {
         let mut others = self.believed_servers().filter(|(_, known)| known.log == self.log);
         let asked = self.wanted.map_or(0, |wanted| usize::try_from(wanted.attempts).unwrap_or(usize::MAX));
@@ -158,7 +161,8 @@ impl<C: Checks> Aggregator<C> {
         if version <= registry.version() {
             return;
         }
-        // Only this node makes batches. One of an earlier aggregator, or a gap, is made good by the whole.
+        // Only this node's next batch is applied directly. After a gap or another aggregator's batch, fetch the full
+        // registry.
         if version != registry.version().next()
             || batch.counter != registry.counter().next()
             || !registry.has_room(batch.register.len())
@@ -188,7 +192,7 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// The registry has a new version: an outstanding batch is in it, or void.
+    /// Stores a registry version, and ends the outstanding batch if that version includes or supersedes it.
     fn take_registry(&mut self, from: BTreeSet<PeerId>, registry: ClientRegistry) {
         let over = self.batch.as_ref().is_some_and(|batch| batch.counter <= registry.counter());
         self.replicas.push(registry, from, self.now);
@@ -199,7 +203,7 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// Forgets the outstanding batch; its clients come again if they must.
+    /// Drops the outstanding batch, and returns the clients that it would have registered, for the caller to requeue.
     pub(super) fn end_batch(&mut self) -> Vec<PeerId> {
         let Some(batch) = self.batch.take() else { return Vec::new() };
         for peer in &batch.register {
@@ -227,9 +231,10 @@ impl<C: Checks> Aggregator<C> {
         let Some(batch) = self.batch.as_ref() else { return };
         let (Some(message), true) = (batch.message.clone(), batch.retry.due <= now) else { return };
         if batch.retry.attempts >= BATCH_PATIENCE {
-            // Perhaps one entry makes the committee refuse them all: try fewer, and set a single culprit aside.
+            // One invalid entry makes the committee reject the whole batch. Halve the size, and defer a client that
+            // fails alone.
             self.batch_len = (self.batch_len.min(batch.register.len().max(batch.expire.len())) / 2).max(1);
-            // Or this node's idea of the registry is wrong.
+            // This node's copy of the registry may also be wrong.
             self.wanted.get_or_insert(Retry::at(now));
             let peers = self.end_batch();
             if let [peer] = peers.as_slice()
@@ -253,8 +258,8 @@ impl<C: Checks> Aggregator<C> {
         }
     }
 
-    /// A server says that a client of the outstanding batch may not register. Once most servers say so, the client is
-    /// set aside and told: one server alone must not be able to keep a client out.
+    /// Handles a server's report that a client of the outstanding batch is barred. The client is deferred and notified
+    /// only once a majority agrees, so that a single server cannot exclude it.
     pub(super) fn client_barred(&mut self, server: PeerId, client: &PeerId, out: &mut Outbox) {
         let servers = self.servers.values().filter(|server| server.log == self.log).count();
         let Some(batch) = &mut self.batch else { return };
@@ -264,7 +269,7 @@ impl<C: Checks> Aggregator<C> {
         let says = batch.barred.entry(*client).or_default();
         let fresh = says.insert(server);
         if !is_majority(says.len(), servers) {
-            // Another one may take it.
+            // Try the next server, which may accept the batch.
             if fresh {
                 batch.retry.due = self.now;
             }
@@ -285,7 +290,7 @@ impl<C: Checks> Aggregator<C> {
         refuse_bundle(*client, self.relay_of(client), Refused::Barred, None, out);
     }
 
-    /// Has the next change of the registry signed, if there is something to change.
+    /// Assembles the next batch and requests its signature, if there is anything to change.
     pub(super) fn plan_batch(&mut self, out: &mut Outbox) {
         let (None, Some(log), Some(registry)) = (&self.batch, self.log, self.replicas.newest()) else {
             return;
@@ -298,7 +303,7 @@ impl<C: Checks> Aggregator<C> {
             self.queue.push_back(peer);
         }
         let mut register = Vec::new();
-        // A client that was linked anew may stand in the queue twice.
+        // A client that has reconnected may be in the queue twice.
         let mut taken = BTreeSet::new();
         let room = match core::mem::take(&mut self.resubmitted) {
             0 => self.batch_len,

@@ -19,13 +19,13 @@ pub(super) struct Replicas {
     doubted: BTreeSet<PeerId>,
 }
 
-/// A version of the registry, as servers told it.
+/// A registry version, as servers reported it.
 #[derive(Clone, Debug)]
 struct Replica {
     registry: ClientRegistry,
-    /// Who told it, and the changes that led to it since a version that a header has pinned.
+    /// The servers that sent it, or sent the changes that led to it from a version that a header has pinned.
     from: BTreeSet<PeerId>,
-    /// It was known before the newest live header came, so that the next one pins it or a later one.
+    /// It was known before the newest live header arrived, so the next header must pin it or a later version.
     settled: bool,
 }
 
@@ -34,7 +34,7 @@ impl Replicas {
         self.versions.back().map(|replica| &replica.registry)
     }
 
-    /// The servers on whose word the newest version rests.
+    /// The servers that supplied the newest version.
     pub(super) fn sources(&self) -> BTreeSet<PeerId> {
         self.versions.back().map(|replica| replica.from.clone()).unwrap_or_default()
     }
@@ -81,8 +81,8 @@ impl Replicas {
         self.versions.len() < before
     }
 
-    /// Until when no change of the registry is proposed, if there were several since the newest header. The pause doubles
-    /// with each change, so that a burst of new keys fills a few large batches before the versions run out.
+    /// Until when no change of the registry is proposed, if there were several since the newest header. The pause
+    /// doubles with each change, so that a burst of new keys fills a few large batches before the versions run out.
     pub(super) fn pause_ends(&self, resend: Duration) -> Option<Time> {
         let fresh = self.versions.iter().filter(|replica| !replica.settled).count();
         let pause = match REPLICAS_KEPT.saturating_sub(fresh) {

@@ -1,7 +1,7 @@
-//! An aggregator that servers list while another one is in use.
+//! The standby mode of an aggregator that servers list while another one is in use.
 //!
-//! It keeps live headers, disclaimers and records, so that clients learn the outcome of the failed aggregator's last round.
-//! It has no registry: servers send that when they promote it.
+//! It keeps live headers, disclaimers and records, so that clients learn the outcome of the failed aggregator's last
+//! round. It has no registry: servers send that when they promote it.
 
 use alloc::collections::BTreeSet;
 
@@ -12,8 +12,8 @@ use crate::types::id::PeerId;
 use crate::types::refused::Refused;
 use crate::wire::message::Bundle;
 
-/// The reason in *bundle refused* that tells a listed aggregator to stand by. Servers refuse no other bundle with it, and
-/// earlier releases can decode it.
+/// The reason in *bundle refused* that tells a listed aggregator to stand by. Servers refuse no other bundle with it,
+/// and earlier releases can decode it.
 pub const STAND_BY: Refused = Refused::Duplicate;
 
 #[derive(Debug, Default)]
@@ -37,9 +37,9 @@ impl<C: Checks> Aggregator<C> {
             && self.standby.servers.iter().any(|server| self.believes(server))
     }
 
-    /// A server says to stand by. That alone stops no work, because the server may be behind.
+    /// Handles a server's instruction to stand by. That alone stops no work, because the server may be behind.
     pub(super) fn told_to_stand_by(&mut self, server: PeerId, last: Option<&Bundle>, out: &mut Outbox) {
-        // It counts from when a header has made the server trusted.
+        // An untrusted server's instruction is stored, and takes effect once a header makes that server trusted.
         self.standby.servers.insert(server);
         if !self.believes(&server) {
             return;

@@ -1,4 +1,4 @@
-//! What an aggregator asserts of itself.
+//! Tests that the aggregator's invariant checks detect each kind of corrupted state.
 #![expect(clippy::unwrap_used, reason = "a test that meets something else has failed")]
 
 use alloc::vec;

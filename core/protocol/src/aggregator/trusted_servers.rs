@@ -1,9 +1,9 @@
-//! Whom an aggregator believes.
+//! Decides which servers an aggregator trusts.
 //!
-//! An aggregator does not know the committee secret, so to it a server is whoever says that it is one. What servers tell
-//! is therefore taken from *believed* ones only: from those that the operator named, else from those that were believed
-//! when the process before ended, else from the first committee that is seen. From there belief follows the committee: a
-//! live header that a majority of the believed stands for adds its roster.
+//! An aggregator lacks the committee secret, so it cannot verify a peer's claim to be a server. It starts from the
+//! servers that the operator named and those that the previous process stored or, without either, trusts the first
+//! committee that it sees. Trust then follows membership changes: a live header that a majority of the trusted servers
+//! supports adds its roster.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -11,48 +11,49 @@ use alloc::vec::Vec;
 use crate::signatures::signed::is_majority;
 use crate::types::id::{PeerId, Round};
 
-/// What an aggregator keeps on its disk of whom it believes.
+/// The servers that an aggregator has learned to trust, as it stores them across restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TrustedServers {
-    /// The servers that were believed, in rising order.
+    /// The learned servers, in ascending order.
     pub servers: Vec<PeerId>,
-    /// Whom the operator had named when that was learnt, in rising order. Empty: these servers were seen first.
+    /// The peers that the operator had named when `servers` were learned, in ascending order. Empty if the servers were
+    /// trusted on first use.
     pub named: Vec<PeerId>,
-    /// Those of `servers` that the last accepted header did not list, in rising order.
+    /// The members of `servers` that the last accepted header did not list, in ascending order.
     pub left_out: Vec<PeerId>,
 }
 
-/// A server is forgotten after so many believed headers without it: long enough that one which is left out of some
-/// rounds is not, short enough that the dead do not outnumber the living.
+/// A server is forgotten after this many accepted headers without it. That outlasts a temporary omission from rosters,
+/// and keeps dead servers from outnumbering live ones.
 const HEADERS_REMEMBERED: u64 = 64;
 
-/// Whom an aggregator believes.
+/// The trusted servers of a running aggregator: pinned, bootstrapped and learned.
 #[derive(Clone, Debug)]
 pub(crate) struct Belief {
-    /// The operator's word, which says as much as a whole committee.
+    /// The operator's pins. A majority of them suffices to accept a header.
     pins: BTreeSet<PeerId>,
-    /// Whom the operator pointed this node to. What of them are servers shows when they are linked.
+    /// The operator's bootstrap peers, whose roles are unknown until they link.
     bootstrap: BTreeSet<PeerId>,
-    /// Those of `bootstrap` that were linked as servers.
+    /// The bootstrap peers that have linked as servers.
     vouched: BTreeSet<PeerId>,
-    /// The servers of the newest believed headers, each with the number of the last header that listed it.
+    /// The servers of the newest accepted headers, each with the number of the last header that listed it.
     learnt: BTreeMap<PeerId, u64>,
-    /// The roster of the last believed header; all of it stands in `learnt`.
+    /// The roster of the last accepted header, a subset of `learnt`.
     roster: BTreeSet<PeerId>,
-    /// The server that was last dropped from `learnt`. Its signature can only break a tie in `roster`, which lets a voter
-    /// that was away for long take the place of one that has just failed.
+    /// The server that was last dropped from `learnt`. Its signature can only break a tie in `roster`, which lets a
+    /// voter that was away for long take the place of one that has just failed.
     forgotten: Option<PeerId>,
     /// The round of the last header that lacked support, unless one was accepted since.
     rejected: Option<Round>,
-    /// How many headers were believed.
+    /// How many headers were accepted.
     headers: u64,
-    /// Whom the operator had named when `learnt` was begun.
+    /// The peers that the operator had named for the committee in `learnt`.
     named: Vec<PeerId>,
 }
 
 impl Belief {
-    /// At the start of a process, with what the one before kept. Pins say which committee is meant: what was learnt
-    /// under others, or under none, is not used.
+    /// Starts from the set that the previous process stored. Pins identify the committee, so with pins, a set that was
+    /// learned for other named peers, or for none, is discarded.
     pub(crate) fn new(pins: &[PeerId], bootstrap: &[PeerId], kept: TrustedServers) -> Self {
         let mut belief = Self {
             pins: pins.iter().copied().collect(),
@@ -73,18 +74,18 @@ impl Belief {
         belief
     }
 
-    /// Whom the operator named, in rising order.
+    /// The peers that the operator has named, in ascending order: the pins, or else the bootstrap peers.
     fn operator(&self) -> Vec<PeerId> {
         let named = if self.pins.is_empty() { &self.bootstrap } else { &self.pins };
         named.iter().copied().collect()
     }
 
-    /// Nothing says whom to believe: until the first live header, every server is.
+    /// Whether no server is known yet. Every server is then trusted, until the first live header.
     pub(crate) fn is_blank(&self) -> bool {
         self.pins.is_empty() && self.vouched.is_empty() && self.learnt.is_empty()
     }
 
-    /// Whether a peer that says it is a server is believed.
+    /// Whether a peer that claims to be a server is trusted.
     pub(crate) fn believes(&self, server: &PeerId) -> bool {
         self.is_blank()
             || self.pins.contains(server)
@@ -92,8 +93,8 @@ impl Belief {
             || self.learnt.contains_key(server)
     }
 
-    /// A peer was linked as a server. True: whatever was heard from servers before is worth nothing, because the
-    /// operator's word says who is to be believed, and those were others.
+    /// Records that a peer has linked as a server. Returns true if it is a bootstrap peer that replaces the servers
+    /// trusted so far. The caller must then discard what those have sent.
     pub(crate) fn meet(&mut self, server: PeerId) -> bool {
         if !self.pins.is_empty() || !self.bootstrap.contains(&server) {
             return false;
@@ -108,7 +109,7 @@ impl Belief {
         }
         self.named = self.operator();
         if self.learnt.contains_key(&server) {
-            // The committee that was seen first is the one that the operator means.
+            // The operator's bootstrap peer belongs to the committee that is already learned.
             return false;
         }
         self.learnt.clear();
@@ -117,13 +118,14 @@ impl Belief {
         true
     }
 
-    /// Whether those who stand for a header or a record are a majority of the believed, not counting those that said
-    /// farewell.
+    /// Whether the supporters of a header or record are a majority of the trusted servers, not counting those that have
+    /// signed a farewell.
     ///
-    /// It may be a majority of the pins, or of all servers that were listed lately. But those may include dead ones, and
-    /// the last roster may have only two. So it also suffices that a server of the last roster and other known servers
-    /// together outnumber the rest of that roster. Unknown servers count in none of these. Before anything was learnt, the
-    /// bootstrap servers that speak of the log decide: one of them may be on its way in, or have lost its way.
+    /// It may be a majority of the pins, or of all learned servers. But those may include dead ones, and the last
+    /// roster may have only two. So it also suffices that a server of the last roster and other known servers together
+    /// outnumber the rest of that roster. Unknown servers never count. Before anything is learned, only the bootstrap
+    /// servers that name the log count, because another may still be joining or may have lost contact with the
+    /// committee.
     pub(crate) fn is_vouched(
         &self,
         vouchers: &BTreeSet<PeerId>,
@@ -150,7 +152,7 @@ impl Belief {
         holds(&mut self.learnt.keys()) || (continues && holds(&mut self.roster.iter().chain(returned)))
     }
 
-    /// The header of this round lacks support.
+    /// Records that this round's header lacks support.
     pub(crate) const fn reject(&mut self, round: Round) {
         self.rejected = Some(round);
     }
@@ -160,7 +162,7 @@ impl Belief {
         self.rejected
     }
 
-    /// A header with this roster is believed. True: others are believed than before.
+    /// Learns the roster of an accepted header. Returns whether the set of learned servers has changed.
     pub(crate) fn learn(&mut self, roster: impl IntoIterator<Item = PeerId>) -> bool {
         if self.learnt.is_empty() {
             self.named = if self.is_blank() { Vec::new() } else { self.operator() };
@@ -179,7 +181,7 @@ impl Belief {
         changed || expired.is_some()
     }
 
-    /// What the next process should know; nothing if there is nothing to know beyond the operator's word.
+    /// The set to store for the next process. It is empty if no server has been learned.
     pub(crate) fn kept(&self) -> TrustedServers {
         let servers = self.learnt.keys().copied().collect();
         let named = if self.learnt.is_empty() { Vec::new() } else { self.named.clone() };
@@ -187,7 +189,7 @@ impl Belief {
         TrustedServers { servers, named, left_out }
     }
 
-    /// What holds at any time.
+    /// Asserts the invariants that always hold.
     pub(crate) fn check(&self) {
         assert!(self.roster.iter().all(|server| self.learnt.contains_key(server)), "a roster is learnt");
         assert!(self.vouched.is_subset(&self.bootstrap), "only the operator's word vouches");
@@ -265,16 +267,16 @@ mod tests {
 
     #[test]
     fn what_was_learnt_by_the_same_word_of_the_operator_stays() {
-        // The bootstrap peer of old left the committee long ago and is still around.
+        // The bootstrap peer left the committee long ago, but is still running.
         let mut belief = Belief::new(&[], &peers(&[1]), kept(&[4, 5, 6], &[1]));
         assert!(!belief.meet(peer(1)));
         assert_eq!(believed(&belief), [1, 4, 5, 6]);
         assert!(!belief.is_vouched(&set(&[1]), stayed, speaks), "alone it says nothing about headers");
-        // Another word of the operator, about the same committee.
+        // The operator names another server of the same committee.
         let mut belief = Belief::new(&[], &peers(&[4]), kept(&[4, 5, 6], &[1]));
         assert!(!belief.meet(peer(4)));
         assert_eq!((believed(&belief), belief.kept().named), (vec![4, 5, 6], peers(&[4])));
-        // And about another committee.
+        // The operator names a server of another committee.
         let mut belief = Belief::new(&[], &peers(&[9]), kept(&[4, 5, 6], &[1]));
         assert!(belief.meet(peer(9)));
         assert_eq!(believed(&belief), [9]);

@@ -19,7 +19,7 @@ use crate::wire::relay::{CLIENTS_PER_MESSAGE, RelayMessage};
 pub(super) struct Client {
     /// It has asked for a relay, so it understands delegations.
     pub(super) is_subscribed: bool,
-    /// The last one that it sent. The aggregator decides whether it is the newest.
+    /// The last bundle that it sent. The aggregator decides whether that is the newest.
     bundle: Option<Bundle>,
     /// When that bundle was last passed on.
     reported_at: Option<Time>,
@@ -39,8 +39,8 @@ impl Client {
 }
 
 impl<C: Checks> Relay<C> {
-    /// Reports only these clients from now on. The aggregator applies its own list as well. On a running relay, follow it
-    /// with a tick.
+    /// Replaces the allow-list: only these clients are reported. The aggregator applies its own list as well. On a
+    /// running relay, follow the call with a tick.
     pub fn allow_clients(&mut self, clients: Arc<BTreeSet<PeerId>>) {
         (self.allowed, self.is_list_new) = (Some(clients), true);
     }

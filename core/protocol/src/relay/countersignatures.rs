@@ -30,7 +30,8 @@ impl Cache {
         self.subscribers.remove(client);
     }
 
-    /// Merges a set with the known one, because a standby may have fewer, and forwards the result if it has anything new.
+    /// Merges a set with the known one, because a standby may have fewer, and forwards the result if it has anything
+    /// new.
     pub(super) fn add(&mut self, set: &Countersignatures, out: &mut Outbox) {
         let position = self.sets.iter().position(|known| known.topic == set.topic);
         let known = position.and_then(|it| self.sets.get(it)).map_or(&[][..], |known| &known.signatures);
@@ -49,8 +50,8 @@ impl Cache {
 }
 
 impl<C: Checks> Relay<C> {
-    /// Answers with what is here, and asks the aggregators at most once per topic and resend interval. That also subscribes
-    /// this relay to later topics.
+    /// Answers from the cache, and asks the aggregators at most once per topic and resend interval. That also
+    /// subscribes this relay to later topics.
     pub(super) fn countersignatures_wanted(&mut self, client: PeerId, topic: Topic, out: &mut Outbox) {
         let is_known = self.header().is_some_and(|it| it.log == topic.log && it.round >= topic.round);
         let cache = &mut self.countersignatures;

@@ -15,7 +15,7 @@ use crate::wire::message::{Header, Message, Record, RecordSignature};
 
 #[derive(Debug, Default)]
 pub(super) struct Outcomes {
-    /// That of the newest assignment or, before the first one, of the first record.
+    /// The log of the newest assignment or, before the first one, of the first record.
     pub(super) log: Option<LogId>,
     pub(super) records: RecordStore,
     /// The newest [`Message::Disclaimed`] with their rounds, in order of arrival.
@@ -103,7 +103,8 @@ impl<C: Checks> Relay<C> {
         }
     }
 
-    /// Answers a client at most once per resend interval. As often, the aggregators are asked for a record that is missing.
+    /// Answers a client at most once per resend interval. Requests to the aggregators for missing records have the same
+    /// limit.
     pub(super) fn records_wanted(&mut self, peer: PeerId, from: Round, out: &mut Outbox) {
         let (now, resend, outcomes) = (self.now, self.config.resend, &mut self.outcomes);
         let is_due = |last: Option<Time>| last.is_none_or(|at| at.after(resend) <= now);

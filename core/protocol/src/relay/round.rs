@@ -17,7 +17,7 @@ use crate::wire::message::{ClientSet, Envelope, Header, Message};
 use crate::wire::registry::{CLIENTS_MAX, ClientRegistry};
 use crate::wire::relay::{Assignment, RegistryChange, RelayMessage};
 
-/// How many incomplete sums may follow each other per resend interval, while late envelopes arrive.
+/// The maximum number of incomplete sums per resend interval, while late envelopes arrive.
 const SUMS_PER_RESEND: u32 = 4;
 
 /// The newest round that an aggregator has assigned.
@@ -79,7 +79,7 @@ impl<C: Checks> Relay<C> {
     ) -> Result<(), Refused> {
         let Assignment { live, delegation, clients, remaining_ms, registry } = assignment;
         let (header, digest) = (&live.header, live.header.digest());
-        // The next change builds on this one, even if the rest is refused.
+        // The next registry change builds on this one, even if the rest of the assignment is rejected.
         let registry = self.update_registry(from, &registry, header.clients, out)?;
         self.validate(from, header, digest, &delegation)?;
         if clients.len() != header.clients.count {
@@ -92,7 +92,7 @@ impl<C: Checks> Relay<C> {
             let remaining = Duration::from_millis(remaining_ms.into());
             let mut round = LiveRound::new(live, digest, refused.clone(), None, self.now, remaining);
             round.pin(registry.clone());
-            // The last quarter is left for the way to the aggregator and back.
+            // The last quarter of the time is reserved for the round trip to the aggregator.
             let not_before = self.now.after(remaining.saturating_mul(3).checked_div(4).unwrap_or_default());
             let clients = Bitmap::new(clients.len());
             self.current =
@@ -172,8 +172,8 @@ impl<C: Checks> Relay<C> {
         Ok(())
     }
 
-    /// Corrects the aggregator where a first round's assignment differs from the clients here. So no report depends on one
-    /// message, and a client that was also claimed by another relay returns to this one.
+    /// Reports again the clients on which a first round's assignment differs from this relay's view. This repairs lost
+    /// reports, and reclaims a client that another relay has also claimed.
     fn reconcile(&self, out: &mut Outbox) {
         let Some(current) = self.current.as_ref().filter(|it| it.header().repeat.is_none()) else { return };
         let Assigned { registry, clients, refused, .. } = current;
@@ -197,13 +197,14 @@ impl<C: Checks> Relay<C> {
         if let Some(current) = self.current.as_mut().filter(|current| current.round.digest() == header)
             && current.registry.index_of(client).is_some_and(|place| current.clients.get(place))
         {
-            // A complete sum is sent at once, so a client must not be able to cause one after another.
+            // A complete sum is sent at once, so repeated declines must not trigger further ones.
             current.has_news |= !current.round.is_complete();
             current.round.decline(client, reason);
         }
     }
 
-    /// Sends the sum once it is complete, or else shortly before the aggregator's deadline and then as envelopes arrive.
+    /// Sends the sum once it is complete, or else shortly before the aggregator's deadline and then as envelopes
+    /// arrive.
     pub(super) fn send_sum(&mut self, out: &mut Outbox) {
         let (now, aggregator) = (self.now, self.aggregator());
         let Some(current) = self.current.as_mut().filter(|current| current.has_news) else { return };

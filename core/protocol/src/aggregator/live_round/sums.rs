@@ -16,7 +16,8 @@ impl LiveRound {
         self.clients.as_ref().filter(|_| self.is_folding() && !self.is_orphan())
     }
 
-    /// A client's place in the pinned registry. It is known after the fold too, because envelopes are still resent then.
+    /// A client's place in the pinned registry. It is known after the fold too, because envelopes are still resent
+    /// then.
     pub(crate) fn place_of(&self, client: &PeerId) -> Option<u32> {
         self.clients.as_ref()?.index_of(client)
     }
@@ -77,7 +78,7 @@ impl LiveRound {
         Ok(self.participants.insert_summed(&sum.participants))
     }
 
-    /// On the aggregator: notes why the client at this place takes no part.
+    /// On the aggregator: records why the client at this place has declined.
     pub(crate) fn decline_at(&mut self, place: u32, reason: Refused) {
         if self.admits(place) {
             self.participants.decline(place, reason);
