@@ -1,4 +1,4 @@
-//! XORs an AES-128-CTR pad into a vector.
+//! XORs an AES-128-CTR pad into a vector. Clients and servers do this once for each pad of a round.
 //!
 //! On x86-64, a kernel for VAES or AES-NI is chosen at run time. Other processors use the `aes` and `ctr` crates, which
 //! are also the oracle of the tests. This is a separate crate so that `zipnet-core` can forbid unsafe code.
@@ -18,8 +18,8 @@ use zeroize::zeroize_stack;
 
 /// XORs the AES-128-CTR key stream of `key` into `vector`. The counter is big-endian and starts at zero.
 ///
-/// The round keys are wiped before this returns. So is the stack area where optimized code keeps copies of them and of
-/// the key stream. The caller wipes `key`.
+/// The AES key schedule is wiped before this returns. So is the stack area where optimized code keeps copies of it and
+/// of the key stream. The caller wipes `key`.
 // Inlined code would get the caller's optimization level.
 #[inline(never)]
 pub fn xor_key_stream(key: &[u8; 16], vector: &mut [u8]) {

@@ -91,8 +91,8 @@ fn the_counter_carries_into_its_third_byte() {
     compare(&KEY, 0, (1 << 20) + (16 << 10) + 17);
 }
 
-/// The expected blocks are H, the tag of test case 1 and the ciphertext of test case 2 in the GCM specification. They do
-/// not depend on the processor's AES instructions, which the oracle also uses.
+/// The expected blocks are H, the tag of test case 1 and the ciphertext of test case 2 in the GCM specification. They
+/// do not depend on the processor's AES instructions, which the oracle also uses.
 #[test]
 fn the_zero_key_gives_the_published_blocks() {
     let expected = [

@@ -1,4 +1,4 @@
-//! Chooses a kernel for x86-64.
+//! Detects at run time which AES kernels an x86-64 processor supports, and wraps them in a safe interface.
 #![expect(unsafe_code, reason = "calls to functions with target features, and conversions of SIMD registers")]
 
 mod kernels;
@@ -31,9 +31,10 @@ impl Kernel {
     }
 
     pub(crate) fn xor(self, key: &[u8; 16], vector: &mut [u8]) {
-        // SAFETY: the function is unsafe only for its target features, and a `Kernel` is made only after detecting them.
+        // SAFETY: the function is unsafe only for its target features, and a `Kernel` is made only after
+        // detecting them.
         unsafe { self.0(key, vector) };
-        // The compiler spills round keys and cipher state into the kernel's stack frame.
+        // The compiler spills the key schedule and cipher state into the kernel's stack frame.
         zeroize_stack::<2048>();
     }
 }

@@ -1,4 +1,8 @@
-//! The secrets of one node, and the only code that uses them.
+//! Holds a node's keys, and performs every operation that its state machine needs them for.
+//!
+//! The role machines hold no keys. They emit a [`Job`], the driver passes it to the [`Keyring`], and the resulting
+//! [`Done`] returns to the machine as an input. The keyring also enforces a server's promises, on which anonymity
+//! depends: see [`Keyring::perform`] and section 10 of `docs/protocol.md`.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -30,24 +34,23 @@ use crate::wire::registry::ClientRegistry;
 
 mod sealing;
 
-/// The most pair keys that are kept: more than twice the largest registry never helps.
+/// The capacity of the pair key cache: twice the largest client registry.
 const PAIRS_MAX: usize = 2 << 18;
 
-/// Pair keys that were not used in this many rounds are wiped.
+/// A pair key is wiped after this many partials or envelopes were made without it.
 const KEEP_ROUNDS: u64 = 16;
 
-/// Fewer clients are not worth another thread.
+/// The fewest clients that justify a thread of their own.
 const SHARE_MIN: usize = 256;
 
-/// Holds the identity, the round key and the pair keys of one node, and performs the jobs of its machine.
+/// A node's identity, round key and pair keys.
 ///
-/// The round key is random and in memory only: it is drawn by [`Job::MakeBundle`] with `fresh_key` and replaced by the
-/// next such job, whereupon it, all pair keys and the promise are wiped. The generator it is drawn from erases behind
-/// itself.
+/// The round key is random and exists only in memory. [`Job::MakeBundle`] with `fresh_key` generates it from a
+/// key-erasure generator, and wipes the previous key with its pair keys and its promise.
 ///
-/// What a round key has promised is remembered here, beside the key, where no log, snapshot or leader reaches it: the
-/// newest header that it signed, and whether a partial was begun or disclaimed under it. Jobs that contradict it are
-/// withheld.
+/// The *promise* records the newest header that was signed for the round key, and whether a partial was started or a
+/// disclaimer issued under it. It is kept outside the replicated state, so no log entry, snapshot or leader can roll it
+/// back. A job that contradicts it is withheld.
 #[derive(Debug)]
 pub struct Keyring<C = Strict> {
     checks: C,
@@ -56,50 +59,51 @@ pub struct Keyring<C = Strict> {
     instance: UniqueId,
     group: Option<GroupId>,
     floors: Option<Floors>,
-    /// Of a process whose platform can attest it: signs every round key, and countersigns.
+    /// Present if the platform can attest this process. It signs every round key, and makes the countersignatures.
     boot: Option<BootKey>,
     round: Option<RoundKeys>,
     keys: Random,
     slots: Random,
 }
 
-/// A round key with what was derived from it and promised for it.
+/// A round key, with its pair keys and its promise.
 #[derive(Debug)]
 struct RoundKeys {
     secret: RoundSecret,
     public: PublicKey,
-    /// The bundles that announced it.
+    /// The first and last epoch of the bundles that announced this key.
     epochs: (Epoch, Epoch),
     pairs: Pairs,
     promise: Option<Promise>,
-    /// In a coded instance: the newest first header under which a partial was begun, and the clients of that partial.
+    /// In a coded instance: the digest of the newest first-round header under which a partial was started, and that
+    /// partial's clients.
     first: Option<(Digest, Arc<[PadParty]>)>,
 }
 
-/// The newest header that a round key has signed. A later one ends it.
+/// The newest header that was signed for a round key. Signing a later header replaces it.
 #[derive(Debug)]
 struct Promise {
     log: LogId,
     round: Round,
     header: Digest,
-    /// As it was signed: signed again, it is the same.
+    /// The signed bitmap of refused clients. Signing the header again reuses it.
     refused: Bitmap,
     state: Given,
     /// With a boot key: the digests of the aggregate and of the partial made for it, until a record is countersigned.
     made: Option<Box<(Digest, Digest)>>,
 }
 
-/// What was given under a signed header.
+/// What the server has issued under a signed header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Given {
     Nothing,
-    /// A partial was begun.
+    /// Work on a partial has started.
     Partial,
-    /// "I gave no partial and never will."
+    /// The server has declared that it made no partial and never will.
     Disclaimer,
 }
 
-/// Pair keys of one group by the other end, with the number of the job that used each last.
+/// A cache of one group's pair keys by the other party, each with the number of the last job that used it.
 #[derive(Debug, Default)]
 struct Pairs {
     group: GroupId,
@@ -111,7 +115,7 @@ impl Keyring {
     /// As [`Keyring::with_checks`], with every rule enforced.
     ///
     /// # Panics
-    /// If a server is made without floors, or another role with them: such bundles would verify nowhere.
+    /// If a server has no floors, or another role has them. Every peer would reject its bundles.
     #[must_use]
     pub fn new(
         secret: &NodeSecret,
@@ -126,12 +130,13 @@ impl Keyring {
 }
 
 impl<C: Checks> Keyring<C> {
-    /// Makes the keyring of a node. `group` is the committee's identifier, which servers know from its secret and
-    /// others take from the headers; `floors` are a server's; `entropy` is 32 secret random bytes, fresh for each
-    /// process.
+    /// Creates a node's keyring, without a round key.
+    ///
+    /// `group` identifies the committee: servers derive it from the committee secret, and other roles take it from each
+    /// header. Only a server has `floors`. `entropy` must be secret, random and fresh for each process.
     ///
     /// # Panics
-    /// If a server is made without floors, or another role with them: such bundles would verify nowhere.
+    /// If a server has no floors, or another role has them. Every peer would reject its bundles.
     #[must_use]
     pub fn with_checks(
         checks: C,
@@ -158,37 +163,41 @@ impl<C: Checks> Keyring<C> {
         }
     }
 
-    /// Has this boot key vouch for every round key from here on.
+    /// Sets the boot key, which signs the round key in every later bundle.
     pub fn attest_by(&mut self, boot: BootKey) {
         self.boot = Some(boot);
     }
 
-    /// Whose keyring it is.
+    /// The node's peer id.
     #[must_use]
     pub fn peer(&self) -> PeerId {
         self.identity.peer()
     }
 
-    /// The present round key, if one was drawn.
+    /// The current public round key, if there is one.
     #[must_use]
     pub fn round_key(&self) -> Option<PublicKey> {
         self.round.as_ref().map(|round| round.public)
     }
 
-    /// Wipes the round key and everything derived from it: no header that lists it gets anything from this node any
-    /// more.
+    /// Wipes the round key, its pair keys and its promise. Jobs for any header that lists the key are then withheld.
     pub fn forget_round_key(&mut self) {
         self.round = None;
     }
 
-    /// Performs a job, however long it takes. Jobs come from the node's own machine, which has decided that they should be done. The keyring
-    /// makes sure by itself of what anonymity rests on, so that no state that the machine was talked into can undo it: a
-    /// pad is made with no other key than the one that the header, or the bundle in the registry, lists for this node; a
-    /// round key signs one header per round, each of a later round than those before; it gives a partial under the newest
-    /// of them only, once, without the clients that it excluded, and no disclaimer besides.
+    /// Performs a job to completion on the calling thread.
     ///
-    /// `entropy` gives 32 random bytes of the system. It is asked once for each fresh round key, so that a copy of the
-    /// memory ends to foretell keys at the next change.
+    /// A malicious leader can influence the state from which the machine decides on jobs. The keyring therefore
+    /// enforces these anonymity rules itself, and returns [`Done::Withheld`] for a job that breaks one:
+    ///
+    /// - Pads are made only with the round key that the header, or this node's bundle in the registry, lists.
+    /// - While it holds one round key, it signs at most one header per round, in ascending order of rounds.
+    /// - It makes at most one partial per header, only under the newest, and without the clients that it refused there.
+    ///   The XOR of two partials over different clients could reveal one client's pad.
+    /// - It never issues both a partial and a disclaimer under one header.
+    ///
+    /// `entropy` must return 32 random bytes from the operating system. It is called once for each fresh round key, so
+    /// that a memory dump does not predict future keys.
     #[must_use]
     pub fn perform(&mut self, job: &Job, entropy: impl FnOnce() -> [u8; 32]) -> Done {
         match self.begin(job, 1, entropy) {
@@ -197,9 +206,10 @@ impl<C: Checks> Keyring<C> {
         }
     }
 
-    /// Performs a job, if that takes no longer than a signature. Of one that is heavy it makes shares, `threads` at the
-    /// most: they hold what they need and are worked on anywhere, one beside the other, without this keyring. All of them
-    /// are brought back to [`Keyring::finish`], in their order.
+    /// Performs a cheap job at once, or splits an expensive one into at most `threads` shares.
+    ///
+    /// Shares do not borrow the keyring, so they can run in parallel. The caller passes all their results to
+    /// [`Keyring::finish`], in the same order.
     #[must_use]
     #[expect(clippy::wildcard_enum_match_arm, reason = "`quick` matches every job")]
     pub fn begin(&mut self, job: &Job, threads: usize, entropy: impl FnOnce() -> [u8; 32]) -> Begun<C> {
@@ -228,10 +238,11 @@ impl<C: Checks> Keyring<C> {
         }
     }
 
-    /// Makes of the shares of a job what the job is about. Nothing comes of them if the round key was forgotten meanwhile.
+    /// Combines the results of a job's shares. A partial is withheld if the round key or its promise has changed since
+    /// [`Keyring::begin`].
     ///
     /// # Panics
-    /// If the job is not one of which [`Keyring::begin`] makes shares.
+    /// If the job is not one that [`Keyring::begin`] splits into shares.
     #[must_use]
     #[expect(clippy::wildcard_enum_match_arm, reason = "`begin` makes shares of no other job")]
     pub fn finish(&mut self, job: &Job, worked: Vec<Worked>) -> Done {
@@ -278,7 +289,7 @@ impl<C: Checks> Keyring<C> {
         }
     }
 
-    /// A job that takes no longer than a signature.
+    /// Performs a job that is not split into shares.
     fn quick(&mut self, job: &Job, entropy: impl FnOnce() -> [u8; 32]) -> Done {
         let (server, signature) = (self.peer(), Signature::default());
         match *job {
@@ -360,8 +371,8 @@ impl<C: Checks> Keyring<C> {
         }
     }
 
-    /// Countersigns only what the newest promise shows that this keyring has produced. The host can put other values into
-    /// the log under this node's identity.
+    /// Countersigns only a value that this keyring produced under its newest promise. The host knows the identity key,
+    /// so it can put other values into the log in this node's name.
     fn countersign(&mut self, request: &Request) -> Option<Countersignatures> {
         let (server, signature) = (self.peer(), Signature::default());
         let promise = self.round.as_mut()?.promise.as_mut()?;
@@ -387,15 +398,17 @@ impl<C: Checks> Keyring<C> {
         Some(Countersignatures { topic: Topic { log, round, kind }, signatures })
     }
 
-    /// Mixes randomness of the system into everything that is drawn later.
+    /// Reseeds both generators with entropy from the operating system.
     fn stir(&mut self, entropy: [u8; 32]) {
         let entropy = Zeroizing::new(entropy);
         self.keys.stir(&entropy);
         self.slots.stir(&entropy);
     }
 
-    /// Promises a partial under a header of a later round than every one promised before by this key, or repeats the
-    /// newest promise. Returns the refused clients that are to be signed.
+    /// Records a promise for this header, and returns the bitmap of refused clients to sign.
+    ///
+    /// The header must be of a later round in the same log as the previous promise, or be that promise's header and not
+    /// disclaimed. Otherwise, or if the round key is not that of `epoch`, this returns `None`.
     fn promise(
         &mut self,
         epoch: Epoch,
@@ -419,8 +432,8 @@ impl<C: Checks> Keyring<C> {
         Some(refused.clone())
     }
 
-    /// Takes note of what is given under the newest promise. False: it was given away otherwise, or never promised. A
-    /// disclaimer may be given again, a partial may not.
+    /// Records that a partial or disclaimer is issued under the newest promise, and returns whether that is allowed.
+    /// The header must be the promised one, with nothing issued under it yet. Only a disclaimer may be repeated.
     fn give(&mut self, epoch: Epoch, log: LogId, round: Round, header: Digest, given: Given) -> bool {
         if !self.checks.enforce(Check::PromiseKept) {
             return self.round.as_ref().is_some_and(|keys| keys.announced_by(epoch));
@@ -459,7 +472,8 @@ impl<C: Checks> Keyring<C> {
         first.is_some_and(|(digest, own)| *digest == repeat.first && **own == *clients)
     }
 
-    /// Whether this was the last thing given by the key, and it still holds.
+    /// Whether the round key of `epoch` is still held, and its newest promise is for this header and in the state
+    /// `given`.
     fn has_given(&self, epoch: Epoch, log: LogId, round: Round, header: Digest, given: Given) -> bool {
         let Some(keys) = self.round.as_ref().filter(|keys| keys.announced_by(epoch)) else { return false };
         let promised = |promise: &Promise| {
@@ -502,14 +516,14 @@ impl<C: Checks> Keyring<C> {
         bundle
     }
 
-    /// Whether a header lists the present round key for this node, under its group.
+    /// Whether the header is of this node's group, and its roster lists this node with the current round key.
     fn is_listed(&self, header: &Header) -> bool {
         let (me, key) = (self.peer(), self.round_key());
         self.group.is_none_or(|group| group == header.group)
             && header.servers.iter().any(|server| server.peer == me && Some(server.round_key) == key)
     }
 
-    /// Divides work with these clients among so many threads. `None` if the round key is not that of the epoch.
+    /// Splits the work for these clients into at most `threads` shares. `None` if the round key is not that of `epoch`.
     fn shares(
         &mut self,
         epoch: Epoch,
@@ -529,7 +543,7 @@ impl<C: Checks> Keyring<C> {
         let checks = PhantomData::<C>;
         let mut known = known.into_iter().peekable();
         let mut shares = Vec::new();
-        // Of nobody there is a share as well: a partial of no pads.
+        // Without clients there is still one share, which yields the all-zero partial.
         while known.peek().is_some() || shares.is_empty() {
             let ends = known.by_ref().take(share).collect();
             shares.push(Share { checks, common: Arc::clone(&common), ends });
@@ -537,8 +551,8 @@ impl<C: Checks> Keyring<C> {
         Some(shares)
     }
 
-    /// Keeps the pair keys that were agreed on, and gives what was mixed: all of it, or nothing. `None` as well if the
-    /// round key is another one by now.
+    /// Caches the pair keys that the shares derived, and returns each share's XOR of pads. `None` if any share has
+    /// none, or if the round key was replaced meanwhile.
     fn keep(&mut self, worked: Vec<Worked>) -> Option<Vec<Mix>> {
         let mut mixed = Some(Vec::new());
         for worked in worked {
@@ -555,20 +569,20 @@ impl<C: Checks> Keyring<C> {
     }
 }
 
-/// What of an end goes into a pair key.
+/// The party as it enters a pair key. Only a simulated defect ([`Check::PadEnds`]) omits the peer id.
 fn end<C: Checks>(checks: &C, end: PadParty) -> PadParty {
     if checks.enforce(Check::PadEnds) { end } else { PadParty { peer: PeerId::default(), ..end } }
 }
 
 impl RoundKeys {
-    /// Whether the bundle of this epoch announced the key.
+    /// Whether the bundle of this epoch announced this key.
     fn announced_by(&self, epoch: Epoch) -> bool {
         let (first, last) = self.epochs;
         first <= epoch && epoch <= last
     }
 }
 
-/// The first bytes of a vector as pads are XORed into it, for [`Checks::mixed`]. Empty where nobody observes.
+/// The first bytes of a vector before and after each pad, for [`Checks::mixed`]. Empty unless [`Checks::OBSERVES`].
 #[derive(Default)]
 struct Heads(Vec<[u8; Mixed::HEAD]>);
 
@@ -581,7 +595,7 @@ impl Heads {
         }
     }
 
-    /// What each step has changed: the pad that was XORed in.
+    /// Recovers the first bytes of each pad, as the XOR of consecutive samples.
     fn pads(&self) -> Vec<[u8; Mixed::HEAD]> {
         let steps = self.0.iter().zip(self.0.iter().skip(1));
         let pad = |(before, after): (&[u8; Mixed::HEAD], &[u8; Mixed::HEAD])| {
@@ -593,38 +607,38 @@ impl Heads {
     }
 }
 
-/// How far a job came.
+/// The result of [`Keyring::begin`].
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "it lives for one call")]
 pub enum Begun<C> {
-    /// It is done.
+    /// The job is complete.
     Done(Done),
-    /// It takes long: there is work to do, in these shares.
+    /// The job is expensive. Run [`Share::work`] on each share, then call [`Keyring::finish`].
     Shared(Vec<Share<C>>),
 }
 
-/// Part of a heavy job. It holds copies of the keys that it needs, which are wiped with it.
+/// A part of an expensive job that can run on any thread. It owns copies of the keys it needs, and wipes them on drop.
 #[derive(Debug)]
 pub struct Share<C> {
     checks: PhantomData<C>,
     common: Arc<Common>,
-    /// With whom, and the pair key if there is one already.
+    /// The clients, each with its pair key if that is cached.
     ends: Vec<(PadParty, Option<PairKey>)>,
 }
 
-/// What is the same in all shares of a job.
+/// The inputs that all shares of a job have in common.
 #[derive(Debug)]
 struct Common {
     secret: RoundSecret,
     public: PublicKey,
-    /// As it goes into pair keys.
+    /// This server, as it enters the pair keys.
     own: PadParty,
     group: GroupId,
-    /// Which pads are wanted, if the job is to make any.
+    /// The parameters and header digest of the pads to XOR. `None` if the job only derives pair keys.
     mixing: Option<(RoundParams, Digest)>,
 }
 
-/// What came of a [`Share`].
+/// The result of a [`Share`], to be passed to [`Keyring::finish`].
 #[derive(Debug)]
 pub struct Worked {
     common: Arc<Common>,
@@ -632,17 +646,17 @@ pub struct Worked {
     mix: Option<Mix>,
 }
 
-/// The XOR of the pads of a share, and what each pad begins with if somebody observes.
+/// The XOR of a share's pads, and the first bytes of each pad if [`Checks::OBSERVES`].
 type Mix = (Vec<u8>, Vec<[u8; Mixed::HEAD]>);
 
 impl<C: Checks> Share<C> {
-    /// With how many clients it has to agree on a key first, which takes as long as twenty pads with each.
+    /// The number of clients without a cached pair key. Each needs a key agreement, which costs about twenty pads.
     #[must_use]
     pub fn missing(&self) -> usize {
         self.ends.iter().filter(|(_, pair)| pair.is_none()).count()
     }
 
-    /// Does the work.
+    /// Derives the missing pair keys and, for a partial, XORs the clients' pads.
     #[must_use]
     pub fn work(self) -> Worked {
         let Self { common, ends, .. } = self;
@@ -669,7 +683,7 @@ impl<C: Checks> Share<C> {
 }
 
 impl Pairs {
-    /// Starts another job, if `uses` says that this is one that uses keys: those that were not used lately are wiped.
+    /// Starts a job. A different group empties the cache, and a job that `uses` keys for pads ages the entries.
     fn turn(&mut self, group: GroupId, uses: bool) {
         if self.group != group {
             *self = Self { group, ..Self::default() };
@@ -684,7 +698,7 @@ impl Pairs {
         self.keys.retain(|_, (_, used)| job.saturating_sub(*used) < KEEP_ROUNDS);
     }
 
-    /// The pair keys with these ends, as far as there are any. Ends in order are found in one walk.
+    /// Looks up each party's cached pair key, then wipes the stale entries. Sorted input takes a single pass.
     fn known(
         &mut self,
         group: GroupId,
@@ -712,21 +726,21 @@ impl Pairs {
         ends.into_iter().zip(pairs).collect()
     }
 
-    /// Takes in pair keys that were agreed on elsewhere.
+    /// Caches pair keys that a share derived.
     fn add(&mut self, group: GroupId, fresh: Vec<(PadParty, PairKey)>) {
         if self.group == group {
             let job = self.job;
             self.keys.extend(fresh.into_iter().map(|(end, pair)| (end, (pair, job))));
-            // As long as no partial is made, nothing is wiped, and clients may come with new keys without end. What is
-            // dropped here is derived again if it is needed.
+            // Entries age only when a partial is made, so clients that keep changing keys could otherwise exhaust the
+            // memory. An evicted key is derived again when it is needed.
             while self.keys.len() > PAIRS_MAX {
                 self.keys.pop_first();
             }
         }
     }
 
-    /// The pair keys with all ends, in their order; derives those that are new and wipes those not used lately. `None`
-    /// if there can be no pair key with one of them.
+    /// Returns each party's pair key in order, deriving the missing ones, then wipes the stale entries. `None` if a
+    /// party's round key has small order.
     fn with(
         &mut self,
         secret: &RoundSecret,

@@ -3,8 +3,8 @@
 //! - [`signing`] defines the signed fields of each message, and [`signed`] verifies a message once.
 //! - [`descriptor`]: operators sign which servers are pinned. [`delegation`]: an aggregator authorizes a relay.
 //! - [`attestation`] binds a quote to a connection, and an attested boot key can [`countersign`] a signature.
-//! - [`checkpoint`], [`inclusion`] and [`evidence`] are proofs for third parties: that a message was broadcast, or that a
-//!   server equivocated.
+//! - [`checkpoint`], [`inclusion`] and [`evidence`] are proofs for third parties: that a message was broadcast, or that
+//!   a server equivocated.
 
 pub mod attestation;
 pub mod checkpoint;

@@ -1,5 +1,7 @@
-//! How things are digested: a context of its own for every kind, and typed fields. Independent of the wire encoding:
-//! [`Fields`] is the whole rule, and a digest covers values, not the bytes they happened to travel in.
+//! Domain-separated hashing of typed fields, from which the protocol builds its digests and derives its keys.
+//!
+//! Each purpose has its own [`Context`], and [`Fields`] defines how values are hashed. A digest therefore does not
+//! depend on the wire encoding.
 
 use core::fmt;
 
@@ -8,21 +10,21 @@ use zeroize::{Zeroize, Zeroizing};
 use crate::types::bitmap::Bitmap;
 use crate::types::id::{Digest, LogId, Round};
 
-/// Defines the table of contexts.
+/// Defines [`Context`] from a table of names and strings.
 macro_rules! contexts {
     ($($(#[$doc:meta])* $name:ident = $text:literal,)*) => {
-        /// Every hash, MAC and signature of the protocol has a context string of its own: blake3's key derivation mode
-        /// keeps what was computed under one from meaning anything under another. This is the one table of them.
+        /// The domain separation strings of the protocol's hashes, MACs and signatures. BLAKE3's key derivation mode
+        /// ensures that a value computed for one purpose is useless for any other.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Context {
             $($(#[$doc])* $name,)*
         }
 
         impl Context {
-            /// All of them.
+            /// All contexts, in declaration order.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// The string.
+            /// The context string.
             #[must_use]
             pub const fn text(self) -> &'static str {
                 match self {
@@ -34,39 +36,39 @@ macro_rules! contexts {
 }
 
 contexts! {
-    /// Node secret to ed25519 seed.
+    /// Derives the ed25519 seed from the node secret.
     Identity = "zipnet v1 identity key",
-    /// Node secret to the key of state at rest.
+    /// Derives the key that protects stored state from the node secret.
     StateKey = "zipnet v1 state key",
-    /// Beginning of argon2id's salt for a node secret that is a text.
+    /// Prefixes the Argon2id salt of a node secret that is given as text.
     NodeStretch = "zipnet v1 node secret",
-    /// The same for a committee secret.
+    /// Prefixes the Argon2id salt of a committee secret that is given as text.
     CommitteeStretch = "zipnet v1 committee secret",
-    /// The committee's identifier.
+    /// Derives the committee's identifier.
     GroupId = "zipnet v1 group id",
-    /// Committee secret to the key of group proofs.
+    /// Derives the key of group proofs from the committee secret.
     GroupProof = "zipnet v1 group proof",
-    /// What two servers must share.
+    /// Digests the versions and parameters that all servers must share.
     MachineSignature = "zipnet v1 machine signature",
-    /// X25519 result to pair key.
+    /// Derives a pair key from an X25519 shared secret.
     PairKey = "zipnet v1 pair key",
-    /// Header and slot to tag key.
+    /// Derives the key of a slot's tag from the header digest and the slot number.
     SlotTag = "zipnet v1 slot tag",
-    /// State of the committee machine.
+    /// Digests the committee's replicated state.
     State = "zipnet v1 committee state",
-    /// A command entry behind those before it.
+    /// Extends the hash chain over the log's command entries.
     Chain = "zipnet v1 log chain",
-    /// A vector or other long bytes, inside of what is digested.
+    /// Digests a variable-length field of another digest.
     Vector = "zipnet v1 vector",
-    /// Leaf of the client registry's tree.
+    /// Digests a leaf of the client registry's Merkle tree.
     RegistryLeaf = "zipnet v1 registry leaf",
-    /// Inner node of the client registry's tree.
+    /// Digests an inner node of the client registry's Merkle tree.
     RegistryNode = "zipnet v1 registry node",
-    /// Generator to the generator of one concern.
+    /// Derives a child of a random generator.
     RandomFork = "zipnet v1 random fork",
-    /// Generator's key and fresh randomness to the next key.
+    /// Derives a generator's next key from its current key and fresh entropy.
     RandomStir = "zipnet v1 random stir",
-    /// Generator's key to the next key and output.
+    /// Derives a generator's next key and output block from its current key.
     RandomStep = "zipnet v1 random step",
     /// [`crate::wire::message::Bundle`], signed.
     Bundle = "zipnet v1 bundle",
@@ -98,89 +100,89 @@ contexts! {
     ClientBatch = "zipnet v1 client batch",
     /// [`crate::wire::message::ClientRefusal`], signed.
     ClientRefusal = "zipnet v1 client refusal",
-    /// The disk of a voter of a log that was set aside, in the log that takes its place, which is `zipnet_node`'s.
+    /// Derives the store id of a former voter in the log that replaces an archived one. Used by `zipnet_node`.
     FounderStore = "zipnet v1 founder store",
-    /// What a process says to the one before it, which is `zipnet_link`'s.
+    /// Derives the token with which a process proves that it succeeds an earlier one. Used by `zipnet_link`.
     Succession = "zipnet v1 succession",
-    /// Where a peer is reached, signed: an entry of the address book, which is `zipnet_link`'s.
+    /// A peer's signed entry in the address book. Used by `zipnet_link`.
     PeerEntry = "zipnet v1 peer entry",
-    /// What a release key signs: which images are admitted, which is `zipnet_tdx`'s.
+    /// The list of admitted images, signed by a release key. Used by `zipnet_tdx`.
     ReleaseManifest = "zipnet v1 release manifest",
-    /// What stands first in the SHA-512 digest that a quote carries: [`crate::signatures::attestation::report_data`].
+    /// Prefixes the SHA-512 input of a quote's [`report_data`](crate::signatures::attestation::report_data).
     ReportData = "zipnet v1 report data",
     /// A header signature, signed by the boot key: [`crate::signatures::countersign::Kind::digest`].
     HeaderCountersignature = "zipnet v1 header countersignature",
-    /// A disclaimer, likewise.
+    /// A disclaimer, signed by the boot key.
     DisclaimerCountersignature = "zipnet v1 disclaimer countersignature",
-    /// A record, likewise.
+    /// A record, signed by the boot key.
     RecordCountersignature = "zipnet v1 record countersignature",
     /// [`crate::signatures::descriptor::Statement`], signed by an operator's offline key.
     OperatorStatement = "zipnet v1 operator statement",
-    /// The fingerprint of an instance descriptor, which is `zipnet_link`'s.
+    /// The fingerprint of an instance descriptor. Used by `zipnet_link`.
     Descriptor = "zipnet v1 descriptor",
-    /// Header and entry to the key of a message's tag in the [`crate::layout::coded`] layout.
+    /// Derives the key of a message's tag in the [`coded`](crate::layout::coded) layout from the header and the entry.
     CodedTag = "zipnet v1 coded tag",
-    /// Header and entry to the rows of a message's pieces.
+    /// Derives the rows of a coded message's pieces from the header and the entry.
     CodedRows = "zipnet v1 coded rows",
     /// [`crate::signatures::delegation::Delegation`], signed.
     Delegation = "zipnet v1 relay delegation",
-    /// A client's order of preference among its relays, which is `zipnet_link`'s.
+    /// Ranks a client's relays. Used by `zipnet_link`.
     RelayOrder = "zipnet v1 relay order",
 }
 
-/// What is left out of bitmaps.
+/// Stands in for the trailing zero bytes that a [`Bitmap`] does not store.
 const ZEROS: [u8; 1024] = [0; 1024];
 
-/// Feeds typed fields into blake3's key derivation mode. Numbers are little-endian and of fixed width, identifiers are
-/// their bytes, anything of variable length is preceded by its length: two different lists of fields never give the
-/// same bytes.
+/// Hashes typed fields in BLAKE3's key derivation mode.
+///
+/// Integers are little-endian and of fixed width, and every variable-length value has a length prefix. Two different
+/// values of one type therefore never give the same hash input.
 pub struct Fields(blake3::Hasher);
 
 impl Fields {
-    /// Starts a digest of the given kind.
+    /// Starts a digest under this context.
     #[must_use]
     pub fn new(context: Context) -> Self {
         Self(blake3::Hasher::new_derive_key(context.text()))
     }
 
-    /// One byte.
+    /// Appends one byte.
     pub fn byte(&mut self, value: u8) -> &mut Self {
         self.0.update(&[value]);
         self
     }
 
-    /// Four bytes, little-endian.
+    /// Appends four bytes, little-endian.
     pub fn u32(&mut self, value: u32) -> &mut Self {
         self.0.update(&value.to_le_bytes());
         self
     }
 
-    /// Eight bytes, little-endian.
+    /// Appends eight bytes, little-endian.
     pub fn u64(&mut self, value: u64) -> &mut Self {
         self.0.update(&value.to_le_bytes());
         self
     }
 
-    /// Bytes of a length that the kind of digest fixes, as they are.
+    /// Appends a 32-byte value, such as an identifier or a key, without a length prefix.
     pub fn bytes(&mut self, value: &[u8; 32]) -> &mut Self {
         self.0.update(value);
         self
     }
 
-    /// A number of entries, as eight bytes.
+    /// Appends the length of a list, as eight bytes.
     pub fn count(&mut self, value: usize) -> &mut Self {
         self.u64(u64::try_from(value).expect("a usize has at most 64 bits"))
     }
 
-    /// Bytes of any length: their number as eight bytes, and their digest under [`Context::Vector`]. The digest of a
-    /// long vector by itself takes less than half the time that it takes behind other fields, where it would begin in the
-    /// middle of one of blake3's chunks.
+    /// Appends a byte string of any length: its length as eight bytes, then its digest under [`Context::Vector`].
+    /// Hashing a long vector separately aligns it with BLAKE3's chunks, which is more than twice as fast.
     pub fn vector(&mut self, value: &[u8]) -> &mut Self {
         let mut hasher = blake3::Hasher::new_derive_key(Context::Vector.text());
         self.count(value.len()).bytes(hasher.update(value).finalize().as_bytes())
     }
 
-    /// The number of places as four bytes, then all bytes of the bits, whose number follows from it.
+    /// Appends the bitmap's length as four bytes, then all its bytes, including the trailing zeros.
     pub fn bitmap(&mut self, value: &Bitmap) -> &mut Self {
         self.u32(value.len());
         self.0.update(value.as_bytes());
@@ -193,24 +195,24 @@ impl Fields {
         self
     }
 
-    /// The 64 bytes of a signature.
+    /// Appends the 64 bytes of a signature.
     pub fn signature(&mut self, value: &[u8; 64]) -> &mut Self {
         self.0.update(value);
         self
     }
 
-    /// Log, round and header digest: what most signatures begin with.
+    /// Appends log, round and header digest, the prefix that binds most signatures to one round.
     pub(crate) fn place(&mut self, log: &LogId, round: Round, header: &Digest) -> &mut Self {
         self.bytes(&log.0).u64(round.0).bytes(&header.0)
     }
 
-    /// The digest of all fields so far.
+    /// Returns the digest of the fields appended so far.
     #[must_use]
     pub fn digest(&self) -> Digest {
         Digest(*self.0.finalize().as_bytes())
     }
 
-    /// The same 32 bytes where they are a key: no copy of them stays in memory.
+    /// Returns the digest for use as a secret key, in a buffer that is wiped on drop.
     #[must_use]
     pub fn key(&self) -> Zeroizing<[u8; 32]> {
         let mut key = Zeroizing::new([0; 32]);
@@ -227,7 +229,7 @@ impl Fields {
 }
 
 impl Drop for Fields {
-    /// Keys are derived through this type as well.
+    /// Wipes the hasher, because its input may be key material.
     fn drop(&mut self) {
         self.0.zeroize();
     }

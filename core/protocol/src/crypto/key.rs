@@ -1,5 +1,8 @@
-//! Keys and the texts they come from. Every secret here is wiped when dropped, has no `Debug` of its content and no
-//! `Serialize`, and compares in constant time.
+//! A node's keys and secrets, and their derivation from configured text.
+//!
+//! A [`NodeSecret`] yields the long-term [`Identity`]. Pads come from a short-lived, random [`RoundSecret`], and
+//! servers also share a [`CommitteeSecret`]. Secrets are wiped on drop, are not printed by `Debug` and do not implement
+//! `Serialize`. Those that can be compared use constant time.
 
 use alloc::vec;
 use core::fmt;
@@ -14,7 +17,7 @@ use crate::crypto::digest::{Context, Fields};
 use crate::types::id::{Digest, GroupId, PeerId, Role, UniqueId, decode_hex, write_hex};
 use crate::types::instance::Instance;
 
-/// A text secret with fewer characters than this can be guessed: operators are warned.
+/// A text secret with fewer characters counts as guessable, and causes a warning.
 pub const SECRET_CHARS_MIN: usize = 20;
 
 /// An X25519 public key: the public half of a [`RoundSecret`].
@@ -22,8 +25,8 @@ pub const SECRET_CHARS_MIN: usize = 20;
 pub struct PublicKey(pub [u8; 32]);
 
 impl PublicKey {
-    /// Whether pads can be agreed on with this key. False for the seven encodings of points of small order, with
-    /// which every shared secret is zero; the top bit is ignored, as X25519 does.
+    /// Whether this key is safe for key agreement. It is not if it is one of the seven encodings of small-order points,
+    /// which make every shared secret zero. Like X25519, this ignores the top bit.
     #[must_use]
     pub fn is_contributory(&self) -> bool {
         let [low @ .., high] = self.0;
@@ -48,7 +51,7 @@ const SMALL_ORDER: [[u8; 32]; 7] = [
     small(0xee, 0xff),
 ];
 
-/// A number whose lowest byte is `low` and whose other bytes are `rest`, cut to 255 bits.
+/// Builds a 255-bit little-endian number whose lowest byte is `low` and whose other bytes are `rest`.
 const fn small(low: u8, rest: u8) -> [u8; 32] {
     let mut bytes = [rest; 32];
     bytes[0] = low;
@@ -75,7 +78,7 @@ impl fmt::Debug for PublicKey {
 pub struct Signature(pub [u8; 64]);
 
 impl Default for Signature {
-    /// A placeholder that verifies nothing.
+    /// A placeholder for a message that is not signed yet.
     fn default() -> Self {
         Self([0; 64])
     }
@@ -106,21 +109,21 @@ impl<'de> Deserialize<'de> for Signature {
     }
 }
 
-/// Whether `signature` is `peer`'s over `digest`. Strict: keys of small order and signatures of another form than the
-/// canonical one are refused. Never panics, whatever the bytes.
+/// Whether `signature` is `peer`'s signature over `digest`. Verification is strict: it rejects small-order keys and
+/// non-canonical signatures. No input causes a panic.
 #[must_use]
 pub fn verify(peer: &PeerId, digest: &Digest, signature: &Signature) -> bool {
     verify_bytes(peer, &digest.0, signature)
 }
 
-/// The same over the bytes of a digest or the text of a [checkpoint](crate::signatures::checkpoint).
+/// Like [`verify`], over the bytes of a digest or the text of a [checkpoint](crate::signatures::checkpoint).
 #[must_use]
 pub fn verify_bytes(peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {
     let Ok(key) = VerifyingKey::from_bytes(&peer.0) else { return false };
     key.verify_strict(signed, &ed25519_dalek::Signature::from_bytes(&signature.0)).is_ok()
 }
 
-/// Wipes a secret with a field `0` of bytes when it is dropped, and implements its comparison and silent `Debug`.
+/// Gives a newtype over secret bytes a wiping `Drop`, a constant-time `Eq` and a redacted `Debug`.
 macro_rules! secret {
     ($name:ident) => {
         impl Drop for $name {
@@ -146,18 +149,19 @@ macro_rules! secret {
 }
 pub(crate) use secret;
 
-/// How a secret that is a text becomes 32 bytes: argon2id (version 0x13) over the text's [`UniqueId`], with the constants
-/// below. The salt is the context string followed by the instance's id, so that no table of texts serves two instances,
-/// and none serves both kinds of secrets. It takes a tenth of a second, and is done once when a node starts.
+/// The key stretching that turns a text secret into 32 bytes: Argon2id (version 0x13) over the text's [`UniqueId`].
+///
+/// The salt is the context string followed by the instance id, so a precomputed table serves only one instance and one
+/// kind of secret. Stretching takes about 0.1 s, once at startup.
 #[derive(Clone, Copy, Debug)]
 pub struct Stretch;
 
 impl Stretch {
-    /// Memory in KiB.
+    /// The memory cost in KiB.
     pub const MEMORY_KIB: u32 = 64 << 10;
-    /// Passes over it.
+    /// The number of passes over the memory.
     pub const PASSES: u32 = 3;
-    /// Lanes.
+    /// The degree of parallelism.
     pub const LANES: u32 = 1;
 
     fn of(context: Context, text: &str, instance: &Instance) -> Zeroizing<[u8; 32]> {
@@ -169,7 +173,7 @@ impl Stretch {
     fn argon2id(password: &[u8], salt: &[u8], memory_kib: u32) -> Zeroizing<[u8; 32]> {
         let params = argon2::Params::new(memory_kib, Self::PASSES, Self::LANES, Some(32))
             .expect("the constants are within argon2's limits");
-        // The result follows from what is in this memory at the end.
+        // The working memory is wiped too, because its final content determines the result.
         let mut blocks = Zeroizing::new(vec![argon2::Block::default(); params.block_count()]);
         let mut stretched = Zeroizing::new([0; 32]);
         argon2::Argon2::new(argon2::Algorithm::Argon2id, argon2::Version::V0x13, params)
@@ -179,22 +183,22 @@ impl Stretch {
     }
 }
 
-/// A node's one permanent secret. Its identity and the key of its state at rest follow from it; pads never do.
+/// A node's permanent secret. Its identity and the key of its stored state are derived from it, but its pads are not.
 #[derive(Clone)]
 pub struct NodeSecret([u8; 32]);
 
 secret!(NodeSecret);
 
 impl NodeSecret {
-    /// 64 hexadecimal digits are decoded. Any other text is hashed and then stretched for this instance, see
-    /// [`Stretch`]: the identity that follows is public, and must not be a fast way to try texts.
+    /// Decodes 64 hexadecimal digits, or else [stretches](Stretch) the text for this instance. The resulting identity
+    /// is public, so without stretching it would allow fast offline guessing.
     #[must_use]
     pub fn from_text(text: &str, instance: &Instance) -> Self {
         decode_hex(text).map_or_else(|| Self(*Stretch::of(Context::NodeStretch, text, instance)), Self)
     }
 
-    /// Derives the secret as release d345382 did, to keep an identity from then: text is hashed once with blake3, and is
-    /// much faster to guess than with [`Self::from_text`]. 64 hexadecimal digits are decoded.
+    /// Derives the secret as release d345382 did, to keep an identity from then: text is hashed once with blake3, and
+    /// is much faster to guess than with [`Self::from_text`]. 64 hexadecimal digits are decoded.
     #[must_use]
     pub fn from_legacy_text(text: &str) -> Self {
         decode_hex(text).map_or_else(
@@ -206,26 +210,27 @@ impl NodeSecret {
         )
     }
 
-    /// From 32 bytes, for nodes that draw a secret of their own.
+    /// Wraps 32 secret bytes, for a node that generates its own secret.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// Whether the text can be guessed: not 64 hexadecimal digits, and shorter than [`SECRET_CHARS_MIN`] characters.
+    /// Whether the text is guessable: it is not 64 hexadecimal digits, and shorter than [`SECRET_CHARS_MIN`]
+    /// characters.
     #[must_use]
     pub fn is_short(text: &str) -> bool {
         decode_hex(text).is_none() && text.chars().count() < SECRET_CHARS_MIN
     }
 
-    /// Wraps what the node keeps on disk.
+    /// Derives the key that protects the node's state on disk.
     #[must_use]
     pub fn state_key(&self) -> Zeroizing<[u8; 32]> {
         Fields::new(Context::StateKey).bytes(&self.0).key()
     }
 }
 
-/// A node's signing key.
+/// A node's long-term ed25519 signing key.
 #[derive(Clone)]
 pub struct Identity {
     key: SigningKey,
@@ -239,13 +244,13 @@ impl Identity {
         Self { key: SigningKey::from_bytes(&seed) }
     }
 
-    /// The public half.
+    /// The public key, which is the node's peer id.
     #[must_use]
     pub fn peer(&self) -> PeerId {
         PeerId(self.key.verifying_key().to_bytes())
     }
 
-    /// Signs a digest of [`crate::signatures::signing`], whose context says what is signed.
+    /// Signs a digest. The digest's [`Context`] identifies the kind of message; see [`crate::signatures::signing`].
     #[must_use]
     pub fn sign(&self, digest: &Digest) -> Signature {
         Signature(self.key.sign(&digest.0).to_bytes())
@@ -260,7 +265,7 @@ impl Identity {
         Signature(self.key.sign(text.as_bytes()).to_bytes())
     }
 
-    /// The seed of the ed25519 key, for a transport that authenticates links with the same identity.
+    /// Exports the ed25519 seed, so that the transport can authenticate links with the same identity.
     #[must_use]
     pub fn seed(&self) -> Zeroizing<[u8; 32]> {
         Zeroizing::new(self.key.to_bytes())
@@ -273,26 +278,28 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// The secret half of a round key: drawn at every process start and at least daily, kept in memory only.
+/// The private half of an X25519 round key. For forward secrecy, it is kept only in memory, and replaced at every
+/// process start and at the end of its lifetime.
 #[derive(Clone)]
 pub struct RoundSecret {
     key: StaticSecret,
 }
 
 impl RoundSecret {
-    /// From 32 random bytes.
+    /// Creates the key from 32 secret random bytes.
     #[must_use]
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self { key: StaticSecret::from(*seed) }
     }
 
-    /// The public half.
+    /// The public key, which the node's bundle announces.
     #[must_use]
     pub fn public(&self) -> PublicKey {
         PublicKey(x25519_dalek::PublicKey::from(&self.key).to_bytes())
     }
 
-    /// X25519 with a peer's public key; `None` if that key is of small order, so that the result would be zero.
+    /// Computes the X25519 shared secret. Returns `None` if the peer's key has small order, which makes the result
+    /// zero.
     #[must_use]
     pub fn agree(&self, peer: &PublicKey) -> Option<Zeroizing<[u8; 32]>> {
         let shared = self.key.diffie_hellman(&x25519_dalek::PublicKey::from(peer.0));
@@ -306,41 +313,42 @@ impl fmt::Debug for RoundSecret {
     }
 }
 
-/// What the servers of a committee share. Whoever knows it may become a server.
+/// The secret that all servers of a committee share. A peer must prove knowledge of it to join as a server.
 #[derive(Clone)]
 pub struct CommitteeSecret([u8; 32]);
 
 secret!(CommitteeSecret);
 
 impl CommitteeSecret {
-    /// From 32 bytes.
+    /// Wraps 32 secret bytes.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// 64 hexadecimal digits are decoded. Any other text is hashed and then stretched for this instance, see
-    /// [`Stretch`]: a [`GroupId`] is public, and must not be a fast way to try passwords.
+    /// Decodes 64 hexadecimal digits, or else [stretches](Stretch) the text for this instance. The [`GroupId`] is
+    /// public, so without stretching it would allow fast offline guessing.
     #[must_use]
     pub fn from_text(text: &str, instance: &Instance) -> Self {
         decode_hex(text).map_or_else(|| Self(*Stretch::of(Context::CommitteeStretch, text, instance)), Self)
     }
 
-    /// Derives the secret as release d345382 did: argon2id over the text itself, with 32 MiB and the same salt for every
-    /// instance. 64 hexadecimal digits are decoded.
+    /// Derives the secret as release d345382 did: argon2id over the text itself, with 32 MiB and the same salt for
+    /// every instance. 64 hexadecimal digits are decoded.
     #[must_use]
     pub fn from_legacy_text(text: &str) -> Self {
         let salt = Context::CommitteeStretch.text().as_bytes();
         decode_hex(text).map_or_else(|| Self(*Stretch::argon2id(text.as_bytes(), salt, 32 << 10)), Self)
     }
 
-    /// Whether the text can be guessed: not 64 hexadecimal digits, and shorter than [`SECRET_CHARS_MIN`] characters.
+    /// Whether the text is guessable, by the rule of [`NodeSecret::is_short`].
     #[must_use]
     pub fn weak(text: &str) -> bool {
         NodeSecret::is_short(text)
     }
 
-    /// The committee that this secret makes in an instance. Independent of who its members are.
+    /// Derives the committee's identifier from this secret, the instance and the machine `signature`. It does not
+    /// depend on the membership.
     #[must_use]
     pub fn group_id(&self, instance: &Instance, signature: &Digest) -> GroupId {
         let mut fields = Fields::new(Context::GroupId);
@@ -348,9 +356,10 @@ impl CommitteeSecret {
         GroupId(fields.digest().0)
     }
 
-    /// What `prover` sends to `verifier` over one link, to show that it knows the secret without showing it. `exporter`
-    /// is the link's exported keying material, so that the proof is worth nothing on another link; `role` is what the
-    /// prover claims to be.
+    /// Computes the MAC with which `prover` shows `verifier` that it knows the secret.
+    ///
+    /// The MAC covers the link's exported keying material, the prover's claimed role and both peer ids. It therefore
+    /// cannot be reflected, or replayed on another link or for another role.
     #[must_use]
     pub fn group_proof(
         &self,
@@ -367,7 +376,7 @@ impl CommitteeSecret {
         proof
     }
 
-    /// Whether `proof` is the [`Self::group_proof`] of `prover` towards `verifier`; in constant time.
+    /// Checks a [`Self::group_proof`] from `prover` to `verifier`, in constant time.
     #[must_use]
     pub fn check_group_proof(
         &self,

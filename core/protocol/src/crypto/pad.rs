@@ -1,4 +1,7 @@
-//! Pads: what one client and one server of a round both compute, and nobody else can.
+//! Derives pads. A pad is the key stream that one client and one server share for one round.
+//!
+//! The two parties' X25519 round keys yield a [`PairKey`]. Its keyed hash of a round's header digest is the AES-128-CTR
+//! key of that round's pad, so no two headers share a pad. Section 3 of `docs/protocol.md` is the specification.
 
 use core::fmt;
 
@@ -13,25 +16,25 @@ use crate::crypto::digest::{Context, Fields};
 use crate::crypto::key::{PublicKey, secret};
 use crate::types::id::{Digest, GroupId, PeerId, Role};
 
-/// One end of a pad: who, and the round key that it has announced.
+/// One party to a pad.
 ///
-/// A pad belongs to two peers, not to two keys: whoever announces the round key of somebody else shares no pad of
-/// that one with anybody.
+/// The pair key is derived from both peer ids as well as both round keys, so a peer that copies a victim's round key
+/// cannot cancel the victim's pads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PadParty {
-    /// Who.
+    /// The party's long-term identity.
     pub peer: PeerId,
-    /// Of its bundle.
+    /// The X25519 key from its signed bundle.
     pub round_key: PublicKey,
 }
 
-/// What a client and a server share for the life of their two round keys.
+/// The secret from which one client and one server derive their pads, until either replaces its round key.
 #[derive(Clone)]
 pub struct PairKey([u8; 32]);
 
 secret!(PairKey);
 
-/// Derives the pair key from the X25519 result. Both sides name the client's end first.
+/// Derives the pair key from the X25519 shared secret. Both sides hash the client first, so they get the same key.
 #[must_use]
 pub fn pair_key(shared: &[u8; 32], client: &PadParty, server: &PadParty, group: &GroupId) -> PairKey {
     let mut fields = Fields::new(Context::PairKey);
@@ -42,7 +45,7 @@ pub fn pair_key(shared: &[u8; 32], client: &PadParty, server: &PadParty, group: 
     PairKey(*fields.bytes(&group.0).key())
 }
 
-/// The AES-128 key of one round: the first 16 bytes of the header digest's keyed blake3 hash.
+/// Derives the AES-128 key of one pad: the first 16 bytes of the header digest's BLAKE3 hash, keyed with `pair`.
 #[must_use]
 pub fn pad_key(pair: &PairKey, header: &Digest) -> Zeroizing<[u8; 16]> {
     let mut key = Zeroizing::new([0; 16]);
@@ -62,7 +65,7 @@ fn write_pad_key(pair: &PairKey, header: &Digest, key: &mut [u8; 16]) {
     zeroize_stack::<4096>();
 }
 
-/// XORs the pad of one pair and round into `acc`.
+/// XORs this pair's pad for the header with this digest into `acc`. A second call removes the pad again.
 pub fn xor_pad(pair: &PairKey, header: &Digest, acc: &mut [u8]) {
     // The key is derived in place, because moving it would leave a copy that is not wiped.
     let mut key = Zeroizing::new([0; 16]);

@@ -1,4 +1,4 @@
-//! The only randomness of the machines: a generator from a seed that the driver passes in.
+//! The state machines' only source of randomness: a deterministic generator that the driver seeds.
 
 use core::fmt;
 
@@ -6,14 +6,14 @@ use zeroize::Zeroize;
 
 use crate::crypto::digest::Context;
 
-/// Output bytes made at a time.
+/// The number of output bytes per step.
 const BLOCK: usize = 224;
 
-/// A generator that erases behind itself: what was drawn cannot be computed from a later state, so a stolen memory
-/// image tells nothing of keys and slots that are gone.
+/// A key-erasure generator. Earlier output cannot be computed from its state, so a memory dump reveals no deleted key
+/// and no past slot.
 ///
-/// Each step expands the 32-byte key with blake3's extendable output to the next key and a block of output; output is
-/// wiped as it is handed out. Not `Clone`: two copies would repeat each other.
+/// Each step expands the 32-byte key with BLAKE3's extendable output into the next key and a block of output. Output is
+/// wiped as it is returned. The type is not `Clone`, because two copies would produce the same output.
 pub struct Random {
     key: [u8; 32],
     block: [u8; BLOCK],
@@ -21,14 +21,16 @@ pub struct Random {
 }
 
 impl Random {
-    /// From 32 secret random bytes, or in a simulation from 32 known ones.
+    /// Creates a generator. The seed must be secret and random, except in a simulation.
     #[must_use]
     pub const fn new(seed: [u8; 32]) -> Self {
         Self { key: seed, block: [0; BLOCK], used: BLOCK }
     }
 
-    /// A generator for one concern. Depends on the label and on this generator's present key, not on other forks, so
-    /// that a further fork shifts nobody: fork first, draw later. The same label twice is the same generator twice.
+    /// Derives an independent generator for one purpose.
+    ///
+    /// The result depends only on the label and this generator's current key, so adding a fork does not change the
+    /// others. Fork before drawing, because drawing changes the key. Equal labels give equal generators.
     #[must_use]
     pub fn fork(&self, label: &str) -> Self {
         let mut hasher = blake3::Hasher::new_derive_key(Context::RandomFork.text());
@@ -38,8 +40,7 @@ impl Random {
         fork
     }
 
-    /// Mixes fresh randomness in: whoever knew the generator's state, by a copy of the memory say, does not know what is
-    /// drawn from here on.
+    /// Mixes in fresh entropy, so that an attacker who has copied the state cannot predict later output.
     pub fn stir(&mut self, entropy: &[u8; 32]) {
         let mut hasher = blake3::Hasher::new_derive_key(Context::RandomStir.text());
         hasher.update(&self.key).update(entropy);
@@ -51,7 +52,7 @@ impl Random {
         hasher.zeroize();
     }
 
-    /// Fills a buffer.
+    /// Fills `out` with random bytes.
     pub fn fill(&mut self, mut out: &mut [u8]) {
         while !out.is_empty() {
             if self.used == BLOCK {
@@ -75,7 +76,7 @@ impl Random {
         bytes
     }
 
-    /// Draws a number.
+    /// Draws a uniform 64-bit number.
     #[must_use]
     pub fn next_u64(&mut self) -> u64 {
         let mut bytes = [0; 8];
@@ -83,15 +84,14 @@ impl Random {
         u64::from_le_bytes(bytes)
     }
 
-    /// Draws a number below `n`, all equally likely: draws from the incomplete last span of 64-bit numbers are thrown
-    /// away and repeated.
+    /// Draws a uniform number below `n`. Rejection sampling avoids modulo bias.
     ///
     /// # Panics
     /// If `n` is zero.
     #[must_use]
     pub fn below(&mut self, n: u64) -> u64 {
         assert!(n > 0, "there is no number below zero");
-        // 2^64 mod n numbers at the low end are one too many.
+        // Rejecting the lowest 2^64 mod n values leaves a multiple of n.
         let surplus = n.wrapping_neg().checked_rem(n).expect("n is not zero");
         loop {
             let drawn = self.next_u64();

@@ -1,5 +1,6 @@
-//! The Merkle tree of RFC 6962, section 2.1. It uses SHA-256 and no context of ours, so that programs which know nothing of
-//! zipnet can check what is in it.
+//! The Merkle tree of RFC 6962, section 2.1, over a round's messages or an audit log's lines.
+//!
+//! It uses plain SHA-256 without a zipnet context, so that standard transparency log tools can verify its proofs.
 
 use alloc::vec::Vec;
 
@@ -8,17 +9,17 @@ use sha2::{Digest as _, Sha256};
 
 use crate::types::id::Digest;
 
-/// What stands for a list of entries.
+/// A tree head, which commits to a list of entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tree {
-    /// How many entries.
+    /// The number of entries.
     pub size: u64,
-    /// The hash of them all.
+    /// The Merkle root.
     pub root: Digest,
 }
 
 impl Tree {
-    /// The tree of these entries.
+    /// Computes the tree head of these entries.
     #[must_use]
     pub fn of<'a>(entries: impl IntoIterator<Item = &'a [u8]>) -> Self {
         let mut frontier = Frontier::default();
@@ -26,7 +27,7 @@ impl Tree {
         frontier.tree()
     }
 
-    /// Whether the path leads from this entry at this index to the root.
+    /// Verifies an inclusion proof: whether `path` leads from `entry` at `index` to the root.
     #[must_use]
     pub fn includes(&self, entry: &[u8], mut index: u64, path: &[Digest]) -> bool {
         let Some(mut last) = self.size.checked_sub(1).filter(|last| index <= *last) else { return false };
@@ -44,13 +45,13 @@ impl Tree {
 }
 
 impl Default for Tree {
-    /// Without entries.
+    /// The empty tree.
     fn default() -> Self {
         Self { size: 0, root: Digest(Sha256::digest([]).into()) }
     }
 }
 
-/// A tree that grows, without its entries.
+/// Computes a tree head incrementally, without storing the entries.
 #[derive(Clone, Debug, Default)]
 pub struct Frontier {
     size: u64,
@@ -59,7 +60,7 @@ pub struct Frontier {
 }
 
 impl Frontier {
-    /// Adds the [`leaf`] of an entry.
+    /// Appends an entry, given its [`leaf`] hash.
     pub fn push(&mut self, mut hash: Digest) {
         for _ in 0..self.size.trailing_ones() {
             hash = node(&self.roots.pop().expect("each bit of the size has a root"), &hash);
@@ -68,7 +69,7 @@ impl Frontier {
         self.size = self.size.saturating_add(1);
     }
 
-    /// The tree so far.
+    /// The tree head of the entries appended so far.
     #[must_use]
     pub fn tree(&self) -> Tree {
         let root = self.roots.iter().rev().copied().reduce(|right, left| node(&left, &right));
@@ -76,7 +77,7 @@ impl Frontier {
     }
 }
 
-/// For each entry, the siblings on its way to the root, the lowest first.
+/// Computes each entry's inclusion proof: the sibling hashes on its path to the root, lowest first.
 #[must_use]
 pub fn paths(entries: &[&[u8]]) -> Vec<Vec<Digest>> {
     let mut level: Vec<Digest> = entries.iter().copied().map(leaf).collect();
@@ -92,7 +93,7 @@ pub fn paths(entries: &[&[u8]]) -> Vec<Vec<Digest>> {
     ways.into_iter().map(|(_, path)| path).collect()
 }
 
-/// The hash of an entry.
+/// The leaf hash of an entry.
 #[must_use]
 pub fn leaf(entry: &[u8]) -> Digest {
     Digest(Sha256::new().chain_update([0]).chain_update(entry).finalize().into())

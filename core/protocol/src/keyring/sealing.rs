@@ -1,4 +1,6 @@
-//! How a client's keyring makes envelopes. Cover traffic draws a slot or a lot too, because drawing takes time.
+//! The client's part of the keyring, which seals envelopes.
+//!
+//! Cover traffic also draws a slot or a lot, so that timing does not reveal whether the client has a message.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -54,7 +56,8 @@ impl<C: Checks> Keyring<C> {
         Done::SealedCoded { envelope, entry }
     }
 
-    /// The pair keys with the header's servers. `None` if the round key is not that of the epoch.
+    /// The pair keys with the header's servers. `None` if the header is of another group, the round key is not that of
+    /// `epoch`, or a server's key has small order.
     fn roster_pairs(&mut self, header: &Header, epoch: Epoch) -> Option<Vec<PairKey>> {
         if self.group.is_some_and(|group| group != header.group) {
             return None;
@@ -69,7 +72,7 @@ impl<C: Checks> Keyring<C> {
             .with(&round.secret, group, servers, |shared, server| pair_key(shared, &own, server, &group))
     }
 
-    /// A uniformly random number below the bound.
+    /// Draws a uniform number below `bound`.
     fn draw(&mut self, bound: u64) -> u64 {
         if self.checks.enforce(Check::SlotDrawn) {
             self.slots.below(bound)
@@ -78,7 +81,7 @@ impl<C: Checks> Keyring<C> {
         }
     }
 
-    /// Signs a sealed vector. `heads` and `payload` are only for an observer.
+    /// Signs a sealed vector. `heads` and `payload` are used only by [`Checks::mixed`].
     fn envelope(
         &self,
         header: &Header,

@@ -1,9 +1,8 @@
-//! Attestation as far as the protocol is concerned: what a process shows of the platform that it runs on, how that is tied
-//! to one connection, and what is asked of whoever judges it.
+//! The platform-independent part of remote attestation: the evidence that a process presents, its binding to one
+//! connection, and the verifier's interface.
 //!
-//! A process draws a [`BootKey`] and has the platform put [`report_data`] into a quote: the quote then speaks for whoever
-//! has that key. On each connection the key signs the connection itself, so that [`Evidence`] is worth nothing elsewhere.
-//! Which quotes are good is for a [`Gate`] to say.
+//! A process generates a [`BootKey`] and has the platform include it in a quote's [`report_data`]. The key then signs
+//! each connection, so that [`Evidence`] cannot be replayed on another. A [`Gate`] decides which quotes are acceptable.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -19,19 +18,19 @@ use crate::signatures::countersign::Kind;
 use crate::types::id::{Digest, PeerId, Role, UniqueId};
 use crate::wire::message::{Boot, Bundle};
 
-/// The longest quote that is looked at. Real ones have about 5 KB.
+/// The size limit of a quote. Real quotes have about 5 KB.
 pub const QUOTE_BYTES_MAX: usize = 32 << 10;
 
-/// What stands before the quote: the boot key and its signature.
+/// The size of the boot key and its signature, which precede the quote.
 const HEAD: usize = 32 + 64;
 
-/// The longest evidence.
+/// The size limit of encoded [`Evidence`].
 pub const EVIDENCE_BYTES_MAX: usize = HEAD + QUOTE_BYTES_MAX;
 
-/// What a quote has to say of the process that it speaks for: `SHA-512("zipnet v1 report data" ‖ instance ‖ peer ‖ boot key)`.
+/// The value that a process's quote must carry: `SHA-512("zipnet v1 report data" ‖ instance ‖ peer ‖ boot key)`.
 ///
-/// The boot key is born in the trust domain and never leaves it. Without it in here, a quote would speak for whoever holds
-/// the node's secret, on any machine.
+/// The boot key is generated inside the trust domain and never leaves it. Without it, an attacker who has the node's
+/// secret could reuse the quote on any machine.
 #[must_use]
 pub fn report_data(instance: &UniqueId, peer: &PeerId, boot_key: &[u8; 32]) -> [u8; 64] {
     let mut hasher = Sha512::new();
@@ -42,22 +41,22 @@ pub fn report_data(instance: &UniqueId, peer: &PeerId, boot_key: &[u8; 32]) -> [
     hasher.finalize().into()
 }
 
-/// One end of a connection, as the other end sees it.
+/// The end of a connection that presents evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Prover<'a> {
-    /// The secret that both ends of this connection know, and nobody else.
+    /// The connection's exported keying material, which only its two ends know.
     pub exporter: &'a [u8; 32],
-    /// What it claims to be.
+    /// The role that the prover claims.
     pub role: Role,
-    /// Who it is.
+    /// The prover's identity.
     pub peer: &'a PeerId,
-    /// To whom it speaks.
+    /// The identity of the other end.
     pub verifier: &'a PeerId,
 }
 
 impl Prover<'_> {
-    /// What its boot key signs. The exporter alone would do for both ends, so that one could show the other its own
-    /// signature.
+    /// The digest that the prover's boot key signs. Both ends share the exporter, so the digest also covers the role
+    /// and the direction, which prevents reflection.
     #[must_use]
     pub fn digest(&self) -> Digest {
         let mut fields = Fields::new(Context::BootLink);
@@ -66,37 +65,37 @@ impl Prover<'_> {
     }
 }
 
-/// An ed25519 key that is born with a process, is never written, and ends with it.
+/// A per-process ed25519 key that exists only in memory.
 #[derive(Clone)]
 pub struct BootKey(SigningKey);
 
 impl BootKey {
-    /// From 32 random bytes.
+    /// Creates the key from 32 secret random bytes.
     #[must_use]
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self(SigningKey::from_bytes(seed))
     }
 
-    /// The public half.
+    /// The public key.
     #[must_use]
     pub fn public(&self) -> [u8; 32] {
         self.0.verifying_key().to_bytes()
     }
 
-    /// Its word for the round key of a bundle that is being made.
+    /// Signs the round key of a bundle that is being built.
     #[must_use]
     pub fn vouch(&self, bundle: &Bundle) -> Boot {
         let signature = Signature(self.0.sign(&bundle.boot_digest().0).to_bytes());
         Boot { key: self.public(), signature }
     }
 
-    /// Its countersignature, as `server`, of the value with the digest `covered`.
+    /// Countersigns, as `server`, the value with the digest `covered`.
     #[must_use]
     pub fn countersign(&self, kind: Kind, server: &PeerId, covered: &Digest) -> Signature {
         Signature(self.0.sign(&kind.digest(server, covered).0).to_bytes())
     }
 
-    /// Evidence for one connection. Without a quote it says that there is none yet.
+    /// Builds the evidence for one connection. `quote` is empty if the platform has not produced one yet.
     #[must_use]
     pub fn evidence(&self, connection: &Prover<'_>, quote: &[u8]) -> Evidence {
         let signature = Signature(self.0.sign(&connection.digest().0).to_bytes());
@@ -110,25 +109,26 @@ impl fmt::Debug for BootKey {
     }
 }
 
-/// What one end of a connection shows the other one of its platform.
+/// The attestation evidence that one end of a connection presents to the other.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Evidence {
-    /// The boot key of the process.
+    /// The process's public boot key.
     pub boot_key: [u8; 32],
-    /// By the boot key, over [`Prover::digest`].
+    /// The boot key's signature over [`Prover::digest`].
     pub signature: Signature,
-    /// Names the boot key in its [`report_data`]. Empty: the platform has not made one yet. At most [`QUOTE_BYTES_MAX`].
+    /// A quote whose [`report_data`] names the boot key. It has at most [`QUOTE_BYTES_MAX`] bytes, and is empty until
+    /// the platform has produced one.
     pub quote: Vec<u8>,
 }
 
 impl Evidence {
-    /// Boot key, signature and quote, one behind the other.
+    /// Concatenates the boot key, the signature and the quote.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         [&self.boot_key[..], &self.signature.0, &self.quote].concat()
     }
 
-    /// Reads what [`Self::encode`] writes. `None`: too short, or too long.
+    /// Parses the output of [`Self::encode`]. `None` if the bytes are too short or too long.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (boot_key, rest) = bytes.split_first_chunk()?;
@@ -137,7 +137,7 @@ impl Evidence {
         fits.then(|| Self { boot_key: *boot_key, signature: Signature(*signature), quote: quote.to_vec() })
     }
 
-    /// Whether the boot key has signed this connection.
+    /// Whether the boot key has signed this connection. The quote is not verified here.
     #[must_use]
     pub fn is_of(&self, connection: &Prover<'_>) -> bool {
         verify(&PeerId(self.boot_key), &connection.digest(), &self.signature)
@@ -145,76 +145,75 @@ impl Evidence {
 }
 
 impl fmt::Debug for Evidence {
-    /// Without the quote: it names the machine.
+    /// Omits the quote, because it identifies the machine.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Evidence(a quote of {} bytes)", self.quote.len())
     }
 }
 
-/// Says which quotes are good, by one release manifest and the collateral at hand. It does not change: when one of the two
-/// does, another gate takes its place.
+/// Verifies quotes against one release manifest and one set of collateral. A gate is immutable: when either changes,
+/// the node replaces the gate.
 pub trait Gate: fmt::Debug + Send + Sync {
-    /// Whether a quote admits the process with these [`report_data`]. Takes about a millisecond of a processor, so it is not
-    /// asked where others wait.
+    /// Verifies a quote for the process with this [`report_data`]. It takes about a millisecond of CPU time, so callers
+    /// keep it off latency-sensitive paths.
     ///
     /// # Errors
-    /// If not, with the first reason.
+    /// The first reason why the quote is unacceptable.
     fn judge(&self, quote: &[u8], report_data: &[u8; 64], clock: Clock) -> Result<Clearance, Rejection>;
 
-    /// What it judges by.
+    /// The versions of the manifest and collateral that this gate uses.
     fn edition(&self) -> Edition;
 }
 
-/// What time it is, in seconds since 1970.
+/// The time at which a quote is verified, in seconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clock {
-    /// By the clock of this machine, which its host may set as it likes.
+    /// The local clock, which the host controls.
     pub now: u64,
-    /// The newest date that this node has ever seen signed. No time before it is believed.
+    /// The latest signed date that this node has seen. An earlier `now` is rejected, which limits clock rollback.
     pub floor: u64,
 }
 
-/// How new the things are that a [`Gate`] judges by.
+/// The versions of a [`Gate`]'s manifest and collateral. Nodes remember them to detect a rollback.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Edition {
-    /// The newest date that is signed in them, in seconds since 1970.
+    /// The latest signed date in either, in seconds since 1970.
     pub newest: u64,
-    /// The number of the manifest by the key that signed it, and the date of the collateral by kind of platform. Names are
-    /// words without spaces. No number is ever followed by a lower one.
+    /// The manifest's number under a name for its signing key, and each collateral date under a name for its platform
+    /// type. Names contain no spaces. The number under a name must never decrease.
     pub numbers: BTreeMap<String, u64>,
 }
 
-/// What a quote that was admitted says of its process.
+/// The result of verifying an acceptable quote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clearance {
-    /// The label of the release that it runs.
+    /// The label of the release that the process runs.
     pub release: String,
-    /// The state of its platform, in Intel's words.
+    /// The platform's TCB status, as Intel names it.
     pub status: String,
-    /// The first second in which it is not admitted any more, since 1970.
+    /// The first second at which the quote is no longer acceptable, counted from 1970.
     pub until: u64,
-    /// What will be said from then on.
+    /// The rejection that applies from `until` on.
     pub then: Rejection,
-    /// What collateral says that is published already and not in force yet, if it admits the quote no more.
+    /// The rejection that Intel's early collateral, which is published but not yet in force, would cause.
     pub early: Option<Rejection>,
 }
 
-/// Why evidence is refused: a name, what was found, what is needed, and what helps. Short, without control characters, and
-/// without the quote, so that it can be shown.
+/// Why evidence was rejected. The texts are safe to display: short, without control characters, and without the quote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
-    /// The name; `docs/reference/attestation.md` has all of them.
+    /// The reason's name. `docs/reference/attestation.md` lists all of them.
     pub reason: &'static str,
-    /// What was found.
+    /// What the verifier found.
     pub have: String,
-    /// What is needed.
+    /// What the verifier requires.
     pub need: String,
-    /// What helps.
+    /// How an operator can fix it.
     pub remedy: &'static str,
 }
 
 impl Rejection {
-    /// What is told of a client. The rest may name the machine, and nobody should be able to tell a client by that.
+    /// Redacts `have` for a rejected client, because it could identify the client's machine.
     #[must_use]
     pub fn of_client(self) -> Self {
         Self { have: String::from("what is not told of clients"), ..self }
@@ -234,7 +233,7 @@ mod tests {
 
     use super::*;
 
-    /// Computed with Python's `hashlib`, from the rule above.
+    /// Computed with Python's `hashlib`, from the formula of [`report_data`].
     const KNOWN: &str = "442d3059b7ce30511ccdc96aff79a8ad3d4c01ac06963f41937a6799ec765fca7daeb7c1fd7210bff3854e595a1be8e03f21d70043205af94efb75ae99e2efff";
 
     const PROVER: Prover<'_> =

@@ -1,7 +1,7 @@
-//! A [`Tree`] as text that is signed: `c2sp.org/tlog-checkpoint` in a `c2sp.org/signed-note`.
+//! Signed [`Tree`] heads in a standard text format: `c2sp.org/tlog-checkpoint` inside a `c2sp.org/signed-note`.
 //!
-//! An identity signs two other kinds of things: digests, which have 32 bytes, and TLS handshakes, which begin with 64 spaces.
-//! A checkpoint is longer than a digest and begins with `zipnet/`, so no signature of one kind counts for another.
+//! An identity key also signs digests, which have 32 bytes, and TLS handshakes, which begin with 64 spaces. A
+//! checkpoint is longer than a digest and begins with `zipnet/`, so a signature of one kind is never valid for another.
 //!
 //! The crates `signed_note` and `tlog_tiles` need `std`, and would bring second versions of ed25519 and SHA-2.
 
@@ -20,22 +20,22 @@ use crate::crypto::key::{Identity, Signature};
 use crate::crypto::tree::Tree;
 use crate::types::id::{Digest, LogId, PeerId, Round, decode_hex};
 
-/// The number of ed25519 among the kinds of keys that sign notes.
+/// The signature type of ed25519 in a signed note.
 const ED25519: u8 = 1;
 
-/// The most signatures of a note: those of the largest roster, and as many of others.
+/// The limit on a note's signatures: the largest roster's, and as many again from other signers.
 const SIGNATURES_MAX: usize = 512;
 
-/// Says that some list of entries has this tree.
+/// A statement that a named list of entries has this tree head.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// Which list.
+    /// The list that the tree covers.
     pub origin: Origin,
-    /// What is in it.
+    /// The list's size and Merkle root.
     pub tree: Tree,
 }
 
-/// A list of entries.
+/// Identifies the list of entries that a checkpoint covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Origin {
     /// The messages of a round.
@@ -44,28 +44,28 @@ pub enum Origin {
         log: LogId,
         /// The round.
         round: Round,
-        /// Of the record.
+        /// The digest of the round's record.
         record: Digest,
     },
     /// The lines in a file of an audit log.
     Audit {
-        /// Who writes it.
+        /// The node that writes the audit log.
         node: PeerId,
-        /// Which of its processes.
+        /// Identifies the node's process.
         process: u64,
-        /// Which file of the process, from zero.
+        /// The index of the file among those of that process, from zero.
         file: u32,
     },
 }
 
 impl Checkpoint {
-    /// A signature over its text.
+    /// Signs the checkpoint's text.
     #[must_use]
     pub fn sign(&self, identity: &Identity) -> Signature {
         identity.sign_checkpoint(&self.to_string())
     }
 
-    /// Whether this is the peer's signature over its text.
+    /// Whether `signature` is the peer's signature over the checkpoint's text.
     #[must_use]
     pub fn is_signed(&self, peer: &PeerId, signature: &Signature, checks: &impl Checks) -> bool {
         checks.verify(peer, self.to_string().as_bytes(), signature)
@@ -88,7 +88,7 @@ impl Checkpoint {
             },
             _ => return None,
         };
-        // Signatures are checked against the one way to write it.
+        // Only the canonical text is accepted, because signatures are verified against the re-encoded checkpoint.
         Some(Self { origin, tree }).filter(|checkpoint| checkpoint.to_string() == text)
     }
 }
@@ -107,17 +107,17 @@ impl fmt::Display for Checkpoint {
     }
 }
 
-/// A checkpoint with signatures. It is written with `to_string` and read with `parse`, which verifies nothing.
+/// A signed note: a checkpoint with signatures. `to_string` writes it, and `parse` reads it without verifying it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Note {
-    /// What is signed.
+    /// The signed checkpoint.
     pub checkpoint: Checkpoint,
-    /// Who is said to have signed it. Signatures of keys that are no peers are left out when a note is read.
+    /// The claimed signers and their signatures. Parsing skips the signatures of keys that are not zipnet peers.
     pub signatures: Vec<(PeerId, Signature)>,
 }
 
 impl Note {
-    /// Whether the first signature in this peer's name is the peer's.
+    /// Whether the first signature in this peer's name is valid.
     #[must_use]
     pub fn is_signed_by(&self, peer: &PeerId) -> bool {
         let named = self.signatures.iter().find(|(signer, _)| signer == peer);
@@ -159,7 +159,7 @@ impl FromStr for Note {
     }
 }
 
-/// A peer's public key as other verifiers of notes want it.
+/// A peer's public key in the verifier key format of standard signed-note tools.
 #[must_use]
 pub fn verifier_key(peer: &PeerId) -> String {
     let key = STANDARD.encode([[ED25519].as_slice(), &peer.0].concat());
@@ -176,7 +176,7 @@ pub(crate) fn decode_hash(text: &str) -> Option<Digest> {
     STANDARD.decode(text).ok()?.try_into().ok().map(Digest)
 }
 
-/// A text lacks this.
+/// A parse error, which names what the text was expected to contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unreadable(pub(crate) &'static str);
 

@@ -1,8 +1,8 @@
 //! Boot-key countersignatures.
 //!
-//! The host of a TDX guest knows the guest's identity key, but not its boot key. The boot key that a header lists therefore
-//! also signs the server's header signature, its disclaimer and the round's record. Countersignatures travel outside the
-//! log, from servers through the aggregator to the clients that ask for them.
+//! The host of a TDX guest knows the guest's identity key, but not its boot key. The boot key that a header lists
+//! therefore also signs the server's header signature, its disclaimer and the round's record. Countersignatures travel
+//! outside the log, from servers through the aggregator to the clients that ask for them.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -27,7 +27,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// All kinds.
+    /// All kinds, in declaration order.
     pub const ALL: [Self; 3] = [Self::Header, Self::Disclaimer, Self::Record];
 
     /// The context under which it is signed.
@@ -63,7 +63,7 @@ pub struct Topic {
 pub struct Countersignatures {
     /// What they cover.
     pub topic: Topic,
-    /// Each with its server. At most [`SERVERS_MAX`](crate::wire::SERVERS_MAX).
+    /// The claimed signers and their signatures. At most [`SERVERS_MAX`](crate::wire::SERVERS_MAX).
     pub signatures: Vec<(PeerId, Signature)>,
 }
 
@@ -82,12 +82,13 @@ impl Countersignatures {
     }
 }
 
-/// What nodes exchange about countersignatures and relays. It travels as a frame, and only over `zipnet/2`.
+/// A message about countersignatures or relays. It travels as a link frame, and only over `zipnet/2`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exchange {
-    /// Server to aggregator: its own. Aggregator to client: those of the roster.
+    /// Server to aggregator: the server's own countersignatures. Aggregator to client: those of the roster.
     Signatures(Countersignatures),
-    /// Client to aggregator, aggregator to server. It also subscribes a client to all later ones on this link.
+    /// Client to aggregator, or aggregator to server: requests the countersignatures on a topic. It also subscribes a
+    /// client to all later topics on this link.
     Wanted(Topic),
     /// Client to relay: it wants to use the relay, and understands [its messages](crate::wire::relay).
     RelayWanted,
@@ -99,7 +100,7 @@ pub enum Exchange {
 }
 
 impl Exchange {
-    /// The stable name of its frame, as metrics spell it.
+    /// The frame's stable name, which metrics use.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {

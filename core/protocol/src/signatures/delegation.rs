@@ -1,4 +1,4 @@
-//! An aggregator's signed permission for a relay to collect envelopes.
+//! Validates a [`Delegation`], an aggregator's signed permission for a relay to collect envelopes.
 
 use crate::checks::Checks;
 use crate::crypto::digest::{Context, Fields};
@@ -8,7 +8,7 @@ use crate::types::id::{Digest, PeerId};
 use crate::wire::message::Header;
 pub use crate::wire::relay::Delegation;
 
-/// The most rounds that one delegation covers. Delegations cannot be revoked, so they expire.
+/// The maximum number of rounds that one delegation covers. Delegations cannot be revoked, so they must expire.
 pub const ROUNDS_MAX: u64 = 64;
 
 impl Delegation {

@@ -1,7 +1,8 @@
 //! The operators of an instance, and the signed statements in which they name their servers.
 //!
 //! A client or reader pins every server that a statement names. Only an operator's offline key can change those pins: a
-//! committee majority could otherwise vote out the only honest server, and a stolen server key could name its successor.
+//! committee majority could otherwise vote out the only honest server, and a stolen server key could name its
+//! successor.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -26,7 +27,7 @@ pub const ENTRIES_MAX: usize = 64;
 /// The longest address in a statement, in bytes.
 pub const ADDRESS_LEN_MAX: usize = 200;
 
-/// What an operator declares.
+/// The content of an operator's [`Statement`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Declaration {
     /// The name of the instance.
@@ -73,14 +74,14 @@ impl Declaration {
 pub struct Statement {
     /// The operator's offline public key.
     pub operator: PeerId,
-    /// What is signed.
+    /// The signed content.
     pub declares: Declaration,
-    /// By `operator`.
+    /// The operator's signature.
     pub signature: Signature,
 }
 
 impl Statement {
-    /// Whether its lists and texts are short enough to be sent.
+    /// Whether its lists and strings are within the limits of the wire format.
     #[must_use]
     pub fn within_limits(&self) -> bool {
         let Declaration { instance, servers, addresses, ended_logs, .. } = &self.declares;
@@ -93,7 +94,7 @@ impl Statement {
     /// Checks everything that does not depend on a descriptor.
     ///
     /// # Errors
-    /// The first problem.
+    /// The first check that fails.
     pub fn verify(&self, checks: &impl Checks) -> Result<(), Invalid> {
         if !self.within_limits() {
             Err(Invalid::TooLarge)
@@ -116,19 +117,19 @@ impl Statement {
 /// The servers that a client or reader requires in every roster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pins {
-    /// In ascending order.
+    /// All pinned servers, in ascending order.
     pub servers: Vec<PeerId>,
     /// Too few operators still name servers, so no roster is acceptable.
     pub suspended: bool,
     /// The servers of each operator that has not resigned.
     pub by_operator: Vec<BTreeSet<PeerId>>,
-    /// Those of the node's own settings.
+    /// The pins from the node's own settings.
     pub local: BTreeSet<PeerId>,
 }
 
 impl Pins {
-    /// Whether most operators have signed, each with most of its servers, and so have most local pins. A majority of all
-    /// pins is not enough, because one operator can name any number of servers.
+    /// Whether a majority of the operators has signed, each with a majority of its servers, and so has a majority of
+    /// the local pins. A majority of all pins is not enough, because one operator can name any number of servers.
     #[must_use]
     pub fn are_convinced(&self, has_signed: impl Fn(&PeerId) -> bool) -> bool {
         let agrees = |group: &&BTreeSet<PeerId>| {
@@ -179,13 +180,14 @@ impl Operators {
 
     /// Adopts a statement if it is newer than its operator's current one, and returns whether it was.
     ///
-    /// A node must store the result before it acts on it. Otherwise a replay after a restart restores a stolen identity.
+    /// A node must store the result before it acts on it. Otherwise a replay after a restart restores a stolen
+    /// identity.
     ///
     /// # Errors
-    /// If none of these operators made it for this instance. Nothing changes then.
+    /// If it is not a valid statement of one of these operators for this instance. Nothing changes then.
     pub fn update(&mut self, statement: Statement, checks: &impl Checks) -> Result<bool, Invalid> {
         let current = self.get(&statement.operator).ok_or(Invalid::UnknownOperator(statement.operator))?;
-        // Every peer echoes a new statement, and need not cost a verification.
+        // Every peer forwards an adopted statement, so skip verifying these copies.
         if *current == statement {
             return Ok(false);
         }
@@ -265,7 +267,7 @@ impl Operators {
     }
 }
 
-/// Why statements are rejected. A peer id is the key of the statement's operator.
+/// Why a statement or a set of statements is rejected. Each peer id is the key of the statement's operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invalid {
     /// The signature does not match.
@@ -290,7 +292,7 @@ pub enum Invalid {
 }
 
 impl Invalid {
-    /// The stable name, as metrics spell it.
+    /// The stable name that metrics use.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {

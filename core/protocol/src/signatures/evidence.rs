@@ -1,4 +1,5 @@
-//! What convicts a server, for somebody who has nothing else and believes nobody.
+//! Equivocation proofs, which show that a server signed two different records for one round. A third party can verify
+//! one without any other data or trust.
 
 use core::fmt;
 
@@ -6,27 +7,27 @@ use crate::checks::Strict;
 use crate::types::id::PeerId;
 use crate::wire::message::RecordSignature;
 
-/// One server's signatures under two records of one round. An honest server signs one record of each round, and nobody
-/// else can make its signature: such a pair is made by a server that lies, or by whoever has its key.
+/// One server's signatures over two different records of one round. An honest server signs at most one record per
+/// round, so a valid pair proves that the server is faulty or that its key is compromised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contradiction {
-    /// Under one record.
+    /// The signature over one record.
     pub one: RecordSignature,
-    /// Under another.
+    /// The signature over the conflicting record.
     pub other: RecordSignature,
 }
 
 impl Contradiction {
-    /// Whom it convicts, once it is verified.
+    /// The accused server. The accusation holds only if [`Self::verify`] succeeds.
     #[must_use]
     pub const fn server(&self) -> PeerId {
         self.one.server
     }
 
-    /// Whether it convicts anybody.
+    /// Verifies that the pair proves equivocation.
     ///
     /// # Errors
-    /// Why it does not.
+    /// The first check that fails.
     pub fn verify(&self) -> Result<(), NoEvidence> {
         let Self { one, other } = self;
         if one.server != other.server {
@@ -45,16 +46,16 @@ impl Contradiction {
     }
 }
 
-/// Why two signatures convict nobody.
+/// Why two signatures do not prove equivocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoEvidence {
-    /// They name two servers.
+    /// They name different servers.
     Servers,
-    /// They are of two rounds, or of two logs.
+    /// They are for different rounds or logs.
     Rounds,
-    /// They are under one record.
+    /// They cover the same checkpoint.
     SameRecord,
-    /// One of them is not the named server's.
+    /// At least one of them is invalid.
     BadSignature,
 }
 

@@ -1,4 +1,5 @@
-//! That a message is in a record, for somebody who has nothing but the servers' peer ids: `c2sp.org/tlog-proof`.
+//! Inclusion proofs for broadcast messages, in the format `c2sp.org/tlog-proof`. A third party needs only the servers'
+//! peer ids to verify one.
 
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
@@ -14,23 +15,23 @@ use crate::types::id::{Digest, LogId, PeerId, Round};
 
 const FORMAT: &str = "c2sp.org/tlog-proof@v1\n";
 
-/// Shows that a message was broadcast in a round. Every reader can make it, so it says nothing about the author.
+/// Proves that a message was broadcast in a round. Any reader can build it, so it reveals nothing about the author.
 ///
-/// It is written with `to_string` and read with `parse`. Believe none of it before [`InclusionProof::verify`].
+/// `to_string` writes it, and `parse` reads it. No field is trustworthy until [`InclusionProof::verify`] succeeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InclusionProof {
-    /// Its exact bytes in a coded instance; with slots, without trailing zeros.
+    /// The message: its exact bytes in a coded instance, and without trailing zeros in a slot instance.
     pub message: Vec<u8>,
-    /// Its place among the messages of the round.
+    /// The message's index in the round's message tree.
     pub index: u64,
-    /// From there to the root.
+    /// The sibling hashes on the path to the root, lowest first.
     pub path: Vec<Digest>,
-    /// What the servers have signed.
+    /// The round's checkpoint, with the servers' signatures.
     pub note: Note,
 }
 
 impl InclusionProof {
-    /// One for each message of a round.
+    /// Builds a proof for each message of a round.
     ///
     /// # Errors
     /// If these are not the messages of the checkpoint.
@@ -49,10 +50,11 @@ impl InclusionProof {
             .collect())
     }
 
-    /// Where the message was broadcast, by the word of every one of these servers.
+    /// Verifies that each of `servers` signed the checkpoint and that it includes the message. Returns the log and
+    /// round of the broadcast.
     ///
     /// # Errors
-    /// Why it does not show that.
+    /// The first check that fails.
     pub fn verify(&self, servers: &[PeerId]) -> Result<(LogId, Round), NoProof> {
         let Origin::Round { log, round, .. } = self.note.checkpoint.origin else {
             return Err(NoProof::NoRound);
@@ -101,16 +103,16 @@ impl FromStr for InclusionProof {
     }
 }
 
-/// Why it is not shown that a message was broadcast.
+/// Why an inclusion proof is invalid, or cannot be built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoProof {
-    /// The checkpoint is of something else than a round.
+    /// The checkpoint is not that of a round.
     NoRound,
-    /// No server was named, and anybody can make up keys.
+    /// No trusted server was given. The note's own signers prove nothing, because an attacker can generate keys.
     NoServers,
     /// This server has not signed the checkpoint.
     Unsigned(PeerId),
-    /// The checkpoint stands for other messages.
+    /// The checkpoint's tree does not match the message or messages.
     NotIncluded,
 }
 

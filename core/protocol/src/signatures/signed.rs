@@ -1,5 +1,8 @@
-//! Who has signed what is asked in one place, and the answer is a type: whoever holds a [`Verified`] message need not ask
-//! again. What of each message is signed stands in [`crate::signatures::signing`].
+//! Signature verification, with the result recorded in a type.
+//!
+//! Only this module can construct a [`Verified`] message, so code that receives one need not verify it again.
+//! [`SignedRecord`] collects the servers' signatures over a round's record. [`crate::signatures::signing`] defines
+//! which fields each signature covers.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -15,26 +18,26 @@ use crate::types::id::{Digest, PeerId};
 use crate::types::refused::Refused;
 use crate::wire::message::{Message, Record, RecordSignature};
 
-/// A message with a signature.
+/// A message that carries a signature over its digest.
 pub trait Signed {
-    /// What is signed: every field but the signature.
+    /// The digest that the signature covers: every other field, under the context of the message type.
     #[must_use]
     fn signed_digest(&self) -> Digest;
 
-    /// The signature, whoever made it.
+    /// The signature, unverified.
     #[must_use]
     fn signature(&self) -> &Signature;
 
-    /// Whether anybody may say this, whatever else is known.
+    /// Whether the message meets the validity rules that depend on no state. Verification checks this first.
     #[must_use]
     fn is_sound(&self, _: &impl Checks) -> bool {
         true
     }
 
-    /// The message, if this peer has signed it.
+    /// Verifies that the message is [sound](Self::is_sound), and that `signer` signed it.
     ///
     /// # Errors
-    /// [`Refused::BadSignature`] if not, or if the message is not sound.
+    /// [`Refused::BadSignature`] if either check fails.
     fn verified_by(&self, signer: &PeerId, checks: &impl Checks) -> Result<Verified<&Self>, Refused> {
         if !self.is_sound(checks) {
             return Err(Refused::BadSignature);
@@ -47,11 +50,11 @@ pub trait Signed {
 
 /// A signed message that names its signer.
 pub trait Attributed: Signed {
-    /// Who must have signed it.
+    /// The peer that the message names as its signer.
     #[must_use]
     fn signer(&self) -> &PeerId;
 
-    /// The message, if the peer that it names has signed it.
+    /// Verifies the message against the signer that it names. The caller must still check that this peer is authorized.
     ///
     /// # Errors
     /// As [`Signed::verified_by`].
@@ -61,18 +64,19 @@ pub trait Attributed: Signed {
 }
 
 impl RecordSignature {
-    /// The signature, if the server that it names has made it.
+    /// Verifies that the named server signed the [checkpoint](Self::checkpoint). The caller must still check that this
+    /// server is in the roster.
     ///
     /// # Errors
-    /// [`Refused::BadSignature`] if not.
+    /// [`Refused::BadSignature`] if the signature is invalid.
     pub fn verified(&self, checks: &impl Checks) -> Result<Verified<&Self>, Refused> {
         let good = self.checkpoint().is_signed(&self.server, &self.signature, checks);
         if good { Ok(Verified { message: self, digest: self.record }) } else { Err(Refused::BadSignature) }
     }
 }
 
-/// A message that its signer has signed. Only [`Signed::verified_by`] and [`RecordSignature::verified`] make one, and
-/// [`SignedRecord`] of what it has taken.
+/// A message whose signature is valid. It comes from [`Signed::verified_by`], from [`RecordSignature::verified`], or
+/// from the signatures that a [`SignedRecord`] has accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Verified<T> {
     message: T,
@@ -80,13 +84,14 @@ pub struct Verified<T> {
 }
 
 impl<T> Verified<T> {
-    /// What was signed. Other messages name some messages by it.
+    /// The signed digest, by which other messages can refer to this one. For a [`RecordSignature`], it is the digest of
+    /// the record.
     #[must_use]
     pub const fn digest(&self) -> Digest {
         self.digest
     }
 
-    /// The message alone.
+    /// Unwraps the message.
     #[must_use]
     pub fn into_inner(self) -> T {
         self.message
@@ -94,7 +99,7 @@ impl<T> Verified<T> {
 }
 
 impl<T: Clone> Verified<&T> {
-    /// The same, to be kept.
+    /// Clones the borrowed message, and keeps the proof of verification.
     #[must_use]
     pub fn cloned(self) -> Verified<T> {
         Verified { message: self.message.clone(), digest: self.digest }
@@ -109,30 +114,34 @@ impl<T> Deref for Verified<T> {
     }
 }
 
-/// A finalized round with the signatures it has so far, each verified: [`SignedRecord::add`] takes no others, and a peer's
-/// snapshot is examined before it is installed.
+/// A finalized round's record, with the signatures collected so far.
+///
+/// All of them are valid: [`SignedRecord::add`] verifies each one, and a peer's snapshot is validated before it is
+/// installed. Deserialization alone verifies nothing.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SignedRecord {
     /// The record.
     pub record: Arc<Record>,
-    /// Of the record.
+    /// The record's digest.
     pub digest: Digest,
-    /// By server.
+    /// At most one signature per server of the roster.
     pub(crate) signatures: BTreeMap<PeerId, RecordSignature>,
 }
 
 impl SignedRecord {
-    /// A record that nobody has signed yet.
+    /// Wraps a record that has no signatures yet.
     #[must_use]
     pub fn new(record: Arc<Record>) -> Self {
         Self { digest: record.digest(), record, signatures: BTreeMap::new() }
     }
 
-    /// Adds signatures, all or none: one that is not what it should be spoils the others. Whoever is honest has verified
-    /// what it hands on, so only a liar is refused by this, and nobody can have many verified for the sake of a good one.
+    /// Verifies and adds signatures, either all or none.
+    ///
+    /// An honest peer forwards only signatures that it has verified, so this rejects only a faulty one. It also limits
+    /// the cost of a message full of forgeries to one failed verification.
     ///
     /// # Errors
-    /// What is wrong with one of them.
+    /// If a signature is invalid or covers another record, or if its server is outside the roster or occurs twice.
     pub fn add(&mut self, signatures: &[RecordSignature], checks: &impl Checks) -> Result<(), Refused> {
         let mut added = BTreeMap::new();
         for signature in signatures {
@@ -153,7 +162,7 @@ impl SignedRecord {
         Ok(())
     }
 
-    /// Whether a signature says of itself that it is under this record.
+    /// Whether the signature claims to cover this record. It is not verified here.
     fn is_named_by(&self, signature: &RecordSignature) -> bool {
         signature.checkpoint() == self.checkpoint()
     }
@@ -163,14 +172,15 @@ impl SignedRecord {
         Checkpoint { origin: Origin::Round { log, round, record: self.digest }, tree: messages }
     }
 
-    /// What its servers sign, with the signatures that it has.
+    /// The record's checkpoint and its signatures, as a signed note that third parties can verify.
     #[must_use]
     pub fn note(&self) -> Note {
         let signatures = self.signatures.values().map(|signed| (signed.server, signed.signature)).collect();
         Note { checkpoint: self.checkpoint(), signatures }
     }
 
-    /// Whether every signature is of one of its servers, and says of itself that it is under this record.
+    /// Whether every signature is stored under its own server, which is in the roster, and claims to cover this record.
+    /// The signatures are not verified here.
     pub(crate) fn is_signed_by_its_own(&self) -> bool {
         self.signatures.iter().all(|(server, signature)| {
             signature.server == *server && self.record.servers.contains(server) && self.is_named_by(signature)
@@ -183,13 +193,13 @@ impl SignedRecord {
         self.signatures.contains_key(server)
     }
 
-    /// The signatures that it has, in the order of the servers.
+    /// The signatures so far, in ascending order of servers.
     #[must_use]
     pub fn signatures(&self) -> Vec<RecordSignature> {
         self.signatures.values().copied().collect()
     }
 
-    /// Those of these servers.
+    /// The signatures that these servers have made.
     pub(crate) fn signatures_of(&self, servers: &BTreeSet<PeerId>) -> Vec<Verified<RecordSignature>> {
         let theirs = self.signatures.values().filter(|signature| servers.contains(&signature.server));
         theirs.map(|signature| Verified { message: *signature, digest: self.digest }).collect()
@@ -207,14 +217,14 @@ impl SignedRecord {
         self.signatures.len() == self.record.servers.len()
     }
 
-    /// The record as it travels, with the signatures that it has.
+    /// Builds the [`Message::Record`] that carries the record and its signatures so far.
     #[must_use]
     pub fn message(&self) -> Message {
         Message::Record { record: Record::clone(&self.record), signatures: self.signatures() }
     }
 }
 
-/// Whether `some` are more than half of `all`.
+/// Whether `some` is more than half of `all`.
 #[must_use]
 pub const fn is_majority(some: usize, all: usize) -> bool {
     some > all / 2

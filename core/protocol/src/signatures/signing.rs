@@ -1,4 +1,7 @@
-//! What of each message is digested and signed, field by field, and who has to have signed it.
+//! Defines the digest of each message field by field, and which peer must sign it.
+//!
+//! Messages are destructured exhaustively, so adding a field without listing it here does not compile. Section 6 of
+//! `docs/protocol.md` is the specification.
 
 use core::fmt;
 
@@ -17,7 +20,7 @@ use crate::wire::message::{
 };
 use crate::wire::registry::refused_max;
 
-/// Where a message names its signer.
+/// Implements [`Attributed`] for each message, given the field that names its signer.
 macro_rules! attributed {
     ($($message:ident: $signer:ident,)*) => {
         $(impl Attributed for $message {
@@ -40,7 +43,7 @@ attributed! {
 }
 
 impl Bundle {
-    /// What the peer signs: every field but the signature.
+    /// The digest that the peer signs. It covers every field but the signature.
     #[must_use]
     pub fn digest(&self) -> Digest {
         let Self { peer, role, instance, epoch, round_key, floors, boot, signature: _ } = self;
@@ -57,13 +60,13 @@ impl Bundle {
         fields.digest()
     }
 
-    /// What the boot key of [`Boot`] signs: who uses this round key, as what and where.
+    /// The digest that the key in [`Boot`] signs. It binds the round key to the instance, role, peer and epoch.
     #[must_use]
     pub fn boot_digest(&self) -> Digest {
         boot_digest(&self.instance, self.role, self.epoch, &PadParty::from(self))
     }
 
-    /// The boot key that has signed the round key; `None` if none has.
+    /// Returns the boot key if its signature over the round key is valid. The caller must still check its attestation.
     #[must_use]
     pub fn boot_key(&self) -> Option<&[u8; 32]> {
         self.boot.as_ref()?.vouches(&self.boot_digest())
@@ -71,7 +74,7 @@ impl Bundle {
 }
 
 impl RosterServer {
-    /// The boot key that has signed the round key of this server of an instance; `None` if none has.
+    /// Like [`Bundle::boot_key`], for a server that a header of this instance lists.
     #[must_use]
     pub fn boot_key(&self, instance: &UniqueId) -> Option<&[u8; 32]> {
         let digest = boot_digest(instance, Role::Server, self.epoch, &PadParty::from(self));
@@ -107,7 +110,7 @@ impl Signed for Bundle {
         &self.signature
     }
 
-    /// It has floors exactly if it is a server's, and a round key that pads can be agreed on with.
+    /// Only a server's bundle has floors, and it must. The round key must not have small order.
     fn is_sound(&self, _: &impl Checks) -> bool {
         self.floors.is_some() == (self.role == Role::Server) && self.round_key.is_contributory()
     }
@@ -119,7 +122,7 @@ impl Header {
         self.servers.iter().map(|server| server.peer)
     }
 
-    /// The digest that names the header. Every pad of the round depends on it.
+    /// The digest that identifies the header. Every pad of the round is derived from it.
     #[must_use]
     pub fn digest(&self) -> Digest {
         let Self {
@@ -166,11 +169,11 @@ impl Signed for HeaderSignature {
 }
 
 impl LiveHeader {
-    /// Whether every server of the roster signed this header exactly once, in roster order. Returns the clients that
-    /// some server refuses.
+    /// Verifies that every server of the roster signed this header exactly once, in roster order, and within its
+    /// refusal quota. Returns the union of the clients that the servers refuse.
     ///
     /// # Errors
-    /// What is wrong, and with whom.
+    /// The first check that fails.
     pub fn verify(&self, checks: &impl Checks) -> Result<Bitmap, Invalid> {
         let Self { header, signatures } = self;
         if header.servers.is_empty() {
@@ -212,45 +215,45 @@ impl LiveHeader {
     }
 }
 
-/// Why a header with signatures is not live.
+/// Why [`LiveHeader::verify`] rejected a header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invalid {
-    /// No server is listed.
+    /// The roster is empty.
     EmptyRoster,
-    /// The servers are not in rising order of PeerId, each once.
+    /// The roster is not in strictly ascending order of peer ids.
     DisorderedRoster,
-    /// There is not one signature per server.
+    /// The number of signatures differs from the number of servers.
     SignatureCount {
-        /// Servers of the roster.
+        /// The size of the roster.
         servers: usize,
-        /// Signatures.
+        /// The number of signatures.
         signatures: usize,
     },
-    /// A signature is another server's than the roster has in this place.
+    /// A signature names a different server than the roster lists at its position.
     Signer {
-        /// By the roster.
+        /// The server in the roster.
         expected: PeerId,
-        /// By the signature.
+        /// The server that the signature names.
         signer: PeerId,
     },
-    /// A server signed another header.
+    /// A signature covers another log, round or header.
     OtherHeader {
-        /// Which.
+        /// The server that the signature names.
         server: PeerId,
     },
-    /// A server's refusals are over another client set.
+    /// A signature's bitmap of refused clients does not have the length of the header's client set.
     Refusals {
-        /// Which.
+        /// The server that the signature names.
         server: PeerId,
     },
-    /// A server refuses more clients than one server may.
+    /// A server refuses more clients than its quota allows.
     TooManyRefused {
-        /// Which.
+        /// The server that the signature names.
         server: PeerId,
     },
-    /// A signature does not verify.
+    /// A signature is invalid.
     Signature {
-        /// Whose.
+        /// The server that the signature names.
         server: PeerId,
     },
 }
@@ -291,7 +294,7 @@ impl<B: AsRef<[u8]>> Signed for Envelope<B> {
 }
 
 impl Aggregate {
-    /// What the aggregator signs and partials name: every field but the signature.
+    /// The digest that the aggregator signs and each partial names. It covers every field but the signature.
     #[must_use]
     pub fn digest(&self) -> Digest {
         let Self { log, round, header, participants, body, signature: _ } = self;
@@ -312,7 +315,7 @@ impl Signed for Aggregate {
 }
 
 impl Partial {
-    /// What the server signs: every field but the signature.
+    /// The digest that the server signs and the record names. It covers every field but the signature.
     #[must_use]
     pub fn digest(&self) -> Digest {
         let Self { log, round, header, aggregate, server, body, signature: _ } = self;
@@ -333,7 +336,7 @@ impl Signed for Partial {
 }
 
 impl Record {
-    /// The digest that the next record and all signatures name.
+    /// The digest that identifies the record. Its signatures and the next record name it.
     #[must_use]
     pub fn digest(&self) -> Digest {
         let Self {
@@ -365,8 +368,8 @@ impl Record {
 }
 
 impl RecordSignature {
-    /// What is signed. It is text instead of a digest, and the same for all servers, so that their signatures make a
-    /// [note](crate::signatures::checkpoint::Note).
+    /// The checkpoint that the server signs. It is signed as text and is the same for all servers, so their signatures
+    /// form a standard [signed note](crate::signatures::checkpoint::Note).
     #[must_use]
     pub const fn checkpoint(&self) -> Checkpoint {
         let Self { log, round, record, messages, server: _, signature: _ } = *self;
@@ -388,7 +391,7 @@ impl Signed for Disclaimer {
 }
 
 impl AnnouncedState {
-    /// The byte that stands for it in digests.
+    /// The byte that encodes this state in digests.
     #[must_use]
     pub const fn code(self) -> u8 {
         match self {
@@ -437,7 +440,7 @@ impl Signed for Approval {
         &self.signature
     }
 
-    /// The bundle is an aggregator's and stands on its own.
+    /// The approved bundle must be an aggregator's, and valid itself.
     fn is_sound(&self, checks: &impl Checks) -> bool {
         self.bundle.role == Role::Aggregator && self.bundle.verified(checks).is_ok()
     }

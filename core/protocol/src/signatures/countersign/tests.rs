@@ -1,4 +1,5 @@
-//! A requiring client and an aggregator, with servers whose hosts know their identity keys.
+//! Tests countersignatures at a client that requires them and at the aggregator, with servers whose hosts know their
+//! identity keys.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use alloc::collections::VecDeque;
@@ -102,7 +103,7 @@ impl Publisher {
         it
     }
 
-    /// Has sealed its message in round 1. Also returns the envelope's body.
+    /// Returns a client that has sealed its message in round 1, and the envelope's body.
     fn sealed(requires: bool) -> (Self, Vec<u8>) {
         let mut it = Self::new(requires);
         it.countersign(Kind::Header, &it.header_digests(), &[0, 1, 2]);

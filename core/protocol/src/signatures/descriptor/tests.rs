@@ -1,3 +1,5 @@
+//! Tests how operator statements are verified, and how they change a node's pins.
+
 use alloc::string::ToString;
 use alloc::vec;
 
