@@ -1,4 +1,4 @@
-//! How messages and commands become bytes: version, kind, then the fields in postcard's encoding.
+//! The wire format of messages and log commands: a version byte, a kind byte, then the fields in postcard's encoding.
 //!
 //! ```text
 //! ┌─────────┬──────┬────────────────┐
@@ -7,12 +7,11 @@
 //! └─────────┴──────┴────────────────┘
 //! ```
 //!
-//! A value has one encoding. What postcard would read as well is refused: a number with more bytes than it needs, or a set
-//! whose elements do not rise ([`is_canonical`]). So equal bytes and equal values are the same thing, for whoever compares
-//! hashes of the log or looks for what was said before.
+//! Each value has exactly one encoding. Decoding rejects other forms that postcard would accept, such as overlong
+//! integers and unsorted sets ([`is_canonical`]). Two values are therefore equal exactly if their bytes are.
 //!
-//! The kind is the number of the enum's variant in postcard's own encoding, which is one byte below 128; the functions
-//! `kind` and `command_kind` pin the numbers, so that a variant moved in the source breaks a test and not the network.
+//! The kind is postcard's variant index, which takes one byte below 128. [`kind`] and [`command_kind`] pin these
+//! numbers, so reordering the variants breaks a test instead of the network.
 
 pub mod broadcast;
 pub mod compact;
@@ -36,22 +35,23 @@ use crate::wire::message::{
 };
 use crate::wire::registry::{CLIENTS_MAX, PATH_MAX};
 
-/// The version of everything in this module and in [`crate::signatures::signing`]. Nodes of different versions refuse each other.
+/// The version of this encoding and of the digests in [`crate::signatures::signing`]. Nodes with different versions
+/// refuse each other.
 pub const WIRE_VERSION: u8 = 1;
 
-/// The longest message or command: 80 MiB, which is the longest vector and room for the rest.
+/// The size limit of a message or command: 80 MiB, which leaves room beside the longest vector.
 pub const MESSAGE_BYTES_MAX: usize = 80 << 20;
 
-/// The most servers of a roster, and so the most signatures of a header or record.
+/// The maximum size of a roster, which also limits the signatures of a header or record.
 pub const SERVERS_MAX: usize = 256;
 
 /// The kind of [`Message::Envelope`].
 const ENVELOPE: u8 = 5;
 
-/// Kinds of [`Message`] are below this.
+/// The number of [`Message`] kinds.
 const KINDS: u8 = 19;
 
-/// Kinds of [`Command`] are below this.
+/// The number of [`Command`] kinds.
 const COMMAND_KINDS: u8 = 13;
 
 /// Encodes a message.
@@ -60,12 +60,12 @@ pub fn encode(message: &Message) -> Arc<[u8]> {
     to_bytes(message, message_body(message)).into()
 }
 
-/// A live header as clients are shown it, encoded once for all of them: only the place is another for each.
+/// The part of a [`Message::LiveFor`] that is the same for all clients, encoded once. Only the registry proof differs.
 #[derive(Clone)]
 pub struct ShownHeader(Vec<u8>);
 
 impl ShownHeader {
-    /// Encodes what is the same for all.
+    /// Encodes the header and its signatures.
     #[must_use]
     pub fn new(live: &LiveHeader) -> Self {
         let message = Message::LiveFor { live: Box::new(live.clone()), place: None };
@@ -75,7 +75,7 @@ impl ShownHeader {
         Self(bytes)
     }
 
-    /// The [`Message::LiveFor`] of a client with this place, encoded.
+    /// Returns the encoded [`Message::LiveFor`] for the client with this registry proof.
     #[must_use]
     pub fn to(&self, place: Option<&Proof>) -> Arc<[u8]> {
         let mut bytes = Vec::with_capacity(self.0.len().saturating_add(1024));
@@ -100,8 +100,10 @@ pub fn decode(bytes: &[u8]) -> Result<Message, DecodeError> {
     Ok(message)
 }
 
-/// Decodes an envelope, whose vector stays where it is: what there is most of is read once, by whoever adds it up. `None`
-/// if the bytes are another message; for them there is [`decode`], which gives the same of these.
+/// Decodes an envelope without copying its vector, because envelopes are most of an aggregator's traffic.
+///
+/// Returns `None` if the bytes are not marked as an envelope of this version. Otherwise the result agrees with
+/// [`decode`].
 ///
 /// # Errors
 /// If the bytes are not exactly one envelope.
@@ -159,7 +161,7 @@ pub const fn kind(message: &Message) -> u8 {
     }
 }
 
-/// What a message is called in `docs/protocol.md`, in one word.
+/// The message's name in `docs/protocol.md`, hyphenated.
 #[must_use]
 pub const fn name(message: &Message) -> &'static str {
     match message {
@@ -205,36 +207,36 @@ pub const fn command_kind(command: &Command) -> u8 {
     }
 }
 
-/// Why bytes were refused.
+/// Why decoding failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DecodeError {
-    /// More than [`MESSAGE_BYTES_MAX`] bytes; nothing was decoded or allocated.
+    /// The input exceeds [`MESSAGE_BYTES_MAX`]. Nothing was decoded or allocated.
     TooLong {
-        /// How many.
+        /// The length of the input.
         bytes: usize,
     },
-    /// Fewer bytes than version and kind.
+    /// The input is too short for a version and a kind.
     Truncated,
-    /// Another version than [`WIRE_VERSION`].
+    /// The version is not [`WIRE_VERSION`].
     Version {
-        /// The sender's.
+        /// The sender's version.
         theirs: u8,
     },
-    /// No such kind in this version.
+    /// This version has no such kind.
     Kind {
         /// The kind byte.
         kind: u8,
     },
-    /// The fields are not what the kind says, end early, or are encoded in another way than the only one.
+    /// The fields do not match the kind, are truncated, or are not canonically encoded.
     Malformed,
-    /// Something stands behind the last field.
+    /// Bytes follow the last field.
     Trailing {
-        /// How many bytes.
+        /// The number of extra bytes.
         bytes: usize,
     },
-    /// A list is longer than it can honestly be.
+    /// A list exceeds its limit.
     Count {
-        /// Of what.
+        /// The name of the list's elements.
         what: &'static str,
     },
 }
@@ -256,7 +258,7 @@ impl fmt::Display for DecodeError {
 
 impl core::error::Error for DecodeError {}
 
-/// Encodes into a vector that is made in the right size at once: `body` is the length of the vectors inside.
+/// Encodes a value after the version byte. `body` estimates the size of its large fields, to avoid reallocation.
 fn to_bytes<T: Serialize>(value: &T, body: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(body.saturating_add(1024));
     bytes.push(WIRE_VERSION);
@@ -273,7 +275,7 @@ pub fn append<T: Serialize>(value: &T, bytes: Vec<u8>) -> Vec<u8> {
         .expect("a vector takes all bytes, and all types know their length")
 }
 
-/// The bytes so far.
+/// A postcard output that appends to a vector.
 struct Appending(Vec<u8>);
 
 impl Flavor for Appending {
@@ -300,7 +302,7 @@ fn from_bytes<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8], kinds: u8) ->
     fields(bytes, kinds).and_then(value)
 }
 
-/// What stands behind the version: the kind, which is below `kinds`, and the fields.
+/// Checks the length, the version, and that the kind is below `kinds`. Returns the bytes from the kind on.
 fn fields(bytes: &[u8], kinds: u8) -> Result<&[u8], DecodeError> {
     if bytes.len() > MESSAGE_BYTES_MAX {
         return Err(DecodeError::TooLong { bytes: bytes.len() });
@@ -316,10 +318,10 @@ fn fields(bytes: &[u8], kinds: u8) -> Result<&[u8], DecodeError> {
     }
 }
 
-/// What is encoded as exactly these bytes.
+/// Decodes a value, and requires `fields` to be exactly its canonical encoding.
 fn value<'a, T: Deserialize<'a> + Serialize>(fields: &'a [u8]) -> Result<T, DecodeError> {
-    // Allocation stays within a small multiple of the input: byte strings are copied from it after their length was
-    // compared with what is left, and lists grow as their elements, of more than thirty bytes each, are read.
+    // Allocation stays within a small multiple of the input. A byte string's length is checked against the remaining
+    // input before it is copied, and a list grows as its elements are read.
     let (value, rest) = postcard::take_from_bytes(fields).map_err(|_| DecodeError::Malformed)?;
     if !rest.is_empty() {
         return Err(DecodeError::Trailing { bytes: rest.len() });
@@ -327,14 +329,14 @@ fn value<'a, T: Deserialize<'a> + Serialize>(fields: &'a [u8]) -> Result<T, Deco
     if is_canonical(&value, fields) { Ok(value) } else { Err(DecodeError::Malformed) }
 }
 
-/// Whether postcard encodes the value as exactly these bytes. Allocates nothing: they are compared as they come. What the
-/// value has borrowed from them is not read again.
+/// Whether postcard encodes the value as exactly these bytes. It compares while encoding, without allocating, and skips
+/// slices that the value borrows from the same position in `bytes`.
 #[must_use]
 pub fn is_canonical<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
     postcard::serialize_with_flavor(value, Expected(bytes)).is_ok_and(|rest| rest.is_empty())
 }
 
-/// The bytes that must come next.
+/// A postcard output that compares with the remaining expected bytes instead of writing.
 struct Expected<'a>(&'a [u8]);
 
 impl<'a> Flavor for Expected<'a> {
@@ -396,7 +398,7 @@ fn command_body(command: &Command) -> usize {
     }
 }
 
-/// A client's bundle has at most 176 bytes, and 96 more with the word of a boot.
+/// A client's bundle has at most 176 bytes, and 96 more with a boot key and its signature.
 fn bundles_body(bundles: &[Bundle]) -> usize {
     let body = |bundle: &Bundle| if bundle.boot.is_some() { 272 } else { 176 };
     bundles.iter().map(body).fold(0, usize::saturating_add)
@@ -445,7 +447,7 @@ fn check_message(message: &Message) -> Result<(), DecodeError> {
         | Message::Declined { .. } => Ok(()),
         Message::Turnout(turnout) => {
             let reasons = turnout.declined.iter().map(|(reason, _)| reason);
-            // There is one order, and no list is longer than there are reasons.
+            // Strict order makes the encoding unique, and limits the list to the number of reasons.
             if reasons.is_sorted_by(|a, b| a < b) { Ok(()) } else { Err(DecodeError::Malformed) }
         }
     }

@@ -1,8 +1,8 @@
 //! The coded layout: messages of different lengths share one vector without collisions.
 //!
-//! A vector is a directory followed by a body of [`ROWS`] rows. The directory is a sketch of the writers' [`Entry`]s. Each
-//! entry determines the rows into which the pieces of its message are XORed, so the body is a linear system in the pieces.
-//! `docs/protocol-coded.md` is the specification.
+//! A vector is a directory followed by a body of [`ROWS`] rows. The directory is a sketch of the writers' [`Entry`]s.
+//! Each entry determines the rows into which the pieces of its message are XORed, so the body is a linear system in the
+//! pieces. `docs/protocol-coded.md` is the specification.
 
 mod field;
 mod polynomial;
@@ -35,7 +35,7 @@ pub const DIRECTORY_BYTES: usize = 1024;
 /// The most pieces that a vector delivers. The 16 spare rows make a system with several solutions rare.
 pub const PIECES_MAX: usize = 464;
 
-/// The most entries that a directory can be read with. It has one more sum, so that overflow is detected.
+/// The maximum number of entries that a directory can be decoded with. It has one spare sum, to detect overflow.
 pub const ENTRIES_MAX: usize = 127;
 
 /// The size of a message's tag.
@@ -58,7 +58,8 @@ impl Code {
     /// Validates the parameters.
     ///
     /// # Errors
-    /// If either is zero, a row exceeds [`ROW_BYTES_MAX`], or the longest message needs more than [`PIECES_MAX`] pieces.
+    /// If either is zero, a row exceeds [`ROW_BYTES_MAX`], or the longest message needs more than [`PIECES_MAX`]
+    /// pieces.
     pub const fn new(row_bytes: u32, max_message_bytes: u32) -> Result<Self, CodeError> {
         if row_bytes == 0 || row_bytes > ROW_BYTES_MAX {
             return Err(CodeError::RowBytes { row_bytes });
@@ -189,13 +190,14 @@ impl LotRange {
     }
 }
 
-/// XORs a message and its entry into `vector` if `mask` is `0xff`. With a mask of zero, it takes the same steps and changes
-/// nothing. The steps do not depend on the message's length either.
+/// XORs a message and its entry into `vector` if `mask` is `0xff`. With a mask of zero, it takes the same steps and
+/// changes nothing. The steps do not depend on the message's length either.
 ///
 /// `padded` is the message, whose length is the entry's, followed by zeros.
 ///
 /// # Panics
-/// Unless `padded` has [`Code::max_message_bytes`] bytes and `vector` has [`Code::vector_bytes`]. Both are the client's own.
+/// Unless `padded` has [`Code::max_message_bytes`] bytes and `vector` has [`Code::vector_bytes`]. Neither comes from a
+/// peer.
 pub fn write(code: &Code, header: &Digest, entry: Entry, padded: &[u8], mask: u8, vector: &mut [u8]) {
     assert_eq!(vector.len(), code.vector_bytes(), "a vector has a directory and all rows");
     encode(code, header, entry, padded, mask, |offset, bytes| {
@@ -219,8 +221,8 @@ fn encode(
         xor(offset, &sum.to_le_bytes());
     }
 
-    // The tag comes first, so no offset depends on the length. The pieces after the message's end are zero, and XORing them
-    // changes nothing.
+    // The tag comes first, so no offset depends on the length. The pieces after the message's end are zero, and XORing
+    // them changes nothing.
     let pieces = code.pieces_for(code.max_message_bytes);
     let mut content =
         Zeroizing::new(alloc::vec![0; pieces.saturating_mul(code.row_bytes)].into_boxed_slice());
@@ -234,7 +236,7 @@ fn encode(
     }
 }
 
-/// Covers the padded message, so that hashing takes the same time for every length.
+/// The tag covers the padded message, so that hashing takes the same time for every length.
 fn tag(header: &Digest, entry: Entry, padded: &[u8]) -> [u8; TAG_BYTES] {
     let key = Fields::new(Context::CodedTag).bytes(&header.0).u64(entry.0).key();
     let mut hasher = blake3::Hasher::new_keyed(&key);
@@ -261,8 +263,8 @@ pub enum Decoded {
     },
 }
 
-/// Decodes the sum of all clients' vectors. Deterministic, and bounded in time and memory for any input. A vector of the
-/// wrong size is [`Decoded::Garbled`].
+/// Decodes the sum of all clients' vectors. Deterministic, and bounded in time and memory for any input. A vector of
+/// the wrong size is [`Decoded::Garbled`].
 ///
 /// The vector is public, so this does not run in constant time.
 #[must_use]

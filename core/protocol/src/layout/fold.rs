@@ -1,4 +1,4 @@
-//! What the aggregator does: XOR.
+//! Folding: the XOR with which an aggregator or relay combines envelopes.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -7,7 +7,7 @@ use core::fmt;
 /// XORs `body` into `acc`.
 ///
 /// # Panics
-/// If the lengths differ. Lengths of what a peer sent are compared with the parameters before.
+/// If the lengths differ. The caller must first check the length of a vector that came from a peer.
 #[inline]
 pub fn xor_into(acc: &mut [u8], body: &[u8]) {
     assert_eq!(acc.len(), body.len(), "only vectors of one length are combined");
@@ -23,7 +23,7 @@ pub struct Fold {
 }
 
 impl Fold {
-    /// Of no vectors of `bytes` bytes.
+    /// Starts with a zero vector of `bytes` bytes.
     #[must_use]
     pub fn new(bytes: usize) -> Self {
         Self { acc: vec![0; bytes] }
@@ -32,7 +32,7 @@ impl Fold {
     /// Adds a vector.
     ///
     /// # Errors
-    /// If it has another length; nothing is changed then.
+    /// If its length differs. The fold is then unchanged.
     pub fn add(&mut self, body: &[u8]) -> Result<(), WrongLength> {
         if body.len() != self.acc.len() {
             return Err(WrongLength { expected: self.acc.len(), found: body.len() });
@@ -47,7 +47,7 @@ impl Fold {
         &self.acc
     }
 
-    /// The XOR.
+    /// Returns the XOR of all added vectors.
     #[must_use]
     pub fn into_body(self) -> Vec<u8> {
         self.acc
@@ -63,9 +63,9 @@ impl fmt::Debug for Fold {
 /// A vector does not fit the round's parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrongLength {
-    /// By the parameters.
+    /// The length that the parameters require.
     pub expected: usize,
-    /// Of the vector.
+    /// The vector's length.
     pub found: usize,
 }
 

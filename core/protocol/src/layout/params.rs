@@ -1,4 +1,4 @@
-//! The shape of a round's vector.
+//! The round parameters, which fix the layout and size of the vector. All nodes of an instance must agree on them.
 
 use core::fmt;
 
@@ -8,7 +8,7 @@ use crate::types::id::Digest;
 
 mod encoding;
 
-/// How messages are placed in the vector. An instance keeps its layout for life.
+/// How messages are placed in the vector. An instance cannot change its layout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Layout {
     /// Each message takes a random slot: [`crate::layout::slot`].
@@ -19,7 +19,7 @@ pub enum Layout {
 }
 
 impl Layout {
-    /// All of them, the default first.
+    /// All layouts, the default first.
     pub const ALL: [Self; 2] = [Self::Slots, Self::Coded];
 
     /// The stable name.
@@ -49,7 +49,7 @@ impl core::str::FromStr for Layout {
 
 /// The layout and the size of the broadcast vector. Checked at construction.
 ///
-/// For the coded layout, the accessors that speak of slots describe its rows.
+/// For the coded layout, the slot accessors describe its rows.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RoundParams {
     num_slots: u32,
@@ -65,7 +65,7 @@ impl RoundParams {
     /// 64 slots of 256 bytes with tags of 16 bytes: a vector of 16 KiB, payloads of 240 bytes.
     pub const DEFAULT: Self = Self { num_slots: 64, slot_bytes: 256, tag_len: 16, code: None };
 
-    /// Checks and makes parameters.
+    /// Validates the parameters of the slot layout.
     ///
     /// # Errors
     /// If a number is zero, the tag does not leave room for a payload or is longer than a blake3 hash (32 bytes), or
@@ -85,7 +85,7 @@ impl RoundParams {
         }
     }
 
-    /// The coded layout.
+    /// The parameters for the coded layout with this code.
     #[must_use]
     #[expect(clippy::as_conversions, reason = "constant, and all three are small")]
     pub const fn coded(code: Code) -> Self {
@@ -120,20 +120,20 @@ impl RoundParams {
         }
     }
 
-    /// Number of slots.
+    /// The number of slots.
     #[must_use]
     pub const fn num_slots(&self) -> u32 {
         self.num_slots
     }
 
-    /// Bytes of one slot: payload and tag.
+    /// The size of a slot, including its tag.
     #[must_use]
     #[expect(clippy::as_conversions, reason = "constant, and a usize has at least 32 bits here")]
     pub const fn slot_bytes(&self) -> usize {
         self.slot_bytes as usize
     }
 
-    /// Bytes of the tag at the end of a slot.
+    /// The size of the tag at the end of a slot.
     #[must_use]
     #[expect(clippy::as_conversions, reason = "constant, and a usize has at least 32 bits here")]
     pub const fn tag_len(&self) -> usize {
@@ -149,7 +149,7 @@ impl RoundParams {
         }
     }
 
-    /// Bytes of the whole vector.
+    /// The size of the whole vector.
     #[must_use]
     #[expect(clippy::as_conversions, reason = "constant, and a usize has at least 32 bits here")]
     pub const fn vector_bytes(&self) -> usize {
@@ -176,8 +176,8 @@ impl fmt::Debug for RoundParams {
 }
 
 impl Fields {
-    /// Number of slots, bytes of a slot and bytes of a tag, four bytes each. For the coded layout: zero, bytes of a row and
-    /// bytes of the longest message.
+    /// Appends `num_slots`, `slot_bytes` and `tag_len` as four bytes each. The coded layout has zero, `row_bytes` and
+    /// `max_message_bytes` in their place.
     pub fn params(&mut self, value: &RoundParams) -> &mut Self {
         let [first, second, third] = value.numbers();
         self.u32(first).u32(second).u32(third)
@@ -197,16 +197,16 @@ pub enum ParamsError {
     Zero,
     /// The tag leaves no payload, or is longer than 32 bytes.
     Tag {
-        /// Asked for.
+        /// The requested tag size.
         tag_len: u32,
-        /// Must be larger.
+        /// The requested slot size.
         slot_bytes: u32,
     },
     /// The vector would be longer than [`VECTOR_BYTES_MAX`].
     TooLarge {
-        /// Asked for.
+        /// The requested number of slots.
         num_slots: u32,
-        /// Asked for.
+        /// The requested slot size.
         slot_bytes: u32,
     },
 }
@@ -229,9 +229,8 @@ impl fmt::Display for ParamsError {
 
 impl core::error::Error for ParamsError {}
 
-/// What two nodes must share to replicate one machine: the wire version, the version of the committee machine and the
-/// round parameters. Nothing else is in it, so that floors and accepted measurements change by a rolling restart and a
-/// renamed type forks nobody.
+/// Digests what servers must share to replicate one state machine: the wire version, the machine version and the round
+/// parameters. It excludes floors, accepted measurements and type names, so these can change in a rolling restart.
 #[must_use]
 pub fn machine_signature(wire_version: u8, machine_version: u32, params: &RoundParams) -> Digest {
     let mut fields = Fields::new(Context::MachineSignature);

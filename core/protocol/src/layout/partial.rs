@@ -1,4 +1,5 @@
-//! What servers do: each XORs its pads with the participants, and all of them together open the round.
+//! Unblinding: each server XORs its pads with the participants into a partial. Together, all partials remove the pads
+//! from the aggregate.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -8,8 +9,8 @@ use crate::layout::fold::xor_into;
 use crate::layout::params::RoundParams;
 use crate::types::id::Digest;
 
-/// The body of a server's partial: the XOR of its pads with every participant. `seen` is shown the body before the first
-/// pad and after each.
+/// Computes the body of a server's partial: the XOR of its pads with every participant. `seen` is called with the body
+/// before the first pad and after each one.
 pub fn partial_body<'a>(
     params: &RoundParams,
     header: &Digest,
@@ -25,10 +26,10 @@ pub fn partial_body<'a>(
     body
 }
 
-/// The broadcast: aggregate XOR all partials.
+/// Computes the broadcast: the aggregate XOR all partials.
 ///
 /// # Panics
-/// If the lengths differ. The committee has compared them with the parameters when it applied each.
+/// If the lengths differ. The committee checks each length when it applies the command.
 pub fn finalise<'a>(aggregate: &[u8], partials: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
     let mut broadcast = aggregate.to_vec();
     for partial in partials {

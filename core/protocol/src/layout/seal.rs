@@ -1,4 +1,4 @@
-//! What a client sends: its message, or nothing, under one pad per server.
+//! Sealing: a client masks its message, or a zero vector for cover traffic, with one pad per server.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -9,12 +9,13 @@ use crate::layout::params::RoundParams;
 use crate::layout::slot::SlotLayout;
 use crate::types::id::Digest;
 
-/// Makes the body of an envelope. `pairs` are the pair keys with every server of the header's roster, each once. Cover
-/// traffic takes the same steps with a payload that is masked to nothing, so that neither the bytes nor the time that
-/// they took tell it from a message. `seen` is shown the body before the first pad and after each.
+/// Builds the body of an envelope. `pairs` must have exactly one pair key for each server of the header's roster.
+///
+/// Cover traffic takes the same steps with the payload masked to zero, so neither its bytes nor its timing distinguish
+/// it from a message. `seen` is called with the body before the first pad and after each one.
 ///
 /// # Panics
-/// If slot or payload do not fit the parameters. They are the client's own.
+/// If the slot or payload does not fit the parameters. Neither comes from a peer.
 pub fn seal<'a>(
     params: &RoundParams,
     header: &Digest,
@@ -29,10 +30,10 @@ pub fn seal<'a>(
     blind(body, header, pairs, seen)
 }
 
-/// As [`seal`], for the coded layout. `padded` is the message, filled with zeros to the longest length.
+/// Like [`seal`], for the coded layout. `padded` is the message, padded with zeros to the maximum length.
 ///
 /// # Panics
-/// If the entry or the message does not fit the code. They are the client's own.
+/// If the entry or the message does not fit the code. Neither comes from a peer.
 pub fn seal_coded<'a>(
     code: &Code,
     header: &Digest,

@@ -1,4 +1,7 @@
-//! Slots: how a payload stands in the broadcast vector, and how it is found there again.
+//! The slot layout: a client writes its payload and a tag into one fixed-size slot of the vector.
+//!
+//! Readers detect collisions by the tag. It involves no secret, so it does not authenticate the sender. Section 4 of
+//! `docs/protocol.md` is the specification.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -16,29 +19,29 @@ use crate::types::id::Digest;
 /// What a slot of a broadcast holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlotContent<'a> {
-    /// All bytes are zero: nobody wrote.
+    /// All bytes are zero: no client wrote, or two equal payloads cancelled.
     Empty,
-    /// The payload of exactly one client.
+    /// A payload whose tag matches.
     Message(&'a [u8]),
-    /// The tag does not fit: two clients wrote, or one wrote garbage. Counted and dropped.
+    /// The tag does not match, because messages collided or a client wrote garbage. Readers count and drop the slot.
     Garbled,
 }
 
-/// What a client writes into a slot, filled with zeros to the length of a payload. Wiped when it is dropped, and never
-/// printed: who wrote it is what the protocol hides.
+/// A client's message, padded with zeros to the payload size. It is wiped on drop and never printed, because that would
+/// link it to its author.
 #[derive(Clone)]
 pub struct Payload(Vec<u8>);
 
-/// The length of the text follows its padded bytes, so that it is wiped and compared with them.
+/// The unpadded length is stored after the padded bytes, so that it is wiped and compared with them.
 const LENGTH_BYTES: usize = size_of::<usize>();
 
 secret!(Payload);
 
 impl Payload {
-    /// Fills a text with zeros, so that its length does not tell who wrote it.
+    /// Pads a message with zeros, so that its length does not identify the sender.
     ///
     /// # Errors
-    /// If it is longer than a payload.
+    /// If the message exceeds [`RoundParams::payload_bytes`].
     pub fn new(text: &[u8], params: &RoundParams) -> Result<Self, PayloadTooLong> {
         if text.len() > params.payload_bytes() {
             return Err(PayloadTooLong { bytes: text.len(), payload_bytes: params.payload_bytes() });
@@ -50,13 +53,13 @@ impl Payload {
         Ok(payload)
     }
 
-    /// What goes the way of a payload where there is none.
+    /// An all-zero payload, with which cover traffic takes the same code path as a message.
     #[must_use]
     pub fn blank(params: &RoundParams) -> Self {
         Self(alloc::vec![0; params.payload_bytes().saturating_add(LENGTH_BYTES)])
     }
 
-    /// Exactly [`RoundParams::payload_bytes`] bytes.
+    /// The padded message: exactly [`RoundParams::payload_bytes`] bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         self.parts().0
@@ -73,8 +76,8 @@ impl Payload {
     }
 }
 
-/// The tag of a payload: bound to the header and the slot, so that it is worth nothing elsewhere. The first
-/// [`RoundParams::tag_len`] bytes are used.
+/// Computes a payload's tag, which is valid only for this header and slot. A slot stores its first
+/// [`RoundParams::tag_len`] bytes.
 #[must_use]
 pub fn tag(header: &Digest, slot: u32, payload: &[u8]) -> [u8; 32] {
     let key = Fields::new(Context::SlotTag).bytes(&header.0).u32(slot).digest();
@@ -84,8 +87,7 @@ pub fn tag(header: &Digest, slot: u32, payload: &[u8]) -> [u8; 32] {
     tag
 }
 
-/// Where payloads stand in the vector of one round: in slots of equal size, each a payload followed by its [`tag`].
-/// Sealing and reading both go through this type.
+/// The slots of one round's vector, each a payload followed by its [`tag`]. Sealing and reading both use this type.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SlotLayout {
     params: RoundParams,
@@ -119,7 +121,7 @@ impl SlotLayout {
         let Self { params, header } = self;
         let slots = if params.code().is_none() { params.num_slots() } else { 0 };
         (0..slots).zip(broadcast.chunks_exact(params.slot_bytes())).map(move |(slot, content)| {
-            // Without a branch for each byte, many are looked at in one step.
+            // No early exit, so that the compiler vectorizes the loop.
             if content.iter().fold(0, |bits, byte| bits | byte) == 0 {
                 return SlotContent::Empty;
             }
@@ -151,11 +153,11 @@ impl SlotLayout {
     }
 }
 
-/// XORs a payload with its tag into a slot of the vector; every byte of both is masked by `mask`, so that with a mask of
-/// zero the same is done and nothing is written.
+/// XORs a payload and its tag into a slot of the vector, after ANDing each byte with `mask`. With a mask of zero, it
+/// takes the same steps and changes nothing.
 ///
 /// # Panics
-/// If slot, payload or vector do not fit the parameters. They are the client's own.
+/// If the slot, payload or vector does not fit the parameters. None of them comes from a peer.
 pub fn write_slot(
     params: &RoundParams,
     header: &Digest,
@@ -167,9 +169,9 @@ pub fn write_slot(
     SlotLayout::new(params, header).write(slot, payload, mask, vector);
 }
 
-/// The slots of a broadcast, in order. A broadcast of another length than the parameters say gives only the slots that
-/// are whole; whoever takes one from a peer compares the length first. The coded layout has no slots:
-/// [`crate::wire::broadcast::Contents`] reads both layouts.
+/// The slots of a broadcast, in order. Only complete slots are returned, so the caller must first check the length of a
+/// broadcast that came from a peer. The coded layout has no slots; [`crate::wire::broadcast::Contents`] reads both
+/// layouts.
 pub fn read_slots<'a>(
     params: &RoundParams,
     header: &Digest,
@@ -178,13 +180,13 @@ pub fn read_slots<'a>(
     SlotLayout::new(params, header).read(broadcast)
 }
 
-/// The tree of the messages in a broadcast: each [`trimmed`], in the order of the slots.
+/// The Merkle tree of a broadcast's [`trimmed`] messages, in slot order.
 #[must_use]
 pub fn message_tree(params: &RoundParams, header: &Digest, broadcast: &[u8]) -> Tree {
     SlotLayout::new(params, header).message_tree(broadcast)
 }
 
-/// A payload that was broadcast, without the zeros at its end.
+/// Strips the trailing zeros from a broadcast payload.
 #[must_use]
 pub fn trimmed(mut payload: &[u8]) -> &[u8] {
     while let [rest @ .., 0] = payload {
@@ -193,27 +195,27 @@ pub fn trimmed(mut payload: &[u8]) -> &[u8] {
     payload
 }
 
-/// Whether this payload stands in this slot of a broadcast. It takes the same time wherever the slot is and whatever is in
-/// it. `false` if the broadcast has no such slot.
+/// Whether this slot of a broadcast holds this payload. The running time depends on neither the slot nor its content.
+/// `false` if the broadcast has no such slot.
 #[must_use]
 pub fn holds(params: &RoundParams, header: &Digest, slot: u32, payload: &[u8], broadcast: &[u8]) -> bool {
     SlotLayout::new(params, header).holds(slot, payload, broadcast)
 }
 
-/// Fills a text with zeros up to the length of a payload, so that its length does not tell who wrote it.
+/// Like [`Payload::new`], but returns the padded bytes in a plain vector, which is not wiped.
 ///
 /// # Errors
-/// If it is longer than a payload.
+/// If the message exceeds [`RoundParams::payload_bytes`].
 pub fn pad_payload(text: &[u8], params: &RoundParams) -> Result<Vec<u8>, PayloadTooLong> {
     Payload::new(text, params).map(|payload| payload.as_bytes().to_vec())
 }
 
-/// A text does not fit into a slot.
+/// A message exceeds the payload size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadTooLong {
-    /// Bytes of the text.
+    /// The message's length.
     pub bytes: usize,
-    /// Bytes of a payload.
+    /// The maximum length.
     pub payload_bytes: usize,
 }
 

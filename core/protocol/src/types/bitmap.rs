@@ -1,15 +1,15 @@
-//! A set of places in a list: participants, or refused clients, over the client set of a header.
+//! A set of places (indices) in a header's client set, such as a round's participants or its refused clients.
 
 use alloc::vec::Vec;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The most places of a set: one for each client of a log.
+/// The maximum length of a decoded bitmap, which is also the maximum number of clients in a log.
 pub const PLACES_MAX: u32 = 1 << 18;
 
-/// One bit per place. The bit of place `i` is bit `i mod 8` (lowest first) of byte `i / 8`. Bytes behind the last one that has a
-/// bit are left out, so that a set of which nothing is known takes no room, however long the list is.
+/// One bit per place: place `i` is bit `i mod 8` (least significant first) of byte `i / 8`. Trailing zero bytes are not
+/// stored, so an empty set takes no space, whatever its length.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(try_from = "RawBitmap", into = "RawBitmap")]
 pub struct Bitmap {
@@ -18,13 +18,13 @@ pub struct Bitmap {
 }
 
 impl Bitmap {
-    /// No bit of `len` set.
+    /// An empty set over `len` places.
     #[must_use]
     pub fn new(len: u32) -> Self {
         Self { len, bytes: Vec::new() }
     }
 
-    /// The given places of `len` set; `None` if one of them is not below `len`.
+    /// The set of these places. `None` if one of them is not below `len`.
     #[must_use]
     pub fn from_ones(len: u32, ones: impl IntoIterator<Item = u32>) -> Option<Self> {
         let mut bitmap = Self::new(len);
@@ -37,7 +37,7 @@ impl Bitmap {
         Some(bitmap)
     }
 
-    /// How many places there are.
+    /// The number of places, set or not.
     #[must_use]
     pub const fn len(&self) -> u32 {
         self.len
@@ -49,13 +49,13 @@ impl Bitmap {
         self.bytes.is_empty()
     }
 
-    /// The bits, eight to a byte, up to the last byte that is not zero.
+    /// The stored bytes, without trailing zeros.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// How many zero bytes are left out behind [`Self::as_bytes`].
+    /// The number of zero bytes that are omitted after [`Self::as_bytes`].
     #[must_use]
     pub fn omitted(&self) -> usize {
         bytes_for(self.len).saturating_sub(self.bytes.len())
@@ -64,7 +64,7 @@ impl Bitmap {
     /// Sets the bit of a place.
     ///
     /// # Panics
-    /// If the place is not below [`Self::len`]. Places come from one's own registry, not from a peer.
+    /// If the place is not below [`Self::len`]. Places must come from the node's own registry, not from a peer.
     pub fn set(&mut self, place: u32) {
         assert!(place < self.len, "place {place} is outside a bitmap of {}", self.len);
         let (byte, mask) = position(place);
@@ -74,20 +74,20 @@ impl Bitmap {
         self.bytes[byte] |= mask;
     }
 
-    /// Whether the bit of a place is set; false outside.
+    /// Whether the bit of a place is set. False if the place is out of range.
     #[must_use]
     pub fn get(&self, place: u32) -> bool {
         let (byte, mask) = position(place);
         self.bytes.get(byte).is_some_and(|bits| bits & mask != 0)
     }
 
-    /// How many bits are set.
+    /// The number of set bits.
     #[must_use]
     pub fn count_ones(&self) -> u32 {
         self.bytes.iter().map(|byte| byte.count_ones()).sum()
     }
 
-    /// The set places, rising.
+    /// The set places, in ascending order.
     pub fn iter_ones(&self) -> impl Iterator<Item = u32> + '_ {
         (0u32..).step_by(8).zip(&self.bytes).flat_map(|(first, byte)| {
             (0u32..8).filter(move |bit| (byte >> bit) & 1 == 1).map(move |bit| first | bit)
@@ -97,7 +97,7 @@ impl Bitmap {
     /// Adds the set places of another bitmap.
     ///
     /// # Panics
-    /// If the lengths differ. Whoever has a bitmap from a peer compares its length with the client set's first.
+    /// If the lengths differ. The caller must first check the length of a bitmap that came from a peer.
     pub fn union_with(&mut self, other: &Self) {
         assert_eq!(self.len, other.len, "only bitmaps over one list are combined");
         if self.bytes.len() < other.bytes.len() {
@@ -116,15 +116,15 @@ impl Bitmap {
             && self.bytes.iter().zip(&other.bytes).all(|(this, that)| this & !that == 0)
     }
 
-    /// Whether both have the same length and no set place in common. Bitmaps of different lengths are about different
-    /// lists: for them the answer is no.
+    /// Whether both have the same length and no set place in common. Different lengths mean different client sets,
+    /// which cannot be compared.
     #[must_use]
     pub fn is_disjoint(&self, other: &Self) -> bool {
         self.len == other.len && self.bytes.iter().zip(&other.bytes).all(|(this, that)| this & that == 0)
     }
 }
 
-/// The number of places as an index; every platform that this crate runs on has at least 32 bits.
+/// Converts to `usize`, which has at least 32 bits on every supported platform.
 pub(crate) fn index(place: u32) -> usize {
     usize::try_from(place).expect("a usize has at least 32 bits")
 }
@@ -178,7 +178,7 @@ impl TryFrom<RawBitmap> for Bitmap {
     }
 }
 
-/// Why a bitmap was refused at decoding.
+/// Why a decoded bitmap is invalid or not canonical.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BitmapError {
     Bytes { len: u32, bytes: usize },

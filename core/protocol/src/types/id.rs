@@ -1,4 +1,4 @@
-//! Identifiers: fixed 32-byte values and the counters of the protocol, each with a type of its own.
+//! The protocol's 32-byte identifiers and its counters. Each has its own type, so that they cannot be confused.
 
 use alloc::string::String;
 use core::cmp::Ordering;
@@ -29,7 +29,7 @@ macro_rules! identifier {
 
         impl Serialize for $name {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                // On the wire the bytes, in what people read the digits.
+                // Binary formats get the bytes, and text formats the hexadecimal digits.
                 if serializer.is_human_readable() {
                     serializer.collect_str(self)
                 } else {
@@ -55,7 +55,7 @@ macro_rules! identifier {
                 &self.0
             }
 
-            /// The first ten hexadecimal digits: what log lines and tables print.
+            /// The first ten hexadecimal digits, as logs and tables print them.
             #[must_use]
             pub fn short(&self) -> String {
                 let mut text = alloc::format!("{self}");
@@ -79,34 +79,35 @@ macro_rules! identifier {
 }
 
 identifier! {
-    /// A public 32-byte name: universe, instance, and what is derived from them.
+    /// The public identifier of a universe or an instance, or one that is derived from them.
     UniqueId
 }
 identifier! {
-    /// An ed25519 public key; the identity of a node. `ServerId` and `ClientId` of the paper are this.
+    /// A node's identity, which is its ed25519 public key. It is the paper's `ServerId` and `ClientId`.
     PeerId
 }
 identifier! {
-    /// Drawn at random when a log is started. (`LogId`, [`Round`]) never repeats.
+    /// Identifies a replicated log. It is random, so a pair of `LogId` and [`Round`] never repeats.
     LogId
 }
 identifier! {
-    /// The committee: instance, committee secret and machine signature. Independent of who its members are.
+    /// Identifies a committee. It is derived from the instance, the committee secret and the machine signature, and
+    /// does not depend on the membership.
     GroupId
 }
 identifier! {
-    /// A blake3 digest, or SHA-256 in a [tree](crate::crypto::tree); what it covers is said where it stands.
+    /// A BLAKE3 digest, or a SHA-256 digest in a [tree](crate::crypto::tree).
     Digest
 }
 
-/// Drawn at random when a state folder is made. Together with the [`PeerId`] it names a Raft node, so that a server
-/// that lost its disk is a new node to Raft.
+/// Identifies a state folder, and is drawn at random when that is created. It is part of a [`RaftId`], so Raft treats a
+/// server that lost its disk as a different member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StoreId(pub u64);
 
 impl Serialize for StoreId {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // Many readers of JSON have no numbers of 64 bits.
+        // Many JSON parsers cannot represent 64-bit integers.
         if serializer.is_human_readable() {
             serializer.collect_str(&format_args!("{:x}", self.0))
         } else {
@@ -128,9 +129,9 @@ impl<'de> Deserialize<'de> for StoreId {
 /// A member of the Raft group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RaftId {
-    /// Whose node it is.
+    /// The server's identity.
     pub peer: PeerId,
-    /// Which of its disks.
+    /// The server's state folder.
     pub store: StoreId,
 }
 
@@ -140,7 +141,7 @@ impl fmt::Display for RaftId {
     }
 }
 
-/// Defines a counter that only rises.
+/// Defines a monotonic counter type.
 macro_rules! counter {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -148,10 +149,10 @@ macro_rules! counter {
         pub struct $name(pub u64);
 
         impl $name {
-            /// The next one.
+            /// The successor of this value.
             ///
             /// # Panics
-            /// Once 2^64 were used up.
+            /// If the counter overflows 64 bits.
             #[must_use]
             pub const fn next(self) -> Self {
                 Self(self.0.checked_add(1).expect("a counter of 64 bits does not run out"))
@@ -161,7 +162,7 @@ macro_rules! counter {
 }
 
 counter! {
-    /// The number of a round; the first round of a log is 1, 0 means "none yet".
+    /// The number of a round. A log's first round is 1, and 0 means that there is none yet.
     Round
 }
 counter! {
@@ -169,7 +170,7 @@ counter! {
     Epoch
 }
 counter! {
-    /// The version of the client registry; +1 for every applied change.
+    /// The version of the client registry. Every applied change increments it.
     RegistryVersion
 }
 counter! {
@@ -183,7 +184,7 @@ impl fmt::Display for Round {
     }
 }
 
-/// What a node is.
+/// A node's role in the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
@@ -191,15 +192,15 @@ pub enum Role {
     Server,
     /// The aggregator.
     Aggregator,
-    /// A client, who publishes or sends cover traffic.
+    /// A client, which publishes messages or sends cover traffic.
     Client,
 }
 
 impl Role {
-    /// All of them.
+    /// All roles, in declaration order.
     pub const ALL: [Self; 3] = [Self::Server, Self::Aggregator, Self::Client];
 
-    /// The name, as lines and tables print it.
+    /// The name that logs and tables print.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -209,7 +210,7 @@ impl Role {
         }
     }
 
-    /// The byte that stands for the role in digests.
+    /// The byte that encodes the role in digests.
     #[must_use]
     pub const fn code(self) -> u8 {
         match self {
@@ -226,20 +227,20 @@ impl fmt::Display for Role {
     }
 }
 
-/// The universe that nodes are in unless they are told another: the id of the text `mosaik.universe`.
+/// The default universe: the id of the text `mosaik.universe`.
 pub const UNIVERSE: UniqueId = UniqueId([
     0xb8, 0x2b, 0x6f, 0x3b, 0x4a, 0x1e, 0x53, 0xd2, 0xd5, 0x65, 0x23, 0xf5, 0xa7, 0xb1, 0x97, 0x4e, 0x38,
     0x42, 0xac, 0x37, 0xa0, 0x68, 0xcc, 0x30, 0x22, 0x86, 0x06, 0x5a, 0x88, 0x53, 0xcf, 0x43,
 ]);
 
 impl UniqueId {
-    /// Exactly 64 hexadecimal digits are decoded; any other text is hashed with blake3.
+    /// Decodes a text of exactly 64 hexadecimal digits, and hashes any other text with BLAKE3.
     #[must_use]
     pub fn from_text(text: &str) -> Self {
         Self(decode_hex(text).unwrap_or_else(|| *blake3::hash(text.as_bytes()).as_bytes()))
     }
 
-    /// `blake3(id ‖ label)`.
+    /// Derives the child identifier `blake3(id ‖ label)`.
     #[must_use]
     pub fn derive(&self, label: &str) -> Self {
         let mut hasher = blake3::Hasher::new();
@@ -248,7 +249,8 @@ impl UniqueId {
     }
 }
 
-/// The lexicographic order of the bytes, without a call of `memcmp`. Most maps have identifiers as keys.
+/// Compares lexicographically, without calling `memcmp`. This is a hot path, because most maps have identifiers as
+/// keys.
 #[inline]
 fn compare(left: &[u8; 32], right: &[u8; 32]) -> Ordering {
     let half = |bytes: &[u8; 32], index: usize| u128::from_be_bytes(bytes.as_chunks().0[index]);

@@ -1,11 +1,11 @@
-//! The instance: one named network, and the public identifiers that follow from its name.
+//! An instance is one named deployment. This module validates the name and derives the public identifiers from it.
 
 use alloc::string::String;
 use core::fmt;
 
 use crate::types::id::UniqueId;
 
-/// A network by name. Nodes of different instances do not talk to each other.
+/// A validated instance name with its identifier. Nodes of different instances refuse to link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
     name: String,
@@ -13,14 +13,14 @@ pub struct Instance {
 }
 
 impl Instance {
-    /// The longest name, in bytes of UTF-8.
+    /// The maximum length of a name, in bytes of UTF-8.
     pub const NAME_BYTES_MAX: usize = 200;
 
     /// Checks the name and derives the identifier.
     ///
     /// # Errors
-    /// If the name is empty, longer than [`Self::NAME_BYTES_MAX`], or has a control character: a name that cannot be
-    /// seen cannot be compared by two operators.
+    /// If the name is empty, is longer than [`Self::NAME_BYTES_MAX`], or has a control character. Operators could not
+    /// compare names with invisible characters.
     pub fn new(name: &str) -> Result<Self, InstanceError> {
         if name.is_empty() {
             return Err(InstanceError::Empty);
@@ -42,49 +42,49 @@ impl Instance {
         &self.name
     }
 
-    /// `blake3("zipnet." ‖ name)`.
+    /// The instance's identifier, `blake3("zipnet." ‖ name)`.
     #[must_use]
     pub const fn id(&self) -> UniqueId {
         self.id
     }
 
-    /// Where the committee's consensus meets.
+    /// The child identifier `committee`, from which the group id is derived.
     #[must_use]
     pub fn committee(&self) -> UniqueId {
         self.id.derive("committee")
     }
 
-    /// Where envelopes go.
+    /// The child identifier `submit`, which names the submission of envelopes.
     #[must_use]
     pub fn submit(&self) -> UniqueId {
         self.id.derive("submit")
     }
 
-    /// Where bundles go.
+    /// The child identifier `register`, which names the registration of bundles.
     #[must_use]
     pub fn register(&self) -> UniqueId {
         self.id.derive("register")
     }
 
-    /// Where finalized rounds are announced.
+    /// The child identifier `broadcasts`, which names the finalized rounds.
     #[must_use]
     pub fn broadcasts(&self) -> UniqueId {
         self.id.derive("broadcasts")
     }
 
-    /// Where live headers are announced.
+    /// The child identifier `live-round`, which names the live header.
     #[must_use]
     pub fn live_round(&self) -> UniqueId {
         self.id.derive("live-round")
     }
 
-    /// Where the client registry is announced.
+    /// The child identifier `client-registry`, which names the registered clients.
     #[must_use]
     pub fn client_registry(&self) -> UniqueId {
         self.id.derive("client-registry")
     }
 
-    /// Where the servers' bundles are announced.
+    /// The child identifier `server-registry`, which names the servers' bundles.
     #[must_use]
     pub fn server_registry(&self) -> UniqueId {
         self.id.derive("server-registry")
@@ -97,17 +97,17 @@ impl fmt::Display for Instance {
     }
 }
 
-/// Why a name was refused.
+/// Why an instance name is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InstanceError {
-    /// There is none.
+    /// The name is empty.
     Empty,
-    /// It is longer than [`Instance::NAME_BYTES_MAX`].
+    /// The name is longer than [`Instance::NAME_BYTES_MAX`].
     TooLong {
-        /// Bytes of UTF-8.
+        /// Its length in bytes of UTF-8.
         bytes: usize,
     },
-    /// It has a control character.
+    /// The name has a control character.
     Unprintable,
 }
 

@@ -1,10 +1,11 @@
-//! Why commands, messages and headers are refused: one name for each reason.
+//! The reasons for which a node rejects a command, message or header. They are sent on the wire, so their order is part
+//! of the format.
 
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Defines the table of reasons.
+/// Defines [`Refused`] from a table of variants and names.
 macro_rules! refused {
     ($($(#[$doc:meta])* $name:ident = $text:literal,)*) => {
         /// Why a command, message or header was refused. The names are stable: metrics and scenarios use them.
@@ -14,10 +15,10 @@ macro_rules! refused {
         }
 
         impl Refused {
-            /// All of them, in declaration order.
+            /// All reasons, in declaration order.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// The stable name, as metrics and scenarios spell it.
+            /// The stable name that metrics and scenarios use.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -29,43 +30,43 @@ macro_rules! refused {
 }
 
 refused! {
-    /// It names another log, or none was started.
+    /// It names another log, or no log was started.
     WrongLog = "wrong-log",
-    /// The log has a name already.
+    /// The log was already started.
     LogStarted = "log-started",
     /// It names another committee.
     WrongGroup = "wrong-group",
     /// It names another instance.
     WrongInstance = "wrong-instance",
-    /// Other round parameters.
+    /// The round parameters differ from this node's.
     ParamsMismatch = "params-mismatch",
-    /// A round other than the expected one. Honest nodes say this after a delay.
+    /// It names another round than the expected one. A delayed message from an honest node can cause this.
     WrongRound = "wrong-round",
-    /// A header other than the current one. Honest nodes say this after a delay.
+    /// It names another header than the current one. A delayed message from an honest node can cause this.
     WrongHeader = "wrong-header",
-    /// An aggregate other than the applied one.
+    /// It does not match the aggregate that the log has applied.
     WrongAggregate = "wrong-aggregate",
-    /// The client registry is at another version, or has another content at that version.
+    /// The client registry is at another version, or has different content at that version.
     WrongRegistry = "wrong-registry",
-    /// What came before is not what this node has: two nodes disagree about the machine.
+    /// It builds on a different history than this node has.
     WrongPrevious = "wrong-previous",
-    /// A vector or bitmap of the wrong length.
+    /// A vector or bitmap has the wrong length.
     WrongLength = "wrong-length",
-    /// A role that may not say this.
+    /// The sender's or the bundle's role does not permit it.
     WrongRole = "wrong-role",
-    /// The bytes are not a message.
+    /// It cannot be decoded, or its fields are inconsistent.
     Malformed = "malformed",
-    /// The signature is not the named signer's.
+    /// A signature is invalid.
     BadSignature = "bad-signature",
-    /// The X25519 key is of low order: it would make every pad known.
+    /// The X25519 key has small order, which would make its pads public.
     WeakKey = "weak-key",
     /// The epoch is not above the last one.
     StaleEpoch = "stale-epoch",
     /// The counter is not above the last one.
     StaleCounter = "stale-counter",
-    /// It was there already; nothing changes.
+    /// It repeats something that was already accepted.
     Duplicate = "duplicate",
-    /// A second, different contribution. Only a faulty peer does this.
+    /// It conflicts with the same peer's earlier contribution. Only a faulty peer causes this.
     Equivocation = "equivocation",
     /// The sender is not in the registry.
     NotRegistered = "not-registered",
@@ -77,9 +78,9 @@ refused! {
     UnsortedRoster = "unsorted-roster",
     /// The roster lists a server that is not registered, has left, or has other keys.
     WrongRoster = "wrong-roster",
-    /// The roster lacks a registered server, and floors do not allow that.
+    /// The roster has fewer servers than a floor requires.
     RosterTooSmall = "roster-too-small",
-    /// The header allows fewer participants than some floor in its roster.
+    /// The header's minimum number of participants is below a floor.
     BelowFloor = "below-floor",
     /// Fewer clients are registered, or took part, than the round needs.
     TooFewParticipants = "too-few-participants",
@@ -87,33 +88,33 @@ refused! {
     NotLive = "not-live",
     /// No round is open.
     NoRound = "no-round",
-    /// The round has its aggregate.
+    /// The round already has an aggregate.
     AggregateIn = "aggregate-in",
-    /// A client that some server refuses takes part.
+    /// The participants include a refused client.
     RefusedClient = "refused-client",
     /// The sender is not the aggregator of the log.
     NotAggregator = "not-aggregator",
     /// Another aggregator is configured.
     AggregatorNotConfigured = "aggregator-not-configured",
-    /// No such record is kept.
+    /// This node does not hold the record.
     UnknownRecord = "unknown-record",
     /// The server was retired; its identity is barred.
     Retired = "retired",
     /// The client is barred for some rounds after a refusal.
     Barred = "barred",
-    /// More entries than a message may carry.
+    /// A list or a quota exceeds its limit.
     TooMany = "too-many",
     /// The round key in the header is not the one that this node holds.
     ForeignKey = "foreign-key",
-    /// This node signed, sealed or unblinded another one.
+    /// This node has already signed, sealed or unblinded under a conflicting header.
     AlreadyPromised = "already-promised",
-    /// This node is not in the client set of the header, or not with its present keys.
+    /// This node is not in the header's client set with its current keys.
     NotInRegistry = "not-in-registry",
     /// A pinned server is not in the roster.
     PinMissing = "pin-missing",
     /// The node is stopping.
     Stopping = "stopping",
-    /// A server of the roster has not shown this client that it runs what it has to.
+    /// A server of the roster does not meet this client's attestation requirements.
     UnfitServer = "unfit-server",
 }
 

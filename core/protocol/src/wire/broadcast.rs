@@ -1,7 +1,7 @@
-//! What a record delivers, in either layout.
+//! Reads the messages from a record's broadcast, in either layout, and encodes the broadcast of a coded round.
 //!
-//! The broadcast of a slot record is the vector. That of a coded record is the result of decoding it, so that clients and
-//! readers need no decoder:
+//! The broadcast of a slot record is the vector. That of a coded record is the result of decoding it, so that clients
+//! and readers need no decoder:
 //!
 //! ```text
 //! u8 verdict ‖ u8 flags ‖ u8 dropped messages ‖ for each message: u64 entry ‖ its bytes
@@ -37,7 +37,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// All of them, in the order of their numbers in a record.
+    /// All verdicts, in the order of their numbers in a record.
     pub const ALL: [Self; 4] = [Self::Delivered, Self::Full, Self::Unreadable, Self::Garbled];
 
     /// The stable name.
@@ -68,9 +68,9 @@ pub struct Status {
 pub struct Delivered<'a> {
     /// Its slot or, in a coded record, its index.
     pub position: u32,
-    /// Only in a coded record.
+    /// Its directory entry, in a coded record.
     pub entry: Option<Entry>,
-    /// As it was sealed: in a slot, padded with zeros.
+    /// The payload as it was sealed. In a slot, it is padded with zeros.
     pub payload: &'a [u8],
 }
 
@@ -85,11 +85,11 @@ impl<'a> Delivered<'a> {
 /// Everything that a broadcast holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Contents<'a> {
-    /// In the order of the message tree.
+    /// The messages, in the order of the message tree.
     pub messages: Vec<Delivered<'a>>,
     /// How many slots, or coded messages, failed their check.
     pub garbled: u32,
-    /// Only of a coded record.
+    /// The round's result, in a coded record.
     pub status: Option<Status>,
 }
 
@@ -149,8 +149,8 @@ impl<'a> Contents<'a> {
         Some(Self { messages, garbled: dropped.into(), status: Some(status) })
     }
 
-    /// Whether a coded record has the message with this entry, whose bytes start `padded`. The steps depend only on the
-    /// record, so the time does not show whether the caller wrote.
+    /// Whether a coded record has a message with this entry, whose bytes are a prefix of `padded`. The running time
+    /// depends only on the record, so it does not reveal whether the caller sent a message.
     #[must_use]
     pub fn lists(&self, entry: Entry, padded: &[u8]) -> bool {
         let mut is_listed = Choice::from(0);
@@ -183,7 +183,7 @@ pub fn matches_tree(params: &RoundParams, record: &Record) -> bool {
     Contents::of(params, record).is_some_and(|contents| contents.tree() == record.messages)
 }
 
-/// The broadcast of a coded record.
+/// Encodes a decoding result as the broadcast of a coded record.
 #[must_use]
 pub fn encode(decoded: &Decoded, is_repeat: bool, continues: bool) -> Vec<u8> {
     let flags = if is_repeat { IS_REPEAT } else { 0 } | if continues { CONTINUES } else { 0 };

@@ -1,13 +1,14 @@
 //! The compact form of a [`Message::Record`](crate::wire::message::Message::Record), which leaves out empty slots.
 //!
-//! It has its own kind, and replaces the broadcast and its length with one bit per slot and the slots that are not empty:
+//! It has its own kind, and replaces the broadcast and its length with one bit per slot and the slots that are not
+//! empty:
 //!
 //! ```text
 //! version ‖ kind ‖ log, round, header, participants, servers ‖ bits ‖ occupied slots ‖ the remaining fields
 //! ```
 //!
-//! The form depends on the record alone, so all receivers get the same bytes. A coded record has none: it already holds only
-//! its messages.
+//! The form depends only on the record, so all receivers get the same bytes. A coded record has no compact form,
+//! because it already holds only its messages.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -59,10 +60,11 @@ pub fn compress(params: &RoundParams, message: &[u8]) -> Option<Vec<u8>> {
     Some([&[WIRE_VERSION, COMPACT_RECORD], leading, &bits, &occupied, trailing].concat())
 }
 
-/// Restores the encoded record, for [`wire::decode`](crate::wire::decode) to check. Allocates at most the input and one vector.
+/// Restores the encoded record, which [`wire::decode`](crate::wire::decode) must still validate. Allocates at most the
+/// size of the input plus one vector.
 ///
 /// # Errors
-/// If the bytes are not the only compact form of a record with the slots of `params`.
+/// If the bytes are not the canonical compact form of a record with the slots of `params`.
 pub fn expand(params: &RoundParams, compact: &[u8]) -> Result<Vec<u8>, DecodeError> {
     if compact.len() > MESSAGE_BYTES_MAX {
         return Err(DecodeError::TooLong { bytes: compact.len() });

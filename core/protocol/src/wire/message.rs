@@ -1,5 +1,11 @@
-//! Everything that nodes say to each other about the protocol, as types. How they become bytes is in [`crate::wire`],
-//! what is signed and digested is in [`crate::signatures::signing`].
+//! The protocol's messages and log commands, as plain data.
+//!
+//! In a round, the leader opens a [`Header`], and each server of its roster adds a [`HeaderSignature`]. Each client
+//! then sends an [`Envelope`], the aggregator folds them into an [`Aggregate`], and each server contributes a
+//! [`Partial`]. The result is a [`Record`]. Nodes exchange these in a [`Message`], and the log stores them in a
+//! [`Command`].
+//!
+//! A decoded value is unverified. [`crate::wire`] defines the encoding, and [`crate::signatures::signing`] the digests.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -22,156 +28,158 @@ use crate::types::refused::Refused;
 
 mod header;
 
-/// The smallest rounds that a server takes part in.
+/// A server's lower limits for the rounds in which it takes part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Floors {
-    /// Fewest participants of a round (`ZIPNET_MIN_PARTICIPANTS`).
+    /// The minimum number of participants (`ZIPNET_MIN_PARTICIPANTS`).
     pub participants: u32,
-    /// Fewest servers of a roster (`ZIPNET_MIN_SERVERS`); `None`: every registered, undeparted server.
+    /// The minimum roster size (`ZIPNET_MIN_SERVERS`). `None` requires every registered server that has not departed.
     pub servers: Option<u32>,
 }
 
-/// What a node announces about itself. A bundle replaces those of the same peer with lower epochs.
+/// A node's signed announcement of its round key. It replaces the same peer's bundles of lower epochs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bundle {
-    /// Whose bundle it is.
+    /// The node's identity.
     pub peer: PeerId,
-    /// As what the peer takes part.
+    /// The role in which it takes part.
     pub role: Role,
-    /// The instance that it takes part in.
+    /// The instance in which it takes part.
     pub instance: UniqueId,
-    /// Rises with each bundle of the peer.
+    /// Increases with each bundle of the peer.
     pub epoch: Epoch,
-    /// The X25519 key that pads are derived from; drawn at process start.
+    /// The short-lived X25519 key from which its pads are derived.
     pub round_key: PublicKey,
-    /// Floors; only servers have them.
+    /// Present exactly if the role is server.
     pub floors: Option<Floors>,
-    /// What ties the round key to a measured boot. Only nodes that run on such a platform have it.
+    /// Binds the round key to an attested process. Only nodes that present quotes have it.
     pub boot: Option<Boot>,
-    /// By the peer, over all of the above.
+    /// The peer's signature over all other fields.
     pub signature: Signature,
 }
 
-/// The word of a boot key, which was born with the process and which a quote of the platform names, for a round key.
+/// A boot key's signature over a round key. The boot key is generated at process start and named in the platform's
+/// quote, so this binds the round key to the attested process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boot {
-    /// The ed25519 public key of the boot. A quote names it in its [`report_data`](crate::signatures::attestation::report_data).
+    /// The ed25519 public boot key, as in the quote's [`report_data`](crate::signatures::attestation::report_data).
     pub key: [u8; 32],
-    /// By the boot key, over [`Bundle::boot_digest`].
+    /// The boot key's signature over [`Bundle::boot_digest`].
     pub signature: Signature,
 }
 
-/// A server as a header lists it.
+/// A server's entry in a header's roster, copied from its registered [`Bundle`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RosterServer {
-    /// Who.
+    /// The server's identity.
     pub peer: PeerId,
-    /// Of its bundle.
+    /// The epoch of its bundle.
     pub epoch: Epoch,
-    /// Of its bundle.
+    /// The X25519 key with which clients derive their pads for this server.
     pub round_key: PublicKey,
-    /// Of its bundle.
+    /// The boot key that signed the round key, if the server is attested.
     pub boot: Option<Boot>,
 }
 
-/// The clients that a header allows: the registry in PeerId order at one version.
+/// A header's commitment to one version of the client registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientSet {
-    /// Of the registry.
+    /// The registry's version.
     pub version: RegistryVersion,
-    /// How many clients; the length of every bitmap of the round.
+    /// The number of clients, which is the length of every bitmap of the round.
     pub count: u32,
-    /// Merkle root over the registry's entries.
+    /// The Merkle root of the clients' bundles, in ascending order of peer ids.
     pub root: Digest,
 }
 
-/// A client's entry in a [`ClientSet`], with the digests that lead from it to the root.
+/// A Merkle proof that a client's bundle is in a [`ClientSet`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proof {
-    /// The client's place.
+    /// The client's place in the registry, which is its bit in the round's bitmaps.
     pub index: u32,
-    /// Its bundle.
+    /// The client's registered bundle.
     pub bundle: Bundle,
-    /// The other child at each level that has one, leaves first.
+    /// The sibling digest at each level that has one, leaves first.
     pub path: Vec<Digest>,
 }
 
-/// The state from which a header was made.
+/// The history on which a header builds. A server declines a header whose history differs from its own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Previous {
     /// The last finalized round; 0 if none.
     pub round: Round,
     /// The digest of its record; zero if none.
     pub record: Digest,
-    /// The digest of the committee machine right after the entry that made that record; zero if none.
+    /// The digest of the committee's state directly after the entry that completed that record; zero if none.
     pub state: Digest,
 }
 
-/// What a round is: everything that its pads depend on. Holds no clock times.
+/// Defines a round. All pads of the round are derived from this header's digest. It contains no timestamps.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Header {
-    /// The log.
+    /// The log that the round belongs to.
     pub log: LogId,
-    /// Last opened round plus one.
+    /// The number of the last opened round, plus one.
     pub round: Round,
-    /// 32 fresh random bytes of the leader.
+    /// Fresh random bytes from the leader, so that pads differ even if a round number is reused.
     pub nonce: [u8; 32],
-    /// The committee.
+    /// The committee's identifier.
     pub group: GroupId,
-    /// The shape of the vector.
+    /// The layout and size of the vector.
     pub params: RoundParams,
-    /// What came before.
+    /// The last record, and the committee's state after it.
     pub previous: Previous,
-    /// The roster in PeerId order.
+    /// The roster, in ascending order of peer ids.
     pub servers: Vec<RosterServer>,
     /// The clients that may take part.
     pub clients: ClientSet,
-    /// Fewest participants.
+    /// The minimum number of participants in the aggregate.
     pub min_participants: u32,
-    /// Who folds the round: the log's aggregator at the opening. Clients send their envelopes to it alone.
+    /// The log's aggregator when the round was opened. Clients send envelopes only to it, or to a relay that it
+    /// delegated.
     pub aggregator: PeerId,
-    /// Only in a repeat of a coded instance.
+    /// Set only if the round is a repeat in a coded instance.
     #[serde(skip)]
     pub repeat: Option<Repeat>,
 }
 
-/// What the header of a repeat adds to that of a first round.
+/// The header fields that mark a round as a repeat in a [series](crate::wire::series).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repeat {
     /// The digest of the series' first header.
     pub first: Digest,
-    /// Only messages with these lots are written.
+    /// Clients write only messages whose lot is in this range.
     pub lots: LotRange,
 }
 
 /// A server's promise of a partial for any valid aggregate under this header.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeaderSignature {
-    /// The log.
+    /// The log that the round belongs to.
     pub log: LogId,
-    /// The round.
+    /// The round's number.
     pub round: Round,
-    /// Of the header.
+    /// The header's digest.
     pub header: Digest,
-    /// Who promises.
+    /// The server that makes the promise.
     pub server: PeerId,
-    /// Clients that this server does not accept; over the header's client set.
+    /// The clients that this server refuses, as a bitmap over the header's client set.
     pub refused: Bitmap,
-    /// By the server, over all of the above.
+    /// The server's signature over all other fields.
     pub signature: Signature,
 }
 
-/// A header with the signature of every server of its roster.
+/// A header with one signature from each server of its roster. [`LiveHeader::verify`] checks them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveHeader {
     /// The header.
     pub header: Header,
-    /// In roster order.
+    /// The signatures, in roster order.
     pub signatures: Vec<HeaderSignature>,
 }
 
-/// Prints a vector as its length and its hash: in numbers, it would fill pages.
+/// Prints a vector as its length and hash, to keep `Debug` output short.
 struct Vector<'a>(&'a [u8]);
 
 impl fmt::Debug for Vector<'_> {
@@ -180,23 +188,25 @@ impl fmt::Debug for Vector<'_> {
     }
 }
 
-/// A client's vector: message (or nothing) XOR one pad per server. `B` is where its bytes are: whoever only reads them
-/// leaves them in the message that they came in ([`crate::wire::decode_envelope`]).
+/// A client's contribution to a round: its message, or zeros for cover traffic, XORed with one pad per server.
+///
+/// `B` stores the vector. [`crate::wire::decode_envelope`] borrows it from the received bytes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound(serialize = "B: serde_bytes::Serialize", deserialize = "B: serde_bytes::Deserialize<'de>"))]
 pub struct Envelope<B = Vec<u8>> {
-    /// The log.
+    /// The log that the round belongs to.
     pub log: LogId,
-    /// The round.
+    /// The round's number.
     pub round: Round,
-    /// Of the header.
+    /// The header's digest.
     pub header: Digest,
-    /// Of the client's bundle.
+    /// The epoch of the client's bundle.
     pub epoch: Epoch,
-    /// The vector.
+    /// The masked vector.
     #[serde(with = "serde_bytes")]
     pub body: B,
-    /// By the client, over all of the above; checked only in a dispute.
+    /// The client's signature over all other fields. It is verified only in a dispute, because the link already
+    /// authenticates the envelope.
     pub signature: Signature,
 }
 
@@ -217,18 +227,18 @@ impl<B: AsRef<[u8]>> fmt::Debug for Envelope<B> {
 /// The XOR of the participants' envelopes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Aggregate {
-    /// The log.
+    /// The log that the round belongs to.
     pub log: LogId,
-    /// The round.
+    /// The round's number.
     pub round: Round,
-    /// Of the header.
+    /// The header's digest.
     pub header: Digest,
-    /// Whose envelopes are in, over the header's client set.
+    /// The clients whose envelopes are included, as a bitmap over the header's client set.
     pub participants: Bitmap,
-    /// The vector.
+    /// The XOR of their masked vectors.
     #[serde(with = "serde_bytes")]
     pub body: Vec<u8>,
-    /// By the aggregator, over all of the above.
+    /// The aggregator's signature over all other fields.
     pub signature: Signature,
 }
 
@@ -249,20 +259,20 @@ impl fmt::Debug for Aggregate {
 /// The XOR of one server's pads with the participants.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Partial {
-    /// The log.
+    /// The log that the round belongs to.
     pub log: LogId,
-    /// The round.
+    /// The round's number.
     pub round: Round,
-    /// Of the header.
+    /// The header's digest.
     pub header: Digest,
-    /// Of the applied aggregate, its bitmap included.
+    /// The digest of the log's aggregate, which also covers its participants.
     pub aggregate: Digest,
-    /// Whose pads.
+    /// The server that made the partial.
     pub server: PeerId,
-    /// The vector.
+    /// The XOR of its pads.
     #[serde(with = "serde_bytes")]
     pub body: Vec<u8>,
-    /// By the server, over all of the above.
+    /// The server's signature over all other fields.
     pub signature: Signature,
 }
 
@@ -281,33 +291,33 @@ impl fmt::Debug for Partial {
     }
 }
 
-/// A finalized round, with what it was made of.
+/// The result of a finalized round, with the digests of its inputs.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The log.
+    /// The log that the round belongs to.
     pub log: LogId,
-    /// The round.
+    /// The round's number.
     pub round: Round,
-    /// Of the header.
+    /// The header's digest.
     pub header: Digest,
-    /// Whose envelopes are in, over the header's client set.
+    /// The clients whose envelopes are included, as a bitmap over the header's client set.
     pub participants: Bitmap,
-    /// The roster in PeerId order.
+    /// The roster, in ascending order of peer ids.
     pub servers: Vec<PeerId>,
     /// The slots, or the decoded messages: see [`crate::wire::broadcast`].
     #[serde(with = "serde_bytes")]
     pub broadcast: Vec<u8>,
-    /// Of the messages in it: [`crate::wire::broadcast::Contents::tree`].
+    /// The Merkle tree head of the broadcast's messages: see [`crate::wire::broadcast::Contents::tree`].
     pub messages: Tree,
-    /// Digest of the record before it; zero for the first.
+    /// The digest of the previous record; zero for the first.
     pub previous: Digest,
-    /// Digest of the aggregate.
+    /// The aggregate's digest.
     pub aggregate: Digest,
-    /// Digests of the partials, in roster order.
+    /// The partials' digests, in roster order.
     pub partials: Vec<Digest>,
-    /// Position in the log of the entry that finalized the round.
+    /// The index of the log entry that finalized the round.
     pub index: u64,
-    /// Over every command entry of the log since the record before this one, up to that position.
+    /// The hash chain over all command entries after the previous record, up to and including `index`.
     pub chain: Digest,
 }
 
@@ -344,286 +354,291 @@ impl fmt::Debug for Record {
     }
 }
 
-/// How many clients take part in a live round, as the aggregator counts them once it has waited for them. For operators
-/// only: nothing is decided by it.
+/// The aggregator's count of a live round's clients, sent when too few envelopes have arrived by the fold deadline.
+///
+/// It is unverified. Servers use it to explain the stall to operators, and the leader may abandon the round early.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Turnout {
-    /// The round.
+    /// The round's number.
     pub round: Round,
-    /// Of the header.
+    /// The header's digest.
     pub header: Digest,
-    /// Envelopes that are in.
+    /// The number of envelopes received.
     pub envelopes: u32,
-    /// Clients of the header's client set that the aggregator has no link with.
+    /// The number of the header's clients that are not linked with the aggregator.
     pub absent: u32,
-    /// Clients that said why they take no part, by reason in the order of [`Refused`]; each reason once.
+    /// The number of clients that declined for each reason, in strictly ascending order of [`Refused`].
     pub declined: Vec<(Refused, u32)>,
 }
 
-/// A server's word that the committee finalized a record.
+/// A server's signed confirmation that the committee finalized a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordSignature {
-    /// The log.
+    /// The log that the round belongs to.
     pub log: LogId,
-    /// The round.
+    /// The round's number.
     pub round: Round,
-    /// Of the record.
+    /// The record's digest.
     pub record: Digest,
-    /// As in the record.
+    /// The record's message tree.
     pub messages: Tree,
-    /// Who signs.
+    /// The signer.
     pub server: PeerId,
-    /// By the server, over [`RecordSignature::checkpoint`].
+    /// The server's signature over the text of [`RecordSignature::checkpoint`].
     pub signature: Signature,
 }
 
-/// A server's word that it gave no partial under an abandoned header and never will. With the word of the whole roster,
-/// nothing sealed under that header can ever be read.
+/// A server's signed abort: it made no partial under an abandoned header, and never will.
+///
+/// If the whole roster disclaims a header and one of its servers is honest, no envelope under it can ever be read.
+/// Clients can then safely send their messages again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disclaimer {
-    /// The log.
+    /// The log that the round belongs to.
     pub log: LogId,
-    /// The round.
+    /// The round's number.
     pub round: Round,
-    /// Of the header.
+    /// The header's digest.
     pub header: Digest,
-    /// Who says so.
+    /// The server that disclaims the header.
     pub server: PeerId,
-    /// By the server, over all of the above.
+    /// The server's signature over all other fields.
     pub signature: Signature,
 }
 
-/// What a server says about its own membership.
+/// The membership state that a server announces for itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum AnnouncedState {
-    /// It takes part, with the bundle of this epoch.
+    /// The server takes part, with the bundle of the announced epoch.
     Registered,
-    /// It leaves for now and is expected back; out of the roster, still a voter.
+    /// The server has stopped and is expected back. Rosters omit it, but it remains a voter.
     Departed,
-    /// It is going to leave for good.
+    /// The server is retiring permanently. It serves until it departs.
     Leaving,
 }
 
-/// A server's signed word about its own membership.
+/// A server's signed change of its own membership state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
-    /// The log.
+    /// The log in which it is valid.
     pub log: LogId,
-    /// Who.
+    /// The announcing server.
     pub server: PeerId,
-    /// Of its current bundle.
+    /// The epoch of its current bundle.
     pub epoch: Epoch,
-    /// Rises with each announcement of the server.
+    /// Increases with each announcement of the server, which prevents replays.
     pub counter: Counter,
-    /// What.
+    /// The state that the server enters.
     pub standing: AnnouncedState,
-    /// By the server, over all of the above.
+    /// The server's signature over all other fields.
     pub signature: Signature,
 }
 
-/// A server's word that another one is dead: its own probes failed.
+/// A server's signed vote that another server has failed permanently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Testimony {
-    /// The log.
+    /// The log in which it is valid.
     pub log: LogId,
-    /// Who is dead.
+    /// The server that is declared dead.
     pub server: PeerId,
     /// The epoch of the dead server's registered bundle; a later registration voids the testimony.
     pub epoch: Epoch,
-    /// Who says so.
+    /// The server that casts the vote.
     pub witness: PeerId,
-    /// By the witness, over all of the above.
+    /// The witness's signature over all other fields.
     pub signature: Signature,
 }
 
-/// A server's approval of an aggregator.
+/// A server's signed vote for an aggregator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Approval {
-    /// The log.
+    /// The log in which it is valid.
     pub log: LogId,
     /// The aggregator's bundle.
     pub bundle: Bundle,
-    /// Who approves.
+    /// The server that casts the vote.
     pub server: PeerId,
-    /// By the server, over log, digest of the bundle, and server.
+    /// The server's signature over the log, the bundle's digest and the server.
     pub signature: Signature,
 }
 
-/// A change of the client registry, made by the aggregator.
+/// A change to the client registry, signed by the aggregator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientBatch {
-    /// The log.
+    /// The log in which it is valid.
     pub log: LogId,
-    /// Last applied batch of the log plus one.
+    /// The counter of the log's last applied batch, plus one.
     pub counter: Counter,
-    /// Clients that come, or renew their bundle; each signed by its client. At most [`ClientBatch::LEN_MAX`].
+    /// The bundles to add or replace, each signed by its client. At most [`ClientBatch::LEN_MAX`].
     pub register: Vec<Bundle>,
-    /// Clients that go, with the epoch that is expired. At most [`ClientBatch::LEN_MAX`].
+    /// The clients to remove, each only if its bundle still has this epoch. At most [`ClientBatch::LEN_MAX`].
     pub expire: Vec<(PeerId, Epoch)>,
-    /// By the aggregator, over all of the above.
+    /// The aggregator's signature over all other fields.
     pub signature: Signature,
 }
 
 impl ClientBatch {
-    /// The most entries of each list.
+    /// The maximum length of each list.
     pub const LEN_MAX: usize = 1024;
 }
 
-/// A server does not accept a client: it holds until that server withdraws it, re-keys or leaves.
+/// A server's signed exclusion of a client. It lasts until that server withdraws it, changes its keys or leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientRefusal {
-    /// The log.
+    /// The log in which it is valid.
     pub log: LogId,
-    /// Who refuses.
+    /// The refusing server.
     pub server: PeerId,
-    /// Rises with each refusal and withdrawal of the server.
+    /// Increases with each refusal and withdrawal of the server, which prevents replays.
     pub counter: Counter,
-    /// Whom.
+    /// The refused client.
     pub client: PeerId,
-    /// Of the refused bundle.
+    /// The epoch of the client's bundle.
     pub epoch: Epoch,
-    /// True: refuse. False: withdraw.
+    /// `true` refuses the client, and `false` withdraws the refusal.
     pub refuse: bool,
-    /// By the server, over all of the above.
+    /// The server's signature over all other fields.
     pub signature: Signature,
 }
 
-/// A command of the replicated log.
+/// A command in the replicated log. The [committee](crate::committee) validates it when it is applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// The first command of a log: names it.
+    /// Sets the log's id. It is the log's first command.
     StartLog {
-        /// Random.
+        /// A random id.
         log: LogId,
     },
-    /// Opens a round; the open one, if any, is abandoned.
+    /// Opens a round, and abandons any round that is still open.
     OpenRound(Header),
-    /// A server promises a partial.
+    /// A server promises a partial. The roster's last signature makes the round live.
     SignHeader(HeaderSignature),
-    /// The aggregate of the live round.
+    /// Submits the live round's aggregate. The first valid one is final.
     SubmitAggregate(Aggregate),
-    /// A server's partial.
+    /// Submits a server's partial. The roster's last partial finalizes the round.
     SubmitPartial(Partial),
     /// A server confirms a record.
     SignRecord(RecordSignature),
-    /// A server takes part from the next round on.
+    /// Adds a server, or its fresh keys, to the roster from the next round on.
     RegisterServer {
-        /// Its keys and floors.
+        /// The server's keys and floors.
         bundle: Bundle,
-        /// With [`AnnouncedState::Registered`].
+        /// Its announcement of [`AnnouncedState::Registered`].
         announcement: Announcement,
     },
-    /// A server leaves for now.
+    /// A server leaves temporarily.
     DepartServer(Announcement),
-    /// A server leaves for good, by its own word.
+    /// A server announces its permanent retirement.
     RetireServer(Announcement),
-    /// A server testifies that another is dead; a majority of the others retires it.
+    /// A server votes that another is dead. A majority of the other voters retires that server.
     TestifyDead(Testimony),
-    /// A server approves an aggregator; a majority makes it the aggregator of the log.
+    /// A server approves an aggregator. A majority of the voters makes it the log's aggregator.
     ApproveAggregator(Approval),
-    /// Clients come and go.
+    /// Registers and expires clients.
     ChangeClients(ClientBatch),
-    /// A server refuses a client, or no longer does.
+    /// A server refuses a client, or withdraws its refusal.
     RefuseClient(ClientRefusal),
 }
 
-/// A protocol message between two nodes. Who sent it is known from the link.
+/// A protocol message between two nodes. The authenticated link identifies the sender.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// Server to leader: please put this into the log.
+    /// Server to leader: asks to append this command to the log.
     Propose(Command),
-    /// Client to aggregator, aggregator to server: here I am.
+    /// Client to aggregator, or aggregator to server: asks to register or approve the sender's bundle.
     Bundle(Bundle),
-    /// The bundle was not accepted. `last` is the receiver's own newest bundle that is known, so that it can take the
-    /// next epoch; or, from a server to the aggregator, the bundle of a client that may not register.
+    /// Rejects a bundle.
     BundleRefused {
-        /// Why, in the machine's terms.
+        /// Why the bundle was rejected.
         reason: Refused,
-        /// The newest known bundle of the receiver.
+        /// The receiver's newest known bundle, so that it can choose a later epoch. From a server to the aggregator, it
+        /// can instead be the bundle of a client that may not register.
         last: Option<Bundle>,
     },
     /// Server to aggregator: a round is live.
     Live(LiveHeader),
-    /// Aggregator to client: a round is live, and this is your place in it.
+    /// Aggregator to client: a round is live, with the proof that this client is registered for it.
     LiveFor {
         /// The signed header.
         live: Box<LiveHeader>,
-        /// The receiver's place in the client set, if it has one.
+        /// The receiver's entry in the header's client set, if it has one.
         place: Option<Proof>,
     },
-    /// Client to aggregator.
+    /// Client to aggregator: its contribution to the live round.
     Envelope(Envelope),
-    /// Aggregator to server, until applied.
+    /// Aggregator to server: the folded envelopes, resent until the log has them.
     Aggregate(Aggregate),
-    /// Server to aggregator: this aggregate is in the log, stop sending.
+    /// Server to aggregator: the log has this round's aggregate, so resending can stop.
     AggregateApplied {
-        /// The round.
+        /// The round's number.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
     },
-    /// Server to aggregator: the registry as of a version, in full.
+    /// Server to aggregator: one version of the client registry, in full.
     Registry {
-        /// The log.
+        /// The log that the registry belongs to.
         log: LogId,
-        /// Of the registry.
+        /// The registry's version.
         version: RegistryVersion,
         /// The counter of the last applied batch.
         counter: Counter,
-        /// In PeerId order.
+        /// The clients' bundles, in ascending order of peer ids.
         clients: Vec<Bundle>,
     },
-    /// Server to aggregator: a batch was applied; `version` is the registry's version after it.
+    /// Server to aggregator: a batch was applied to the client registry.
     RegistryChanged {
-        /// Of the registry.
+        /// The registry's version after the batch.
         version: RegistryVersion,
-        /// What was applied.
+        /// The applied batch.
         batch: ClientBatch,
     },
-    /// Aggregator to server: please send the registry in full.
+    /// Aggregator to server: requests the full registry.
     RegistryWanted,
-    /// Server to aggregator, aggregator to client: a finalized round.
+    /// Server to aggregator, or either to a client or reader: a finalized round.
     Record {
         /// The record.
         record: Record,
-        /// At least a majority of its roster.
+        /// The signatures of at least a majority of its roster.
         signatures: Vec<RecordSignature>,
     },
-    /// Further signatures of a record sent before.
+    /// Delivers further signatures for a record that was sent earlier.
     RecordSigned {
         /// All known signatures.
         signatures: Vec<RecordSignature>,
     },
-    /// Anyone to server or aggregator: please send the records from this round on.
+    /// To a server or aggregator: requests the records from this round on.
     RecordsWanted {
         /// The first round wanted.
         from: Round,
     },
-    /// Server to server: an operator says that this server is dead; testify if your own probes fail.
+    /// Server to server: an operator has declared a server dead. The receiver testifies only if its own probes fail
+    /// too.
     TestifyWanted {
-        /// Who.
+        /// The server that is declared dead.
         server: PeerId,
     },
-    /// Server to aggregator, aggregator to client: these servers leave for good, by their own word.
+    /// Server to aggregator, or aggregator to client: these servers have announced their retirement.
     Retired {
-        /// Each signed by the server that leaves.
+        /// The retirement notices, each signed by the retiring server.
         announcements: Vec<Announcement>,
     },
-    /// Server to aggregator: its own, of any headers. Aggregator to client: those of one header, by its whole roster.
+    /// Server to aggregator: its own disclaimers, for any headers. Aggregator to client: the whole roster's disclaimers
+    /// for one header.
     Disclaimed {
-        /// From the aggregator: in roster order.
+        /// The disclaimers. The aggregator sends them in roster order.
         disclaimers: Vec<Disclaimer>,
     },
-    /// Client to aggregator: it takes no part under this header.
+    /// Client to aggregator: the client does not take part under this header.
     Declined {
-        /// The round.
+        /// The round's number.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
-        /// Why.
+        /// Why the client declined.
         reason: Refused,
     },
-    /// Aggregator to server: too few envelopes have come, and why, as far as it knows.
+    /// Aggregator to server: too few envelopes have arrived, with the known causes.
     Turnout(Turnout),
 }
 

@@ -1,5 +1,6 @@
-//! The clients of a log: an ordered, versioned list with a Merkle root, so that a round's header commits to ten
-//! thousand clients in 44 bytes and each of them can check its own entry.
+//! The client registry: a sorted, versioned list of a log's client bundles, with a Merkle tree.
+//!
+//! A round's header commits to the whole registry in 44 bytes, and each client checks its own entry with a [`Proof`].
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -12,15 +13,15 @@ use crate::types::bitmap::{PLACES_MAX, index};
 use crate::types::id::{Counter, Digest, Epoch, PeerId, RegistryVersion};
 use crate::wire::message::{Bundle, ClientSet, Proof};
 
-/// The most clients of one log.
+/// The maximum number of clients in a log.
 pub const CLIENTS_MAX: u32 = PLACES_MAX;
 
-/// The longest path of a [`Proof`].
+/// The maximum length of a [`Proof`]'s path.
 pub const PATH_MAX: usize = 18;
 
 const _: () = assert!(1 << PATH_MAX >= CLIENTS_MAX, "a path reaches every client");
 
-/// The registered clients in PeerId order. Cloning is cheap.
+/// The registered clients, in ascending order of peer ids. Cloning is cheap.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(try_from = "RawRegistry", into = "RawRegistry")]
 pub struct ClientRegistry(Arc<Inner>);
@@ -29,22 +30,23 @@ struct Inner {
     version: RegistryVersion,
     counter: Counter,
     bundles: Vec<Bundle>,
-    /// Leaves first; each next level is half as long, rounded up, and the last has at most one digest.
+    /// The Merkle tree, leaves first. Each level is half as long as the one below, rounded up, and the last has at most
+    /// one digest.
     levels: Vec<Vec<Digest>>,
 }
 
 impl ClientRegistry {
-    /// No clients, version and counter zero.
+    /// An empty registry, with version and counter zero.
     #[must_use]
     pub fn new() -> Self {
         Self::build(RegistryVersion::default(), Counter::default(), Vec::new(), Vec::new())
     }
 
-    /// A registry as another node sent it. The caller has verified the bundles, or compares [`Self::set`] with one that
-    /// the committee signed.
+    /// Builds a registry from the parts that another node sent. The caller must verify the bundles, or compare
+    /// [`Self::set`] with a header that the committee signed.
     ///
     /// # Errors
-    /// If the bundles are not in rising order of PeerId, each peer once, or are more than [`CLIENTS_MAX`].
+    /// If the bundles are not in strictly ascending order of peer ids, or exceed [`CLIENTS_MAX`].
     pub fn from_parts(
         version: RegistryVersion,
         counter: Counter,
@@ -66,7 +68,7 @@ impl ClientRegistry {
                 .chunks(2)
                 .map(|pair| match pair {
                     [left, right] => node(left, right),
-                    // The last of an odd number rises as it is.
+                    // An unpaired last node moves up unchanged.
                     single => single[0],
                 })
                 .collect();
@@ -76,8 +78,8 @@ impl ClientRegistry {
         Self(Arc::new(Inner { version, counter, bundles, levels }))
     }
 
-    /// Applies a change that the committee has verified: `expire` first, each only if the entry still has that epoch,
-    /// then `register`, each in place of the peer's older bundle, if any. The version rises by one.
+    /// Applies a batch that the committee has verified, and increments the version. Each client in `expire` is removed
+    /// if it still has that epoch. Then each bundle in `register` is added, or replaces the peer's existing one.
     ///
     /// # Panics
     /// If there would be more than [`CLIENTS_MAX`] clients: see [`Self::has_room`].
@@ -86,12 +88,12 @@ impl ClientRegistry {
         let mut expire: Vec<_> = expire.to_vec();
         expire.sort_unstable();
         let mut fresh: Vec<&Bundle> = register.iter().collect();
-        // Stable: of several bundles of one peer the last one stays.
+        // The sort is stable, so the last of a peer's bundles wins.
         fresh.sort_by_key(|bundle| bundle.peer);
         fresh.reverse();
         fresh.dedup_by_key(|bundle| bundle.peer);
 
-        // `fresh` is in falling order now: its next entry is at its end.
+        // `fresh` is in descending order, so popping yields ascending peers.
         let capacity = inner.bundles.len().saturating_add(fresh.len());
         let mut bundles = Vec::with_capacity(capacity);
         let mut leaves = Vec::with_capacity(capacity);
@@ -120,13 +122,13 @@ impl ClientRegistry {
         *self = Self::build(version, counter, bundles, leaves);
     }
 
-    /// Whether so many more clients fit under [`CLIENTS_MAX`].
+    /// Whether `more` additional clients fit within [`CLIENTS_MAX`].
     #[must_use]
     pub fn has_room(&self, more: usize) -> bool {
         self.0.bundles.len().saturating_add(more) <= index(CLIENTS_MAX)
     }
 
-    /// The version; +1 with each [`Self::apply`].
+    /// The version, which each [`Self::apply`] increments.
     #[must_use]
     pub fn version(&self) -> RegistryVersion {
         self.0.version
@@ -138,13 +140,13 @@ impl ClientRegistry {
         self.0.counter
     }
 
-    /// How many clients there are.
+    /// The number of clients.
     #[must_use]
     pub fn len(&self) -> u32 {
         u32::try_from(self.0.bundles.len()).expect("there are at most CLIENTS_MAX clients")
     }
 
-    /// Whether there are none.
+    /// Whether no client is registered.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.bundles.is_empty()
@@ -168,25 +170,25 @@ impl ClientRegistry {
         self.0.bundles.get(index(place)).map(|bundle| (&bundle.peer, bundle))
     }
 
-    /// All clients in PeerId order.
+    /// All clients, in ascending order of peer ids.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&PeerId, &Bundle)> + DoubleEndedIterator {
         self.0.bundles.iter().map(|bundle| (&bundle.peer, bundle))
     }
 
-    /// The bundles in PeerId order: what [`Self::from_parts`] takes.
+    /// The bundles in ascending order of peer ids, as [`Self::from_parts`] takes them.
     #[must_use]
     pub fn bundles(&self) -> &[Bundle] {
         &self.0.bundles
     }
 
-    /// What a header says about this version. The root was computed when the version was made.
+    /// The commitment to this version that a header carries. It is cheap, because the root is precomputed.
     #[must_use]
     pub fn set(&self) -> ClientSet {
         let root = self.0.levels.last().and_then(|top| top.first()).copied().unwrap_or_default();
         ClientSet { version: self.0.version, count: self.len(), root }
     }
 
-    /// A client's entry with its path to the root.
+    /// The Merkle proof of a client's entry, if the client is registered.
     #[must_use]
     pub fn proof(&self, client: &PeerId) -> Option<Proof> {
         let mut place = self.position(client)?;
@@ -232,7 +234,7 @@ impl fmt::Debug for ClientRegistry {
 }
 
 impl Proof {
-    /// Whether the bundle stands at this place of the set. The set's version is not covered: it comes from the header.
+    /// Whether the set contains the bundle at this index. The root does not cover the set's version; the header does.
     #[must_use]
     pub fn verify(&self, set: &ClientSet) -> bool {
         if self.index >= set.count || set.count > CLIENTS_MAX || self.path.len() > PATH_MAX {
@@ -264,7 +266,7 @@ fn node(left: &Digest, right: &Digest) -> Digest {
     Fields::new(Context::RegistryNode).bytes(&left.0).bytes(&right.0).digest()
 }
 
-/// The entries are not in rising order, each peer once, or too many.
+/// A registry's entries are not in strictly ascending order of peer ids, or there are too many.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Disordered;
 
@@ -298,16 +300,16 @@ impl TryFrom<RawRegistry> for ClientRegistry {
     }
 }
 
-/// How many clients one server may refuse in any case. Above that it is one of [`REFUSED_SHARE`] of the registry.
+/// The number of clients that a server may always refuse, however small the registry is.
 pub const REFUSED_MIN: u32 = 16;
 
-/// See [`REFUSED_MIN`].
+/// A server may refuse one in this many registered clients, if that is more than [`REFUSED_MIN`].
 pub const REFUSED_SHARE: u32 = 4;
 
 const _: () = assert!(REFUSED_SHARE > 2, "no server keeps out half of the clients of a large registry");
 
-/// How many clients one server may refuse where so many are registered: without a bound it could thin out a round until
-/// one message has nobody to hide among.
+/// One server's refusal quota, for a registry of this size. Without it, a server could exclude honest clients until a
+/// targeted sender has no anonymity set.
 #[must_use]
 pub fn refused_max(registered: u32) -> usize {
     index(REFUSED_MIN.max(registered / REFUSED_SHARE))

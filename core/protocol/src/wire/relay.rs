@@ -1,7 +1,7 @@
 //! The messages that only relays, their aggregators and their clients exchange.
 //!
-//! They share the protocol channel and the encoding of [`Message`](crate::wire::message::Message), with kinds of their own. A node
-//! sends them only to a peer that has announced support with a frame.
+//! They share the protocol channel and the encoding of [`Message`](crate::wire::message::Message), with kinds of their
+//! own. A node sends them only to a peer that has announced support with a frame.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -36,7 +36,7 @@ pub enum RelayMessage {
     Clients {
         /// The bundles of clients that are linked with the relay.
         joined: Vec<Bundle>,
-        /// Clients that no longer are.
+        /// The clients that have disconnected.
         left: Vec<PeerId>,
     },
     /// Aggregator to relay: a [`BundleRefused`](crate::wire::message::Message::BundleRefused) to pass on.
@@ -48,33 +48,33 @@ pub enum RelayMessage {
         /// Its newest known bundle.
         last: Option<Box<Bundle>>,
     },
-    /// Aggregator to relay.
+    /// Aggregator to relay: a live round to fold.
     Assignment(Box<Assignment>),
-    /// Relay to aggregator.
+    /// Relay to aggregator: the envelopes folded so far.
     Sum(Sum),
     /// Relay to client, before the first header that it covers.
     Delegation(Delegation),
 }
 
-/// A live round, and the clients whose envelopes a relay folds in it. It is sent again if there are more of them.
+/// A live round, and the clients whose envelopes a relay folds in it. It is sent again if clients are added.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignment {
     /// The signed header.
     pub live: LiveHeader,
-    /// Covers the header.
+    /// The relay's delegation, which covers the header.
     pub delegation: Delegation,
-    /// The clients, over the header's client set.
+    /// The assigned clients, as a bitmap over the header's client set.
     pub clients: Bitmap,
     /// The milliseconds left until the aggregator's fold deadline.
     pub remaining_ms: u32,
-    /// Leads to the registry that the header pins.
+    /// The change that yields the registry that the header pins.
     pub registry: RegistryChange,
 }
 
 /// The difference between two client registries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegistryChange {
-    /// It applies to an empty registry. Otherwise it applies to that of the previous assignment on this link.
+    /// Whether it applies to an empty registry, instead of that of the previous assignment on this link.
     pub is_full: bool,
     /// New and replaced entries.
     pub register: Vec<Bundle>,
@@ -87,7 +87,7 @@ pub struct RegistryChange {
 pub struct Sum {
     /// The header's digest.
     pub header: Digest,
-    /// Whose envelopes are in, over the header's client set.
+    /// The clients whose envelopes are included, as a bitmap over the header's client set.
     pub participants: Bitmap,
     /// The XOR of those envelopes.
     #[serde(with = "serde_bytes")]
@@ -97,7 +97,7 @@ pub struct Sum {
 }
 
 impl RelayMessage {
-    /// Its bytes.
+    /// Encodes the message.
     #[must_use]
     pub fn encode(&self) -> Arc<[u8]> {
         match self {
@@ -133,7 +133,7 @@ impl RelayMessage {
         Some(message.and_then(|message| message.check_limits().map(|()| message)))
     }
 
-    /// Its name in `docs/protocol.md`, in one word.
+    /// The message's name in `docs/protocol.md`, hyphenated.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -165,7 +165,7 @@ impl RelayMessage {
     }
 }
 
-/// A relay may collect envelopes for an aggregator in a range of rounds.
+/// An aggregator's signed permission for a relay to collect envelopes in a range of rounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delegation {
     /// The log.
@@ -178,6 +178,6 @@ pub struct Delegation {
     pub first: Round,
     /// The last round covered.
     pub last: Round,
-    /// By the aggregator, over all of the above.
+    /// The aggregator's signature over all other fields.
     pub signature: Signature,
 }

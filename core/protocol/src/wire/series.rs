@@ -50,7 +50,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Before the first round.
+    /// The schedule before the first round.
     pub const FIRST: Self = Self {
         lots: LotRange::ALL,
         known: Vec::new(),
@@ -66,7 +66,7 @@ impl Schedule {
         self.lots
     }
 
-    /// The schedule after the round over [`Schedule::lots`] has had this result. `None`: the series is over.
+    /// Advances the schedule, given the result of the round over [`Schedule::lots`]. `None` if the series is over.
     #[must_use]
     pub fn after(mut self, code: &Code, decoded: &Decoded) -> Option<Self> {
         self.repeats = self.repeats.checked_add(1).filter(|repeats| *repeats <= REPEATS_MAX)?;
@@ -114,7 +114,7 @@ impl Schedule {
         self.known.first().is_some_and(|lowest| lowest.lot() < end).then_some(end)
     }
 
-    /// Whether [`Schedule::after`] can have produced it, as far as later calls depend on that.
+    /// Whether a schedule from a snapshot has the invariants that [`Schedule::after`] maintains and relies on.
     pub(crate) fn is_sound(&self) -> bool {
         (LotRange::ALL.start..self.lots.end).contains(&self.lots.start)
             && self.lots.end <= LotRange::ALL.end

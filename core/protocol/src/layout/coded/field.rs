@@ -1,4 +1,5 @@
-//! Arithmetic in GF(2⁶⁴) modulo z⁶⁴ + z⁴ + z³ + z + 1, in constant time. Bit i is the coefficient of zⁱ; addition is XOR.
+//! Arithmetic in GF(2⁶⁴) modulo z⁶⁴ + z⁴ + z³ + z + 1, in constant time. Bit i is the coefficient of zⁱ; addition is
+//! XOR.
 //!
 //! No crate fits: `polyval` exposes only GF(2¹²⁸), `clmul` needs a nightly compiler, and `minisketch-rs` binds a C++
 //! library. The processor's carry-less multiplication needs unsafe code, and integer multiplication is fast enough.
@@ -48,8 +49,8 @@ pub(super) fn add_multiple(sums: &mut [u64], factor: u64, terms: &[u64]) {
     }
 }
 
-/// Carry-less multiplication from integer multiplications of every fourth bit. The three bits in between absorb the carries
-/// of up to 15 terms, so the top four bits of `a`, which would add a 16th, are multiplied separately.
+/// Carry-less multiplication from integer multiplications of every fourth bit. The three bits in between absorb the
+/// carries of up to 15 terms, so the top four bits of `a`, which would add a 16th, are multiplied separately.
 #[inline(always)]
 fn carryless(a: u64, b: u64) -> u128 {
     let split = |x: u64| [x & SPACED, x & SPACED << 1, x & SPACED << 2, x & SPACED << 3];

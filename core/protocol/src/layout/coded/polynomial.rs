@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use super::field::{add_multiple, invert, mul};
 
-/// Divides by a monic polynomial in place. Returns the remainder, which has one coefficient less than the divisor unless the
-/// dividend has even fewer, and the quotient.
+/// Divides by a monic polynomial in place. Returns the remainder, which has one coefficient less than the divisor
+/// unless the dividend has even fewer, and the quotient.
 pub(super) fn divide<'a>(dividend: &'a mut [u64], divisor: &[u64]) -> (&'a [u64], &'a [u64]) {
     let (_, lower) = divisor.split_last().expect("a monic polynomial has a leading coefficient");
     for shift in (0..dividend.len().saturating_sub(lower.len())).rev() {

@@ -1,8 +1,8 @@
 //! Root finding with Berlekamp's trace algorithm, over a fixed basis so that it is deterministic and bounded.
 //!
-//! The trace Tr(y) = y + y² + y⁴ + … is 0 or 1, so the gcd with Tr(βx) separates a polynomial's roots by that bit. Distinct
-//! roots differ in it for at least one β of any basis. For degree n, each of the at most 64 levels costs O(n² + 64n)
-//! multiplications, regardless of the roots.
+//! The trace Tr(y) = y + y² + y⁴ + … is 0 or 1, so the gcd with Tr(βx) separates a polynomial's roots by that bit.
+//! Distinct roots differ in it for at least one β of any basis. For degree n, each of the at most 64 levels costs O(n²
+//! + 64n) multiplications, regardless of the roots.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -40,11 +40,12 @@ pub(super) fn roots(polynomial: Vec<u64>) -> Option<Vec<u64>> {
     Some(roots)
 }
 
-/// x, x², x⁴ … x^(2⁶³) modulo a monic polynomial of degree two or more. `None` unless the next power is x again, which holds
-/// exactly for products of distinct linear factors.
+/// x, x², x⁴ … x^(2⁶³) modulo a monic polynomial of degree two or more. `None` unless the next power is x again, which
+/// holds exactly for products of distinct linear factors.
 fn frobenius_powers(modulus: &[u64]) -> Option<Vec<Vec<u64>>> {
     let degree = modulus.len().saturating_sub(1);
-    // Squaring is linear: coefficient i is squared and moves to x²ⁱ. Only the upper half needs reducing, which a table does.
+    // Squaring is linear: coefficient i is squared and moves to x²ⁱ. Only the upper half needs reducing, which a table
+    // does.
     let half = degree.div_ceil(2);
     let mut even_power = vec![0; degree];
     even_power[half.saturating_sub(1).saturating_mul(2)] = 1;

@@ -22,7 +22,7 @@ pub(super) fn add(x: u64, sums: &mut [u64; SUMS]) {
 
 /// The set of at most [`ENTRIES_MAX`] nonzero elements that has this sketch, in ascending order, if there is one.
 pub(super) fn decode(directory: &[u8; DIRECTORY_BYTES]) -> Option<Vec<u64>> {
-    // The sums of all powers from 1 to 256: in characteristic 2, that of the powers 2k is the square of that of the powers k.
+    // Expand to the power sums 1 to 256. In characteristic 2, power sum 2k is the square of power sum k.
     let mut sums = Vec::with_capacity(2 * SUMS);
     for (index, odd) in directory.as_chunks().0.iter().enumerate() {
         sums.push(u64::from_le_bytes(*odd));
@@ -30,12 +30,13 @@ pub(super) fn decode(directory: &[u8; DIRECTORY_BYTES]) -> Option<Vec<u64>> {
     }
     let mut locator = shortest_recurrence(&sums)?;
     locator.reverse();
-    // As in BCH decoding, if the locator has as many distinct nonzero roots as its degree, their sketch is the directory.
+    // As in BCH decoding, if the locator has as many distinct nonzero roots as its degree, their sketch is the
+    // directory.
     roots(locator).filter(|roots| !roots.contains(&0))
 }
 
-/// Berlekamp–Massey: the connection polynomial of the shortest linear recurrence that generates the sums, with one coefficient
-/// more than the recurrence's length. `None` if that length exceeds [`ENTRIES_MAX`].
+/// Berlekamp–Massey: the connection polynomial of the shortest linear recurrence that generates the sums, with one
+/// coefficient more than the recurrence's length. `None` if that length exceeds [`ENTRIES_MAX`].
 fn shortest_recurrence(sums: &[u64]) -> Option<Vec<u64>> {
     let (mut current, mut previous) = (vec![1], vec![1]);
     // The inverse of the discrepancy at the last change of length, and the steps since then.

@@ -1,4 +1,4 @@
-//! Tests that need the internals. The others are in `tests/primitives/coded.rs`.
+//! Tests of the coded layout that need its internals. The others are in `tests/primitives/coded.rs`.
 
 use alloc::vec;
 use alloc::vec::Vec;

@@ -1,3 +1,5 @@
+//! Tests the encoding and parsing of a record's broadcast.
+
 use alloc::vec;
 
 use proptest::prelude::*;

@@ -1,5 +1,5 @@
-//! How a header is serialized and printed. Only that of a coded instance is followed by its optional repeat, so the
-//! headers of slot instances keep their bytes.
+//! Serialization and `Debug` output of [`Header`]. Only a coded instance's header is followed by its optional repeat,
+//! so the headers of slot instances stay compatible with earlier releases.
 
 use core::fmt;
 

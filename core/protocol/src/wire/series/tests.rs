@@ -1,3 +1,5 @@
+//! Tests which ranges of lots a series schedules, and when it ends.
+
 use alloc::vec;
 
 use proptest::prelude::*;
@@ -6,7 +8,7 @@ use super::*;
 
 const CODE: Code = Code::DEFAULT;
 
-/// What a round over this range yields if these entries are under way.
+/// The result of a round over this range, if clients hold messages with these entries.
 fn decoded(all: &[Entry], lots: LotRange) -> Decoded {
     let entries: Vec<Entry> = all.iter().copied().filter(|entry| lots.contains(entry.lot())).collect();
     if entries.len() > ENTRIES_MAX {
