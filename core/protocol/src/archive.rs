@@ -1,8 +1,8 @@
 //! Archives: static files of signed records, for readers that were away longer than the nodes keep records.
 //!
 //! Nothing in an archive is trusted. Its [`Index`] says which [`File`]s exist, and a [`Walk`] follows the hash chain
-//! backwards from a record that the reader already trusts. An old record's own signatures do not suffice, because the keys
-//! of retired servers may have been stolen since.
+//! backwards from a record that the reader already trusts. An old record's own signatures do not suffice, because the
+//! keys of retired servers may have been stolen since.
 
 use core::fmt;
 
@@ -38,7 +38,7 @@ pub enum Flaw {
     Format,
     /// It cannot be decoded.
     Damaged,
-    /// It has records of another log or of other rounds than its name says.
+    /// It has records of another log, or of other rounds, than its name indicates.
     Misplaced,
     /// It ends before a record that is needed, whose round is at most this one.
     Lacks(Round),

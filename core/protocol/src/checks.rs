@@ -1,8 +1,8 @@
-//! Which checks the code makes: all of them.
+//! Hooks through which the simulator plants defects and observes a node. Production enforces every rule.
 //!
-//! Every rule whose loss the simulator must be able to notice asks its [`Checks`] before it enforces. [`Strict`] is the
-//! only implementation in the crates that production is built from; it is a constant, so the question costs nothing.
-//! The simulator brings another implementation that skips one rule, to prove that its properties notice.
+//! The code calls [`Checks::enforce`] before it applies a rule whose loss the simulator must detect. [`Strict`] is the
+//! only implementation in production crates, and returns a constant, so the calls compile away. The simulator's
+//! implementation disables one rule at a time, to show that its properties catch the defect.
 
 use core::fmt::Debug;
 
@@ -11,12 +11,12 @@ use crate::layout::coded::{self, Code, Decoded, LotRange};
 use crate::types::id::{Digest, PeerId};
 use crate::wire::message::Header;
 
-/// A rule that a defective build could lack.
+/// A rule that the simulator can disable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Check {
     /// A round is finalized only with the partial of every rostered server.
     CompleteRoster,
-    /// A record is a function of the log alone, down to the order of its servers.
+    /// A record depends only on the log, including the order of its servers.
     CanonicalRecord,
     /// The first valid aggregate of a round wins; a second one changes nothing.
     OneAggregate,
@@ -24,9 +24,9 @@ pub enum Check {
     PartialOfRound,
     /// Rounds below the participant floor are neither opened, aggregated nor unblinded.
     ParticipantFloor,
-    /// A round's number is the last opened one plus one.
+    /// A round's number is that of the last opened round plus one.
     RoundRises,
-    /// The nonce of a header is drawn fresh.
+    /// Each header has a fresh random nonce.
     FreshNonce,
     /// A client seals one envelope per header, and only for rounds above every round it has sealed.
     SealOnce,
@@ -40,17 +40,17 @@ pub enum Check {
     AppendSynced,
     /// A peer proves that it knows the committee secret before it is treated as a server.
     GroupProof,
-    /// Two live nodes with one identity: the newcomer is refused.
+    /// If two live nodes have the same identity, the later one is refused.
     UniqueIdentity,
     /// A retired identity stays barred.
     RetiredBarred,
     /// A client refuses rosters below its floor or without its pinned servers.
     ClientFloor,
-    /// Two nodes that disagree on the machine's state find out at the next header.
+    /// Nodes whose committee states have diverged detect it at the next header.
     StateDigest,
     /// A log without records yields to one with records.
     LogYields,
-    /// A server with an empty state folder is a new voter, whatever its identity.
+    /// A server with an empty state folder is a different Raft member, even with a known identity.
     FreshStore,
     /// A voter is removed only after its own announcement or a forced retirement.
     AnnouncedRemoval,
@@ -58,28 +58,28 @@ pub enum Check {
     MajorityKept,
     /// A server is declared dead only after probes that it did not answer.
     ProbedDead,
-    /// One server keeps out no more clients than a share of the registry.
+    /// A server refuses no more clients than its quota allows.
     FewRefused,
-    /// Peers of another wire version, machine signature or parameters are refused by name.
+    /// A peer with another wire version, machine signature or parameters is refused with that reason.
     Compatibility,
-    /// Entries and snapshots of the log are taken from voters that a server knows.
+    /// A server accepts log entries and snapshots only from voters that it knows.
     KnownLeader,
-    /// A pad belongs to the two peers that share it, not to their keys.
+    /// A pad is bound to both parties' peer ids, not only to their round keys.
     PadEnds,
-    /// A round key signs one header per round and gives one partial or one disclaimer under it, whatever the replicated
-    /// state says; a snapshot of a peer costs the key.
+    /// For one round key, a server signs one header per round, and issues one partial or one disclaimer under it,
+    /// whatever the replicated state says. Installing a peer's snapshot wipes the key.
     PromiseKept,
-    /// A server signs the records that it has seen made by the entries of its log, and one per round.
+    /// A server signs only records that it computed from its own log entries, and one per round.
     RecordsApplied,
-    /// An aggregator takes the word of servers that it believes, and of no others.
+    /// An aggregator accepts committee messages only from its trusted servers.
     ServersBelieved,
-    /// Only peers that the operator named end a server by refusing it, or make it give up its log.
+    /// Only a peer that the operator named can make a server exit by refusing it, or make it give up its log.
     NamedJudges,
-    /// Only servers speak of a log when they say hello.
+    /// Only a server's hello may name a log.
     ServersHaveLogs,
     /// An aggregator serves a log once a majority of its voters have approved it.
     MajorityApproves,
-    /// Servers whose log was set aside found another one together, by a majority of those who had a vote.
+    /// Servers that have archived their log start the next one together, with a majority of the former voters.
     FoundTogether,
     /// A message has landed only if its slot holds it.
     SlotRead,
@@ -89,35 +89,35 @@ pub enum Check {
     GaugesFollow,
     /// A client confirms a record only with the signatures of its whole roster.
     AllConfirm,
-    /// A leader gives a round until its deadline, counted from its own election at the earliest.
+    /// A leader does not abandon a round before its deadline, which restarts at the leader's election.
     DeadlineRestarts,
-    /// A client that has nothing to say sends what looks like a message.
+    /// A client without a message sends cover traffic.
     CoverSent,
-    /// A client draws the slot of each message.
+    /// A client picks each message's slot at random.
     SlotDrawn,
-    /// A round key is drawn, and follows from nothing.
+    /// A round key is random, not derived from the identity.
     KeyDrawn,
-    /// Whoever has to show what it runs on and does not is refused.
+    /// A peer is refused if it must present attestation evidence and does not.
     EvidenceShown,
-    /// Evidence counts for the connection that its boot key has signed, and for no other.
+    /// Evidence is valid only on the connection that its boot key signed.
     LinkSigned,
-    /// A quote speaks for one peer and one boot key, not for whoever shows it.
+    /// A quote is valid only for the peer and boot key in its report data.
     QuoteBound,
-    /// A verdict on evidence ends with its time, and with the manifest and collateral that it was given by.
+    /// A cached attestation result expires, and is discarded when the manifest or collateral changes.
     VerdictsEnd,
-    /// A server takes part only with clients that have shown what they run, where its operator asks for that.
+    /// A server that requires client attestation takes part only with attested clients.
     ClientsJudged,
-    /// A client that asks servers what they run seals only for rosters of those that have shown it.
+    /// A client that requires server attestation seals only if the whole roster is attested.
     ServersJudged,
-    /// Neither a release manifest nor collateral is followed by an older one.
+    /// A release manifest or collateral is never replaced by an older one.
     EditionRises,
-    /// A round that lacks clients is said to lack clients, and not to wait for the aggregator.
+    /// The status attributes a round with too few envelopes to missing clients, not to the aggregator.
     TurnoutTold,
-    /// A server that was too late for a round is asked again after some finished rounds.
+    /// A server that was omitted for being late is included again after some rounds.
     LateForgiven,
-    /// A server whose round key has ended registers another one.
+    /// A server whose round key has expired registers another one.
     KeysRenewed,
-    /// A leader lets no other server open a round, or fill the log with vectors of another length.
+    /// A leader rejects other servers' proposals that open a round or have a vector of the wrong length.
     ProposalsJudged,
     /// A server whose operator has named an aggregator signs no header of another one, whatever the log has approved.
     AggregatorNamed,
@@ -153,65 +153,64 @@ pub enum Check {
     LogsFinished,
     /// A reader retries an archive that is unavailable or lags.
     ArchivesRetried,
-    /// Only a confirmed record takes a reader across a gap, or far ahead.
+    /// Only a confirmed record lets a reader cross a gap, or advance far ahead.
     GapsConfirmed,
     /// A running server uses its newest server allow-list.
     ServersReloaded,
 }
 
-/// A vector that a keyring has made, and what it made it of: for whoever judges from outside what a run gives away.
+/// A vector that a keyring has made, with its inputs. The simulator uses it to check what a run reveals.
 #[derive(Debug)]
 pub struct Mixed<'a> {
-    /// Whose keyring.
+    /// The keyring's node.
     pub peer: PeerId,
-    /// Under which header.
+    /// The round's header.
     pub header: &'a Header,
-    /// Of the header.
+    /// The header's digest.
     pub digest: Digest,
-    /// What was mixed.
+    /// Whether the vector is an envelope or a partial.
     pub what: Mixture<'a>,
-    /// The first bytes of each pad that was XORed into it, and with whom the keyring believes to share it.
+    /// For each pad in the vector, the other party and the pad's first bytes.
     pub pads: &'a [(PeerId, [u8; Mixed::HEAD])],
-    /// The vector as it leaves.
+    /// The vector as it is sent.
     pub body: &'a [u8],
 }
 
 impl Mixed<'_> {
-    /// How many bytes name a pad; a shorter vector is filled up with zeros.
+    /// The number of leading bytes that identify a pad. A shorter pad is extended with zeros.
     pub const HEAD: usize = 32;
 }
 
-/// What a vector is.
+/// The kind of a [`Mixed`] vector.
 #[derive(Clone, Copy, Debug)]
 pub enum Mixture<'a> {
     /// A client's envelope.
     Envelope {
-        /// What it holds under the pads: a padded slot payload, or the exact bytes of a coded message. `None` for cover
-        /// traffic.
+        /// The plaintext: a padded slot payload, or the exact bytes of a coded message. `None` for cover traffic.
         payload: Option<&'a [u8]>,
     },
     /// A server's partial.
     Partial {
-        /// For which aggregate.
+        /// The digest of the aggregate that it is for.
         aggregate: Digest,
     },
 }
 
-/// Says which rules are enforced.
+/// Selects the rules that a node enforces, and provides the simulator's other hooks.
 pub trait Checks: Clone + Debug + Send + Sync + 'static {
     /// Whether the rule is enforced.
     fn enforce(&self, check: Check) -> bool;
 
-    /// Whether [`Checks::mixed`] is to be called.
+    /// Whether the keyring should call [`Checks::mixed`].
     const OBSERVES: bool = false;
 
-    /// A keyring has made a vector.
+    /// Observes a vector that a keyring has made.
     fn mixed(&self, _: &Mixed<'_>) {}
 
-    /// A keyring has signed the record with this digest.
+    /// Observes the digest of a record that a keyring signs.
     fn signed(&self, _: &Digest) {}
 
-    /// The round key that bundles announce for the present one: itself. Only a liar says something else.
+    /// The public key to announce for the round key `own`. Only a simulated Byzantine node returns another one.
     fn announced(&self, own: PublicKey) -> PublicKey {
         own
     }
@@ -219,8 +218,7 @@ pub trait Checks: Clone + Debug + Send + Sync + 'static {
     /// A leader is about to propose this header. Only a simulated Byzantine leader changes it.
     fn opening(&self, _: &mut Header) {}
 
-    /// Whether the peer signed the bytes. The answer depends on nothing else, so whoever runs many nodes in one process
-    /// may remember it.
+    /// Whether the peer signed the bytes. It is a pure function, so a simulation may cache results across nodes.
     fn verify(&self, peer: &PeerId, signed: &[u8], signature: &Signature) -> bool {
         key::verify_bytes(peer, signed, signature)
     }
@@ -231,7 +229,7 @@ pub trait Checks: Clone + Debug + Send + Sync + 'static {
     }
 }
 
-/// Enforces every rule. What production runs.
+/// Enforces every rule. Production always uses it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Strict;
 

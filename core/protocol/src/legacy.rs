@@ -1,7 +1,7 @@
 //! Reads the snapshots and log entries of state format 1 (release d345382), for migration.
 //!
-//! Nothing here takes part in consensus. It extracts what outlives the old log: retired servers, the aggregator, and the
-//! records.
+//! Nothing here takes part in consensus. It extracts what outlives the old log: retired servers, the aggregator, and
+//! the records.
 //!
 //! - `format`: the old encodings and digests
 //! - `members`: replays the commands about servers and the aggregator
@@ -37,7 +37,7 @@ impl EntryFormat {
     #[must_use]
     pub fn of(command: &[u8]) -> Self {
         let legacy = Command::decode(command);
-        // A bitmap with a trailing zero byte is invalid today, and a shortened one was invalid then.
+        // The current format forbids a bitmap's trailing zero bytes, and format 1 requires them.
         let legacy = legacy.is_some_and(|command| command.has_whole_bitmaps());
         match (legacy, wire::decode_command(command).is_ok()) {
             (true, false) => Self::Legacy,

@@ -1,14 +1,14 @@
-//! What the role machines have in common: effects, jobs and reports.
+//! The interface that all role machines share: inputs, effects, keyring jobs and reports.
 //!
-//! A role machine ([`crate::server`], [`crate::aggregator`], [`crate::client`], [`crate::reader`]) is driven by three
-//! rules.
+//! The driver of a role machine ([`crate::server`], [`crate::aggregator`], [`crate::relay`], [`crate::client`] or
+//! [`crate::reader`]) follows three rules:
 //!
-//! 1. Call `handle(now, input, &mut out)` for everything that happens, with a time that never goes back.
-//! 2. Carry out every [`Effect`] of the [`Outbox`], in order, before the next call.
-//! 3. Ask `deadline()` afterwards; when it is due, call `handle` with `Tick`.
+//! 1. Call `handle(now, input, &mut out)` for every event, with a time that never decreases.
+//! 2. Carry out every [`Effect`] in the [`Outbox`], in order, before the next call.
+//! 3. Then query `deadline()`, and call `handle` with `Tick` when it is due.
 //!
-//! Machines hold no secret. Whatever needs one leaves as an [`Effect::Work`] and comes back as an input with the
-//! [`Done`] that [`crate::keyring::Keyring::perform`] made of it.
+//! Machines hold no keys. They request work that needs one with an [`Effect::Work`]. The driver passes the job to
+//! [`crate::keyring::Keyring::perform`], and returns the resulting [`Done`] as an input.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -45,16 +45,16 @@ use crate::wire::relay::RelayMessage;
 pub(crate) mod own_bundle;
 pub(crate) mod retry;
 
-/// What happens to a machine of any role. Servers and clients have further inputs of their own. What is not an input cannot
-/// influence a machine: a log of (time, input) is a whole run.
+/// An event for a machine of any role. Servers and clients have further inputs of their own. Only inputs influence a
+/// machine, so a log of times and inputs replays a whole run.
 #[derive(Clone)]
 #[expect(clippy::large_enum_variant, reason = "an input lives for one call")]
 pub enum Input {
-    /// Time passed. Harmless at any moment.
+    /// Time has passed. An extra tick is harmless.
     Tick,
-    /// Bytes arrived over a link authenticated as `from`. Decoding happens inside.
+    /// Bytes arrived over a link authenticated as `from`. The machine decodes and validates them.
     Received {
-        /// Who sent them.
+        /// The sender.
         from: PeerId,
         /// An encoded [`crate::wire::message::Message`].
         bytes: Bytes,
@@ -66,26 +66,26 @@ pub enum Input {
         /// What arrived.
         exchange: Arc<Exchange>,
     },
-    /// A peer can be reached. Repeated for a new link in the place of an old one.
+    /// A link to a peer is up. This is repeated when a link replaces an earlier one.
     Linked {
-        /// Who.
+        /// The peer at the other end.
         peer: PeerId,
-        /// What it claims to be. To a server, another one has proven that it knows the committee secret.
+        /// The role that the peer claims. If both ends are servers, it has proved knowledge of the committee secret.
         role: Role,
     },
-    /// A peer can no longer be reached.
+    /// The link to a peer is down.
     Unlinked {
-        /// Who.
+        /// The peer at the other end.
         peer: PeerId,
     },
-    /// A job is done. A reader has none.
+    /// The keyring has finished a job. A reader has no jobs.
     Done(Done),
-    /// Leave now, in order.
+    /// Begin a graceful shutdown.
     Stop,
 }
 
 impl fmt::Debug for Input {
-    /// Without what was received or made: of a client, it holds messages.
+    /// Omits received bytes and job results, because a client's can contain its messages.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Tick => f.write_str("Tick"),
@@ -99,15 +99,14 @@ impl fmt::Debug for Input {
     }
 }
 
-/// Something a machine wants done. Effects are carried out in the order they were pushed.
+/// An action that a machine requests from its driver. Effects are carried out in the order they were pushed.
 #[derive(Clone, Debug)]
 pub enum Effect {
-    /// Give this encoded [`crate::wire::message::Message`] to a linked peer. If there is no link, it is lost; machines repeat
-    /// what matters.
+    /// Send a message to a linked peer. Without a link it is dropped; machines retransmit where necessary.
     Send {
-        /// To whom.
+        /// The receiver.
         to: PeerId,
-        /// Encoded by [`crate::wire`].
+        /// The message, encoded by [`crate::wire`].
         bytes: Arc<[u8]>,
     },
     /// Like [`Effect::Send`], but also lost if the link's version is `zipnet/1`.
@@ -117,28 +116,28 @@ pub enum Effect {
         /// What to send.
         exchange: Arc<Exchange>,
     },
-    /// Bring this command into the log: through consensus on the leader, as a [`crate::wire::message::Message::Propose`] to
-    /// the leader elsewhere. May get lost; machines repeat until they see it applied.
+    /// Propose a command for the log: to consensus on the leader, and elsewhere as a [`Message::Propose`] to the
+    /// leader. A proposal may be lost, so machines repeat it until it is applied.
     Propose(Command),
-    /// Perform with the keyring and return the result as an input.
+    /// Perform a job with the keyring, and return the result as an input.
     Work(Job),
-    /// Something happened that operators, metrics or auditors want to know.
+    /// Report an event to operators, metrics and auditors.
     Report(Report),
-    /// The log says this of the time before this process took part: history, which a server reads again after a restart,
-    /// and whole after the loss of its disk. It is no news, and only auditors want to know.
+    /// Report an event from before this process joined. A server replays such log entries after a restart, and all of
+    /// them after losing its disk. Only auditors need these reports.
     Past(Report),
-    /// Ask consensus to give the leadership to another voter.
+    /// Ask consensus to transfer the leadership to another voter.
     HandOver,
-    /// The machine has finished an orderly stop; the node may say goodbye and exit.
+    /// The graceful shutdown is complete, so the node may close its links and exit.
     Stopped,
 }
 
-/// Effects in order.
+/// The queue of effects that a machine has requested.
 #[derive(Clone, Debug, Default)]
 pub struct Outbox(VecDeque<Effect>);
 
 impl Outbox {
-    /// An empty one.
+    /// Creates an empty outbox.
     #[must_use]
     pub const fn new() -> Self {
         Self(VecDeque::new())
@@ -154,7 +153,7 @@ impl Outbox {
         self.push(Effect::Report(report));
     }
 
-    /// Adds what the log tells at the end: as news, or as history.
+    /// Adds a report from the log: as [`Effect::Report`] if `is_news`, and otherwise as [`Effect::Past`].
     pub fn tell(&mut self, report: Report, is_news: bool) {
         self.push(if is_news { Effect::Report(report) } else { Effect::Past(report) });
     }
@@ -194,12 +193,12 @@ impl Outbox {
         self.0.pop_front()
     }
 
-    /// The effects that wait, oldest first.
+    /// The pending effects, oldest first.
     pub fn iter(&self) -> impl Iterator<Item = &Effect> {
         self.0.iter()
     }
 
-    /// Whether everything was carried out.
+    /// Whether no effect is pending.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -209,28 +208,29 @@ impl Outbox {
 /// The result of handling a message: `Ok`, or the arguments for [`Outbox::refuse`].
 pub(crate) type Handled = Result<(), (&'static str, Refused)>;
 
-/// The next moment at which a machine wants a tick, and what for.
+/// When a machine next needs a tick, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deadline {
-    /// [`Time::NEVER`] if time alone changes nothing.
+    /// The time of the tick; [`Time::NEVER`] if none is needed.
     pub at: Time,
-    /// In words, for status pages.
+    /// What the machine is waiting for, as text for status pages.
     pub why: &'static str,
 }
 
 impl Deadline {
-    /// Nothing is awaited.
+    /// No tick is needed.
     pub const NONE: Self = Self { at: Time::NEVER, why: "nothing" };
 
-    /// The earlier of two.
+    /// The earlier of this deadline and the given one.
     #[must_use]
     pub fn or(self, at: Time, why: &'static str) -> Self {
         if at < self.at { Self { at, why } } else { self }
     }
 
-    /// The same for what is done from this moment on, once nothing else is missing. `missing` is asked if the moment has
-    /// passed: nobody comes back to what is due and stays undone, so a machine has to know what it waits for. It is told if
-    /// no moment is awaited.
+    /// Like [`Self::or`], for an action that is due from `at` on but also has a precondition.
+    ///
+    /// Once `at` has passed, `missing` names any unmet precondition. The overdue time is then ignored, because a tick
+    /// would not help. The precondition becomes the reason if there is no other deadline.
     #[must_use]
     pub(crate) fn or_from(
         self,
@@ -247,54 +247,54 @@ impl Deadline {
         }
     }
 
-    /// Asserts that whatever is due was done, at the end of every input.
+    /// Asserts that no due action was left undone. Machines call it after every input.
     pub(crate) fn check(self, now: Time) {
         assert!(self.at > now || self.at == Time::NEVER, "{} is due and was left undone", self.why);
     }
 }
 
-/// Work that needs a secret.
+/// An operation that needs a key, for the [keyring](crate::keyring) to perform.
 ///
-/// Jobs that use a round key, or promise something for it, name the epoch of the bundle that announced it: if the keyring
-/// holds another key by the time it comes to them, nothing is made ([`Done::Withheld`]).
+/// A job that uses a round key, or makes a promise for it, names the epoch of the bundle that announced the key. If the
+/// keyring holds another key by then, it produces nothing ([`Done::Withheld`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
-    /// Makes and signs a bundle of the keyring's role, with the present round key or a fresh one.
+    /// Builds and signs a bundle for the keyring's role, with the current round key or a fresh one.
     MakeBundle {
-        /// Of the bundle.
+        /// The bundle's epoch.
         epoch: Epoch,
-        /// Draw a new round key first; the old one and its pair keys are wiped.
+        /// Whether to generate a round key first. That wipes the previous key and its pair keys.
         fresh_key: bool,
     },
-    /// Wipes the round key, its pair keys and what was promised for it.
+    /// Wipes the round key, its pair keys and its promise.
     ForgetKey,
-    /// Server: promises a partial.
+    /// Server: signs a header, which promises a partial.
     SignHeader {
-        /// Of the present bundle.
+        /// The epoch of this server's current bundle.
         key_epoch: Epoch,
         /// The log.
         log: LogId,
         /// The round.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
-        /// Clients not accepted.
+        /// The clients that this server refuses.
         refused: Bitmap,
     },
-    /// Server: agrees on keys with clients before a round needs them. Heavy.
+    /// Server: derives pair keys with clients before a round needs them. This job is expensive.
     Agree {
-        /// Of the present bundle.
+        /// The epoch of this server's current bundle.
         key_epoch: Epoch,
-        /// Clients that are new in the registry.
+        /// The clients that were added to the registry.
         clients: Arc<[PadParty]>,
     },
-    /// Server: XORs the pads with the participants. Heavy.
+    /// Server: XORs its pads with the participants into a signed partial. This job is expensive.
     MakePartial {
-        /// Of the present bundle.
+        /// The epoch of this server's current bundle.
         key_epoch: Epoch,
         /// The header.
         header: Arc<Header>,
-        /// Digest of the aggregate.
+        /// The aggregate's digest.
         aggregate: Digest,
         /// The participants.
         clients: Arc<[PadParty]>,
@@ -307,42 +307,42 @@ pub enum Job {
         log: LogId,
         /// The round.
         round: Round,
-        /// Of the record.
+        /// The record's digest.
         record: Digest,
-        /// As in the record.
+        /// The record's message tree.
         messages: Tree,
     },
-    /// Server: says that it gave no partial under a header and never will.
+    /// Server: signs that it made no partial under a header, and never will.
     Disclaim {
-        /// Of the bundle that the header lists.
+        /// The epoch of the bundle that the header lists.
         key_epoch: Epoch,
         /// The log.
         log: LogId,
         /// The round.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
     },
     /// Server: has the boot key countersign something that this keyring has produced under its newest header.
     Countersign(countersign::Request),
-    /// Server: speaks about its own membership.
+    /// Server: signs an announcement of its own membership state.
     Announce {
         /// The log.
         log: LogId,
-        /// Of its current bundle.
+        /// The epoch of its current bundle.
         epoch: Epoch,
-        /// Last one plus one.
+        /// The counter of its last announcement, plus one.
         counter: Counter,
-        /// What to say.
+        /// The state to announce.
         standing: AnnouncedState,
     },
     /// Server: testifies that another server is dead.
     Testify {
         /// The log.
         log: LogId,
-        /// Who is dead.
+        /// The server that is declared dead.
         server: PeerId,
-        /// Of its registered bundle.
+        /// The epoch of that server's registered bundle.
         epoch: Epoch,
     },
     /// Server: approves an aggregator.
@@ -352,28 +352,28 @@ pub enum Job {
         /// The aggregator's bundle.
         bundle: Bundle,
     },
-    /// Server: refuses a client, or withdraws that.
+    /// Server: refuses a client, or withdraws its refusal.
     Refuse {
         /// The log.
         log: LogId,
-        /// Last one plus one.
+        /// The counter of its last refusal or withdrawal, plus one.
         counter: Counter,
-        /// Whom.
+        /// The refused client.
         client: PeerId,
-        /// Of the client's bundle.
+        /// The epoch of the client's bundle.
         epoch: Epoch,
-        /// Refuse or withdraw.
+        /// `true` refuses the client, and `false` withdraws the refusal.
         refuse: bool,
     },
-    /// Aggregator: signs what it folded.
+    /// Aggregator: signs the aggregate of a round.
     SignAggregate {
         /// The log.
         log: LogId,
         /// The round.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
-        /// Whose envelopes are in.
+        /// The clients whose envelopes are included.
         participants: Bitmap,
         /// The XOR of the envelopes.
         body: Vec<u8>,
@@ -382,11 +382,11 @@ pub enum Job {
     SignBatch {
         /// The log.
         log: LogId,
-        /// Last applied plus one.
+        /// The counter of the last applied batch, plus one.
         counter: Counter,
-        /// Clients that come.
+        /// The bundles to add or replace.
         register: Vec<Bundle>,
-        /// Clients that go.
+        /// The clients to remove, each with the epoch of its bundle.
         expire: Vec<(PeerId, Epoch)>,
     },
     /// Aggregator: signs a [`Delegation`].
@@ -404,112 +404,112 @@ pub enum Job {
     Seal {
         /// The header.
         header: Arc<Header>,
-        /// Of the client's bundle.
+        /// The epoch of the client's bundle.
         epoch: Epoch,
-        /// Exactly [`crate::layout::params::RoundParams::payload_bytes`] bytes, also of cover traffic: it takes the same way and
-        /// is masked at its end.
+        /// Exactly [`crate::layout::params::RoundParams::payload_bytes`] bytes. Cover traffic has a payload too, which
+        /// takes the same code path and is masked to zero at the end.
         payload: Payload,
-        /// Nothing is written: cover traffic.
+        /// Whether the envelope is cover traffic, which writes nothing.
         cover: bool,
     },
     /// Client: makes the envelope of a round of a coded instance.
     SealCoded {
         /// The header.
         header: Arc<Header>,
-        /// Of the client's bundle.
+        /// The epoch of the client's bundle.
         epoch: Epoch,
         /// As in [`Job::Seal`].
         payload: Payload,
-        /// In a repeat, the lot of the first round. `None`: draw one.
+        /// In a repeat, the lot from the first round. With `None`, the keyring draws one.
         lot: Option<u64>,
-        /// Nothing is written: cover traffic, or a message whose lot is outside the header's range.
+        /// Whether to write nothing: for cover traffic, or for a message whose lot is outside the header's range.
         cover: bool,
     },
 }
 
-/// What became of a [`Job`].
+/// The result of a [`Job`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Done {
-    /// Of [`Job::MakeBundle`].
+    /// The bundle from [`Job::MakeBundle`].
     BundleMade(Bundle),
-    /// Of [`Job::ForgetKey`].
+    /// [`Job::ForgetKey`] is complete.
     KeyForgotten,
-    /// Of [`Job::SignHeader`].
+    /// The signature from [`Job::SignHeader`].
     HeaderSigned(HeaderSignature),
-    /// Of [`Job::Agree`].
+    /// [`Job::Agree`] is complete.
     Agreed,
-    /// Of [`Job::MakePartial`].
+    /// The partial from [`Job::MakePartial`].
     PartialMade(Box<Partial>),
-    /// Of [`Job::SignRecord`].
+    /// The signature from [`Job::SignRecord`].
     RecordSigned(RecordSignature),
-    /// Of [`Job::Disclaim`].
+    /// The disclaimer from [`Job::Disclaim`].
     Disclaimed(Disclaimer),
-    /// Of [`Job::Countersign`]. `None` without a boot key, or if this keyring has not produced the value.
+    /// The result of [`Job::Countersign`]. `None` without a boot key, or if this keyring has not produced the value.
     Countersigned(Option<Countersignatures>),
-    /// Of [`Job::Announce`].
+    /// The announcement from [`Job::Announce`].
     Announced(Announcement),
-    /// Of [`Job::Testify`].
+    /// The testimony from [`Job::Testify`].
     Testified(Testimony),
-    /// Of [`Job::Approve`].
+    /// The approval from [`Job::Approve`].
     Approved(Approval),
-    /// Of [`Job::Refuse`].
+    /// The refusal or withdrawal from [`Job::Refuse`].
     RefusalSigned(ClientRefusal),
-    /// Of [`Job::SignAggregate`].
+    /// The aggregate from [`Job::SignAggregate`].
     AggregateSigned(Box<Aggregate>),
-    /// Of [`Job::SignBatch`].
+    /// The batch from [`Job::SignBatch`].
     BatchSigned(Box<ClientBatch>),
-    /// Of [`Job::Delegate`].
+    /// The delegation from [`Job::Delegate`].
     Delegated(Delegation),
-    /// Of [`Job::Seal`].
+    /// The result of [`Job::Seal`].
     Sealed {
         /// The envelope.
         envelope: Box<Envelope>,
         /// The slot that was drawn, for cover traffic as well.
         slot: u32,
     },
-    /// Of [`Job::SealCoded`].
+    /// The result of [`Job::SealCoded`].
     SealedCoded {
         /// The envelope.
         envelope: Box<Envelope>,
         /// The lot and the length, for cover traffic as well.
         entry: Entry,
     },
-    /// The keyring does not hold the key that the header lists for this node, or what it has promised with that key
-    /// forbids the job: nothing was made, and never will be.
+    /// The keyring refused the job, because it does not hold the round key that the header lists for this node, or
+    /// because its promise forbids the job. Retrying does not help.
     Withheld {
         /// The round.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
     },
 }
 
-/// A publisher's number for one of its messages.
+/// The identifier that a publisher assigns to one of its messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId(pub u64);
 
-/// What became of a published message.
+/// The outcome of publishing a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// It is in a confirmed broadcast.
+    /// The message is in a confirmed broadcast.
     Landed,
-    /// The slot was garbled, by another message or on purpose, so the message was not delivered. Treat it as read by
-    /// everybody: the public record holds the XOR of the colliding messages, and any participant can garble a slot and
-    /// still read it. Publishing it again shows that its author took part in both rounds.
+    /// The slot was garbled, by another message or on purpose, so the message was not delivered. Treat it as public:
+    /// the record holds the XOR of the colliding messages, and any participant can garble a slot and still read it.
+    /// Publishing it again reveals that its author took part in both rounds.
     ///
     /// In a coded instance, the message is *lost*: its series ended without delivering it. The same warning applies.
     Collided,
-    /// Nobody has read it: its rounds were confirmed without this client's envelope, or abandoned and disclaimed by their
-    /// whole roster, or its deadline passed before it was sealed.
+    /// The message was not revealed. Its rounds were confirmed without this client's envelope, or abandoned and
+    /// disclaimed by their whole roster, or its deadline passed before it was sealed.
     Dropped,
-    /// The round was abandoned after the envelope left, and not all servers disclaimed it: the committee may have read
-    /// it.
+    /// The envelope was sent, but the client has neither a confirmed record nor all servers' disclaimers for it. The
+    /// message may have been read.
     Unknown,
 }
 
 impl Outcome {
-    /// All of them, in declaration order.
+    /// All outcomes, in declaration order.
     pub const ALL: [Self; 4] = [Self::Landed, Self::Collided, Self::Dropped, Self::Unknown];
 
     /// The stable name.
@@ -524,64 +524,64 @@ impl Outcome {
     }
 }
 
-/// Something that happened, for log lines, metrics, the simulator's properties and auditors. None holds a pad, a key or
-/// what a client writes.
+/// An event for logs, metrics, auditors and the simulator's properties. No report holds a pad, a secret key or an
+/// unpublished message.
 #[derive(Clone, Debug)]
 pub enum Report {
     /// A command of the log was applied.
     Applied(Transition),
-    /// A command, message or header was refused; nothing changed.
+    /// A command, message or header was rejected, and the state is unchanged.
     Refused {
-        /// What it was.
+        /// The kind of the rejected item.
         kind: &'static str,
-        /// Why.
+        /// Why it was rejected.
         reason: Refused,
-        /// From whom it came over a link; `None` from the log.
+        /// The peer that sent it; `None` if it came from the log.
         from: Option<PeerId>,
     },
     /// This server promises a partial.
     HeaderSigned {
         /// The round.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
     },
-    /// This server withholds its signature under a header.
+    /// This server declines to sign a header.
     HeaderDeclined {
         /// The round.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
-        /// Why.
+        /// Why it declines.
         reason: Refused,
     },
-    /// This server made its partial; it is on its way to the log.
+    /// This server has made its partial, and proposes it for the log.
     PartialMade {
         /// The log.
         log: LogId,
         /// The round.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
-        /// The aggregate that it names.
+        /// The digest of the aggregate that the partial is for.
         aggregate: Digest,
-        /// How many participants.
+        /// The number of participants.
         participants: u32,
-        /// This server's own floor.
+        /// This server's own participant floor.
         floor: u32,
     },
-    /// This server gave no partial under an abandoned header, never will, and has signed that.
+    /// This server has signed that it made no partial under an abandoned header, and never will.
     Disclaimed {
         /// The round.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
     },
     /// This aggregator sent an aggregate to the servers for the first time.
     AggregateForwarded {
         /// The round.
         round: Round,
-        /// How many envelopes are in.
+        /// The number of envelopes included.
         participants: u32,
     },
     /// This aggregator has signed a delegation.
@@ -597,7 +597,7 @@ pub enum Report {
     SumForwarded {
         /// The round.
         round: Round,
-        /// How many envelopes are in.
+        /// The number of envelopes included.
         participants: u32,
         /// How many of them were not in its previous sum of the round.
         added: u32,
@@ -608,7 +608,7 @@ pub enum Report {
         relay: PeerId,
         /// The round.
         round: Round,
-        /// How many envelopes are in.
+        /// The number of envelopes included.
         participants: u32,
         /// How many of them were not in its previous sum of the round.
         added: u32,
@@ -629,21 +629,21 @@ pub enum Report {
         /// How many clients no server refuses, including those.
         eligible: u32,
     },
-    /// Too few envelopes have come for a live round: this aggregator has counted them, or a server has been told so.
+    /// A live round has too few envelopes, as this aggregator counted or this server was told.
     TurnoutLow {
-        /// Of the header: the fewest envelopes that make an aggregate.
+        /// The header's minimum number of participants.
         floor: u32,
-        /// What was counted.
+        /// The aggregator's count.
         turnout: Turnout,
     },
-    /// This aggregator met a client that is not in the registry.
+    /// This aggregator has seen a client that is not in the registry.
     ClientSeen {
-        /// Who.
+        /// The unregistered client.
         client: PeerId,
     },
-    /// This client is in the registry with its present bundle.
+    /// This client is in the registry with its current bundle.
     Enrolled {
-        /// Of the registry.
+        /// The registry's version.
         version: RegistryVersion,
     },
     /// This client made an envelope.
@@ -652,69 +652,69 @@ pub enum Report {
         log: LogId,
         /// The round.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
-        /// blake3 of the vector.
+        /// The BLAKE3 hash of the envelope's vector.
         envelope: Digest,
         /// The roster.
         servers: Vec<PeerId>,
-        /// The publisher's number of the message in it; `None` for cover traffic.
+        /// The message that the envelope carries; `None` for cover traffic.
         request: Option<RequestId>,
     },
-    /// This aggregator takes the word of these servers, and of those that its operator named.
+    /// This aggregator has learned these servers from headers. It trusts them besides those that its operator named.
     ServersBelieved {
-        /// In rising order.
+        /// The learned servers, in ascending order.
         servers: Vec<PeerId>,
     },
-    /// This client does not take part under a header.
+    /// This client declines to take part under a header.
     HeaderUntrusted {
         /// The round.
         round: Round,
-        /// Why.
+        /// Why it declines.
         reason: Refused,
     },
-    /// This client knows what became of a message.
+    /// This client has determined the outcome of a message.
     Published {
-        /// The publisher's number.
+        /// The publisher's identifier for the message.
         request: RequestId,
-        /// What.
+        /// The message's outcome.
         outcome: Outcome,
-        /// In which round.
+        /// The round to which the outcome refers.
         round: Round,
     },
-    /// This client or reader saw a record; `confirmed` once every rostered server signed it.
+    /// This client or reader has seen a signed record.
     RecordSeen {
         /// The record.
         record: Arc<Record>,
-        /// Of the record.
+        /// The record's digest.
         digest: Digest,
-        /// All signatures, or just a majority.
+        /// Whether the whole roster has signed it, instead of only a majority.
         confirmed: bool,
-        /// The signatures, and what they are over.
+        /// The record's checkpoint with the signatures.
         note: Box<Note>,
     },
-    /// This reader goes on without records that nobody has given it.
+    /// This reader skips records that it could not obtain.
     RecordsMissing {
         /// The log.
         log: LogId,
-        /// The first round that was wanted. It and those up to `oldest` may have been abandoned as well.
+        /// The first missing round. Any round from here up to `oldest` may also have been abandoned.
         from: Round,
-        /// The oldest record behind it that can be had: the chain begins anew with it.
+        /// The round of the oldest available record after the gap, where the chain resumes.
         oldest: Round,
     },
-    /// Servers have signed two records of one round: this reader has seen both, or their signatures.
+    /// This reader has seen signatures for two different records of one round.
     RecordContradicted {
         /// The log.
         log: LogId,
         /// The round.
         round: Round,
-        /// Of the record that was believed.
+        /// The digest of the record that this reader accepted.
         seen: Digest,
-        /// Of the other one.
+        /// The digest of the conflicting record.
         other: Digest,
-        /// Who signed the other one, of those whom this reader has reason to believe.
+        /// The trusted servers that signed the conflicting record.
         servers: Vec<PeerId>,
-        /// Of those who signed both, the signatures. Each server is convicted once for each round.
+        /// An equivocation proof for each server that signed both. Each server is reported once per round.
         evidence: Vec<Contradiction>,
     },
 }

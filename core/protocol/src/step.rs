@@ -1,6 +1,6 @@
-//! What a machine takes and gives, for whoever follows it from outside.
+//! The calls that a driver makes on a role machine, as values that an observer can check.
 //!
-//! The steps of a client hold its messages. Only simulations look at them.
+//! A client's steps contain its messages, so only simulations observe them.
 
 use alloc::collections::BTreeSet;
 
@@ -11,55 +11,55 @@ use crate::types::time::Time;
 use crate::wire::registry::ClientRegistry;
 use crate::{aggregator, client, reader, server};
 
-/// Something that was done with a machine.
+/// One operation on a machine.
 #[derive(Clone, Copy, Debug)]
 pub enum Step<'a> {
-    /// A server begins.
+    /// A server starts with this configuration.
     Server(&'a server::Config),
-    /// An aggregator begins.
+    /// An aggregator starts with this configuration.
     Aggregator(&'a aggregator::Config),
-    /// A relay begins.
+    /// A relay starts with this configuration.
     Relay(&'a aggregator::relay::Config),
-    /// A client begins.
+    /// A client starts with this configuration.
     Client(&'a client::Config),
-    /// A reader begins.
+    /// A reader starts with this configuration.
     Reader(&'a reader::Config),
     /// See [`reader::Reader::resume_after`].
     Resumed(LogId, Round, Digest),
-    /// A client or reader has these pins from now on.
+    /// A client or reader was given these pins.
     Pinned(&'a Pins),
-    /// A server or aggregator has this client allow-list from now on.
+    /// A server or aggregator was given this client allow-list.
     Allows(&'a BTreeSet<PeerId>),
-    /// It has handled an input.
+    /// The machine has handled an input.
     Took {
-        /// By its own clock.
+        /// The time on the node's own clock.
         now: Time,
-        /// What.
+        /// The handled input.
         input: &'a Input,
-        /// All that it wants done about that.
+        /// The effects that the input caused.
         effects: &'a Outbox,
-        /// Its deadline from here on.
+        /// The machine's next deadline.
         wakes: Time,
     },
-    /// Which log an aggregator serves, and its newest registry, after the input that is told next.
+    /// An aggregator's log and newest registry after an input. It precedes the [`Step::Took`] of that input.
     Serves(Option<LogId>, Option<&'a ClientRegistry>),
     /// See [`server::Server::follow`].
     Follows(Option<Round>),
     /// A server has made this snapshot.
     Saved(&'a [u8]),
-    /// It has started from this one, which was on its disk.
+    /// A server has restored this snapshot from its disk.
     Restored(&'a [u8]),
-    /// It has taken this one from a peer, with these effects.
+    /// A server has installed this snapshot from a peer, with these effects.
     Installed(&'a [u8], &'a Outbox),
 }
 
 /// The input of any machine.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// Of a server.
+    /// A server's input.
     Server(server::Input),
-    /// Of a client.
+    /// A client's input.
     Client(client::Input),
-    /// Of an aggregator, a relay or a reader.
+    /// The input of an aggregator, a relay or a reader.
     Common(machine::Input),
 }

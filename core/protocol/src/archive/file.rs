@@ -1,4 +1,4 @@
-//! A file of records: the header line, then for each record a length and a deflated *record* message.
+//! An archive's record file: the header line, then for each record a length and a deflated *record* message.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -19,12 +19,12 @@ use crate::wire;
 use crate::wire::broadcast::{fits, matches_tree};
 use crate::wire::message::{Message, Record, RecordSignature};
 
-/// Room beside the vector for the largest bitmap, and for the largest roster with its signatures.
+/// The space that an entry may need beside the vector: the largest bitmap, and the largest roster with its signatures.
 const OVERHEAD_MAX: usize = 128 << 10;
 
 const COMPRESSION_LEVEL: u8 = 6;
 
-/// A record as it is stored. It stays compressed, so that a file takes little memory. Its signatures are not verified.
+/// A stored record, whose signatures are not verified. It stays compressed, so that a file takes little memory.
 #[derive(Clone, Debug)]
 pub struct Entry {
     /// The log.
@@ -80,27 +80,27 @@ impl Entry {
         Ok(Self::of(&record, digest, signatures.len(), bytes))
     }
 
-    /// What is appended to a file.
+    /// The entry's bytes in a file.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Decodes the record and verifies its signatures against its own roster. That does not make it trustworthy: it must
-    /// also be in a [`super::Span`].
+    /// Decodes the record and verifies its signatures against its own roster. That does not make it trustworthy: it
+    /// must also be in a [`super::Span`].
     ///
     /// # Errors
-    /// If a signature is invalid, fewer than a majority have signed, or the signed messages are not those of the vector.
+    /// If a signature is invalid, no majority has signed, or the signed message tree does not match the broadcast.
     pub fn open(&self, params: &RoundParams, checks: &impl Checks) -> Result<SignedRecord, Flaw> {
         let (record, signatures) = decode(&self.bytes, params)?;
         self.verify(record, &signatures, params, checks)
     }
 
-    /// Like [`Self::open`], but `None` unless the whole roster has signed and contains these servers. Such a record needs
-    /// no span if they are the current pins.
+    /// Like [`Self::open`], but `None` unless the roster contains all `pins` and all its servers have signed. If those
+    /// are the current pins, the record is trustworthy without a span.
     ///
     /// # Errors
-    /// Those of [`Self::open`].
+    /// As [`Self::open`].
     pub fn open_confirmed(
         &self,
         pins: &[PeerId],
@@ -190,7 +190,7 @@ impl File {
         Ok(())
     }
 
-    /// Its records.
+    /// The file's entries, in ascending order of rounds.
     #[must_use]
     pub fn entries(&self) -> &[Entry] {
         &self.entries
@@ -211,7 +211,7 @@ impl File {
         }
     }
 
-    /// The whole file.
+    /// Encodes the whole file.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let parts = core::iter::once(HEADER.as_bytes()).chain(self.entries.iter().map(Entry::as_bytes));

@@ -19,13 +19,13 @@ pub struct Index {
 }
 
 impl Index {
-    /// The size of the largest index that is read.
+    /// The size limit of an index.
     pub const BYTES_MAX: u64 = 128 << 10;
 
     /// Reads an index, also one with a byte order mark, CRLF or blank lines.
     ///
     /// # Errors
-    /// If it has another format, a malformed line or a log twice.
+    /// If the index has another format or a malformed line, or lists a log twice.
     pub fn parse(bytes: &[u8]) -> Result<Self, Flaw> {
         let text = str::from_utf8(bytes).map_err(|_| Flaw::Format)?;
         let mut lines = text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim().is_empty());

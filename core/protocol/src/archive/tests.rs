@@ -1,3 +1,4 @@
+//! Tests the archive's file formats, and the verification of its records along the hash chain.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use alloc::string::ToString as _;

@@ -1,7 +1,7 @@
 //! Verifies archived records backwards along the hash chain.
 //!
-//! Records are verified newest first but delivered oldest first. A walk therefore remembers only one [`Span`] for each
-//! file, with which the file can be verified again when its turn comes.
+//! Records are verified newest first but delivered oldest first. To save memory, a walk keeps only one [`Span`] per
+//! file, against which the file is verified again for delivery.
 
 use alloc::vec::Vec;
 
@@ -25,12 +25,12 @@ impl Link {
     }
 }
 
-/// Where a reader wants to begin.
+/// The oldest point to which a walk must go back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// After this record, which it has.
+    /// After this record, which the reader already has.
     After(Round, Digest),
-    /// With this round.
+    /// At this round.
     From(Round),
 }
 
@@ -45,7 +45,7 @@ impl Start {
     }
 }
 
-/// How far a walk is.
+/// The state of a [`Walk`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// It needs the file with this record.
@@ -59,14 +59,14 @@ pub enum Progress {
 /// Consecutive authentic records in one file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// The round of the oldest.
+    /// The round of the oldest record.
     pub first: Round,
-    /// The newest, with its exact round.
+    /// The newest record, with its exact round.
     pub last: Link,
 }
 
 impl Span {
-    /// Its records in any copy of the file, oldest first.
+    /// Finds the span's records in any copy of the file, and returns them oldest first.
     ///
     /// # Errors
     /// If that copy does not have all of them.
@@ -103,13 +103,14 @@ pub struct Walk {
 }
 
 impl Walk {
-    /// `anchor` must come from a record that is confirmed under the current pins, or from all operators' statements.
+    /// Starts a walk. `anchor` must come from a record that is confirmed under the current pins, or from all operators'
+    /// statements.
     #[must_use]
     pub const fn new(start: Start, anchor: Link) -> Self {
         Self { start, next: anchor, spans: Vec::new() }
     }
 
-    /// What it needs next.
+    /// Whether the walk has ended, or which record it needs next.
     #[must_use]
     pub fn progress(&self) -> Progress {
         let is_past = self.next.digest == Digest::default() || self.next.round < self.start.round();

@@ -28,7 +28,7 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     rest.is_empty().then_some(value)
 }
 
-/// A bitmap over the clients of a round. Unlike today's, it keeps its trailing zero bytes.
+/// A bitmap over the clients of a round. Unlike [`Bitmap`], it keeps its trailing zero bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Participants {
     len: u32,
@@ -47,7 +47,7 @@ impl Participants {
         self.len <= PLACES_MAX && self.bytes.len() == index(self.len.div_ceil(8))
     }
 
-    /// The same set as today's type, which is digested the same way.
+    /// Converts to the current type, which is digested the same way.
     fn bitmap(&self) -> Bitmap {
         let len = self.len.min(PLACES_MAX);
         let is_set =

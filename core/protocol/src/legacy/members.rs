@@ -8,7 +8,7 @@ use crate::signatures::signed::{Attributed, is_majority};
 use crate::types::id::{Counter, PeerId, Role};
 use crate::wire::message::{AnnouncedState, Announcement, Testimony};
 
-/// How many candidates for aggregator were remembered at a time.
+/// The maximum number of candidates for aggregator in format 1.
 const CANDIDATES_MAX: usize = 8;
 
 #[derive(Debug, Default)]
@@ -94,7 +94,7 @@ impl Members {
         if server.standing == AnnouncedState::Registered {
             (server.counter, server.standing) = (announcement.counter, standing);
         } else {
-            // It has now announced both its retirement and its departure.
+            // The server has announced both its retirement and its departure.
             self.retire(announcement.server);
         }
     }

@@ -1,4 +1,4 @@
-//! The bundle by which a client or an aggregator introduces itself, and its renewal.
+//! Tracks the bundle that a client or aggregator announces, and requests its replacements from the keyring.
 
 use crate::checks::Checks;
 use crate::machine::{Effect, Handled, Job, Outbox};
@@ -24,7 +24,7 @@ impl OwnBundle {
         self.get().filter(|_| self.making.is_none())
     }
 
-    /// What a deadline waits for while a bundle is being made.
+    /// The reason to show in a deadline while the keyring is making a bundle.
     pub(crate) fn awaited(&self) -> Option<&'static str> {
         self.making.map(|_| "its own bundle")
     }
@@ -50,7 +50,8 @@ impl OwnBundle {
         is_requested
     }
 
-    /// A peer refused the bundle as stale. If `last` is a later one that this node signed, requests the epoch after it.
+    /// Handles a peer's rejection of the bundle as stale. If `last` is another bundle that this node signed, of the
+    /// same or a later epoch, this requests a bundle with the epoch after it.
     pub(crate) fn supersede(
         &mut self,
         last: Option<Bundle>,

@@ -1,13 +1,13 @@
-//! Things that are tried again and again until what they are for shows.
+//! The retransmission timer for messages and proposals that a machine repeats until it sees their effect.
 
 use core::time::Duration;
 
 use crate::types::time::Time;
 
-/// The longest wait between two tries of something large, in waits between two of something small.
+/// The maximum backoff, as a multiple of the base interval.
 const WAITS_MAX: u32 = 4;
 
-/// When something is tried next.
+/// The time of the next attempt, and the number of attempts so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Retry {
     pub(crate) due: Time,
@@ -15,19 +15,19 @@ pub(crate) struct Retry {
 }
 
 impl Retry {
-    /// First at this moment.
+    /// Schedules the first attempt at `due`.
     pub(crate) const fn at(due: Time) -> Self {
         Self { due, attempts: 0 }
     }
 
-    /// It was tried: again after `wait`.
+    /// Records an attempt, and schedules the next one after `wait`.
     pub(crate) fn again(&mut self, now: Time, wait: Duration) {
         self.due = now.after(wait);
         self.attempts = self.attempts.saturating_add(1);
     }
 
-    /// Something that holds a vector was tried: again after `wait`, then after twice as long, and so on up to four times
-    /// as long. A narrow path on which it is still under way would carry nothing else.
+    /// Like [`Self::again`], but doubles the wait with each attempt, up to [`WAITS_MAX`] times `wait`. It is used for
+    /// messages with a vector, whose retransmissions could otherwise saturate a slow link.
     pub(crate) fn back_off(&mut self, now: Time, wait: Duration) {
         let waits = 1_u32.checked_shl(self.attempts).map_or(WAITS_MAX, |waits| waits.clamp(1, WAITS_MAX));
         self.again(now, wait.saturating_mul(waits));
