@@ -1,4 +1,4 @@
-//! Changes of who takes part in consensus.
+//! Changes of the Raft membership, as a leader plans and logs them.
 
 use alloc::collections::BTreeSet;
 use core::fmt;
@@ -6,24 +6,24 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 use zipnet_core::types::id::RaftId;
 
-/// A change of the Raft membership. One at a time; the next is planned once it is committed.
+/// A change of the Raft membership. The leader plans the next change only once the previous one is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Change {
-    /// Send the log to a server.
+    /// Starts replicating the log to a server.
     AddLearner(RaftId),
-    /// Give a learner that has caught up a vote.
+    /// Gives a vote to a learner that has caught up.
     Promote(RaftId),
-    /// Give a learner that has caught up the vote of its old disk.
+    /// Moves a server's vote from its old store to a replacement that has caught up as a learner.
     ReplaceStore {
-        /// Loses its vote, in the same change.
+        /// The store that loses its vote.
         old: RaftId,
-        /// Gets it.
+        /// The store that gets the vote, in the same change.
         new: RaftId,
     },
-    /// Take the vote of a server that is gone for good.
+    /// Removes the vote of a server that has left permanently.
     RemoveVoter(RaftId),
-    /// No longer send the log to a server.
+    /// Stops replicating the log to a learner.
     RemoveLearner(RaftId),
 }
 

@@ -1,4 +1,4 @@
-//! The one grammar of durations: one or more decimal numbers, each followed by `ms`, `s`, `m` or `h`.
+//! Parses the durations in settings and scenarios: one or more decimal numbers, each followed by `ms`, `s`, `m` or `h`.
 
 use core::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How the process of a node ends. The numbers are an interface: scripts, units and scenarios branch on them.
+//! The exit codes of a node. The numbers are a stable interface: scripts, service units and scenarios branch on them.
 
 use core::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// Defines the table of exit codes: what each means, and its number.
 macro_rules! exit_codes {
     ($($name:ident = $number:literal $sentence:literal,)+) => {
-        /// The code that the process of a node ends with. Written as its number.
+        /// The exit code of a node's process. It is serialized as its number.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(into = "u8", try_from = "u8")]
         pub enum ExitCode {
@@ -15,10 +15,10 @@ macro_rules! exit_codes {
         }
 
         impl ExitCode {
-            /// Every code, in rising order.
+            /// Every code, in ascending order.
             pub const ALL: &'static [Self] = &[$(Self::$name,)+];
 
-            /// What the process ends with.
+            /// The number with which the process exits.
             #[must_use]
             pub const fn number(self) -> u8 {
                 match self {
@@ -26,7 +26,7 @@ macro_rules! exit_codes {
                 }
             }
 
-            /// What it means, as help texts and documents say it.
+            /// The meaning of the code, as help texts and the manual give it.
             #[must_use]
             pub const fn sentence(self) -> &'static str {
                 match self {
@@ -53,7 +53,8 @@ impl From<ExitCode> for u8 {
     }
 }
 
-// `Ended::code` of the library was a `u8` in release d345382. These keep `code == 77` and `exit(code.into())` compiling.
+// `Ended::code` of the library was a `u8` in release d345382. These keep `code == 77` and `exit(code.into())`
+// compiling.
 impl PartialEq<u8> for ExitCode {
     fn eq(&self, number: &u8) -> bool {
         self.number() == *number
@@ -75,7 +76,7 @@ impl TryFrom<u8> for ExitCode {
 }
 
 impl fmt::Debug for ExitCode {
-    /// The number, which is what people look up.
+    /// Prints the number, because operators look codes up by number.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.number().fmt(f)
     }
@@ -87,7 +88,7 @@ impl fmt::Display for ExitCode {
     }
 }
 
-/// A number that no node ends with by itself.
+/// The error for a number that is not an exit code of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NoExitCode(pub u8);
 

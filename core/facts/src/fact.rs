@@ -1,4 +1,7 @@
-//! The facts.
+//! The table of facts: every event that a node may log, with its fields.
+//!
+//! The doc comments in the table become the descriptions in `docs/lines.schema.json`. A description that starts with
+//! "Applied:" marks a fact that results from applying an entry of the replicated log.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -15,27 +18,27 @@ use crate::change::Change;
 use crate::exit::ExitCode;
 use crate::refusal::{Farewell, Refusal};
 
-/// A stable name that metrics and scenarios know: of a kind of message, or of a reason.
+/// The stable name of a message kind or a reason, as metrics and scenarios use it.
 pub type Name = Cow<'static, str>;
 
-/// One fact of one process.
+/// A fact, together with the process that reported it and its sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
-    /// Of which process: 16 hexadecimal digits, drawn at its start. They tell the processes of one node apart.
+    /// The id of the process: 16 hexadecimal digits, chosen at random when it starts.
     #[serde(default)]
     pub process: String,
-    /// Rises by one with each fact that the process tells, from zero; whoever misses a number has lost a fact.
+    /// Counts the facts of the process from zero. A skipped number means that a fact is missing.
     pub seq: u64,
-    /// Of whom; none as long as the process does not know its identity.
+    /// The node that reported the fact, or `None` until the process knows its identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<PeerId>,
-    /// What.
+    /// The reported fact.
     #[serde(flatten)]
     pub fact: Fact,
 }
 
-/// Defines the table of facts: what each is, the name that lines and scenarios know it by, and its fields. A field says what
-/// it is where its name does not.
+/// Defines the facts, each with its description, its event name and its fields. A field without a doc comment gets the
+/// description for its name from `schema.rs`.
 macro_rules! facts {
     ($(
         $(#[doc = $doc:literal])+
@@ -43,7 +46,7 @@ macro_rules! facts {
             $($(#[doc = $meaning:literal])* $(#[serde($serde:ident)])? $field:ident: $type:ty,)+
         })?,
     )+) => {
-        /// Something that happened in a node. The tag `event` names it, as lines of logs and scenarios do.
+        /// An event in a node. It is serialized with the tag `event`, which holds the name that logs and scenarios use.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(tag = "event")]
         #[expect(missing_docs, reason = "what has one name everywhere is one thing; the schema says it")]
@@ -56,7 +59,7 @@ macro_rules! facts {
         }
 
         impl Fact {
-            /// The name of every fact, and what it means.
+            /// The name and description of every fact.
             pub const ALL: &[(&str, &str)] = &[$(($event, concat!($($doc),+)),)+];
 
             /// The stable name: the tag `event`.
@@ -68,7 +71,7 @@ macro_rules! facts {
             }
         }
 
-        /// The same as data: name, what it is, and of each field the name, the type, and what it says.
+        /// The table as data, from which the schema is generated.
         #[cfg(test)]
         pub(crate) const TABLE: &[Row] = &[
             $(Row {
@@ -80,7 +83,7 @@ macro_rules! facts {
     };
 }
 
-/// A row of the table.
+/// One fact: its event name, its description, and the name, type and description of each field.
 #[cfg(test)]
 pub(crate) struct Row {
     pub(crate) event: &'static str,
@@ -94,49 +97,49 @@ facts! {
         role: Role,
         peer: PeerId,
     },
-    /// The node listens.
+    /// The node has started its network endpoint.
     Up = "up" {
-        /// The universe, as the operator wrote it.
+        /// The universe (network namespace), as the operator configured it.
         network: String,
         /// The instance's name.
         instance: String,
         peer: PeerId,
-        /// Where others dial it: host and port. None of a client, which nobody dials.
+        /// The host and port at which peers dial this node. Null for a client, which is never dialed.
         address: Option<String>,
         role: Role,
     },
-    /// The node waits for the others.
+    /// The node is waiting for its peers.
     Booting = "booting" {
         role: Role,
     },
-    /// This server's disk was read: where its log and its promises stand.
+    /// This server has opened its store, and read its Raft log and vote.
     Opened = "opened" {
-        /// Which disk.
+        /// The id of the store.
         store: StoreId,
-        /// The last entry of the log.
+        /// The index of the last log entry, or null if the log is empty.
         last_log: Option<u64>,
-        /// The highest term in which it voted or followed.
+        /// The highest term in which it has voted or followed a leader.
         term: u64,
     },
-    /// The state of an earlier process was read back; what it holds is not told again.
+    /// The state of an earlier process was restored. The events that led to it are not logged again.
     Restored = "restored" {
-        /// The last applied entry.
+        /// The index of the last applied entry.
         index: u64,
-        /// Registered, undeparted servers.
+        /// The registered servers that have not departed.
         servers: Vec<PeerId>,
-        /// Clients in the registry.
+        /// The number of clients in the registry.
         clients: u32,
     },
-    /// The log says this of the time before this process took part: it is no news.
+    /// A past event, replayed from log entries that predate this process's participation.
     ReadAgain = "read-again" {
-        /// What it says.
+        /// The replayed event.
         again: Box<Fact>,
     },
-    /// This server leads, and its header of a new round stands in the log.
+    /// This server is the leader, and its header for the next round is in the log.
     OpeningRound = "opening-round" {
         index: u64,
     },
-    /// This server's partial stands in the log.
+    /// This server's partial is in the log.
     PartialSubmitted = "partial-submitted" {
         index: u64,
     },
@@ -145,87 +148,87 @@ facts! {
         peer: PeerId,
         role: Role,
     },
-    /// The last connection with a peer is gone.
+    /// The last connection with a peer has ended.
     Unlinked = "unlinked" {
         peer: PeerId,
         role: Role,
-        /// What it said before, if it said goodbye.
+        /// The reason that the peer gave for closing the connection, if any.
         reason: Option<Farewell>,
     },
-    /// This node does not talk to a peer.
+    /// This node has refused a peer's connection.
     PeerRefused = "peer-refused" {
         peer: PeerId,
         reason: Refusal,
     },
-    /// By what this node judges evidence from now on.
+    /// From here on, this node verifies attestation evidence against this manifest and collateral.
     JudgingBy = "judging-by" {
         /// The number of the release manifest.
         manifest: u64,
-        /// The releases that it admits at the time, by their labels.
+        /// The labels of the releases that the manifest currently admits.
         releases: Vec<String>,
-        /// The kinds of platforms for which there is collateral, by their FMSPC.
+        /// The FMSPC of each platform type for which the node has collateral.
         platforms: Vec<String>,
     },
-    /// What a peer has shown of its platform admits it.
+    /// A peer's attestation evidence was accepted.
     EvidenceAdmitted = "evidence-admitted" {
-        /// Whom.
+        /// The attested peer.
         peer: PeerId,
-        /// What it is.
+        /// The peer's role.
         role: Role,
-        /// What it runs.
+        /// The release that the peer runs.
         release: String,
-        /// Until when, in seconds since 1970, if nothing changes.
+        /// When the admission expires if nothing changes, in seconds since 1970.
         until: u64,
     },
-    /// What a peer has shown of its platform, or has not, does not admit it.
+    /// A peer's attestation evidence was rejected, or is missing.
     EvidenceRejected = "evidence-rejected" {
-        /// Whom.
+        /// The rejected peer.
         peer: PeerId,
-        /// The name of the reason, as `docs/reference/attestation.md` has it.
+        /// The name of the reason, as listed in `docs/reference/attestation.md`.
         reason: Name,
-        /// What was found.
+        /// What the verification found.
         have: String,
-        /// What is needed.
+        /// What admission requires.
         need: String,
-        /// What helps.
+        /// How an operator can fix the problem.
         remedy: String,
     },
-    /// What a peer sent was refused before it reached a role machine; nothing changed.
+    /// A peer's message was rejected before it reached the role's state machine. No state has changed.
     Rejected = "rejected" {
-        /// What it was.
+        /// The kind of message.
         kind: Name,
         reason: Name,
-        /// From whom it came.
+        /// The sender.
         from: PeerId,
     },
-    /// A peer does not talk to this node.
+    /// A peer has refused this node's connection.
     RefusedByPeer = "refused-by-peer" {
         peer: PeerId,
         reason: Refusal,
     },
-    /// A second node with a linked peer's identity appeared; the older connection must answer to keep it.
+    /// A second node with a linked peer's identity has appeared. The older connection must answer to be kept.
     Challenged = "challenged" {
-        /// Whose identity.
+        /// The contested identity.
         peer: PeerId,
     },
-    /// A member has shown this server a checkpoint of its audit log.
+    /// A peer has sent this server a checkpoint of its audit log.
     Witnessed = "witnessed" {
         peer: PeerId,
-        /// As a signed note, with the peer's signature.
+        /// The checkpoint, as a note signed by the peer.
         checkpoint: String,
     },
-    /// Nobody answered where a peer was expected.
+    /// An attempt to connect to a peer has failed.
     DialFailed = "dial-failed" {
-        /// Whom, if that is known.
+        /// The peer that was expected at the address, if known.
         peer: Option<PeerId>,
-        /// Where: host and port. Only servers and the aggregator are ever dialled.
+        /// The host and port. Only servers and aggregators are ever dialed.
         address: String,
     },
-    /// Gossip believes that a peer lives.
+    /// Gossip reports that a peer is alive.
     GossipAlive = "gossip-alive" {
         peer: PeerId,
     },
-    /// Gossip believes that a peer is dead or has left.
+    /// Gossip reports that a peer is dead or has left.
     GossipDead = "gossip-dead" {
         peer: PeerId,
     },
@@ -238,90 +241,90 @@ facts! {
         /// The servers that it names; none if the operator has resigned.
         servers: Vec<PeerId>,
     },
-    /// This leader asks for a change of the Raft membership.
+    /// This server, as the leader, proposes a change of the Raft membership.
     MembershipChange = "membership-change" {
-        /// Which.
+        /// The proposed change.
         change: Change,
     },
-    /// No round was finalized for longer than a round may take, or the causes of that have changed.
+    /// No round has been finalized for longer than a round may take, or the causes of that stall have changed.
     Stalled = "stalled" {
-        /// Why, as far as this node knows.
+        /// The causes, as far as this node knows them.
         causes: Vec<Stall>,
     },
-    /// Rounds were stalled, and are no more.
+    /// Rounds have resumed after a stall.
     GoesOn = "goes-on",
-    /// This server founds a log with the servers that had a vote in the one that was set aside.
+    /// This server founds a log with the voters of the log that was set aside.
     Founding = "founding" {
-        /// Its voters.
+        /// The founding voters.
         voters: Vec<PeerId>,
     },
-    /// This server found another log of its committee and gives up its own, which has no records.
+    /// This server has found another log of its committee, and gives up its own, which has no records.
     LogYielded = "log-yielded" {
-        /// What it gave up.
+        /// The log that it gives up.
         own: LogId,
-        /// What it joins.
+        /// The log that it joins.
         other: LogId,
-        /// Its new disk.
+        /// The id of the store with which it joins.
         store: StoreId,
     },
-    /// An orderly stop was asked for.
+    /// A graceful shutdown was requested.
     Departing = "departing",
-    /// The node ends.
+    /// The node's process is exiting.
     Exiting = "exiting" {
-        /// Of the process.
+        /// The exit code of the process.
         code: ExitCode,
-        /// Why, as a sentence.
+        /// The reason, as a sentence.
         reason: String,
     },
-    /// Something that works but that an operator should know.
+    /// A condition that does not stop the node, but that an operator should know about.
     Warning = "warning" {
-        /// A sentence.
+        /// The warning, as a sentence.
         text: String,
     },
-    /// An invariant broke or the disk failed; the node stops on purpose.
+    /// An invariant was violated or the disk failed, so the node stops deliberately.
     Fatal = "fatal" {
-        /// A sentence.
+        /// The error, as a sentence.
         text: String,
     },
-    /// Whoever reads the lines is too slow: some were not written.
+    /// Log lines were dropped because their consumer is too slow.
     LinesLost = "lines-lost" {
-        /// How many.
+        /// The number of dropped lines.
         count: u64,
     },
 
-    /// This node's view of who leads has changed.
+    /// This node's view of the Raft leader has changed.
     Leader = "leader" {
         /// The leader, if one is known.
         leader: Option<PeerId>,
-        /// The leader's disk.
+        /// The id of the leader's store, if a leader is known.
         store: Option<StoreId>,
         term: u64,
-        /// Whether it is this node.
+        /// Whether this node is the leader.
         local: bool,
     },
-    /// Applied: who takes part in consensus has changed.
+    /// Applied: the Raft membership has changed.
     MembersChanged = "members-changed" {
         index: u64,
-        /// Whose votes count.
+        /// The servers that have a vote.
         voters: Vec<PeerId>,
-        /// With which disk each of them votes, in the same order.
+        /// The store id of each voter, in the same order.
         stores: Vec<StoreId>,
-        /// Who receives the log without a vote.
+        /// The servers that receive the log but have no vote.
         learners: Vec<PeerId>,
-        /// Whether the change is under way: two majorities have to agree.
+        /// Whether this is a joint configuration, in which both the old and the new majority must agree.
         joint: bool,
     },
-    /// This server's vote is on disk, and may be told.
+    /// This server's Raft vote is on disk, and may be sent.
     VoteSynced = "vote-synced" {
         term: u64,
-        /// Who got it.
+        /// The server that it voted for.
         candidate: PeerId,
-        /// The disk of whoever got it.
+        /// The id of that server's store.
         store: StoreId,
     },
-    /// Entries are on disk, and about to be acknowledged.
+    /// Log entries are on disk, and about to be acknowledged.
     Appended = "appended" {
-        /// The last of them.
+        /// The index of the last of these entries.
         index: u64,
         term: u64,
     },
@@ -329,31 +332,31 @@ facts! {
     EntryApplied = "entry-applied" {
         index: u64,
         term: u64,
-        /// Of what it says.
+        /// The digest of the entry's content.
         digest: Digest,
     },
-    /// The end of the log was removed, because the leader's differs.
+    /// The end of the log was removed, because it conflicts with the leader's log.
     Truncated = "truncated" {
-        /// The last entry that stays.
+        /// The index of the last remaining entry, or null if none remains.
         after: Option<u64>,
     },
     /// A snapshot of the state is on disk.
     SnapshotTaken = "snapshot-taken" {
-        /// The last entry that it covers.
+        /// The index of the last entry that the snapshot covers.
         index: u64,
     },
-    /// The state was replaced by a snapshot of the leader.
+    /// The state was replaced by a snapshot from the leader.
     SnapshotInstalled = "snapshot-installed" {
-        /// The last entry that it covers.
+        /// The index of the last entry that the snapshot covers.
         index: u64,
     },
-    /// Consensus has stopped.
+    /// Raft has stopped with an error.
     ConsensusFailed = "consensus-failed" {
-        /// Why, as a sentence.
+        /// The reason, as a sentence.
         reason: String,
     },
 
-    /// Applied: a log was named.
+    /// Applied: the log has started and received its id.
     LogStarted = "log-started" {
         log: LogId,
     },
@@ -364,20 +367,20 @@ facts! {
         index: u64,
         header: Digest,
         servers: Vec<PeerId>,
-        /// Clients in the registry that the header names.
+        /// The number of clients in the registry that the header names.
         clients: u32,
-        /// The smallest crowd that the round may have.
+        /// The participant floor: the fewest participants that the round may have.
         min_participants: u32,
         aggregator: PeerId,
     },
-    /// Applied: every rostered server has signed the header.
+    /// Applied: every server of the roster has signed the header.
     RoundLive = "round-live" {
         round: Round,
         header: Digest,
-        /// How many clients some server refuses.
+        /// The number of clients that at least one server refuses.
         refused: u32,
     },
-    /// Applied: the aggregate of a round.
+    /// Applied: the aggregate of a round was accepted.
     AggregateApplied = "aggregate-applied" {
         round: Round,
         index: u64,
@@ -385,33 +388,33 @@ facts! {
         aggregate: Digest,
         participants: u32,
     },
-    /// Applied: a partial.
+    /// Applied: a server's partial was accepted.
     PartialApplied = "partial-applied" {
         round: Round,
         index: u64,
         header: Digest,
-        /// Digest of the aggregate that it names.
+        /// The digest of the aggregate that the partial was made for.
         aggregate: Digest,
         server: PeerId,
     },
-    /// Applied: a round is finished, and this process had its part in it.
+    /// Applied: a round was finalized, and this process took part in it.
     RoundFinalized = "round-finalized" {
-        /// How.
+        /// The details of the round.
         #[serde(flatten)]
         end: RoundEnd,
     },
-    /// Applied: a round is finished, without this process.
+    /// Applied: a round was finalized without this process.
     RoundApplied = "round-applied" {
-        /// How.
+        /// The details of the round.
         #[serde(flatten)]
         end: RoundEnd,
     },
-    /// Applied: the vector of a coded round is decoded.
+    /// Applied: the vector of a coded round was decoded.
     RoundDecoded = "round-decoded" {
         round: Round,
-        /// One of delivered, full, unreadable and garbled.
+        /// One of `delivered`, `full`, `unreadable` and `garbled`.
         verdict: Name,
-        /// False for the first round of a series.
+        /// Whether the round is a repeat, as opposed to the first round of its series.
         repeat: bool,
         /// Whether a repeat is to follow.
         continues: bool,
@@ -419,114 +422,114 @@ facts! {
         gives_up: bool,
         /// How many messages were delivered.
         messages: u32,
-        /// Their total length.
+        /// The total length of the delivered messages.
         bytes: u64,
         /// How many messages failed their check.
         dropped: u32,
     },
-    /// Applied: a round is given up.
+    /// Applied: a round was abandoned.
     RoundAbandoned = "round-abandoned" {
         round: Round,
         index: u64,
         header: Digest,
-        /// What was missing.
+        /// Why the round was abandoned.
         reason: Abandonment,
-        /// From whom.
+        /// The nodes whose contributions were missing.
         missing: Vec<PeerId>,
     },
-    /// Applied: every rostered server has signed the record.
+    /// Applied: every server of the roster has signed the record.
     RecordConfirmed = "record-confirmed" {
         round: Round,
         record: Digest,
     },
-    /// Applied: a server takes part, or has renewed its keys.
+    /// Applied: a server has registered, or has renewed its keys.
     ServerRegistered = "server-registered" {
         server: PeerId,
-        /// Of its bundle.
+        /// The epoch of the server's bundle.
         epoch: Epoch,
     },
-    /// Applied: a server has left for now.
+    /// Applied: a server has left temporarily.
     ServerDeparted = "server-departed" {
         server: PeerId,
     },
-    /// Applied: a server has announced that it leaves for good.
+    /// Applied: a server has announced its retirement.
     ServerLeaving = "server-leaving" {
         server: PeerId,
     },
-    /// Applied: a server says that another one is dead for good.
+    /// Applied: a server has voted that another server is permanently dead.
     ServerTestified = "server-testified" {
-        /// Who is said to be dead.
+        /// The server that is reported as dead.
         server: PeerId,
-        /// Who says so.
+        /// The server that cast the vote.
         witness: PeerId,
     },
-    /// Applied: a server is barred for good.
+    /// Applied: a server was retired, and its identity cannot return.
     ServerRetired = "server-retired" {
         server: PeerId,
-        /// By the testimony of others instead of its own word.
+        /// Whether other servers' votes retired it, without an announcement of its own.
         forced: bool,
     },
-    /// Applied: the log has an aggregator.
+    /// Applied: an aggregator was registered.
     AggregatorRegistered = "aggregator-registered" {
         aggregator: PeerId,
     },
     /// Applied: the client registry has changed.
     ClientsChanged = "clients-changed" {
-        /// Of the registry.
+        /// The version of the client registry.
         version: RegistryVersion,
-        /// Clients in it.
+        /// The number of clients in the registry.
         clients: u32,
     },
-    /// Applied: a server refuses a client, which is out of the registry.
+    /// Applied: a server has refused a client, which is removed from the registry.
     ClientRefused = "client-refused" {
-        /// Whom.
+        /// The refused client.
         client: PeerId,
-        /// Who refuses.
+        /// The server that refuses it.
         server: PeerId,
     },
-    /// Applied: a server no longer refuses a client.
+    /// Applied: a server has withdrawn its refusal of a client.
     RefusalWithdrawn = "refusal-withdrawn" {
-        /// Whom.
+        /// The client that was refused.
         client: PeerId,
-        /// Who refused.
+        /// The server that had refused it.
         server: PeerId,
     },
-    /// The operator of a server refuses this client.
+    /// This client was told that it is refused by a server's operator, or is not on the allow-list.
     ClientBarred = "client-barred" {
-        /// Which server says so.
+        /// The peer that sent the notice.
         from: PeerId,
     },
-    /// A command, message or header was refused; nothing changed.
+    /// A command, message or header was refused. No state has changed.
     Refused = "refused" {
-        /// What it was.
+        /// The kind of command or message.
         kind: Name,
         reason: Refused,
-        /// From whom it came over a link; none from the log.
+        /// The sender, or null if it came from the log.
         from: Option<PeerId>,
     },
-    /// This server promises a partial.
+    /// This server has signed a header, and thereby promises a partial.
     HeaderSigned = "header-signed" {
         round: Round,
         header: Digest,
     },
-    /// This server withholds its signature under a header.
+    /// This server declines to sign a header.
     HeaderDeclined = "header-declined" {
         round: Round,
         header: Digest,
         reason: Refused,
     },
-    /// This server has made its partial; it is on its way to the log.
+    /// This server has made its partial, and is submitting it to the log.
     PartialMade = "partial-made" {
         log: LogId,
         round: Round,
         header: Digest,
-        /// Digest of the aggregate that it names.
+        /// The digest of the aggregate that the partial was made for.
         aggregate: Digest,
         participants: u32,
-        /// This server's own floor.
+        /// This server's own participant floor.
         floor: u32,
     },
-    /// This server gave no partial under an abandoned header, never will, and has signed that.
+    /// This server has signed a statement that it gave no partial under an abandoned header, and never will.
     Disclaimed = "disclaimed" {
         round: Round,
         header: Digest,
@@ -570,52 +573,52 @@ facts! {
         /// How many clients no server refuses, including those.
         eligible: u32,
     },
-    /// Too few envelopes have come for a live round.
+    /// Too few envelopes have arrived for a live round.
     TurnoutLow = "turnout-low" {
         round: Round,
         header: Digest,
-        /// Envelopes that are in.
+        /// The number of envelopes received.
         envelopes: u32,
-        /// The fewest that make an aggregate.
+        /// The number of envelopes that an aggregate needs.
         floor: u32,
-        /// Clients that the aggregator has no link with.
+        /// The number of clients with which the aggregator has no link.
         absent: u32,
-        /// Clients that take no part, by the reason that they gave.
+        /// The number of clients that declined to take part, by the reason that they gave.
         declined: BTreeMap<Refused, u32>,
     },
     /// This aggregator has met a client that is not in the registry.
     ClientSeen = "client-seen" {
         client: PeerId,
     },
-    /// This aggregator takes the word of these servers, and of those that its operator named.
+    /// This aggregator trusts these servers, in addition to those that its operator has configured.
     ServersBelieved = "servers-believed" {
-        /// In rising order.
+        /// The trusted servers, in ascending order.
         servers: Vec<PeerId>,
     },
-    /// This client is in the registry with its present bundle.
+    /// This client is in the registry with its current bundle.
     Enrolled = "enrolled" {
-        /// Of the registry.
+        /// The version of the client registry.
         version: RegistryVersion,
     },
-    /// This client has made an envelope. Whether a message is in it is for nobody to read.
+    /// This client has sealed an envelope. The event does not reveal whether it holds a message.
     Sealed = "sealed" {
         log: LogId,
         round: Round,
         header: Digest,
         servers: Vec<PeerId>,
     },
-    /// This client does not take part under a header.
+    /// This client declines to take part in a round.
     HeaderUntrusted = "header-untrusted" {
         round: Round,
         reason: Refused,
     },
-    /// This client knows what became of a message.
+    /// This client reports the outcome of a message.
     Published = "published" {
-        /// The publisher's number.
+        /// The id of the publisher's request.
         request: RequestId,
-        /// What.
+        /// What became of the message.
         outcome: Outcome,
-        /// In which round.
+        /// The round to which the outcome refers.
         round: Round,
     },
     /// This client or reader has seen a record.
@@ -624,36 +627,36 @@ facts! {
         round: Round,
         record: Digest,
         participants: u32,
-        /// Every rostered server has signed it, not just a majority.
+        /// Whether every server of the roster has signed it, rather than only a majority.
         confirmed: bool,
     },
-    /// This reader goes on without records that nobody has given it.
+    /// This reader continues without some records, because it could not obtain them.
     RecordsMissing = "records-missing" {
         log: LogId,
         /// The first round that was wanted.
         from: Round,
-        /// The oldest record behind it that can be had.
+        /// The round of the oldest later record that is available.
         oldest: Round,
     },
-    /// Servers have signed two records of one round.
+    /// Servers have signed two different records of one round.
     RecordContradicted = "record-contradicted" {
         log: LogId,
         round: Round,
-        /// Digest of the record that was believed.
+        /// The digest of the record that this reader had accepted.
         seen: Digest,
-        /// Digest of the other one.
+        /// The digest of the conflicting record.
         other: Digest,
-        /// Who has signed the other one, of those whom this reader has reason to believe.
+        /// The servers that signed the conflicting record, among those that this reader trusts.
         servers: Vec<PeerId>,
-        /// Who has signed both, and is convicted by that.
+        /// The servers that signed both records, and have thus provably equivocated.
         both: Vec<PeerId>,
     },
 }
 
-/// Defines what is told of a finished round.
+/// Defines `RoundEnd`, and a table of its fields for the schema.
 macro_rules! round_end {
     ($($(#[doc = $meaning:literal])+ $field:ident: $type:ty,)+) => {
-        /// How a round was finished.
+        /// The details of a finalized round.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         pub struct RoundEnd {
             $($(#[doc = $meaning])+ pub $field: $type,)+
@@ -667,37 +670,37 @@ macro_rules! round_end {
 }
 
 round_end! {
-    /// The log.
+    /// The id of the log.
     log: LogId,
-    /// The round.
+    /// The round number.
     round: Round,
-    /// The entry that finished it.
+    /// The index of the entry that finalized the round.
     index: u64,
-    /// The term of that entry; none in what is read again.
+    /// The term of that entry. Not known in a replayed event.
     term: Option<u64>,
-    /// Digest of the header.
+    /// The digest of the header.
     header: Digest,
-    /// Digest of the record.
+    /// The digest of the record.
     record: Digest,
-    /// Digest of the record before it.
+    /// The digest of the previous record.
     previous: Digest,
-    /// How many envelopes are in.
+    /// The number of envelopes in the aggregate.
     participants: u32,
-    /// The roster.
+    /// The servers of the roster.
     servers: Vec<PeerId>,
-    /// Whose signature under the header the round had.
+    /// The servers that signed the header.
     signed: Vec<PeerId>,
-    /// Whose partial the round had.
+    /// The servers that contributed a partial.
     partials: Vec<PeerId>,
 }
 
-/// Why rounds stall.
+/// One cause of a stall.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stall {
-    /// The stable name.
+    /// The stable name of the cause.
     pub cause: Name,
-    /// Whom it is about.
+    /// The peers that the cause concerns.
     pub peers: Vec<PeerId>,
-    /// Who and what helps, as a sentence.
+    /// A sentence that describes the cause and its remedy.
     pub text: String,
 }

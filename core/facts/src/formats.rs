@@ -1,7 +1,7 @@
 //! The version of every format that zipnet sends or stores, as `build-info` prints them.
 //!
-//! `docs/reference/compatibility.md` says how to change one. A format that writes its version into its bytes has that constant next
-//! to its codec, with an assertion that ties it to this table.
+//! `docs/reference/compatibility.md` says how to change one. A format that writes its version into its bytes has that
+//! constant next to its codec, with an assertion that ties it to this table.
 
 use zipnet_core::archive;
 use zipnet_core::committee::MACHINE_VERSION;
@@ -34,8 +34,8 @@ impl Format<'static> {
     }
 }
 
-/// The protocol between two nodes as a whole. It is not sent: release d345382 (version 1) sends the same frame, wire and
-/// machine versions as later releases, but cannot talk to them.
+/// The protocol between two nodes as a whole. It is not sent: release d345382 (version 1) sends the same frame, wire
+/// and machine versions as later releases, but cannot talk to them.
 pub const LINK: Format<'static> = Format::new("link", 2);
 /// Hellos and other frames about a connection.
 pub const FRAME: Format<'static> = Format::new("frame", 1);

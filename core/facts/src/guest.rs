@@ -4,8 +4,8 @@ use crate::variable::AGGREGATOR;
 
 /// The variable that a request to this admin route would override, such as `ZIPNET_AGGREGATOR` for `/approve/<id>`.
 ///
-/// The control channel of a guest refuses the request if that variable is measured with the image. `path` is the path of
-/// the request as it was sent, with or without a query.
+/// The control channel of a guest refuses the request if that variable is measured with the image. `path` is the path
+/// of the request as it was sent, with or without a query.
 #[must_use]
 pub fn overridden_setting(path: &str) -> Option<&'static str> {
     let command = path.trim_start_matches('/').split(['/', '?', '#']).next()?;

@@ -1,5 +1,8 @@
-//! The facts that a node may log: typed, serialisable, and without a field for a payload, a key, a pad or a client's
-//! network address. [`Fact::line`] alone renders them as text.
+//! The facts that a node may log: typed, serializable, and without a field for a payload, a key, a pad or a client's
+//! network address. Only [`Fact::line`] renders them as text.
+//!
+//! The crate also holds the other tables that nodes and tools share: [settings](variable), [exit codes](exit) and
+//! [format versions](formats).
 
 #![no_std]
 

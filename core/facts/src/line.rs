@@ -1,5 +1,7 @@
-//! The one table that makes sentences of facts. Its texts and `event` names are an interface: operators grep them and
-//! runbooks quote them. Programs read the fields.
+//! Renders facts as log lines, with a level, a target and a text for each.
+//!
+//! The texts and `event` names are an interface: operators search for them and runbooks quote them. Programs should
+//! read the JSON fields instead.
 
 use alloc::borrow::ToOwned;
 use alloc::format;
@@ -15,14 +17,14 @@ use crate::exit::ExitCode;
 use crate::fact::{Fact, RoundEnd};
 use crate::refusal::Refusal;
 
-/// How much a line matters.
+/// The severity of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// The node cannot go on.
+    /// The node cannot continue.
     Error,
-    /// An operator should look at it in the morning.
+    /// An operator should look into it, but not urgently.
     Warn,
-    /// What a healthy node says.
+    /// The normal operation of a healthy node.
     Info,
     /// For troubleshooting.
     Debug,
@@ -31,7 +33,7 @@ pub enum Level {
 }
 
 impl Level {
-    /// As logs print it.
+    /// The name as logs print it, in capitals.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -47,13 +49,13 @@ impl Level {
 /// A line of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// How much it matters.
+    /// The severity.
     pub level: Level,
-    /// Where it belongs; what `RUST_LOG` filters by.
+    /// The target, by which `RUST_LOG` filters.
     pub target: &'static str,
-    /// The stable name: the tag of the fact.
+    /// The fact's stable event name.
     pub name: &'static str,
-    /// The text.
+    /// The human-readable message.
     pub text: String,
 }
 
@@ -90,13 +92,13 @@ impl Fact {
         Line { level, target, name: self.name(), text: self.text() }
     }
 
-    /// How much it matters.
+    /// The severity of the fact's log line.
     #[must_use]
     pub fn level(&self) -> Level {
         self.heading().0
     }
 
-    /// Where it belongs; what `RUST_LOG` filters by.
+    /// The target of the fact's log line, by which `RUST_LOG` filters.
     #[must_use]
     pub fn target(&self) -> &'static str {
         self.heading().1
@@ -202,14 +204,14 @@ impl Fact {
             Self::Enrolled { .. } => (Info, target::CLIENT_ROLE),
             Self::Sealed { .. } => (Debug, target::CLIENT_ROLE),
             Self::HeaderUntrusted { .. } => (Warn, target::CLIENT_ROLE),
-            // This reveals who writes in which round, so it is printed only on request.
+            // This reveals in which round the client writes, so it is printed only on request.
             Self::Published { .. } => (Debug, target::CLIENT_ROLE),
             Self::RecordSeen { .. } => (Debug, target::CLIENT_ROLE),
             Self::RecordsMissing { .. } => (Warn, target::CLIENT_ROLE),
             Self::RecordContradicted { .. } => (Error, target::CLIENT_ROLE),
         }
     }
-    /// The sentence.
+    /// The human-readable message of the fact's log line.
     #[must_use]
     pub fn text(&self) -> String {
         match self {
@@ -490,7 +492,7 @@ impl Fact {
     }
 }
 
-/// Clients come and go by the thousands.
+/// Events about clients are logged at debug level, because there may be thousands of clients.
 const fn client_is_debug(role: Role) -> Level {
     match role {
         Role::Server | Role::Aggregator => Level::Info,
@@ -503,7 +505,7 @@ const fn myself_is_debug(reason: Refusal) -> Level {
     if matches!(reason, Refusal::Myself) { Level::Debug } else { Level::Warn }
 }
 
-/// ` name=a,b` or nothing.
+/// Formats peers as ` name=a,b`, or as nothing if there are none.
 fn list(name: &str, peers: &[PeerId]) -> String {
     let mut text = String::new();
     for (place, peer) in peers.iter().enumerate() {

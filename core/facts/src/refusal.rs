@@ -1,4 +1,4 @@
-//! Why two nodes do not talk to each other, or no longer.
+//! The reasons for which a node refuses or closes a connection, with their stable names and messages.
 
 use core::fmt;
 
@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::exit::ExitCode;
 
-/// Why a connection is closed on purpose.
+/// The reason that a node gives when it closes a connection deliberately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Farewell {
     /// The node stops and is expected back.
     Departing,
-    /// The node sets its log aside and starts anew.
+    /// The node sets its log aside and starts over.
     Yielding,
     /// Another connection of the same two processes is kept.
     Spare,
@@ -26,33 +26,33 @@ pub enum Farewell {
 pub enum Refusal {
     /// The frame could not be read, or was not a hello.
     Malformed,
-    /// Another universe.
+    /// The peer belongs to another universe.
     Universe,
-    /// Another instance.
+    /// The peer belongs to another instance.
     Instance,
-    /// Messages are encoded differently.
+    /// The peer uses another wire format.
     WireVersion,
-    /// Rounds have another shape.
+    /// The peer has different round parameters.
     Parameters,
     /// The committee machine applies commands differently.
     MachineSignature,
-    /// Two nodes of these roles have nothing to say to each other, or a role lacks what it must have.
+    /// Nodes of these two roles do not connect, or the peer lacks something that its role requires.
     Role,
     /// A server does not know the committee secret.
     GroupProof,
-    /// The evidence of what the node runs on was not accepted.
+    /// The peer's attestation evidence is missing or was rejected.
     Attestation,
     /// The identity was retired.
     Retired,
-    /// Another living node has this identity.
+    /// Another running node has this identity.
     DuplicateIdentity,
     /// The node has another log of the same committee.
     TwoLogs,
-    /// The node met itself.
+    /// The node has dialed itself.
     Myself,
     /// The operator does not allow this server.
     NotListed,
-    /// There is no room for another connection of a peer that the node does not know.
+    /// The connection limit for unregistered peers is reached, or a relay lacks its aggregator.
     Full,
 }
 
@@ -114,7 +114,7 @@ impl Refusal {
         }
     }
 
-    /// The code that the refused node exits with once the committee has decided so; `None` if it goes on.
+    /// The exit code of the refused node once the committee has decided so, or `None` if the node keeps running.
     #[must_use]
     pub const fn exit_code(self) -> Option<ExitCode> {
         match self {

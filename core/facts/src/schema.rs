@@ -1,4 +1,4 @@
-//! The schema of lines for programs, made of the table of facts.
+//! Generates `docs/lines.schema.json` from the table of facts, and tests that the checked-in file is up to date.
 
 use std::collections::BTreeSet;
 use std::string::{String, ToString as _};
@@ -34,7 +34,7 @@ const NAMED: [&str; 13] = [
     "ExitCode",
 ];
 
-/// What fields of these names are, unless the table says more.
+/// The descriptions of common fields, used where the table gives none.
 const USUAL: [(&str, &str); 15] = [
     ("aggregate", "Digest of the aggregate."),
     ("aggregator", "Who collects the envelopes."),

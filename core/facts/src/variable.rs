@@ -1,11 +1,11 @@
-//! What an operator sets: the one table of the variables of a node. Configuration, flags, scenarios and documents take from
-//! it what a variable is called, who reads it, what it holds, and what applies if it is not set.
+//! The table of a node's settings. Configuration, flags, scenarios and the manual all take from it each variable's
+//! name, the roles that read it, its type and its default.
 
 use zipnet_core::types::id::Role;
 use zipnet_core::wire::SERVERS_MAX;
 use zipnet_core::wire::registry::CLIENTS_MAX;
 
-/// What a variable holds.
+/// The type of a variable's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holds {
     /// A name: text without spaces.
@@ -22,7 +22,7 @@ pub enum Holds {
     Folder,
     /// A public key: 64 hexadecimal digits.
     Key,
-    /// A node: its peer id, or what it prints behind `peer=`.
+    /// A node: its peer id, or the value that it prints after `peer=`.
     Peer,
     /// Nodes, separated by commas.
     Peers,
@@ -32,7 +32,7 @@ pub enum Holds {
     Time,
     /// A whole number from 1.
     Count {
-        /// The greatest that makes sense.
+        /// The largest allowed value.
         most: u32,
     },
     /// `true` or `false`.
@@ -52,13 +52,13 @@ pub enum Holds {
 }
 
 impl Holds {
-    /// Whether the value is printed nowhere.
+    /// Whether the value must never be printed.
     #[must_use]
     pub const fn is_confidential(self) -> bool {
         matches!(self, Self::Secret | Self::Message)
     }
 
-    /// What stands for the value in help texts.
+    /// The placeholder for the value in help texts.
     #[must_use]
     pub const fn placeholder(self) -> &'static str {
         match self {
@@ -85,28 +85,28 @@ impl Holds {
 /// What applies if a variable is not set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unset {
-    /// The node does not start, or draws what it needs.
+    /// The node refuses to start, or generates the value itself.
     Required,
-    /// Nothing.
+    /// There is no default.
     Nothing,
-    /// This value.
+    /// The default is this literal value.
     Value(&'static str),
-    /// What these words say.
+    /// The default is not a literal value, and this text describes it.
     Words(&'static str),
 }
 
-/// A variable.
+/// A setting of a node, named after its environment variable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Variable {
-    /// Begins with `ZIPNET_`, except that of the filter.
+    /// The name, which starts with `ZIPNET_` except for `RUST_LOG`.
     pub name: &'static str,
-    /// Who reads it.
+    /// The roles that read it.
     pub roles: &'static [Role],
-    /// What it holds.
+    /// The type of its value.
     pub holds: Holds,
     /// What applies if it is not set.
     pub unset: Unset,
-    /// What it is for, as help texts say it.
+    /// Its description in help texts.
     pub help: &'static str,
 }
 
@@ -117,7 +117,7 @@ impl Variable {
         VARIABLES.iter().find(|variable| variable.name == name)
     }
 
-    /// What applies if it is not set, if anything does: a value, or words.
+    /// The default value or its description, if there is a default.
     #[must_use]
     pub const fn default(&self) -> Option<&'static str> {
         match self.unset {
