@@ -1,11 +1,12 @@
-//! What the [audit logs](zipnet_reports_format::audit_log) of an instance show: whether they are whole, and whether everything held that must.
+//! Audits the [logs](zipnet_reports_format::audit_log) of an instance: checks that they are intact and complete, and
+//! that the properties held.
 //!
 //! The files are read twice, block by block, and only the newest rounds are kept in memory.
 //!
-//! - `files`: the first pass, over each file alone; `clocks`: how far each clock is off
-//! - `merge`: the second pass, over all files in the order of time
-//! - `witnesses`, `relays`, `rounds`, `properties`, `broadcasts`: what is checked in the second pass
-//! - `scenario`: the same starts and stops as a scenario file
+//! - `files`: the first pass, over each file alone; `clocks`: the offset of each clock
+//! - `merge`: the second pass, over all files in chronological order
+//! - `witnesses`, `relays`, `rounds`, `properties`, `broadcasts`: the checks of the second pass
+//! - `scenario`: a scenario file with the same starts and stops
 
 mod broadcasts;
 mod check;
@@ -40,16 +41,17 @@ use self::scenario::Process;
 use self::witnesses::Witnesses;
 use crate::Exit;
 
-/// What came of it.
+/// The result of an audit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Audit {
-    /// Whose logs were read, in the order of their names.
+    /// The nodes whose logs were read, sorted by name.
     pub nodes: Vec<Node>,
-    /// The checks of the logs, of the auditor's expectations, of the properties, and of the broadcasts if there are any.
+    /// The checks of the logs, of the auditor's expectations, of the properties, and of the broadcasts if there are
+    /// any.
     pub checks: Vec<Check>,
     /// Files that could not be read, and logs that are known to exist and are not here.
     pub not_audited: Vec<String>,
-    /// What the checks are about.
+    /// The nodes and rounds that the checks cover.
     pub coverage: Coverage,
 }
 
@@ -58,15 +60,15 @@ pub struct Audit {
 pub struct Node {
     /// Its role and the first digits of its peer id.
     pub name: String,
-    /// Whose signature its logs have.
+    /// The identity that signed its logs.
     pub peer: PeerId,
-    /// How many of its processes told something.
+    /// The number of its processes that have a log.
     pub processes: usize,
-    /// How much they told.
+    /// The number of facts in its logs.
     pub facts: usize,
-    /// For how much of that each other server vouches, by its name.
+    /// By the name of each witness: how many of these facts that server vouches for.
     pub witnesses: BTreeMap<String, usize>,
-    /// When the first and the last of that was, by its own clock: microseconds since 1970.
+    /// The times of its first and last fact by its own clock, in microseconds since 1970.
     pub between: (u64, u64),
 }
 
@@ -156,7 +158,7 @@ impl Audit {
         Ok(Self { nodes: nodes(&files, testimony.vouched), checks, not_audited, coverage })
     }
 
-    /// What a process ends with that has shown it: 0 if nothing is violated and nothing is missing.
+    /// The exit code for this result: 0 if nothing is violated and nothing is missing.
     #[must_use]
     pub fn exit(&self) -> Exit {
         let exit = |check: &Check| match check.judgement {
@@ -169,11 +171,11 @@ impl Audit {
     }
 }
 
-/// The text of a scenario in which nodes start, stop and are killed as they did according to these logs. Unlike an audit, this
-/// holds the logs in memory.
+/// Writes a scenario in which nodes start, stop and are killed as they did according to these logs. Unlike an audit,
+/// this holds the logs in memory.
 ///
 /// # Errors
-/// Why no scenario can say it.
+/// Why no scenario can express the logs.
 pub fn extract(inputs: &[Input]) -> Result<String, String> {
     let files = Files::read(inputs);
     let mut processes: BTreeMap<usize, Process> = BTreeMap::new();

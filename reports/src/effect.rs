@@ -1,6 +1,7 @@
-//! Reads what nodes report in a trace.
+//! Reads the events that nodes report in a trace.
 //!
-//! Traces of version 1 have Rust debug text instead of an [`Effect`], of which `legacy` understands enough to name and draw it.
+//! Traces of version 1 have Rust debug text instead of an [`Effect`], of which `legacy` understands enough to name and
+//! draw it.
 
 mod legacy;
 
@@ -22,7 +23,7 @@ pub(crate) fn name(detail: &str) -> Option<Cow<'_, str>> {
     }
 }
 
-/// What names and timelines are made of, in traces of both versions.
+/// An effect from which node names and timelines are derived, in traces of either version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields have the names that they have in log lines")]
 pub enum Milestone {

@@ -7,10 +7,10 @@ use crate::effect::{self, Effect, Milestone};
 use crate::words::{printable, shortened, with_names};
 use crate::{Failure, Seconds};
 
-/// Work of a machine, on its disk for example, takes up to this long in a simulation and ends with a timer.
+/// The longest that a node's work, such as a disk write, takes in a simulation. The work ends with a timer event.
 const WORK_NANOS: u64 = 2_000_000;
 
-/// Letters of an event that are shown: records and headers are long.
+/// The most characters of an event that are shown, because records and headers are long.
 const LETTERS: usize = 160;
 
 /// No node has a longer name. A name is repeated wherever its node is mentioned.
@@ -19,27 +19,28 @@ const NAME_LEN_MAX: usize = 64;
 /// One event, parsed from its line: `<number> <nanoseconds> <node> <kind> <detail> #<digits of a hash>`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event<'a> {
-    /// Its place in the run.
+    /// Its sequence number in the run.
     pub number: u64,
     /// When it happened, in virtual nanoseconds.
     pub nanos: u64,
-    /// The node at which it happened; `-` if it was none. Traces of version 1 have `n` and a number.
+    /// The node at which it happened, or `-` for none. Traces of version 1 have `n` and a number.
     pub node: &'a str,
-    /// What kind of thing happened.
+    /// The kind of event, such as `sent`, `timer` or `effect`.
     pub kind: &'a str,
-    /// The rest. Of a message: connection, machine at the other end, channel, name, and length. Of an effect: an [`Effect`].
+    /// The rest of the line. For a message: connection, remote machine, channel, name and length. For an effect: an
+    /// [`Effect`].
     pub detail: &'a str,
     /// The first digits of the hash of its bytes.
     pub hash: &'a str,
 }
 
-/// All of them, in order.
+/// The events of a trace in order, with the messages and node names derived from them.
 #[derive(Clone, Debug)]
 pub struct Events<'a> {
     all: Vec<Event<'a>>,
-    /// What machines and peers are called in the scenario.
+    /// The scenario's names for machines and peers.
     names: BTreeMap<String, &'a str>,
-    /// Which event sent what another one delivered, by their places.
+    /// Maps the place of each delivery to the place of the event that sent the message.
     sent: BTreeMap<usize, usize>,
     messages: Vec<Message<'a>>,
 }
@@ -49,11 +50,11 @@ pub struct Events<'a> {
 pub struct Message<'a> {
     /// The place of the event that sent it.
     pub sent: usize,
-    /// The machine that did.
+    /// The sending machine.
     pub from: &'a str,
-    /// The machine that it is for.
+    /// The receiving machine.
     pub to: &'a str,
-    /// What it is, in one word.
+    /// The kind of message, in one word.
     pub name: &'a str,
     /// What became of it.
     pub fate: Fate,
@@ -83,7 +84,7 @@ impl Fate {
 }
 
 impl<'a> Event<'a> {
-    /// `None` if the line is something else.
+    /// Parses a line, or returns `None` if it is not an event.
     #[must_use]
     pub fn read(line: &'a str) -> Option<Self> {
         let mut words = line.splitn(5, ' ');
@@ -93,7 +94,7 @@ impl<'a> Event<'a> {
         Some(Self { number, nanos, node, kind, detail: detail.trim_end(), hash })
     }
 
-    /// Of an effect: the name that it has in logs and scenarios, like `round-finalized`.
+    /// The name of an effect in logs and scenarios, like `round-finalized`. `None` for other events.
     #[must_use]
     pub fn name(&self) -> Option<Cow<'a, str>> {
         effect::name(self.detail).filter(|_| self.kind == "effect")
@@ -124,7 +125,7 @@ impl<'a> Event<'a> {
             || (self.kind == "fault" && self.is_at_machine())
     }
 
-    /// Whether something reached the machine, and did not follow from what it did itself.
+    /// Whether the event is an input to the machine, rather than a result of its own actions.
     fn is_arrival(&self) -> bool {
         match self.kind {
             "delivered" | "timer" | "note" => true,
@@ -135,7 +136,7 @@ impl<'a> Event<'a> {
 }
 
 impl<'a> Events<'a> {
-    /// Reads lines of events. Others are left out.
+    /// Parses the events of a trace, skipping lines that are not events.
     #[must_use]
     pub fn read(lines: &'a str) -> Self {
         let all: Vec<_> = lines.lines().filter_map(Event::read).collect();
@@ -147,13 +148,13 @@ impl<'a> Events<'a> {
         Self { all, names, sent: sent.collect(), messages }
     }
 
-    /// All of them, in order.
+    /// All events, in order.
     #[must_use]
     pub fn all(&self) -> &[Event<'a>] {
         &self.all
     }
 
-    /// Where among them the event with this number is.
+    /// The index in [`Events::all`] of the event with this number.
     #[must_use]
     pub fn place(&self, number: u64) -> Option<usize> {
         self.all.binary_search_by_key(&number, |event| event.number).ok()
@@ -195,8 +196,8 @@ impl<'a> Events<'a> {
         self.messages.get(self.messages.binary_search_by_key(sent, |message| message.sent).ok()?)
     }
 
-    /// The messages in flight after the event at this place. One that is never delivered or dropped is in flight until its
-    /// connection ends, or the process that it is for.
+    /// The messages in flight after the event at this place. One that is never delivered or dropped is in flight until
+    /// its connection ends, or the process that it is for.
     #[must_use]
     pub fn in_flight(&self, place: usize) -> Vec<&Message<'a>> {
         let mut ended = BTreeMap::new();
@@ -220,18 +221,18 @@ impl<'a> Events<'a> {
         self.messages.iter().take_while(|message| message.sent <= place).filter(is_under_way).collect()
     }
 
-    /// The last events up to this one, at most so many.
+    /// At most `count` events, ending with the one that has this number.
     #[must_use]
     pub fn last(&self, count: usize, number: u64) -> &[Event<'a>] {
         let end = self.all.partition_point(|event| event.number <= number);
         self.all.get(end.saturating_sub(count)..end).unwrap_or_default()
     }
 
-    /// What brought an event about, from the first cause to the event itself: which message or timer reached the machine
-    /// last before it, what had reached the sender of that message last before it was sent, and so on, with what these
-    /// machines logged in between. Empty if it did not happen at a machine.
+    /// The causal chain of an event, from the first cause to the event itself. Empty if it did not happen at a machine.
     ///
-    /// It is the last thing that could be the reason, not always the one that was.
+    /// The chain follows the last message or timer that reached the machine, then the last input of that message's
+    /// sender, and so on. It includes what these machines logged in between. This is a heuristic: the last input is not
+    /// always the real cause.
     #[must_use]
     pub fn led_to(&self, number: u64) -> Vec<&Event<'a>> {
         let causes = self.place(number).map(|place| self.causes(place)).unwrap_or_default();
@@ -248,7 +249,7 @@ impl<'a> Events<'a> {
         })
     }
 
-    /// The same as [`Events::led_to`], by places.
+    /// Like [`Events::led_to`], but takes and returns places.
     #[must_use]
     pub fn causes(&self, place: usize) -> Vec<usize> {
         let mut next = self.all.get(place).is_some_and(Event::is_at_machine).then_some(place);
@@ -268,7 +269,7 @@ impl<'a> Events<'a> {
         chain
     }
 
-    /// What reached the machine of an event last before it. If that was the end of some work, it is what the work was for.
+    /// The last input of an event's machine. If that timer ended some work, the input that started the work.
     fn reason(&self, place: usize) -> Option<usize> {
         let mut timer: Option<(usize, u64)> = None;
         for (earlier, event) in self.at_node_of(place) {
@@ -284,13 +285,14 @@ impl<'a> Events<'a> {
         timer.map(|(earlier, _)| earlier)
     }
 
-    /// The events at the machine of this one, with their places, from this one back.
+    /// The events at the same machine, with their places, from this one backward.
     fn at_node_of(&self, place: usize) -> impl Iterator<Item = (usize, &Event<'a>)> {
         let node = self.all.get(place).map(|event| event.node);
         self.all.iter().enumerate().take(place + 1).rev().filter(move |(_, event)| Some(event.node) == node)
     }
 
-    /// An event for people, with the names of the scenario. An effect is the node's log line.
+    /// An event as a shortened, human-readable line with the scenario's names. An effect is shown as the node's log
+    /// line.
     #[must_use]
     pub fn words(&self, event: &Event<'a>) -> String {
         let (number, seconds) = (event.number, Seconds::from_nanos(event.nanos).to_string());
@@ -298,7 +300,7 @@ impl<'a> Events<'a> {
         shortened(line.trim_end(), LETTERS)
     }
 
-    /// The same in full, without number and time.
+    /// Like [`Events::words`], but in full, and without number and time.
     #[must_use]
     pub fn sentence(&self, event: &Event<'a>) -> String {
         printable(format!("{} {}", self.name(event.node), self.said(event)).trim_end())
@@ -355,8 +357,8 @@ fn names<'a>(all: &[Event<'a>]) -> BTreeMap<String, &'a str> {
     names
 }
 
-/// Messages arrive in the order in which they were sent on their channel; of datagrams, the oldest one that looks the same
-/// is taken.
+/// Matches deliveries and drops with sends. A channel delivers in order. For datagrams, the oldest one that looks the
+/// same is taken.
 fn messages<'a>(all: &[Event<'a>]) -> Vec<Message<'a>> {
     let mut under_way: BTreeMap<_, VecDeque<usize>> = BTreeMap::new();
     let mut messages = Vec::new();

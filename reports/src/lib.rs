@@ -1,11 +1,11 @@
-//! What came of a run, as data, and what must hold in every run.
+//! The results of runs, their reports, and the audit of real nodes.
 //!
-//! The simulator and the tools around it write and read their results through this crate and nowhere else. It runs
-//! nothing: it knows what a result looks like, how it becomes a line of JSON or a JUnit file, and which exit code a set of
-//! verdicts adds up to. And it holds the one set of [`properties`], judged by what nodes tell, wherever they run.
+//! The simulator and its tools read and write all their results through this crate. It runs nothing itself: it defines
+//! the results, renders them as JSON, JUnit or HTML, and derives exit codes from verdicts. It also re-exports the
+//! [`properties`] that must hold wherever nodes run.
 //!
-//! Start with [`RunResult`], the record of one run, with [`Report`], the page about many, with [`properties::Watch`], or with
-//! [`audit::Audit`], what the logs of real nodes show.
+//! Start with [`RunResult`] (one run), [`Report`] (the page about a sweep), [`properties::Watch`], or [`audit::Audit`]
+//! (the logs of real nodes).
 
 #![forbid(unsafe_code)]
 

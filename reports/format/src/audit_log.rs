@@ -1,8 +1,9 @@
-//! Audit logs: a process's events in shareable files that are complete, compressed, hash-chained, and signed by the node.
+//! Audit logs: a process's events in shareable files that are complete, compressed, hash-chained, and signed by the
+//! node.
 //!
-//! A file is text in blocks behind the line `zipnet audit log 1`, as in a [trace](crate::trace). The first line is a
-//! [`Header`], and each further one an [`Entry`]. A process writes several files, one after the other, and each names the end
-//! of the chain of the one before. Besides these lines, each block ends with a [`Checkpoint`] of all of them so far.
+//! A file is text in blocks after the line `zipnet audit log 1`, like a [trace](crate::trace). The first line is a
+//! [`Header`], and each further one an [`Entry`]. A process writes a sequence of files, each of which names the last
+//! chain hash of its predecessor. Each block ends with a [`Checkpoint`] over all lines so far.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read as _, Write};
@@ -23,13 +24,13 @@ const _: () = assert!(zipnet_facts::formats::AUDIT_LOG.is_named_by(MAGIC));
 /// The most lines between two checkpoints. A node signs at least every half block, and no line is that short.
 const UNSIGNED_MAX: usize = BLOCK_BYTES / 16;
 
-/// How the names of such files end.
+/// The file name suffix of audit logs.
 pub const SUFFIX: &str = ".audit";
 
-/// Whose log it is.
+/// The first line of an audit log, which identifies its node, process and file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
-    /// Of the binary.
+    /// The version of the binary that wrote the log.
     pub version: String,
     /// The instance's name.
     pub instance: String,
@@ -37,20 +38,20 @@ pub struct Header {
     pub node: PeerId,
     /// The node's role.
     pub role: Role,
-    /// Which of its processes: see [`Account::process`].
+    /// The id of the process: see [`Account::process`].
     pub process: String,
-    /// Which file of the process, from zero. No number is used twice.
+    /// The number of the file within its process, from zero. No number is used twice.
     pub file: u32,
-    /// The variables that decide when there are rounds: times in milliseconds, and counts, with zero for one that is not set.
-    /// Also the sizes among the round parameters, unless these are the default ones.
+    /// The variables that decide when there are rounds: times in milliseconds, and counts, with zero for one that is
+    /// not set. Also the sizes among the round parameters, unless these are the default ones.
     pub settings: BTreeMap<String, u64>,
-    /// The end of the chain of the file before; none in the first file of a process.
+    /// The last chain hash of the previous file, or `None` in the first file of a process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<Digest>,
 }
 
 impl Header {
-    /// What the checkpoints of this file are of. `None` if `process` is not 16 hexadecimal digits.
+    /// The origin that this file's checkpoints name. `None` if `process` is not 16 hexadecimal digits.
     pub fn origin(&self) -> Option<Origin> {
         let process = u64::from_str_radix(&self.process, 16).ok()?;
         (format!("{process:016x}") == self.process).then_some(Origin::Audit {
@@ -60,21 +61,21 @@ impl Header {
         })
     }
 
-    /// The node, for people.
+    /// The node's role and short id, for messages.
     pub fn name(&self) -> String {
         format!("{} {}", self.role, self.node.short())
     }
 
-    /// The file, for people: how its name ends, and whose it is.
+    /// The end of the file's name and its node, for messages.
     pub fn file_name(&self) -> String {
         format!("file {}-{:04} of {}", self.process.escape_debug(), self.file, self.name())
     }
 }
 
-/// A line.
+/// A line of an audit log: an event and its time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// When, by the clock of the machine: microseconds since 1970.
+    /// The time of the event by the node's clock, in microseconds since 1970.
     pub at: u64,
     /// The logged event.
     #[serde(flatten)]
@@ -89,7 +90,7 @@ struct Seal {
     checkpoint: String,
 }
 
-/// Writes a file.
+/// Writes one file of an audit log, and signs its checkpoints.
 #[derive(Debug)]
 pub struct Writer<W> {
     blocks: blocks::Writer<W>,
@@ -160,7 +161,7 @@ impl<W: Write> Writer<W> {
 pub struct Reader<R> {
     /// The header. It is unauthenticated until the first checkpoint.
     pub header: Header,
-    /// Of the lines that were returned.
+    /// The Merkle tree over the lines returned so far.
     pub tree: Tree,
     /// Whether the file has more than its node has signed. No node writes such a file.
     pub is_forged: bool,
@@ -182,7 +183,7 @@ impl<R: BufRead> Reader<R> {
     /// Reads the header. `None` if the file is truncated before the header ends, as after a power failure.
     ///
     /// # Errors
-    /// Why nothing of it can be used.
+    /// The reason why the file cannot be used at all.
     pub fn open(mut from: R) -> Result<Option<Self>, String> {
         let mut magic = Vec::new();
         (&mut from).take(MAGIC.len() as u64).read_to_end(&mut magic).map_err(|reason| reason.to_string())?;
@@ -240,7 +241,7 @@ impl<R: BufRead> Reader<R> {
         Digest(self.lines.chain)
     }
 
-    /// Where the file stops being what was written, once that was reached.
+    /// Where the file is damaged, once reading has reached that point.
     pub fn damage(&self) -> Option<Damage> {
         self.lines.damage.clone()
     }

@@ -1,10 +1,9 @@
 //! Regression baselines: event rates per simulated minute, compared with an earlier sweep.
 //!
-//! A mistake that breaks nothing often costs something: a message is sent again and again, a file is never synced, rounds take
-//! longer. No property forbids that, since the right rates are not known in advance. So a sweep is compared with one
-//! recorded earlier.
+//! A bug that violates no property often still has a cost: a message is resent many times, a file is never synced, or
+//! rounds take longer. The right rates are not known in advance, so a sweep is compared with a recorded one.
 //!
-//! A file of baselines has a line of JSON for each scenario.
+//! A baseline file has one line of JSON for each scenario.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,26 +11,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Counts, RunResult};
 
-/// Fewer runs are too few to estimate the variance.
+/// The fewest runs from which the variance can be estimated.
 pub const RUNS_MIN: usize = 5;
 
-/// A rate has changed if its mean is further away than this many standard errors,
+/// A change counts only if the mean has moved by more than this many standard errors.
 const ERRORS: f64 = 5.0;
-/// and than this share of what it was,
+/// It must also have moved by more than this share of its earlier value.
 const SHARE: f64 = 0.15;
-/// or than so many KiB if it is memory, most of which is there from the start,
+/// Replaces `SHARE` for memory, most of which is allocated at the start.
 const KIB: f64 = 32.0;
-/// and than so many times in a minute: what happens once in a while is rarer or more frequent by chance.
+/// It must also have moved by more than this many events per minute, because rare events vary by chance.
 const TIMES: f64 = 0.5;
 
-/// A rate is steady if its standard deviation is at most this share of its mean,
+/// A steady rate has a standard deviation of at most this share of its mean.
 const STEADY: f64 = 0.2;
-/// and if it is at least so many times a minute. Rarer events come in bursts.
+/// A steady rate has at least this many events per minute. Rarer events come in bursts.
 const STEADY_TIMES: f64 = 5.0;
 /// A single run is an outlier if a steady rate is this many times its mean. Random faults can triple a rate.
 const OUTLIER: f64 = 4.0;
 
-/// What happened in a minute of simulated time of a scenario.
+/// The event rates of a scenario, per minute of simulated time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Baseline {
@@ -40,12 +39,12 @@ pub struct Baseline {
     /// The title of the scenario, which tells files with the same name apart. Missing in version 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
-    /// Over how many runs.
+    /// The number of runs that were measured.
     runs: u32,
     rates: BTreeMap<String, Rate>,
 }
 
-/// How often something happened in a minute; of a [level](is_level), how much there was.
+/// The distribution of events per minute over the runs, or of the amount for a [level](is_level).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Rate {
@@ -55,12 +54,12 @@ struct Rate {
 }
 
 impl Baseline {
-    /// What these runs come to. `None` if there is none, or if no time passed in them.
+    /// The baseline of these runs. `None` if there are none, or if no time passed in them.
     #[must_use]
     pub fn of(scenario: &str, results: &[&RunResult]) -> Option<Self> {
         let runs: Vec<_> = results.iter().copied().filter_map(rates).collect();
         let names: BTreeSet<&String> = runs.iter().flat_map(BTreeMap::keys).collect();
-        // A kind that was not sent in a run is not named there.
+        // A run omits the kinds of message that it never sent.
         let samples =
             |name| runs.iter().map(|run| run.get(name).copied().unwrap_or_default()).collect::<Vec<_>>();
         let rates = names.into_iter().map(|name| (name.clone(), Rate::of(&samples(name)))).collect();
@@ -69,14 +68,14 @@ impl Baseline {
         (runs > 0).then(|| Self { scenario: scenario.to_owned(), title, runs, rates })
     }
 
-    /// What happens more or less often than it did, a clause each.
+    /// Describes each rate that differs significantly in `now`.
     #[must_use]
     pub fn changes(&self, now: &Self) -> Vec<String> {
         self.names(now).into_iter().filter_map(|name| self.change(now, name)).collect()
     }
 
-    /// The [changes](Self::changes) of these runs, and the rates that are far higher in some of them. A change in only some
-    /// runs raises the variance, and so hides itself from a comparison of the means.
+    /// The [changes](Self::changes) of these runs, and the rates that are far higher in some of them. A change in only
+    /// some runs raises the variance, and so hides itself from a comparison of the means.
     #[must_use]
     pub fn compare(&self, results: &[&RunResult]) -> Vec<String> {
         let Some(now) = Self::of(&self.scenario, results) else { return Vec::new() };
@@ -93,7 +92,7 @@ impl Baseline {
         let rate = |of: &Self| of.rates.get(name).copied().unwrap_or_default();
         let (before, rate) = (rate(self), rate(now));
         let distance = (rate.mean - before.mean).abs();
-        // What was always the same may have a first exception.
+        // Use the larger deviation, because a rate that has been constant may have its first exception.
         let deviation = before.deviation.max(rate.deviation);
         let error = deviation * (f64::from(self.runs).recip() + f64::from(now.runs).recip()).sqrt();
         let notable = if Counts::MEMORY.contains(&name) { KIB } else { SHARE * before.mean };
@@ -114,7 +113,7 @@ impl Baseline {
         ))
     }
 
-    /// Why no sweep can have saved this entry.
+    /// Why this entry cannot have come from a sweep, if that is so.
     fn flaw(&self) -> Option<String> {
         if (self.runs as usize) < RUNS_MIN {
             return Some(format!("it has {} runs, but needs {RUNS_MIN}", self.runs));
@@ -154,7 +153,7 @@ impl Rate {
         let mean = samples.iter().sum::<f64>() / count;
         let squares = samples.iter().map(|sample| (sample - mean).powi(2)).sum::<f64>();
         let variance = squares / (count - 1.0).max(1.0);
-        // More digits would only make files differ.
+        // More digits would only cause noise in diffs.
         let short = |value: f64| (value * 100.0).round() / 100.0;
         Self { mean: short(mean), deviation: short(variance.sqrt()) }
     }
@@ -165,7 +164,7 @@ fn is_level(name: &str) -> bool {
     name == Counts::STORAGE || Counts::MEMORY.contains(&name)
 }
 
-/// A count, to 32 bits: what is beyond is no count of a simulation.
+/// Converts a count, saturating at `u32::MAX`, which no simulation reaches.
 fn number(count: u64) -> f64 {
     f64::from(u32::try_from(count).unwrap_or(u32::MAX))
 }
@@ -242,14 +241,14 @@ mod tests {
     use super::*;
     use crate::Seconds;
 
-    /// Twenty runs of a minute or two, with so many messages a minute, more or less.
+    /// Twenty runs of one or two minutes, with about `messages` messages per minute.
     fn runs(messages: u64) -> Vec<RunResult> {
         let run = |seed: u64| {
             let minutes = 1 + seed % 2;
             let counts = Counts {
                 messages: minutes * (messages + seed % 5),
                 kept_bytes: 5_000,
-                // Once in a while.
+                // A rare event.
                 elections: u64::from(seed % 10 == 3),
                 ..Counts::default()
             };

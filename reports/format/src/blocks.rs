@@ -6,8 +6,9 @@
 //! chain  = SHA-256(chain before ‖ the bytes of the zlib stream); before the first block SHA-256(magic)
 //! ```
 //!
-//! The streams hold lines of UTF-8, one after the other, and a line may go on in the next block. The magic is a line that
-//! names what the file is. `reports/tests/verify_trace.py` reads the format with nothing but Python's standard library.
+//! The streams hold lines of UTF-8, one after the other, and a line may go on in the next block. The magic is a line
+//! that names what the file is. `reports/tests/verify_trace.py` reads the format with nothing but Python's standard
+//! library.
 
 use core::fmt;
 use std::io::{self, BufRead, Read as _, Write};
@@ -17,13 +18,13 @@ use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
 use sha2::{Digest as _, Sha256};
 
-/// Text of a block, in bytes. Readers accept no more than this.
+/// The most bytes of text in a block. Readers reject more.
 pub(crate) const BLOCK_BYTES: usize = 1 << 20;
 
-/// A line, in bytes. Readers accept no more than this.
+/// The most bytes in a line. Readers reject more.
 const LINE_BYTES_MAX: usize = 256 << 20;
 
-/// Readers accept so many bytes of text for each byte of the file, beyond the first blocks. Real files have about ten.
+/// The highest compression ratio that readers accept, beyond the first `UNCOUNTED_BYTES`. Real files have about ten.
 const RATIO_MAX: u64 = 64;
 const UNCOUNTED_BYTES: u64 = 16 << 20;
 
@@ -79,7 +80,7 @@ impl<W: Write> Writer<W> {
         Ok(Self { to, chain: Sha256::digest(magic).into(), text: Vec::new() })
     }
 
-    /// Writes what is not in a block yet, if there is something.
+    /// Writes the buffered text as a block, if there is any, and flushes.
     pub(crate) fn end_block(&mut self) -> io::Result<()> {
         if !self.text.is_empty() {
             self.block()?;
@@ -99,13 +100,13 @@ impl<W: Write> Writer<W> {
         self.text.clear();
         self.chain = link(&self.chain, &stream);
         let length = u32::try_from(stream.len()).map_err(io::Error::other)?;
-        // At once, so that a process that is killed leaves whole blocks.
+        // Use a single write, so that a killed process leaves whole blocks.
         let block = [length.to_le_bytes().as_slice(), &stream, &self.chain].concat();
         self.to.write_all(&block)
     }
 }
 
-/// Takes text in.
+/// Buffers text, and writes each block when it is full.
 impl<W: Write> Write for Writer<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let room = BLOCK_BYTES - self.text.len();
@@ -117,7 +118,7 @@ impl<W: Write> Write for Writer<W> {
         Ok(taken.len())
     }
 
-    /// Blocks are written when they are full.
+    /// Does nothing: blocks are written when they are full, or by `end_block`.
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
@@ -127,13 +128,13 @@ fn link(before: &[u8; 32], stream: &[u8]) -> [u8; 32] {
     Sha256::new().chain_update(before).chain_update(stream).finalize().into()
 }
 
-/// Reads lines block by block, as far as the file is whole.
+/// Reads lines block by block, up to the first damage.
 #[derive(Debug)]
 pub(crate) struct Reader<R> {
     from: R,
     /// Where the next block begins.
     offset: u64,
-    /// The end of the chain, as far as it is whole.
+    /// The chain hash of the last intact block.
     pub(crate) chain: [u8; 32],
     /// Why no further block is read, unless the file ends regularly.
     pub(crate) damage: Option<Damage>,
@@ -239,7 +240,7 @@ impl<R: BufRead> Reader<R> {
         ZlibDecoder::new(stream).take(BLOCK_BYTES as u64 + 1).read_to_end(&mut self.text)
     }
 
-    /// Fewer at the end of the file.
+    /// Reads `count` bytes, or fewer at the end of the file.
     fn bytes(&mut self, count: usize) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::with_capacity(count);
         (&mut self.from).take(count as u64).read_to_end(&mut bytes)?;

@@ -15,7 +15,7 @@ use zipnet_core::wire::message::Record;
 
 use crate::input;
 
-/// One line.
+/// The line that a reader prints for a record.
 #[derive(Clone, Debug, Deserialize)]
 #[expect(missing_docs, reason = "docs/publishing.md describes the fields")]
 pub struct Broadcast {
@@ -78,7 +78,7 @@ pub enum Printed {
 }
 
 impl Printed {
-    /// The lines of a file, or for each why it cannot be used. That a file cannot be opened is such a line.
+    /// Parses each line of a file. A failure to open the file is returned as the first item.
     pub fn read(path: &Path) -> impl Iterator<Item = Result<Self, String>> {
         let (lines, unopened) =
             input::lines(path).map_or_else(|it| (None, Some(Err(it))), |it| (Some(it), None));
@@ -116,10 +116,10 @@ impl Broadcast {
         })
     }
 
-    /// Whether the servers that it names have signed its messages.
+    /// Checks that the servers that the line names have signed its messages.
     ///
     /// # Errors
-    /// What they have not signed.
+    /// A description of the first check that fails.
     pub fn verify(&self) -> Result<(), &'static str> {
         let note: Note = self.checkpoint.parse().map_err(|_| "its checkpoint cannot be read")?;
         if note.checkpoint.origin != (Origin::Round { log: self.log, round: self.round, record: self.digest })
@@ -136,10 +136,10 @@ impl Broadcast {
         Ok(())
     }
 
-    /// Whether it matches this record.
+    /// Checks that the line matches a record.
     ///
     /// # Errors
-    /// What differs.
+    /// A description of the first difference.
     pub fn compare(&self, params: &RoundParams, record: &Record) -> Result<(), &'static str> {
         let contents = Contents::of(params, record).ok_or("a record of other round parameters")?;
         let messages: Vec<_> =

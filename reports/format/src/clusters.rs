@@ -15,7 +15,7 @@ pub struct ClusterResult {
     pub verdict: Verdict,
     /// The property, expectation or step that was not met.
     pub property: String,
-    /// The role of the node at which it was noticed.
+    /// The role of the node at which the failure was detected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
     /// The defect that was planted.
@@ -63,6 +63,6 @@ pub struct FailedRun {
     /// The flags that changed the run.
     #[serde(default, skip_serializing_if = "Mode::is_plain")]
     pub mode: Mode,
-    /// Its seed.
+    /// The seed of the run.
     pub seed: u64,
 }

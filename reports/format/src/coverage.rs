@@ -1,7 +1,7 @@
 //! Fault coverage: in how many distinct situations a sweep injected a fault, and an estimate of how many remain.
 //!
-//! Runs are samples, and situations are species (Böhme, "STADS: Software Testing as Species Discovery", 2018). As long as many
-//! were seen in only one run, further runs will show new ones.
+//! Runs are samples, and situations are species (Böhme, "STADS: Software Testing as Species Discovery", 2018). As long
+//! as many situations were seen in only one run, further runs will find more.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -11,28 +11,28 @@ use serde::{Deserialize, Serialize};
 use crate::RunResult;
 use crate::words::counted;
 
-/// With fewer runs, nothing is known about the next hundred.
+/// The fewest runs from which the next hundred can be predicted.
 pub const RUNS_MIN: u64 = 50;
 
 /// A search is saturated if 100 more runs are expected to show no more new situations than this.
 const NEW_MAX: u64 = 2;
 
-/// What the [situations](RunResult::situations) of some runs add up to.
+/// The fault coverage of a set of runs, computed from their [situations](RunResult::situations).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Coverage {
-    /// How many different situations there were.
+    /// The number of distinct situations in which a fault was injected.
     pub seen: u64,
-    /// How many more there are at least, as estimated by Chao2 with its correction for bias.
+    /// A lower bound on the number of unseen situations, by the bias-corrected Chao2 estimator.
     pub unseen: u64,
-    /// How many new ones are expected in the next 100 runs at most, as estimated by Good and Turing.
+    /// The most new situations that are expected in the next 100 runs, by the Good-Turing estimator.
     pub new_per_100: u64,
-    /// Whether something was struck, and more runs are unlikely to strike it in another situation.
+    /// Whether faults were injected, and more runs are unlikely to reach further situations.
     pub saturated: bool,
 }
 
 impl Coverage {
-    /// Of these runs.
+    /// Estimates the coverage of these runs.
     #[must_use]
     pub fn of<'a>(results: impl IntoIterator<Item = &'a RunResult>) -> Self {
         let (mut runs, mut situations) = (0_u64, BTreeMap::<&str, u64>::new());

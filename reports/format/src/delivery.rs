@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Verdicts {
-    /// Of first rounds.
+    /// The verdicts of first rounds.
     pub first: BTreeMap<String, u64>,
-    /// Of repeats.
+    /// The verdicts of repeats.
     pub repeats: BTreeMap<String, u64>,
 }
 

@@ -1,4 +1,4 @@
-//! What a node reports, as a trace has it: the JSON object of its log line, with the name in the field `event`.
+//! A node's events as a trace stores them: the JSON object of the log line, with the name in the field `event`.
 //!
 //! Some objects have further fields that no log may show, such as the request that a client has sealed.
 
@@ -12,11 +12,11 @@ use zipnet_facts::Fact;
 pub enum Effect {
     /// A line of the node's log.
     Logged(Fact),
-    /// What only a simulation observes.
+    /// An event that only a simulation observes.
     Unlogged(Unlogged),
 }
 
-/// What has no log line.
+/// An event that has no log line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the fields have the names that they have in log lines")]

@@ -5,8 +5,8 @@ use std::process;
 
 use zipnet_facts::ExitCode;
 
-/// Exit codes of `zipnet-sim`. The numbers are an interface: scripts and CI branch on them. Where a node ends for the same
-/// reason, they are those of [`ExitCode`].
+/// The exit codes of `zipnet-sim`. The numbers are an interface: scripts and CI branch on them. Reasons for which a
+/// node can also exit have the numbers of [`ExitCode`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Exit {
     /// Every expectation held.
@@ -20,13 +20,13 @@ pub enum Exit {
     Inconclusive,
     /// Nothing was selected to run. Never success.
     NothingSelected,
-    /// A repeat of a run did something else than the run.
+    /// A repeated run diverged from the original.
     Diverged,
     /// No convergence where the scenario demands it: liveness.
     NotConverged,
     /// A scenario file is invalid.
     InvalidScenario,
-    /// A bug in the simulator: a run died, or answered with something that is no result.
+    /// A bug in the simulator: a run crashed, or returned an invalid result.
     Internal,
     /// A value is wrong or a required one is missing, whatever its source.
     Configuration,
@@ -47,7 +47,7 @@ impl Exit {
         Self::Configuration,
     ];
 
-    /// The number the process ends with.
+    /// The number with which the process exits.
     #[must_use]
     pub const fn code(self) -> u8 {
         match self {
@@ -64,11 +64,10 @@ impl Exit {
         }
     }
 
-    /// Whether a process with both outcomes to report ends with this one.
+    /// Whether this outcome takes precedence over `other`.
     ///
-    /// Among what a sweep can come to, the order is 1 > 70 > 65 > 5 > 6 > 3 > 0: a violation is hidden by nothing that
-    /// happened to other runs. The remaining three codes end a process before anything runs, so they outrank everything:
-    /// 2, then 78, then 4.
+    /// Among the outcomes of a sweep, the order is 1 > 70 > 65 > 5 > 6 > 3 > 0, so that nothing hides a violation. The
+    /// remaining three codes end a process before anything runs, so they outrank all others: 2, then 78, then 4.
     #[must_use]
     pub const fn outranks(self, other: Self) -> bool {
         self.rank() > other.rank()
@@ -131,7 +130,7 @@ mod tests {
 
     #[test]
     fn precedence_is_the_documented_table() {
-        // Each code outranks all that stand behind it.
+        // Each code outranks all later ones.
         let table = [1, 70, 65, 5, 6, 3, 0];
         let exit_of = |code: u8| Exit::ALL.into_iter().find(|exit| exit.code() == code).unwrap();
         for (position, greater) in table.iter().enumerate() {

@@ -1,7 +1,7 @@
 //! Reads the results, baselines and other line-based files that users name.
 //!
-//! A byte order mark, CRLF line ends and blank lines are accepted. Every reader has a limit, and refuses what exceeds it
-//! without reading the rest.
+//! A byte order mark, CRLF line ends and blank lines are accepted. Every reader has a limit, and refuses what exceeds
+//! it without reading the rest.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
@@ -15,8 +15,8 @@ pub use zipnet_input::{MIB, text};
 /// The longest line that [`lines`] accepts.
 const LINE_BYTES_MAX: u64 = 64 * MIB;
 
-/// The lines of a file that are not blank, with their numbers and without their ends. The file may be compressed with gzip.
-/// Nothing follows an error.
+/// The lines of a file that are not blank, with their numbers and without their ends. The file may be compressed with
+/// gzip. Nothing follows an error.
 ///
 /// # Errors
 /// If it cannot be opened.

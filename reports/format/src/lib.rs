@@ -2,7 +2,8 @@
 //!
 //! This is the only part of `zipnet-reports` that a running node uses. Start with [`RunResult`], the record of one run.
 //!
-//! The large parsers are generic or `#[inline]`, so they are compiled in their callers, which the dev profile does not optimize.
+//! The large parsers are generic or `#[inline]`, so they are compiled in their callers, which the dev profile does not
+//! optimize.
 #![forbid(unsafe_code)]
 
 pub mod audit_log;

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::delivery::{Delivery, Verdicts};
 use crate::{Exit, Seconds, Verdict, sweep};
 
-/// What one run of one scenario with one seed came to. One line of JSON.
+/// The result of one run of one scenario with one seed, written as one line of JSON.
 ///
-/// Everything except `cpu_s` and `wall_s` is the same on every machine and at every repeat.
+/// Everything except `cpu_s` and `wall_s` is the same on every machine and in every repetition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RunResult {
@@ -23,20 +23,20 @@ pub struct RunResult {
     /// The first digits of the digest of the binary that made the run.
     #[serde(default)]
     pub build: String,
-    /// The title the scenario gives itself.
+    /// The title of the scenario.
     pub title: String,
-    /// What every random choice of the run was drawn from.
+    /// The seed from which every random choice of the run was derived.
     pub seed: u64,
-    /// The defect that was planted in this run; none in an ordinary one.
+    /// The defect that was planted in this run. Missing in an ordinary run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub defect: Option<String>,
-    /// Whether real processes were run instead of a simulation. There is no chain then, `events` are lines of logs, and
-    /// simulated time is real time.
+    /// Whether real processes were run instead of a simulation. If so, there is no chain, `events` counts log lines,
+    /// and simulated time is real time.
     #[serde(default, skip_serializing_if = "is_false")]
     pub live: bool,
-    /// What the run came to.
+    /// The verdict of the run.
     pub verdict: Verdict,
-    /// The hash chain over everything that happened, after the last event, in hexadecimal.
+    /// The final value of the hash chain over all events, in hexadecimal.
     pub chain: String,
     /// How many events the chain holds.
     pub events: u64,
@@ -49,34 +49,35 @@ pub struct RunResult {
     pub cpu_s: Seconds,
     /// How long the run took on the wall clock, measured.
     pub wall_s: Seconds,
-    /// Whether the run was made a second time, and did exactly the same.
+    /// Whether the run was repeated, with identical events.
     #[serde(default)]
     pub repeated: bool,
-    /// Whether the run was compared with one in which a client did not write what it should have, and looked the same from
-    /// outside.
+    /// Whether the run passed the unlinkability check: from outside, it looked the same as a run in which a client did
+    /// not publish its messages.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub unlinked: bool,
-    /// How long the run went on after the procedure, so that it shows what was forgotten on the way.
+    /// How long the run continued after its last step, to expose problems that show only later.
     #[serde(default, skip_serializing_if = "Seconds::is_zero")]
     pub lingered_s: Seconds,
-    /// How often the things happened that every run counts, by the end of the procedure.
+    /// The standard event counts of the run, as of the end of its last step.
     pub counts: Counts,
     /// How many messages of each kind nodes have sent over simulated links.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub sent: BTreeMap<String, u64>,
-    /// How often each fault of the scenario fired, by its id. A fault that never fired is here with zero.
+    /// How often each fault of the scenario fired, by its id. A fault that never fired has the count zero.
     #[serde(default)]
     pub faults: BTreeMap<String, u64>,
-    /// What faults and steps did to which kind of node, and what it had reported last: `crash leader after round-opened`.
+    /// The situations in which faults were injected: the action, the kind of node, and its last event, such as `crash
+    /// leader after round-opened`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub situations: BTreeSet<String>,
     /// Whether each `sometimes` expectation happened in this run, by its id.
     #[serde(default)]
     pub sometimes: BTreeMap<String, bool>,
-    /// The samples this run adds to each `threshold` expectation, by its id; lengths of time in milliseconds.
+    /// The samples that this run adds to each `threshold` expectation, by its id. Durations are in milliseconds.
     #[serde(default)]
     pub thresholds: BTreeMap<String, Vec<u64>>,
-    /// How many finalized rounds hid their messages among so many honest clients, by that number.
+    /// The number of finalized rounds for each size of the anonymity set, counted in honest clients.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub crowds: BTreeMap<u64, u64>,
     /// The verdicts of a simulation's coded rounds.
@@ -91,37 +92,37 @@ pub struct RunResult {
     /// The steps in the order in which they were reached.
     #[serde(default)]
     pub steps: Vec<Step>,
-    /// Where each stream stands that the engine draws from, in hexadecimal: `steps`, `faults`, `workloads`. If a simulation
-    /// and a run on real processes drew the same numbers in the same order, it is the same in both.
+    /// The final position of each random stream of the engine (`steps`, `faults`, `workloads`), in hexadecimal. It is
+    /// the same in a simulation and on real processes if both drew the same numbers in the same order.
     #[serde(default)]
     pub draws: BTreeMap<String, String>,
-    /// What the nodes of a simulation were told that no operator sets, as far as it was not as in production.
+    /// The internal parameters of simulated nodes that differed from production. Operators cannot set them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tuning: BTreeMap<String, u64>,
-    /// What went wrong beside what the scenario says, if that was asked for.
+    /// A description of the randomly chosen faults that were injected, if any were requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strike: Option<String>,
     /// What a run on real processes left out, because only a simulation controls it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_controlled: Vec<String>,
-    /// Why the verdict is another than held.
+    /// Why the run did not hold, unless it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Failure>,
-    /// The chain at regular distances, so that two runs can be compared without their events.
+    /// The chain's value at regular intervals, so that two runs can be compared without their events.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checkpoints: Vec<Checkpoint>,
-    /// The events in the window that was asked for, one line of text each, beginning with its number.
+    /// The events in the requested window, each as a line of text that begins with its number.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub window: Vec<String>,
-    /// What chance decided, in order and as a scenario lists it. Only in traces.
+    /// The run's random choices, in order and in the syntax of a scenario. Only in traces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub choices: Vec<String>,
-    /// What `zipnet status` would have printed for each node at the event that was asked for.
+    /// What `zipnet status` would have printed for each node at the requested event.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub statuses: BTreeMap<String, String>,
 }
 
-/// How often the things happened that every run counts.
+/// The standard event counts of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
@@ -144,28 +145,28 @@ pub struct Counts {
     pub rounds_opened: u64,
     /// Rounds whose output was finalized.
     pub rounds_finalized: u64,
-    /// Rounds that were given up.
+    /// Rounds that were abandoned.
     pub rounds_abandoned: u64,
     /// Bytes that nodes handed to simulated links.
     pub sent_bytes: u64,
     /// Bytes that nodes wrote to simulated disks.
     pub written_bytes: u64,
-    /// Bytes that the files on simulated disks occupy in the end.
+    /// Bytes that the files on simulated disks occupy at the end.
     pub kept_bytes: u64,
-    /// KiB of memory that simulated servers hold in the end.
+    /// KiB of memory that simulated servers hold at the end.
     #[serde(default)]
     pub server_kib: u64,
-    /// KiB of memory that simulated aggregators hold in the end.
+    /// KiB of memory that simulated aggregators hold at the end.
     #[serde(default)]
     pub aggregator_kib: u64,
-    /// KiB of memory that simulated clients hold in the end.
+    /// KiB of memory that simulated clients hold at the end.
     #[serde(default)]
     pub client_kib: u64,
     /// Connections that nodes tried to open over simulated links.
     pub dials: u64,
-    /// Messages of which a client was told that they landed.
+    /// Published messages whose outcome was that they landed.
     pub messages_landed: u64,
-    /// Messages of which a client was told that they collided, were dropped, or may have been either.
+    /// Published messages that collided, were dropped, or have an unknown outcome.
     pub messages_lost: u64,
 }
 
@@ -175,24 +176,24 @@ pub struct Counts {
 pub struct Failure {
     /// The always-on check or the id of the expectation or step that was not met.
     pub property: String,
-    /// The event, counted from zero in the chain, at which it was noticed.
+    /// The number of the event at which the failure was detected, counted from zero.
     pub event: u64,
-    /// When it was noticed, in simulated time.
+    /// The simulated time at which the failure was detected.
     pub at_s: Seconds,
-    /// The node it was noticed on, if it was one node.
+    /// The node at which the failure was detected, if it concerns a single node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// What the scenario says about the expectation, or the check about itself.
+    /// The description of the expectation or check.
     pub sentence: String,
     /// The scenario file of the expectation.
     pub file: String,
     /// The line of the expectation in that file; for an always-on check the line of the title.
     pub line: u64,
-    /// What was found instead.
+    /// What was observed instead.
     pub detail: String,
-    /// The command that shows it again.
+    /// The command that reproduces the failure.
     pub reproduce: String,
-    /// In which way it was not met.
+    /// The way in which the check failed.
     #[serde(default)]
     pub class: Class,
     /// The events that a violation is about, oldest first.
@@ -200,13 +201,13 @@ pub struct Failure {
     pub events: Vec<Related>,
 }
 
-/// In which way a property or a step has failed. Shrinking preserves it.
+/// The way in which a property or a step has failed. Shrinking preserves it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Class {
     /// The verb that failed, the kind of event that broke a property, or the rule of a model.
     pub rule: String,
-    /// After a timeout: the causes of a stall that nodes report, and the reasons for which they refuse each other.
+    /// After a timeout: the stall causes that nodes report, and their reasons for refusing each other.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub causes: BTreeSet<String>,
 }
@@ -227,7 +228,7 @@ pub struct Related {
     pub event: u64,
     /// When it happened, in simulated time.
     pub at_s: Seconds,
-    /// At which node.
+    /// The node at which it happened.
     pub node: String,
     /// What happened: the node's log line, or what was done to the node.
     pub text: String,
@@ -239,7 +240,7 @@ impl fmt::Display for Related {
     }
 }
 
-/// The chain after a number of events.
+/// The value of the hash chain after a number of events.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Checkpoint {
@@ -251,13 +252,13 @@ pub struct Checkpoint {
     pub chain: String,
 }
 
-/// One step of a scenario, as it went.
+/// The result of one step of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Step {
     /// The id of the step; for a step of a `for_each` with its element in brackets.
     pub id: String,
-    /// What the scenario says about it.
+    /// The scenario's description of the step.
     pub say: String,
     /// When it began, in simulated time.
     pub started_s: Seconds,
@@ -273,9 +274,9 @@ pub struct Step {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum StepOutcome {
-    /// What it waited for happened, and what it checked was so.
+    /// Its waits and checks succeeded.
     Done,
-    /// What it waited for did not happen in time, or what it checked was not so.
+    /// A wait timed out, or a check failed.
     Failed,
     /// The run ended before the step did.
     Unfinished,
@@ -323,8 +324,8 @@ impl RunResult {
         sweep::to_line("run", self)
     }
 
-    /// Writes the result as one line in a single write, and flushes it, so that the line is complete even if the process
-    /// is killed afterwards.
+    /// Writes the result as one line in a single write, and flushes it, so that the line is complete even if the
+    /// process is killed afterwards.
     ///
     /// # Errors
     /// If writing fails.
@@ -346,7 +347,7 @@ impl RunResult {
         serde_json::from_str(line).map_err(|reason| LineError::Invalid { reason })
     }
 
-    /// The result without what only a comparison of two runs needs.
+    /// The result without its checkpoints, window and choices, which only a comparison of two runs needs.
     #[must_use]
     pub fn without_checkpoints(&self) -> Self {
         Self { checkpoints: Vec::new(), window: Vec::new(), choices: Vec::new(), ..self.clone() }
@@ -413,7 +414,7 @@ impl Counts {
         ]
     }
 
-    /// The counts that follow from what nodes do, and not from what is done to them.
+    /// The counts that result from the nodes' behavior, rather than from injected faults.
     pub fn caused_by_nodes(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let others = ["opened", "drops", "duplicates", "crashes", "starts"];
         self.named().into_iter().filter(move |(name, _)| !others.contains(name))

@@ -176,7 +176,7 @@ pub(crate) fn identity(node: u8) -> Identity {
     Identity::from_secret(&NodeSecret::from_bytes([node; 32]))
 }
 
-/// Of a node that has this [`identity`].
+/// The header of the node with this [`identity`].
 pub(crate) fn signing(node: u8) -> Header {
     Header { node: identity(node).peer(), ..header(node, &"07".repeat(8)) }
 }

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use crate::RunResult;
 use crate::words::counted;
 
-/// The flags of `zipnet-sim run` that change what the runs do, or how they are judged.
+/// The flags of `zipnet-sim run` that change what the runs do, or how they are checked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Mode {
-    /// `--strike`: one drawn fault replaces those of the scenario.
+    /// `--strike`: one randomly chosen fault replaces those of the scenario.
     pub strike: bool,
-    /// `--swarm`: drawn faults replace those of the scenario.
+    /// `--swarm`: randomly chosen faults replace those of the scenario.
     pub swarm: bool,
     /// `--unlink`: each run is compared with one without messages.
     pub unlink: bool,
@@ -37,13 +37,14 @@ impl Mode {
         *self == Self::default()
     }
 
-    /// Whether the faults of the scenario are replaced by drawn ones.
+    /// Whether the faults of the scenario are replaced by randomly chosen ones.
     #[must_use]
     pub const fn draws_faults(&self) -> bool {
         self.strike || self.swarm
     }
 
-    /// The same without the flags that only add checks. A seed gives one run in all modes that agree in this.
+    /// This mode without the flags that only add checks. A seed gives the same run in all modes for which this is
+    /// equal.
     #[must_use]
     pub fn of_runs(&self) -> Self {
         Self { unlink: false, control: false, baseline: false, ..self.clone() }

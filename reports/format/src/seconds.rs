@@ -7,18 +7,17 @@ use serde_json::value::RawValue;
 
 /// A duration in seconds with three decimals, held as whole milliseconds.
 ///
-/// In JSON it is a plain number such as `12.345`, written and read digit by digit: what two machines agree on stays
-/// equal to the last digit.
+/// In JSON it is a plain number such as `12.345`. It is written and read without floating point, so no digit is lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seconds {
     millis: u64,
 }
 
-/// The text is no decimal number of seconds with at most three decimals.
+/// The error for a text that is not a decimal number of seconds with at most three decimals.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected seconds with at most three decimals such as 12.345, found `{found}`")]
 pub struct SecondsError {
-    /// What was found instead.
+    /// The invalid text.
     pub found: String,
 }
 
@@ -38,7 +37,7 @@ impl Seconds {
         Self { millis }
     }
 
-    /// From nanoseconds; what is less than a millisecond is cut off.
+    /// Converts from nanoseconds, rounding down to whole milliseconds.
     #[must_use]
     pub const fn from_nanos(nanos: u64) -> Self {
         Self { millis: nanos / 1_000_000 }

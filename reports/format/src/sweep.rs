@@ -8,26 +8,26 @@ use crate::coverage::Coverage;
 use crate::run::{Counts, LineError};
 use crate::{ClusterResult, Exit, Mode, RunResult, Scope, Seconds, Verdict};
 
-/// The version of all lines. It rises if a field is removed, or means something else.
+/// The format version of all lines. It is raised when a field is removed or changes its meaning.
 pub(crate) const SCHEMA: u32 = zipnet_facts::formats::RESULTS.version;
 
-/// Which binary a result belongs to: a seed repeats its run in that one only.
+/// Identifies the binary that produced a result. A seed reproduces its run only with the same binary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Build {
-    /// Digest of the binary's file, in hexadecimal: the name of the build.
+    /// The BLAKE3 digest of the binary, in hexadecimal, which names the build.
     pub binary: String,
-    /// The SHA-256 of the same file, for tools that know no BLAKE3. Only the last line of a sweep has it.
+    /// The SHA-256 of the same file, for tools without BLAKE3. Only the last line of a sweep has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sha256: Option<String>,
-    /// Of the package.
+    /// The package version.
     pub version: String,
     /// The commit that it was built from, if known. Uncommitted changes are not reflected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
-    /// Digest of the lock file, in hexadecimal: which versions of all dependencies.
+    /// The digest of the lock file, in hexadecimal, which identifies the versions of all dependencies.
     pub lock: String,
-    /// What compiled it.
+    /// The compiler and its version.
     pub compiler: String,
     /// `release`, or `dev` with debug assertions.
     pub profile: String,
@@ -44,33 +44,33 @@ pub enum Line {
     Sweep(Box<SweepResult>),
 }
 
-/// What the runs of one scenario add up to.
+/// The combined result of all runs of one scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ScenarioResult {
     /// The scenario file.
     pub scenario: String,
-    /// Its folder and name, short.
+    /// The short name of the scenario: its folder and file name.
     pub name: String,
-    /// The title it gives itself.
+    /// The title of the scenario.
     pub title: String,
     /// Digest of its text, in hexadecimal.
     pub text: String,
-    /// What it came to: a verdict, or `broken` if a run crashed.
+    /// A verdict, or `broken` if a run crashed.
     pub outcome: String,
-    /// The mode in which it was run and judged.
+    /// The mode in which it was run and checked.
     #[serde(default, skip_serializing_if = "Mode::is_plain")]
     pub mode: Mode,
     /// What its runs covered.
     #[serde(default)]
     pub scope: Scope,
-    /// With how many different seeds it was run.
+    /// The number of distinct seeds with which it was run.
     pub seeds: u64,
-    /// Runs that were made, those with a planted defect included.
+    /// The number of runs, including those with a planted defect.
     pub runs: u64,
     /// Runs without a planted defect that held.
     pub held: u64,
-    /// Runs that were made a second time and did exactly the same.
+    /// Runs that were repeated, with identical events.
     pub repeated: u64,
     /// Simulated time of all runs.
     pub simulated_s: Seconds,
@@ -78,18 +78,18 @@ pub struct ScenarioResult {
     pub cpu_s: Seconds,
     /// From the beginning of the first run to the end of the last one, measured.
     pub wall_s: Seconds,
-    /// What happened in all runs together.
+    /// The event counts, summed over all runs.
     pub counts: Counts,
-    /// In how many situations nodes were struck.
+    /// The coverage of the situations in which faults were injected.
     #[serde(default)]
     pub coverage: Coverage,
-    /// What must happen in at least one seed.
+    /// The events that must happen in at least one seed.
     #[serde(default)]
     pub sometimes: Vec<Seen>,
     /// The faults, each of which must fire in at least one seed.
     #[serde(default)]
     pub faults: Vec<Seen>,
-    /// What must hold for a statistic over all runs.
+    /// The statistics over all runs that must stay within bounds.
     #[serde(default)]
     pub thresholds: Vec<Measured>,
     /// The search for a planted defect, if there was one.
@@ -98,53 +98,53 @@ pub struct ScenarioResult {
     /// What runs on real processes left out, because only a simulation controls it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_controlled: Vec<String>,
-    /// What is wrong with the scenario as a whole. What is wrong with a run stands in its own line.
+    /// The failures of the scenario as a whole. The failure of a single run is in that run's line.
     #[serde(default)]
     pub findings: Vec<Finding>,
 }
 
-/// How often something happened that is counted over the seeds.
+/// How often an expected event or a fault occurred across the seeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Seen {
     /// Its id in the scenario.
     pub id: String,
-    /// What the scenario says about it.
+    /// The scenario's description of it.
     pub say: String,
     /// Its line in the scenario file.
     pub line: u32,
-    /// In how many runs it happened.
+    /// The number of runs in which it happened.
     pub runs: u64,
-    /// How many times in all of them.
+    /// The number of occurrences in all runs.
     pub times: u64,
 }
 
-/// A statistic over the runs, and its bounds. Lengths of time are in milliseconds.
+/// A statistic over the runs, and its bounds. Durations are in milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Measured {
     /// Its id in the scenario.
     pub id: String,
-    /// What the scenario says about it.
+    /// The scenario's description of it.
     pub say: String,
     /// Its line in the scenario file.
     pub line: u32,
-    /// What was measured.
+    /// The name of the measured metric.
     pub metric: String,
-    /// Which statistic, like `p99`.
+    /// The name of the statistic, such as `p99`.
     pub stat: String,
     /// Its value; missing if no run has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<u64>,
-    /// Over how many samples.
+    /// The number of samples.
     pub samples: u64,
-    /// It must not be below this.
+    /// The inclusive lower bound, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min: Option<u64>,
-    /// It must not be above this.
+    /// The inclusive upper bound, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max: Option<u64>,
-    /// Whether it is a length of time.
+    /// Whether the values are durations.
     pub is_time: bool,
 }
 
@@ -152,35 +152,35 @@ pub struct Measured {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Hunt {
-    /// What was planted.
+    /// The name of the planted defect.
     pub defect: String,
-    /// The property that had to be reported; any failure will do if there is none.
+    /// The property that had to fail. If this is missing, any failure counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<String>,
     /// The first seed that failed, if one did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found: Option<u64>,
-    /// What came of it, in words.
+    /// The result of the search, in words.
     pub said: String,
 }
 
-/// Something that is wrong with a scenario as a whole.
+/// A failure of a scenario as a whole, rather than of one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Finding {
-    /// What kind of wrong: a verdict.
+    /// The verdict that results from it.
     pub verdict: Verdict,
-    /// What was not met.
+    /// The name of the check or expectation that was not met.
     pub property: String,
-    /// What the scenario says about it.
+    /// The description of that check or expectation.
     pub sentence: String,
     /// Its line in the scenario file.
     pub line: u32,
-    /// What was found instead.
+    /// What was observed instead.
     pub detail: String,
 }
 
-/// What all scenarios add up to.
+/// The combined result of all scenarios.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SweepResult {
@@ -188,9 +188,9 @@ pub struct SweepResult {
     pub build: Build,
     /// The exit code of the sweep.
     pub exit: u8,
-    /// What it means.
+    /// The meaning of the exit code.
     pub outcome: String,
-    /// Why it ended before every run was made, if it did.
+    /// Why the sweep ended before all runs were done, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
     /// The folder of the binaries that were run, if these were real processes.
@@ -211,15 +211,15 @@ pub struct SweepResult {
     /// Its failures, and those of the results that were given as `--previous`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ClusterResult>,
-    /// Scenarios.
+    /// The number of scenarios.
     pub scenarios: u64,
-    /// Runs.
+    /// The number of runs.
     pub runs: u64,
-    /// What held: runs, and hunts that found what they had to.
+    /// The number of runs that held, and of searches that found their planted defect.
     pub passed: u64,
-    /// What did not hold: runs, and scenarios as a whole.
+    /// The number of runs, and of scenarios as a whole, that did not hold.
     pub failed: u64,
-    /// Runs that were made a second time and did exactly the same.
+    /// Runs that were repeated, with identical events.
     pub repeated: u64,
     /// Simulated time of all runs.
     pub simulated_s: Seconds,
@@ -246,7 +246,7 @@ pub struct Plan {
     pub mode: Option<Mode>,
 }
 
-/// A line with what every line begins with.
+/// A line with the fields that start every line.
 #[derive(Serialize)]
 struct Labelled<'a, T> {
     kind: &'static str,
@@ -255,7 +255,7 @@ struct Labelled<'a, T> {
     what: &'a T,
 }
 
-/// What every line begins with.
+/// The fields that start every line.
 #[derive(Deserialize)]
 struct Label {
     kind: String,
@@ -281,7 +281,7 @@ impl Line {
         }
     }
 
-    /// Writes the line in one piece.
+    /// Writes the line in a single write, and flushes it.
     ///
     /// # Errors
     /// If writing fails.
@@ -290,10 +290,10 @@ impl Line {
         to.flush()
     }
 
-    /// Reads a line, with or without its end.
+    /// Parses a line, with or without its line end.
     ///
     /// # Errors
-    /// If it is no line of a kind and version that are known.
+    /// If it is invalid, or its kind or version is unknown.
     #[inline]
     pub fn read(text: &str) -> Result<Self, LineError> {
         let invalid = |reason| LineError::Invalid { reason };
@@ -325,7 +325,7 @@ impl core::fmt::Display for Finding {
 }
 
 impl Build {
-    /// The first digits of its name, as result lines of runs have it.
+    /// The first 16 digits of the binary's digest, as the result of a run gives them.
     #[must_use]
     pub fn short(&self) -> &str {
         self.binary.get(..16).unwrap_or(&self.binary)
@@ -353,17 +353,17 @@ mod tests {
     use super::*;
     use crate::sample;
 
-    /// What a line of each kind holds, for the schema.
+    /// The kinds of line, from which the schema is generated.
     #[derive(JsonSchema)]
     #[serde(tag = "kind", rename_all = "kebab-case")]
     #[expect(dead_code, reason = "only its schema is wanted")]
     #[schemars(title = "A line of zipnet-sim run --format json")]
     enum Documented {
-        /// What one run came to.
+        /// The result of one run.
         Run(Box<RunResult>),
-        /// What the runs of a scenario add up to.
+        /// The combined result of all runs of one scenario.
         Scenario(Box<ScenarioResult>),
-        /// What all scenarios add up to: the last line.
+        /// The combined result of all scenarios: the last line.
         Sweep(Box<SweepResult>),
     }
 

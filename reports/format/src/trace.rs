@@ -1,8 +1,8 @@
 //! Trace files: one portable file with a run's scenario, seed, build, events as text, choices, and result.
 //!
-//! The file is text in blocks (`reports/format/src/blocks.rs`) behind the line `zipnet trace 2`. The first line is a [`Header`], the last one
-//! a result line of the kind `run`, and the lines between are events as in an event log. Version 1 differs in how
-//! [effects](crate::effect) and nodes are written.
+//! The file is text in blocks (`reports/format/src/blocks.rs`) after the line `zipnet trace 2`. The first line is a
+//! [`Header`], the last one a result line of the kind `run`, and the lines between are events as in an event log.
+//! Version 1 differs in how [effects](crate::effect) and nodes are written.
 
 use std::io::{self, BufReader, Read, Write};
 
@@ -17,30 +17,30 @@ const MAGIC: &[u8] = b"zipnet trace 2\n";
 const MAGIC_1: &[u8] = b"zipnet trace 1\n";
 const _: () = assert!(zipnet_facts::formats::TRACE.is_named_by(MAGIC));
 
-/// Text of a trace, in bytes. Readers accept no more than this.
+/// The most bytes of text in a trace. Readers reject more.
 const TEXT_BYTES_MAX: usize = 1 << 30;
 
-/// What was run, and by what.
+/// The first line of a trace, which holds all that is needed to repeat its run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
-    /// The binary. Only the same one repeats the run for sure.
+    /// The binary that made the run. Only the same one is certain to reproduce it.
     pub build: Build,
     /// The scenario file, as it was named.
     pub scenario: String,
-    /// What stood in it.
+    /// The text of the scenario file.
     pub text: String,
-    /// What every random choice was drawn from.
+    /// The seed from which every random choice was derived.
     pub seed: u64,
     /// The defect that was planted, if there was one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub defect: Option<String>,
-    /// Whether one fault more was drawn, as `run --strike` does.
+    /// Whether one fault was chosen at random, as by `run --strike`.
     #[serde(default)]
     pub strike: bool,
-    /// Whether all faults were drawn, as `run --swarm` does.
+    /// Whether all faults were chosen at random, as by `run --swarm`.
     #[serde(default)]
     pub swarm: bool,
-    /// From which event on all are there. Of those before it, only what the simulator did and who started.
+    /// The event from which the trace is complete. Before it, only the simulator's actions and node starts are kept.
     #[serde(default)]
     pub whole_from: u64,
 }
@@ -58,22 +58,22 @@ pub struct Trace {
     pub damage: Option<Damage>,
 }
 
-/// Why nothing of a file can be used.
+/// Why a trace file cannot be used at all.
 #[derive(Debug, thiserror::Error)]
 pub enum TraceError {
     /// It cannot be read.
     #[error(transparent)]
     Io(io::Error),
-    /// It is something else, or of a version that this one does not know.
+    /// It is not a trace, or has an unknown version.
     #[error("it is not a trace of version 1 or 2")]
     Foreign,
     /// The first block is damaged, so the header is missing.
     #[error("{0}")]
     Headless(Damage),
-    /// Its first line is no header.
+    /// Its first line is not a valid header.
     #[error("its first line is not a valid header: {0}")]
     Header(#[source] serde_json::Error),
-    /// Its last line is no result.
+    /// Its last line is not a valid result.
     #[error("its last line: {0}")]
     Result(#[source] LineError),
 }
@@ -106,7 +106,7 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// Takes events in, a line each.
+/// Accepts events, one per line.
 impl<W: Write> Write for Writer<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.write(bytes)

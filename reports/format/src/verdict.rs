@@ -6,20 +6,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::Exit;
 
-/// What one run, or one scenario over its seeds, came to.
+/// The verdict of one run, or of one scenario over all its seeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
     /// Every expectation held.
     Held,
-    /// An expectation or one of the always-on checks was violated: a matter of safety.
+    /// A safety failure: an expectation or one of the always-on checks was violated.
     Violated,
-    /// Nothing broke, but something that had to happen or had to be seen did not, so nothing is proven either.
+    /// Nothing was violated, but something that had to happen or be observed did not, so the run proves nothing.
     Inconclusive,
-    /// The same scenario and seed did two different things.
+    /// Two runs with the same scenario and seed had different events.
     Diverged,
-    /// Nothing unsafe happened, but the system did not get where the scenario demands: a matter of liveness.
+    /// A liveness failure: nothing unsafe happened, but the system did not reach the state that the scenario requires.
     NotConverged,
 }
 
@@ -40,13 +40,13 @@ impl Verdict {
         }
     }
 
-    /// The graver of two verdicts, in the order in which exit codes take precedence.
+    /// The more severe of two verdicts, by the precedence of their exit codes.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         if other.exit().outranks(self.exit()) { other } else { self }
     }
 
-    /// The name as it stands in result lines.
+    /// The name as it appears in result lines.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -47,7 +47,8 @@ pub struct Manners {
     /// The logs that were started. In a simulation these are all.
     logs: BTreeSet<LogId>,
     faults: Faults,
-    /// Every instance that each peer has run in, and every committee of a server. A link may be reported after a restart.
+    /// Every instance that each peer has run in, and every committee of a server. A link may be reported after a
+    /// restart.
     instances: LiteMap<PeerId, BTreeSet<(String, String)>>,
     groups: LiteMap<PeerId, BTreeSet<GroupId>>,
     /// The nodes whose current process has too low a limit for unregistered peers.

@@ -44,12 +44,13 @@ struct Server {
     opened_at: Option<Time>,
     /// The last round whose header it has declined.
     declined: Round,
-    /// The last round that lacked clients, and the last one during which the client registry changed. A round that is both
-    /// may be replaced after one period.
+    /// The last round that lacked clients, and the last one during which the client registry changed. A round that is
+    /// both may be replaced after one period.
     lacking: Round,
     outdated: Round,
     open: Round,
-    /// The last repeat, and when the last first round was finalized. Repeats follow at once, and share one deadline from then.
+    /// The last repeat, and when the last first round was finalized. Repeats follow at once, and share one deadline
+    /// from then.
     repeat: Option<Round>,
     series_at: Time,
     /// The index of the last entry that abandoned a round.

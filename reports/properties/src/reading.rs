@@ -232,7 +232,8 @@ impl Reading {
 }
 
 impl Reader {
-    /// `before` is the round of the record's predecessor. The rounds between the two were abandoned, so a gap need not cover them.
+    /// `before` is the round of the record's predecessor. The rounds between the two were abandoned, so a gap need not
+    /// cover them.
     fn take(&mut self, now: Time, record: &Record, confirmed: bool, before: Option<Round>) -> Verdict {
         let (round, digest, is_first) = (record.round, record.digest(), self.log.is_none());
         need(*self.log.get_or_insert(record.log) == record.log, "order", || {

@@ -230,7 +230,8 @@ impl Receipts {
         }
     }
 
-    /// A message lands in one round of its series. It is lost only if the client knows the result of every round that held it.
+    /// A message lands in one round of its series. It is lost only if the client knows the result of every round that
+    /// held it.
     fn judge_series(
         &self,
         subject: &Subject,

@@ -17,7 +17,7 @@ struct Claim {
     record: Digest,
     previous: Digest,
     participants: u32,
-    /// Its place among the rosters.
+    /// The index of its roster in `rosters`.
     roster: usize,
     /// Only in a coded instance. The checkpoint covers it only through the record's digest.
     status: Option<Status>,
@@ -25,7 +25,7 @@ struct Claim {
 
 #[derive(Default)]
 pub(super) struct Broadcasts {
-    /// And whether a log has the round.
+    /// The claim about each round, and whether any log contains that round.
     claims: BTreeMap<(LogId, Round), (Claim, bool)>,
     rosters: Vec<Vec<PeerId>>,
     /// By node: the log of the round that it has opened last.
@@ -69,7 +69,7 @@ impl Broadcasts {
         self.violate(place, verified.err().or(differs.then_some("the file has two versions of it")));
     }
 
-    /// Every log is compared: one that agrees may be the forger's.
+    /// Compares a fact with the claims. Every node's log is compared, because one that agrees may be the forger's.
     pub(super) fn see(&mut self, node: usize, fact: &Fact) {
         match if let Fact::ReadAgain { again } = fact { again } else { fact } {
             Fact::RoundOpened { log, .. } => drop(self.logs.insert(node, *log)),

@@ -1,10 +1,10 @@
-//! What an audit says about one thing.
+//! The result of one check of an audit.
 
 use core::fmt;
 
 use serde::Serialize;
 
-/// Something that was looked at.
+/// One check of an audit, with its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Check {
     /// The stable name; properties have the names that scenarios use.
@@ -13,13 +13,13 @@ pub struct Check {
     pub claim: &'static str,
     /// How many files, checkpoints, rounds or facts were checked.
     pub cases: u64,
-    /// Whether it does.
+    /// Whether the claim holds.
     #[serde(flatten)]
     pub judgement: Judgement,
 }
 
 impl Check {
-    /// Nothing is verified without a case.
+    /// Turns `Verified` into `NoCases` if nothing was checked.
     pub(super) fn new(name: &'static str, claim: &'static str, cases: u64, judgement: Judgement) -> Self {
         let judgement =
             if cases == 0 && judgement == Judgement::Verified { Judgement::NoCases } else { judgement };
@@ -27,25 +27,26 @@ impl Check {
     }
 }
 
-/// What can be said.
+/// The result of a check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "result", rename_all = "kebab-case")]
 pub enum Judgement {
-    /// It held in everything that was read.
+    /// The claim held in everything that was read.
     Verified,
-    /// It did not.
+    /// The claim was violated.
     Violated {
-        /// What was seen.
+        /// A description of the violation.
         detail: String,
-        /// When, by the clock of the node that told it: microseconds since 1970. None of a file.
+        /// When it happened by the reporting node's clock, in microseconds since 1970. `None` if it concerns a whole
+        /// file.
         at: Option<u64>,
     },
-    /// Evidence for it is missing.
+    /// The evidence needed for the check is missing.
     CannotTell {
-        /// Which.
+        /// What is missing.
         why: String,
     },
-    /// Nothing happened that it is about, such as a restart.
+    /// Nothing happened to which the check applies, such as a restart.
     NoCases,
 }
 

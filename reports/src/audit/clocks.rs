@@ -1,4 +1,5 @@
-//! How far the clock of each process is off. All servers finish a round at nearly the same moment, so the rounds tell.
+//! Estimates the clock offset of each process, using the fact that all servers finalize a round at nearly the same
+//! time.
 
 use core::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,7 +13,8 @@ use super::files::Summary;
 /// The most rounds that are kept of a file.
 const SAMPLE_MAX: usize = 1_024;
 
-/// When a process first knew some records, by its own clock. All processes prefer the same records: those with the least digests.
+/// When a process first saw some records, by its own clock. All processes keep the smallest digests, so that their
+/// samples overlap.
 #[derive(Debug, Default)]
 pub(super) struct Sample(BTreeMap<Digest, i64>);
 
@@ -37,7 +39,7 @@ pub(super) fn offsets(processes: &[Vec<Summary<'_>>]) -> Vec<i64> {
     for number in 0..processes.len() {
         rounds(number).for_each(|(record, at)| knowers.entry(record).or_default().push((number, *at)));
     }
-    // By process: how far it is from those that are done, by each round that they have in common.
+    // For each unaligned process: its offsets from the aligned ones in their common rounds, and its sample size.
     let mut left: BTreeMap<usize, (Vec<i64>, usize)> =
         (0..processes.len()).map(|number| (number, (Vec::new(), rounds(number).count()))).collect();
     let mut offsets = vec![0; processes.len()];
@@ -49,7 +51,7 @@ pub(super) fn offsets(processes: &[Vec<Summary<'_>>]) -> Vec<i64> {
     {
         let (mut apart, _) = left.remove(&next).unwrap_or_default();
         apart.sort_unstable();
-        // A process that shares no round has the clock that its node has at other times, or is believed.
+        // A process that shares no round takes the offset of another process of its node, or else zero.
         let node = processes[next][0].header.node;
         let offset = apart.get(apart.len() / 2).or(of_nodes.get(&node)).copied().unwrap_or_default();
         for (record, known) in rounds(next) {

@@ -1,4 +1,5 @@
-//! The first pass over the logs: whose each file is, whether it is whole and signed, and how the files follow each other.
+//! The first pass of an audit: identifies each file, checks that it is intact and signed, and orders the files of each
+//! process.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,21 +19,23 @@ use crate::words::{counted, printable};
 /// An audit log, which may be compressed with gzip. It is read more than once.
 #[derive(Clone, Debug)]
 pub struct Input {
-    /// Its name.
+    /// The path of the file.
     pub path: PathBuf,
     /// Its content, if the path cannot be opened again, like a pipe.
     pub bytes: Option<Arc<[u8]>>,
 }
 
 impl Input {
-    /// Whether it begins as an audit log does.
+    /// Whether it starts with the header of an audit log.
     #[must_use]
     pub fn is_audit_log(&self) -> bool {
         self.open().is_ok()
     }
 
+    /// Opens the log and reads its header.
+    ///
     /// # Errors
-    /// Why nothing of it can be used.
+    /// The reason why the file cannot be used at all.
     pub(super) fn open(&self) -> Result<Reader<Box<dyn BufRead>>, String> {
         let from = match &self.bytes {
             Some(bytes) => input::decompressed(Cursor::new(Arc::clone(bytes))),
@@ -47,12 +50,12 @@ impl Input {
     }
 }
 
-/// What is kept of a file.
+/// What the first pass keeps of a file.
 #[derive(Debug)]
 pub(super) struct Summary<'a> {
     pub(super) input: &'a Input,
     pub(super) header: Header,
-    /// Of the lines that the node has signed.
+    /// The Merkle tree over the lines that the node has signed.
     pub(super) tree: Tree,
     /// How many of these are facts that this version understands.
     pub(super) facts: usize,

@@ -1,4 +1,4 @@
-//! The second pass over the logs: the facts of all nodes in the order in which they happened, one block of each node at a time.
+//! The second pass of an audit: merges the facts of all nodes chronologically, holding one block per node in memory.
 
 use core::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -12,10 +12,10 @@ use super::clocks::{self, signed};
 use super::files::{Files, Summary};
 use super::witnesses::Witnesses;
 
-/// Something that is shown to the properties.
+/// An observation for the properties.
 pub(super) enum Event {
     Told(Box<Entry>),
-    /// So many facts are missing; zero if the number is not known.
+    /// This many facts are missing, or an unknown number if it is zero.
     Missing(u64),
     /// The node has another disk.
     Replaced,
@@ -25,7 +25,7 @@ pub(super) enum Event {
 
 /// An event, and where and when it happened.
 pub(super) struct Placed<'f> {
-    /// Microseconds, by the clock that all have in common.
+    /// The time in microseconds, corrected for the clock's offset.
     pub(super) time: i64,
     /// The number of the node, and that of the process among all.
     pub(super) node: usize,
@@ -34,7 +34,7 @@ pub(super) struct Placed<'f> {
     pub(super) event: Event,
 }
 
-/// Shows every event to `visit`. Returns what turns out to be missing.
+/// Passes every event to `visit`, and returns a description of each gap.
 pub(super) fn merge<'f>(
     files: &'f Files<'_>,
     witnesses: &mut Witnesses<'f>,
@@ -49,7 +49,7 @@ pub(super) fn merge<'f>(
         let stream = streams.last_mut().expect("there is one by now");
         stream.files.extend(own.iter().map(|file| Waiting { file, process, offset }));
     }
-    // A file is not opened before its time has come.
+    // A file is opened only when the merge reaches its first fact.
     let begin = |first: &Waiting<'_>| signed(first.file.between.0).saturating_add(first.offset);
     let mut due: BinaryHeap<_> = streams.iter().map(|it| Reverse((begin(&it.files[0]), it.node))).collect();
     while let Some(Reverse((_, node))) = due.pop() {
@@ -81,13 +81,13 @@ struct Stream<'f> {
     files: VecDeque<Waiting<'f>>,
     reader: Option<Reader<Box<dyn BufRead>>>,
     ready: VecDeque<Placed<'f>>,
-    /// It never goes back, although a clock may.
+    /// The time of the last event. It never goes back, although a clock may.
     time: i64,
     store: Option<StoreId>,
     missing: Vec<String>,
-    /// Of the present file: how many facts were read, and the time of the last one.
+    /// How many facts of the current file were read, and the time of the last one.
     read: (usize, u64),
-    /// Of the present process: the number of its next fact, how many are missing, and its exit code.
+    /// For the current process: the number of its next fact, how many are missing, and its exit code.
     next: Option<u64>,
     lost: u64,
     code: Option<u8>,

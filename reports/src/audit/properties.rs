@@ -1,4 +1,4 @@
-//! Shows the facts of the logs to those properties that facts suffice for.
+//! Checks the audit logs against those properties that need only facts.
 
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
@@ -7,7 +7,7 @@ use super::check::{Check, Judgement};
 use super::merge::{Event, Placed};
 use crate::properties::{self, Property, Seen, Subject};
 
-/// These properties, each with the part of it that the logs of servers and aggregators show.
+/// The audited properties, each with the part of it that the logs of servers and aggregators can show.
 const CLAIMS: [(&str, &str); 11] = [
     ("complete-roster", "each server gives its partial"),
     ("participant-floor", "no round is below its floor"),
@@ -22,14 +22,14 @@ const CLAIMS: [(&str, &str); 11] = [
     ("manners", "no unexplained refusal or link"),
 ];
 
-/// The names of the properties that only a simulation can judge.
+/// The names of the properties that only a simulation can check.
 #[must_use]
 pub fn need_simulation() -> Vec<&'static str> {
     let names = properties::all().into_iter().map(|property| property.name());
     names.filter(|name| CLAIMS.iter().all(|(known, _)| known != name)).collect()
 }
 
-/// Each property is judged up to its first violation.
+/// Each property is checked up to its first violation.
 pub(super) struct Properties {
     all: Vec<(Box<dyn Property>, &'static str, Option<Judgement>)>,
     subjects: Vec<Option<Subject>>,

@@ -1,6 +1,7 @@
 //! Checks that the logs of the relays are complete.
 //!
-//! A relay links with no server, so its log has no witness. The aggregator's log shows which sums the relay must have logged.
+//! A relay links with no server, so its log has no witness. The aggregator's log shows which sums the relay must have
+//! logged.
 
 use std::collections::{BTreeMap, BTreeSet};
 

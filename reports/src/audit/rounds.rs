@@ -1,4 +1,4 @@
-//! Which rounds the logs cover, and whether these were as the auditor expects.
+//! Determines which rounds the audit logs cover, and checks them against the auditor's expectations.
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use zipnet_reports_format::audit_log::{Entry, Header};
 use super::check::{Check, Judgement};
 use super::witnesses::UNSEEN_MICROS_MAX;
 
-/// Rounds are compared with each other for at least so many rounds, and then forgotten.
+/// The audit keeps a round for at least this many further rounds, to compare the servers' reports of it.
 pub(super) const WINDOW: u64 = 1_024;
 
 /// The most changes of roster and aggregator that are listed.
@@ -20,18 +20,18 @@ const CHANGES_MAX: usize = 100;
 /// What the auditor expects of every round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expected {
-    /// Servers that are in every roster, and whose logs are here.
+    /// The servers that must be in every roster, and whose logs must be present.
     pub servers: BTreeSet<PeerId>,
     /// If there are any, every round has one of these aggregators.
     pub aggregators: BTreeSet<PeerId>,
-    /// No round has fewer.
+    /// The fewest participants that a round may have.
     pub min_participants: u32,
-    /// Whether the logs of the relays must be here.
+    /// Whether the logs of the relays must be present.
     pub relay_logs: bool,
 }
 
 impl Default for Expected {
-    /// Only that no round has a single participant, and that no log is missing.
+    /// Expects only that every round has at least two participants, and that no log is missing.
     fn default() -> Self {
         Self { servers: BTreeSet::new(), aggregators: BTreeSet::new(), min_participants: 2, relay_logs: true }
     }
@@ -55,20 +55,21 @@ pub struct Coverage {
     pub records: Option<Vec<Range>>,
     /// The finalized rounds of each log, from when every server's log has begun.
     pub rounds: Vec<Range>,
-    /// The fewest participants of a finalized round. Dishonest clients count too, so the true anonymity set may be smaller.
+    /// The fewest participants of a finalized round. Dishonest clients count too, so the true anonymity set may be
+    /// smaller.
     pub smallest_anonymity_set: Option<u32>,
     /// When the roster or the aggregator changed.
     pub changes: Vec<String>,
 }
 
-/// Rounds of one log.
+/// An inclusive range of rounds in one log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Range {
-    /// Which log.
+    /// The id of the log.
     pub log: LogId,
-    /// The first of them.
+    /// The first round.
     pub first: Round,
-    /// The last one.
+    /// The last round.
     pub last: Round,
 }
 

@@ -1,6 +1,6 @@
-//! A scenario file in which nodes start, stop and are killed as they did according to their logs.
+//! Turns audit logs into a scenario in which nodes start, stop and are killed as they did in the real instance.
 //!
-//! Nothing but numbers and peer ids gets from a log into the file.
+//! Only numbers and peer ids are copied from a log into the scenario.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ mod folding;
 /// The longest time that a scenario can name, and the most nodes of a role.
 const MILLIS_MAX: u64 = 24 * 60 * 60 * 1_000;
 const NODES_MAX: usize = 10_000;
-/// What a run gets beyond the time of the logs, and for each orderly stop.
+/// The time that a run gets beyond the duration of the logs, and for each graceful stop.
 const SPARE_MILLIS: u64 = 600_000;
 const STOP_MILLIS: u64 = 5_000;
 /// How long a process may have lived after the last fact that it has written.
@@ -28,13 +28,13 @@ const PAYLOAD_BYTES: u64 = 200;
 
 type Settings = BTreeMap<String, u64>;
 
-/// The facts of one process, each with its time by the clock that all have in common: microseconds.
+/// The facts of one process, each with its time in microseconds, corrected for the clock's offset.
 pub(super) struct Process {
     pub(super) header: Header,
     pub(super) facts: Vec<(i64, Fact)>,
 }
 
-/// What was done to a node.
+/// A start or stop of a node.
 #[derive(Clone, Copy)]
 enum Deed<'a> {
     Start { is_wiped: bool, settings: Option<&'a Settings> },
@@ -42,14 +42,14 @@ enum Deed<'a> {
     Kill,
 }
 
-/// A node. Its deeds begin with a start, and every second one is a start; without any it runs all the time.
+/// The history of a node, in which starts and stops alternate. A node without any runs all the time.
 #[derive(Clone, Default)]
 struct Life<'a> {
     peer: Option<PeerId>,
     deeds: Vec<(i64, Deed<'a>)>,
 }
 
-/// The text of the file, for processes that are aligned.
+/// The text of the scenario, for processes whose clocks are aligned.
 pub(super) fn write(processes: &[Process]) -> Result<String, String> {
     let mut facts: Vec<_> = processes.iter().flat_map(told).collect();
     facts.sort_by_key(|(time, _)| *time);
@@ -59,7 +59,7 @@ pub(super) fn write(processes: &[Process]) -> Result<String, String> {
     let first = servers.first().and_then(Life::begin).ok_or("a server log is required")?;
     let last = facts.last().map_or(first, |(time, _)| *time);
 
-    // Those of whom only others tell.
+    // Add the nodes that appear only in other nodes' logs.
     let (mut rostered, mut registered) = (BTreeSet::<PeerId>::new(), 1);
     for (_, fact) in &facts {
         if let Fact::RoundOpened { servers, clients, .. } = fact {
@@ -274,7 +274,7 @@ fn end(process: &Process, next: Option<i64>, facts: &[(i64, &Fact)]) -> Option<(
         Some((gone, _)) => return Some((gone, Deed::Kill)),
         None => {}
     }
-    // Its last seconds were not written, but others tell what it did in them.
+    // Its last seconds were not written, but other logs show what it did in them.
     let (node, written) = (process.header.node, process.facts.last()?.0);
     let (mut alive, mut is_lost) = (written, false);
     let mut folds = process.header.role == Role::Aggregator;
@@ -289,7 +289,7 @@ fn end(process: &Process, next: Option<i64>, facts: &[(i64, &Fact)]) -> Option<(
         }
     }
     let latest = written.saturating_add(UNWRITTEN_MICROS);
-    // Whoever is heard of much later has only a log that ends early.
+    // A node that is still active much later was not killed: its log merely ends early.
     (next.is_some() || (is_lost && alive <= latest)).then_some((alive, Deed::Kill))
 }
 

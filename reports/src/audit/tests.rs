@@ -1,3 +1,5 @@
+//! Tests of audits and extracted scenarios, on signed logs that the tests write and then damage.
+
 use std::collections::BTreeSet;
 
 use zipnet_core::types::id::{Digest, LogId, Round, StoreId};
@@ -151,7 +153,7 @@ fn copies_of_a_log_and_of_its_beginning_do_not_matter() {
 #[test]
 fn a_process_without_a_round_has_the_clock_of_its_node() {
     let mut logs = logs();
-    // The clock of the third server is three hours ahead of 1970, and it was started in vain before.
+    // The third server's clock is three hours ahead, and it has an earlier process that saw no round.
     let header = Header { process: "0a".repeat(8), ..logs[2].header.clone() };
     let first = logs[2].entries[0].at;
     let opened = Fact::Opened { store: StoreId(1), last_log: None, term: 0 };
@@ -183,7 +185,8 @@ fn no_times_and_numbers_overflow() {
 fn a_kill_is_extracted_at_the_last_sign_of_life_whatever_the_clocks_say() {
     let mut logs = logs();
     let opened = |store| Fact::Opened { store: StoreId(store), last_log: None, term: 0 };
-    // Facts are three seconds apart. The third server writes four, is heard of once more, and comes back with another disk.
+    // Facts are three seconds apart. The third server writes four, is heard of once more, and comes back with another
+    // disk.
     let mut later = logs[2].entries.split_off(7);
     logs[2].entries.truncate(4);
     (logs[2].entries[0].account.fact, later[0].account.fact) = (opened(1), opened(2));

@@ -1,7 +1,7 @@
 //! Compares each file with the checkpoints that its node has shown to other servers while it wrote it.
 //!
-//! A witness logs a checkpoint moments after it was made, so the last few of each file settle nearly all comparisons. For the rest,
-//! the file is read once more at the end.
+//! A witness logs a checkpoint moments after it was made, so the last few of each file settle nearly all comparisons.
+//! For the rest, the file is read once more at the end.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,14 +14,14 @@ use zipnet_reports_format::audit_log::{Entry, Header};
 use super::check::Judgement;
 use super::files::{Files, Summary};
 
-/// How much of the end of a file may lack a witness, in microseconds: checkpoints are seconds apart, and the last ones of a
-/// process reach no witness.
+/// How much of the end of a file may lack a witness, in microseconds: checkpoints are seconds apart, and the last ones
+/// of a process reach no witness.
 pub(super) const UNSEEN_MICROS_MAX: u64 = 60_000_000;
 
 /// How many checkpoints of a file are remembered.
 const RECENT: usize = 16;
 
-/// What the logs say about each other.
+/// The result of comparing the logs with their witnesses' checkpoints.
 pub(super) struct Testimony {
     pub(super) judgement: Judgement,
     /// How many checkpoints were compared.
@@ -47,7 +47,7 @@ struct Sighting<'f> {
     tree: Tree,
 }
 
-/// A place in a file: the tree up to it, the number of facts, and the time of the last one.
+/// A position in a file: the tree up to it, the number of facts, and the time of the last one.
 type Mark = (Tree, (usize, u64));
 
 /// What is known of a file, whether it is here or not.
@@ -56,7 +56,7 @@ struct Watched<'f> {
     file: Option<&'f Summary<'f>>,
     marks: VecDeque<Mark>,
     recent: VecDeque<Sighting<'f>>,
-    /// Not compared yet, by size.
+    /// The checkpoints that have not been compared yet, by tree size.
     open: BTreeMap<u64, Vec<Sighting<'f>>>,
     /// By witness: when it saw the file first, and the largest checkpoint that it saw.
     seen: BTreeMap<PeerId, (u64, Sighting<'f>)>,
@@ -79,7 +79,7 @@ impl<'f> Witnesses<'f> {
         Self { watched: watched.collect(), ..Self::default() }
     }
 
-    /// A file was read up to one of its checkpoints.
+    /// Notes that a file was read up to one of its own checkpoints.
     pub(super) fn reached(&mut self, file: &Summary<'_>, tree: Tree, place: (usize, u64)) {
         let Some(origin) = file.header.origin() else { return };
         let watched = self.watched.entry(origin).or_default();
@@ -87,7 +87,7 @@ impl<'f> Witnesses<'f> {
         self.compare(origin, (tree, place));
     }
 
-    /// A node has logged something.
+    /// Compares the checkpoint in a `witnessed` fact. Ignores other facts.
     pub(super) fn told(&mut self, witness: &'f Header, entry: &Entry) {
         let (Fact::Witnessed { peer, checkpoint }, Role::Server) = (&entry.account.fact, witness.role) else {
             return;
@@ -129,7 +129,7 @@ impl<'f> Witnesses<'f> {
         mark.into_iter().for_each(|mark| self.compare(checkpoint.origin, mark));
     }
 
-    /// After the last fact.
+    /// Finishes the comparison after the last fact.
     pub(super) fn conclude(mut self, files: &Files<'_>) -> Testimony {
         let altered = files.all().flat_map(|file| self.read_again(file, &files.copies)).collect();
         let mut vouched: BTreeMap<PeerId, BTreeMap<String, usize>> = BTreeMap::new();
@@ -144,7 +144,7 @@ impl<'f> Witnesses<'f> {
             if lasts > UNSEEN_MICROS_MAX {
                 unseen.insert(format!("the last {} s of {}", lasts / 1_000_000, file.header.file_name()));
             } else if covered.is_none() {
-                // Many short processes could be made up instead of a long one.
+                // A node could forge many short processes in place of a long one.
                 *short.entry(file.header.name()).or_default() += lasts;
             }
         }
@@ -225,7 +225,8 @@ impl<'f> Witnesses<'f> {
         for file in files.all() {
             oldest.entry(file.header.node).or_insert(file);
         }
-        // By witness and node, and by the witness's clock: when it first saw a file that is here, and when the files claim to begin.
+        // By witness and node, and by the witness's clock: when it first saw a file that is here, and when the files
+        // claim to begin.
         let mut first: BTreeMap<(PeerId, PeerId), (u64, Origin)> = BTreeMap::new();
         let mut claimed: BTreeMap<(PeerId, PeerId), u64> = BTreeMap::new();
         for (origin, watched) in &self.watched {
@@ -250,7 +251,7 @@ impl<'f> Witnesses<'f> {
             let name =
                 Header { process: format!("{process:016x}"), file, ..oldest.header.clone() }.file_name();
             for (witness, (_, seen)) in watched.seen.iter().filter(|(_, (_, seen))| have < seen.tree.size) {
-                // The witness says which files are old: their node could claim any time.
+                // The witness's clock decides which files are old, because their node could claim any time.
                 let is_old = first
                     .get(&(*witness, node))
                     .is_some_and(|(at, origin)| seen.at < *at && Some(*origin) == oldest.header.origin())
@@ -262,7 +263,7 @@ impl<'f> Witnesses<'f> {
                 lacking.push((*origin, node, *witness, is_old, text));
             }
         }
-        // Nodes delete old files. That explains nothing to a witness which still has all of its own.
+        // Nodes delete old files, but that is no excuse if the witness still has all of its own.
         let mut pruned: BTreeSet<_> = lacking.iter().filter(|it| it.3).map(|(_, node, ..)| *node).collect();
         testimony.pruned.extend(pruned.iter().map(|node| oldest[node].header.name()));
         pruned.extend(oldest.values().filter(|file| file.header.file > 0).map(|file| file.header.node));

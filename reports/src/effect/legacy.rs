@@ -1,4 +1,5 @@
-//! Effects in traces of version 1, like `Core(Applied(RoundOpened { … }))`. No build writes them any more, so the text is fixed.
+//! Parses effects in traces of version 1, like `Core(Applied(RoundOpened { … }))`. Current builds only read that
+//! format.
 
 use zipnet_core::types::id::Round;
 

@@ -9,35 +9,35 @@ use serde::Serialize;
 use crate::words::{counted, counted_len, printable};
 use crate::{ClusterResult, Failure, RunResult, Trend, Verdict};
 
-/// Failing runs, sorted by how they failed. The order in which they are added makes no difference.
+/// Failing runs, grouped by how they failed. The order in which they are added makes no difference.
 #[derive(Clone, Debug, Default)]
 pub struct Clusters {
     failing: BTreeMap<Alike, Cluster>,
-    /// Of these clusters and of those of earlier sweeps, if there were such.
+    /// The trend of each current or earlier cluster, if earlier results were given.
     trends: BTreeMap<Alike, Trend>,
 }
 
 /// The key by which failures are clustered.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Alike {
-    /// What the runs came to.
+    /// The verdict of the runs.
     pub verdict: Verdict,
     /// The property, expectation or step that was not met.
     pub property: String,
-    /// Where it was noticed: `server` for `server-2`.
+    /// The role of the node at which the failure was detected: `server` for `server-2`.
     pub role: Option<String>,
-    /// What was planted.
+    /// The planted defect, if any.
     pub defect: Option<String>,
 }
 
 /// Failures that are alike.
 #[derive(Clone, Debug)]
 pub struct Cluster {
-    /// How many.
+    /// The number of failing runs.
     pub runs: u64,
     /// The files of their scenarios.
     pub scenarios: BTreeSet<String>,
-    /// The one that came after the fewest events.
+    /// The run that failed after the fewest events.
     pub smallest: Example,
 }
 
@@ -50,7 +50,7 @@ pub struct Example {
     pub seed: u64,
     /// The hash chain over its events.
     pub chain: String,
-    /// What was found.
+    /// How the run failed.
     pub failure: Failure,
 }
 
@@ -108,7 +108,7 @@ impl Clusters {
         self.failing.values().map(|cluster| cluster.runs).sum()
     }
 
-    /// All of them, those with the most runs first.
+    /// All clusters, the largest first.
     #[must_use]
     pub fn by_size(&self) -> Vec<(&Alike, &Cluster)> {
         let mut all: Vec<_> = self.failing.iter().collect();
@@ -116,7 +116,7 @@ impl Clusters {
         all
     }
 
-    /// Takes over how a cluster compares with earlier results.
+    /// Records how a cluster compares with earlier results.
     pub(crate) fn mark(&mut self, cluster: &ClusterResult) {
         self.trends.extend(cluster.trend.map(|trend| (cluster.into(), trend)));
     }

@@ -15,7 +15,7 @@ pub struct Suite {
     pub cases: Vec<Case>,
 }
 
-/// One line of a suite.
+/// One test case of a suite.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Case {
     /// Unique within the suite, for example `seed 7`.
@@ -35,25 +35,25 @@ pub struct Case {
 pub enum Outcome {
     /// Everything held.
     Passed,
-    /// Something did not hold. An inconclusive case is not green and therefore here.
+    /// A check failed. An inconclusive case counts as failed too.
     Failed {
         /// The kind of failure.
         verdict: Verdict,
-        /// One sentence.
+        /// A one-sentence summary.
         message: String,
         /// The details.
         text: String,
     },
     /// The simulator itself broke.
     Broken {
-        /// One sentence.
+        /// A one-sentence summary.
         message: String,
         /// The details.
         text: String,
     },
     /// It was selected but not run.
     Skipped {
-        /// Why not.
+        /// Why it was not run.
         message: String,
     },
 }
@@ -104,7 +104,7 @@ fn test_case(suite: &Suite, case: &Case) -> TestCase {
         test_case.add_property((name.as_str(), value.as_str()));
     }
     if let Some(path) = &case.attachment {
-        // As Jenkins and GitLab look for it.
+        // Jenkins and GitLab recognize attachments by this syntax.
         test_case.set_system_out(format!("[[ATTACHMENT|{path}]]"));
     }
     test_case

@@ -27,7 +27,7 @@ use overview::Checked;
 use spread::Spreads;
 pub use trace::of_trace;
 
-/// No further diagram is begun once they take so many bytes: half of what a page about 500 runs may take.
+/// No further diagram is drawn once they take this many bytes: half the size budget of a page about 500 runs.
 const DIAGRAMS_LEN_MAX: usize = 1_000_000;
 
 /// The last section of `docs/reference/simulator.md` in short, with its headings.
@@ -72,7 +72,7 @@ pub struct Report {
     traces: BTreeMap<(String, u64), String>,
     /// The same for the pages that show these traces.
     viewers: BTreeMap<(String, u64), String>,
-    /// Of all runs.
+    /// The chain hashes of all runs.
     chains: BTreeSet<String>,
     diverged: u64,
     unlinked: u64,
@@ -85,7 +85,7 @@ struct Runs {
     spreads: Spreads,
     /// The first seed in which each `sometimes` happened, by its id.
     sometimes: BTreeMap<String, u64>,
-    /// How many there are, and the seeds of those that failed.
+    /// The number of runs, and the seeds of those that failed.
     count: u64,
     failed: BTreeSet<u64>,
 }
@@ -176,8 +176,8 @@ impl Report {
         clusters
     }
 
-    /// Draws the smallest run of each cluster, once all lines are in. `events` is asked for the lines of its events up to the
-    /// failure, or for the reason why there are none.
+    /// Draws the smallest run of each cluster, after all lines have been added. `events` returns a run's event lines up
+    /// to its failure, or the reason why they are unavailable.
     pub fn draw(&mut self, mut events: impl FnMut(&Alike, &Example) -> Result<String, String>) {
         let mut len = 0;
         for (alike, cluster) in self.unexpected().by_size() {
@@ -214,7 +214,7 @@ impl Report {
         worst.map_or(("the sweep did not finish", false), |sweep| (sweep.outcome.as_str(), sweep.exit == 0))
     }
 
-    /// The page.
+    /// Renders the report as a self-contained HTML page.
     #[must_use]
     pub fn to_html(&self) -> String {
         let (outcome, held) = self.outcome();
@@ -334,7 +334,7 @@ impl Report {
         }
     }
 
-    /// The same in short, as Markdown: for the summary page of a CI job.
+    /// Renders a short version of the report as Markdown, for the summary page of a CI job.
     #[must_use]
     pub fn to_markdown(&self) -> String {
         let (outcome, _) = self.outcome();
@@ -374,7 +374,7 @@ impl Report {
     }
 }
 
-/// The page may run its `script`, and no other.
+/// Wraps `body` in a document whose content security policy allows only `script`.
 fn page(title: &str, body: &Markup, script: Option<&str>) -> String {
     let allowed =
         script.map(|script| format!("; script-src 'sha256-{}'", STANDARD.encode(Sha256::digest(script))));
@@ -418,7 +418,8 @@ fn not_modeled() -> Markup {
     }
 }
 
-/// The steps as bars over the time of a run: from the median beginning to the median end, and thin lines to the extremes.
+/// The steps as bars over the time of a run: from the median beginning to the median end, and thin lines to the
+/// extremes.
 fn procedure(stages: &[Stage]) -> Markup {
     let end =
         stages.iter().flat_map(|stage| stage.ended.iter().chain(&stage.started)).max().copied().unwrap_or(0);
@@ -499,7 +500,7 @@ fn measured(threshold: &Measured) -> String {
     text
 }
 
-/// Where a bar stands, in tenths of a percent of the whole.
+/// The CSS position and width of a bar, as percentages of `whole`.
 fn extent(from: u64, to: u64, whole: u64) -> String {
     let share = |part: u64| u128::from(part) * 1_000 / u128::from(whole.max(1));
     let (left, width) = (share(from), share(to.saturating_sub(from)));

@@ -14,7 +14,7 @@ const LETTERS_MAX: usize = 200;
 /// The fields that a process does not have to report again after its start.
 const LASTING: [&str; 3] = ["process", "disk", "vote"];
 
-/// New values of fields. An empty one is not known.
+/// The changed fields with their values. An empty value means that the field is unknown.
 pub(super) type Changes = Vec<(&'static str, String)>;
 
 /// The known fields of each node.

@@ -8,12 +8,12 @@ use crate::effect::{Decoded, Effect, Milestone};
 use crate::events::{Event, Events};
 use crate::words::printable;
 
-/// Something that lasts from one event to another.
+/// A period between two events, such as a step, a round or a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Span<'a> {
-    /// What it is about. Spans of one track do not overlap.
+    /// The track on which it is drawn. Spans of one track do not overlap.
     pub track: Track<'a>,
-    /// In a few words.
+    /// A short description.
     pub label: String,
     /// Whether it is a round that was abandoned.
     pub is_abandoned: bool,
@@ -26,20 +26,20 @@ pub struct Span<'a> {
 /// What a span is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Track<'a> {
-    /// The procedure.
+    /// The steps of the scenario.
     Steps,
     /// A round, from the first server that opens it to the first one that ends it.
     Rounds,
     /// A server reports that it is the leader, or rounds name an aggregator.
     Leads {
-        /// As events name it.
+        /// The node, as events name it.
         node: &'a str,
     },
-    /// Something is wrong with a machine.
+    /// A fault affects a machine.
     Faults {
-        /// As events name it.
+        /// The node, as events name it.
         node: &'a str,
-        /// With which part of it.
+        /// The affected part, such as `process` or `disk`.
         part: &'static str,
     },
 }
@@ -83,7 +83,7 @@ struct Timeline<'a> {
     place: usize,
     last: usize,
     spans: Vec<Span<'a>>,
-    /// Where among the spans those are that have not ended.
+    /// The index in `spans` of each track's unfinished span.
     open: BTreeMap<Track<'a>, usize>,
     /// Deduplicates round openings, which every server reports identically.
     openings: BTreeSet<String>,
@@ -158,7 +158,7 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// From here on exactly these machines have this trouble.
+    /// Marks exactly these machines as having a fault in `part` from here on.
     fn strike(&mut self, part: &'static str, nodes: &BTreeSet<&'a str>) {
         let is_over = |track: &Track<'_>| matches!(track, Track::Faults { node, part: of } if *of == part && !nodes.contains(node));
         for track in self.open.keys().copied().filter(is_over).collect::<Vec<_>>() {
@@ -190,8 +190,8 @@ impl<'a> Timeline<'a> {
     }
 }
 
-/// The machines that these faulty links are attributed to: of each link the end with more of them, or both. If one is cut
-/// off, all the others lack a link too, and marking them would hide which one it is.
+/// Attributes each faulty link to the end that has more faulty links, or to both in a tie. If one machine is cut off,
+/// all others lack a link too, and marking them would hide which one it is.
 fn struck<'a>(links: &Links<'a>) -> BTreeSet<&'a str> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for node in links.iter().flatten() {

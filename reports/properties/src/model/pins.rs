@@ -27,8 +27,8 @@ pub(super) struct Statements {
 
 #[derive(Debug)]
 struct Process {
-    /// By operator: whether this process has accepted a statement. Until then it may hold a newer one than is known to be
-    /// stored, because its predecessor may have ended between the write and the report.
+    /// By operator: whether this process has accepted a statement. Until then it may hold a newer one than is known to
+    /// be stored, because its predecessor may have ended between the write and the report.
     operators: BTreeMap<PeerId, bool>,
     min_operators: usize,
     local: Servers,

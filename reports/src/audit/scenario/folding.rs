@@ -31,7 +31,8 @@ impl Folding {
         Self { relays, used }
     }
 
-    /// The names of the relays among the scenario's aggregators, and those of the others with the first one in use first.
+    /// The names of the relays among the scenario's aggregators, and those of the others with the first one in use
+    /// first.
     pub(super) fn names(&self, aggregators: &[Option<PeerId>]) -> (Vec<String>, Vec<String>) {
         let numbered = aggregators.iter().copied().zip(1_usize..);
         let (relays, mut others): (Vec<_>, Vec<_>) =

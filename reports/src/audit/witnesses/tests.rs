@@ -1,3 +1,5 @@
+//! Tests of the comparison between audit logs and the checkpoints that their witnesses have logged.
+
 use zipnet_reports_format::audit_log::Writer;
 
 use super::*;

@@ -34,9 +34,9 @@ const TEXT: usize = 750;
 /// The last event of a diagram, by its place.
 #[derive(Clone, Copy)]
 pub(super) enum End {
-    /// What led to it is shown.
+    /// The diagram shows the causes of this event.
     Caused(usize),
-    /// It only happens to be the last one.
+    /// The event merely happens to be the last one, so no causes are shown.
     Moment(usize),
 }
 
@@ -47,7 +47,7 @@ impl End {
     }
 }
 
-/// Both pictures of a run. The end is one of its events.
+/// Draws the overview and the close-up of a run. `end` must be one of its events.
 pub(super) fn draw(events: &Events<'_>, end: End) -> Markup {
     let (last, causes) = match end {
         End::Caused(place) => (place, events.causes(place)),
@@ -76,7 +76,7 @@ pub(super) fn draw(events: &Events<'_>, end: End) -> Markup {
     }
 }
 
-/// The style that lights up the causes of the row that has the focus.
+/// The CSS that highlights the causes of the focused row.
 pub(super) fn style() -> String {
     let rows: Vec<_> = (0..=CAUSES_MAX + NOTES_MAX + OTHERS_MAX)
         .map(|row| format!("svg:has(.r{row}:focus) .c{row}"))
@@ -84,7 +84,7 @@ pub(super) fn style() -> String {
     format!("{} {{ --ink: var(--bar); --text: var(--bar); --weight: 700; --thick: 2.5; }}\n", rows.join(","))
 }
 
-/// What all diagrams of a page refer to.
+/// The SVG definitions that all diagrams of a page share.
 pub(super) fn definitions() -> Markup {
     html! {
         svg class="definitions" aria-hidden="true" {
@@ -104,7 +104,7 @@ fn rows(events: &Events<'_>, causes: &[usize], last: usize) -> Vec<usize> {
     let others =
         (0..last).rev().filter(|place| all[*place].is_notable() && causes.binary_search(place).is_err());
     rows.extend(others.clone().take(OTHERS_MAX));
-    // What was done to the node explains much, however long ago it was.
+    // Faults injected into the node often explain a failure, however long ago they were.
     let befell = |place: &usize| {
         all[*place].node == all[last].node && all[*place].kind != "effect" && all[*place].nanos > 0
     };
@@ -122,14 +122,14 @@ struct Diagram<'d, 'a> {
     lanes: Vec<&'a str>,
     /// The machines in the close-up.
     involved: Vec<&'a str>,
-    /// Never empty.
+    /// The places of the events that get a row. Never empty.
     rows: Vec<usize>,
-    /// Of the last event, in order.
+    /// The causes of the last event, in order.
     causes: Vec<usize>,
 }
 
 impl Diagram<'_, '_> {
-    /// Time runs to the right, and the picture is as wide as the page.
+    /// Draws the overview, in which time runs to the right across the width of the page.
     fn whole(&self) -> Markup {
         let end = self.nanos(self.last);
         let share = |nanos: u64| {
@@ -191,7 +191,7 @@ impl Diagram<'_, '_> {
         }
     }
 
-    /// Time runs down, a row for each event.
+    /// Draws the close-up, in which time runs down, with a row for each event.
     fn close_up(&self) -> Markup {
         let (right, bottom) = (MARGIN + self.involved.len() * LANE, HEAD + self.rows.len() * ROW);
         let lights = self.lights();

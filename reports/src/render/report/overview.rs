@@ -1,6 +1,7 @@
 //! The top of a report: what passed and what failed, and what each property has checked.
 //!
-//! The filters are radio buttons. The style hides what has the class `is-passed` or `is-failed`, so the page needs no script.
+//! The filters are radio buttons. The style hides what has the class `is-passed` or `is-failed`, so the page needs no
+//! script.
 
 use core::fmt::Write as _;
 
@@ -17,7 +18,7 @@ const SEEDS_MAX: usize = 50;
 #[derive(Debug, Default)]
 pub(super) struct Checked {
     cases: u64,
-    /// Those with at least one case.
+    /// The number of runs with at least one case.
     runs: u64,
 }
 

@@ -28,7 +28,7 @@ pub(super) struct Spread(BTreeMap<u64, (u64, u64)>);
 
 impl Spreads {
     pub(super) fn add(&mut self, run: &RunResult) {
-        // As the counts, without the time that some runs go on for.
+        // Like the counts, this excludes the time for which a run continues after its last step.
         self.millis.add(run.simulated_s.millis().saturating_sub(run.lingered_s.millis()), 1, run.seed);
         let counts = [
             ("elections", run.counts.elections),
@@ -50,7 +50,7 @@ impl Spreads {
         }
     }
 
-    /// Nothing for a single run.
+    /// The table of variation across seeds, which is omitted for a single run.
     pub(super) fn show(&self, scenario: &ScenarioResult) -> Markup {
         let rows = html! {
             (self.millis.row("length of the procedure", true))

@@ -9,8 +9,8 @@ use super::Report;
 use crate::{Build, ScenarioResult, Verdict};
 
 impl Report {
-    /// An unsigned statement with the predicate `test-result` about the builds that made the runs. It is `PASSED` only if
-    /// the sweep ended with 0.
+    /// An unsigned statement with the predicate `test-result` about the builds that made the runs. It is `PASSED` only
+    /// if the sweep ended with 0.
     #[must_use]
     pub fn to_statement(&self, builds: &[Build]) -> String {
         let subjects = builds.iter().flat_map(|build| {

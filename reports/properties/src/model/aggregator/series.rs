@@ -66,8 +66,8 @@ impl Fold {
         (0..).zip(clients).filter(|(place, _)| !self.refused.contains(place))
     }
 
-    /// The registry of a repeat, which waits for exactly the participants of the previous round. `None` if this process has
-    /// not folded that round: the repeat then takes no envelope.
+    /// The registry of a repeat, which waits for exactly the participants of the previous round. `None` if this process
+    /// has not folded that round: the repeat then takes no envelope.
     pub(super) fn repeat(&mut self, previous: Option<Self>) -> Option<ClientRegistry> {
         let previous = previous.filter(|previous| {
             (previous.series(), previous.header.clients) == (self.series(), self.header.clients)

@@ -132,8 +132,8 @@ impl Server {
         )
     }
 
-    /// No approval may be left to count toward a later switch: a server proposes one at a time, and has a standby replace
-    /// its bundle once the reason for approving that bundle has ended.
+    /// No approval may be left to count toward a later switch: a server proposes one at a time, and has a standby
+    /// replace its bundle once the reason for approving that bundle has ended.
     pub(super) fn judge_approvals(&mut self, turn: &Turn<'_>) -> Verdict {
         let is_up_to_date = self.failover.has_leader && self.told.caught_up && self.is_registered();
         let Self { config, log, failover, .. } = self;
