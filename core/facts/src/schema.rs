@@ -37,20 +37,20 @@ const NAMED: [&str; 13] = [
 /// The descriptions of common fields, used where the table gives none.
 const USUAL: [(&str, &str); 15] = [
     ("aggregate", "Digest of the aggregate."),
-    ("aggregator", "Who collects the envelopes."),
-    ("client", "Which client."),
+    ("aggregator", "The peer id of the aggregator."),
+    ("client", "The peer id of the client."),
     ("header", "Digest of the header."),
-    ("index", "Which entry of the log: counts from 0."),
-    ("log", "Which log: drawn when it is started. Rounds are counted anew in each."),
-    ("participants", "How many envelopes are in."),
+    ("index", "The index of the log entry, counted from 0."),
+    ("log", "The log's id, chosen at random when the log starts. Each log numbers its own rounds."),
+    ("participants", "The number of envelopes in the aggregate."),
     ("peer", "The peer id of the other node, or of this one where the event is about itself."),
-    ("reason", "Why; the names do not change."),
+    ("reason", "The reason, as a stable name."),
     ("record", "Digest of the record."),
-    ("role", "What the node is."),
-    ("round", "Which round: counts from 1 in each log."),
-    ("server", "Which server."),
+    ("role", "The node's role."),
+    ("round", "The round's number, counted from 1 in each log."),
+    ("server", "The peer id of the server."),
     ("servers", "The roster: the servers that the round needs."),
-    ("term", "Of consensus: rises with each election."),
+    ("term", "The Raft term, which rises with each election."),
 ];
 
 /// The schema of a type, by its name in the table.
@@ -135,25 +135,25 @@ fn schema() -> Value {
         (
             "timestamp",
             json!({ "type": "string", "format": "date-time" }),
-            "When, in UTC, by a clock that may be wrong.",
+            "The time in UTC, by the node's clock, which may be wrong.",
         ),
-        ("level", json!({ "enum": levels }), "How much it matters."),
-        ("target", of("String"), "Where it belongs; what RUST_LOG filters by."),
+        ("level", json!({ "enum": levels }), "The severity."),
+        ("target", of("String"), "The component that reported the event. RUST_LOG filters by it."),
         (
             "process",
             json!({ "type": "string", "pattern": "^[0-9a-f]{16}$" }),
-            "Which process it is, drawn at its start: a node that is started again is another one.",
+            "A random id of the process, which changes when the node restarts.",
         ),
         (
             "seq",
             of("u64"),
-            "Rises by one with each fact of the process, also with those that the filter takes out.",
+            "A counter of the process's events, including those that the log filter drops.",
         ),
-        ("message", of("String"), "The sentence that people read. Its words may change."),
+        ("message", of("String"), "The event as a sentence. Its wording may change between releases."),
     ];
     let mut whole = object(line.map(|(field, schema, text)| (field, described(schema, text))));
     whole["properties"]["node"] =
-        described(of("PeerId"), "Whose line it is; missing before the process knows its identity.");
+        described(of("PeerId"), "The peer id of the reporting node. It is absent until the process has loaded its identity.");
     let mut definitions: Map<String, Value> =
         NAMED.iter().map(|name| ((*name).to_string(), definition(name))).collect();
     definitions.insert("fact".to_string(), json!({ "oneOf": facts.collect::<Vec<_>>() }));

@@ -117,7 +117,7 @@ impl ClientRegistry {
         let version = inner.version.next();
         assert!(
             u32::try_from(bundles.len()).is_ok_and(|count| count <= CLIENTS_MAX),
-            "whoever applies has asked has_room"
+            "the caller has checked has_room"
         );
         *self = Self::build(version, counter, bundles, leaves);
     }

@@ -147,19 +147,17 @@ fn a_joining_server_ends_only_a_round_that_is_stuck() {
 
 #[test]
 fn servers_out_of_reach_are_left_out_only_down_to_the_floor() {
-    for (floor, expected) in [(None, 3), (Some(3), 3), (Some(2), 2), (Some(1), 1)] {
+    // If too few servers are linked for the floor, none is omitted and the round waits.
+    for (floor, expected) in [(None, [3, 3]), (Some(3), [3, 3]), (Some(2), [2, 3]), (Some(1), [2, 1])] {
         let mut play = Play::with(Cast::with_floors(Floors { participants: 2, servers: floor }), Strict);
         play.go(Step::Enrolled);
-        for other in [1, 2] {
+        let sizes = [1, 2].map(|other| {
             let peer = play.cast.server(other);
             play.feed(machine::Input::Unlinked { peer });
-            let reachable = play.server.next_roster().len();
-            let all = if reachable == 3 { 3 } else { 3 - other };
-            assert_eq!(reachable, all, "floor {floor:?}");
-        }
+            play.server.next_roster().len()
+        });
+        assert_eq!(sizes, expected, "floor {floor:?}");
         let roster = play.server.next_roster();
-        // If too few servers are linked for the floor, none is omitted and the round waits.
-        assert!(roster.len() == expected || roster.len() == 3, "floor {floor:?}: {}", roster.len());
         assert!(roster.iter().any(|server| server.peer == play.cast.server(0)));
     }
 }
